@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use crate::config::ConsumedOn;
 use crate::sync;
 
 /// Minimum time for unpacking messages that have nothing to deliver, even for a call that may not wait.
@@ -10,6 +11,7 @@ const LEAST_UNPACKING: Duration = Duration::from_millis(10);
 /// How long a call waits for messages, and whether it waits for more than the first one.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Demand {
+    pub(crate) handover: Handover,
     /// For the first message.
     first: Wait,
     /// For each further one.
@@ -25,8 +27,9 @@ pub(crate) struct Demand {
 impl Demand {
     /// Waits for the first message, and takes what else is queued. With `fill`, also waits for more.
     #[inline]
-    pub(crate) fn new(wait: Wait, fill: bool) -> Self {
+    pub(crate) fn new(wait: Wait, fill: bool, handover: Handover) -> Self {
         Self {
+            handover,
             first: wait,
             more: if fill { wait } else { Wait::Not },
             there: 0,
@@ -75,6 +78,38 @@ impl Demand {
             }
             Wait::Until(deadline) => sync::now() < deadline,
             Wait::Forever => true,
+        }
+    }
+}
+
+/// When the messages that a call takes count as returned, and as consumed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Handover {
+    /// Returned at once, and consumed at the next call.
+    Next,
+    /// Returned and consumed at once.
+    Return,
+    /// Returned at once, and consumed at their acknowledgement.
+    Ack,
+    /// Neither, because a later poll returns their batch.
+    #[cfg_attr(not(feature = "async"), allow(dead_code))]
+    Collect,
+}
+
+impl Handover {
+    /// Whether the consumed offset moves at once. Unacknowledged messages still hold commits back.
+    #[inline]
+    pub(crate) fn consumes(self) -> bool {
+        matches!(self, Self::Return | Self::Ack)
+    }
+}
+
+impl From<ConsumedOn> for Handover {
+    fn from(consumed_on: ConsumedOn) -> Self {
+        match consumed_on {
+            ConsumedOn::Next => Self::Next,
+            ConsumedOn::Return => Self::Return,
+            ConsumedOn::Ack => Self::Ack,
         }
     }
 }

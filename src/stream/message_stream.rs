@@ -68,7 +68,9 @@ impl MessageStream {
         self.reader.gate.follow_thread();
         // Most messages come from the chunk that the stream has open. `take_one` stops the visit at its next message.
         let mut is_holder = false;
-        let visited = self.reader.visit_chunk(&mut take_one(&mut is_holder));
+        let visited = self
+            .reader
+            .visit_chunk(self.reader.handover, &mut take_one(&mut is_holder));
         if visited.is_break() {
             return self.taken(is_holder);
         }
@@ -97,7 +99,7 @@ impl MessageStream {
     pub fn peek(&mut self) -> Result<Option<&Message>, StreamError> {
         self.reader.mark_consumed();
         self.reader.check_held(self.last_batch);
-        let mut demand = Demand::new(self.consumer_timeout(), false);
+        let mut demand = Demand::new(self.consumer_timeout(), false, self.reader.handover);
         let found = self
             .reader
             .fill(&mut demand, &mut |lent: &mut Message, raw: RawMessage| {
@@ -156,7 +158,7 @@ impl MessageStream {
         limits: impl Into<BatchLimits>,
     ) -> Result<Option<Vec<Message>>, StreamError> {
         let limits = limits.into();
-        let mut demand = Demand::new(Wait::within(limits.wait), limits.fill);
+        let mut demand = Demand::new(Wait::within(limits.wait), limits.fill, self.reader.handover);
         loop {
             let mut batch = Vec::new();
             // Builds the message in place. `push` would copy fields that were just written, which stalls the CPU.
@@ -218,7 +220,7 @@ impl MessageStream {
         mut visit: impl FnMut(&Message),
     ) -> Result<Option<usize>, StreamError> {
         let limits = limits.into();
-        let mut demand = Demand::new(Wait::within(limits.wait), limits.fill);
+        let mut demand = Demand::new(Wait::within(limits.wait), limits.fill, self.reader.handover);
         let mut panic = None;
         let visited = self.visit_within(
             limits,
@@ -286,7 +288,7 @@ impl MessageStream {
     /// Takes chunks from the queue until one has a message. Blocks while the queue is empty.
     fn wait_for_next(&mut self, wait: Wait) -> Option<Result<Message, StreamError>> {
         self.reader.check_held(0);
-        let mut demand = Demand::new(wait, false);
+        let mut demand = Demand::new(wait, false, self.reader.handover);
         let mut is_holder = false;
         let filled = self.reader.fill(&mut demand, &mut take_one(&mut is_holder));
         match filled {

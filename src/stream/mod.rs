@@ -19,7 +19,7 @@
 //! - `cheap_clock`: the times at which unacknowledged messages were returned
 //! - `ack_wait`: reports and limits the waits for acknowledgements
 //! - `batch_limits`: limits of a batch
-//! - `demand`: how much a call still takes, and how long it waits
+//! - `demand`: how much a call still takes, how long it waits, and when its messages are consumed
 //! - `deferred`: reports bad messages, after the messages before them
 //! - `handed_out`: messages that were returned but not consumed
 //! - `drain`: waits for such messages, in a rebalance or shutdown

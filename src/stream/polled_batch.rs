@@ -5,7 +5,7 @@ use std::{iter, mem};
 
 use crate::error::StreamError;
 use crate::stream::batch_limits::BatchLimits;
-use crate::stream::demand::{Demand, Wait};
+use crate::stream::demand::{Demand, Handover, Wait};
 use crate::stream::message::Message;
 use crate::stream::message_stream::{MessageStream, limited};
 use crate::stream::queue_reader::QueueReader;
@@ -43,7 +43,7 @@ impl PolledBatch {
             bytes: 0,
             began: now,
             grown: now,
-            demand: Demand::new(Wait::Not, false),
+            demand: Demand::new(Wait::Not, false, Handover::Collect),
         }
     }
 
@@ -97,7 +97,7 @@ impl PolledBatch {
             if batch.is_empty() {
                 return Ok(BatchStep::Ready(Some(batch)));
             }
-            reader.hand_out(&mut batch);
+            reader.hand_out(&mut batch, reader.handover);
             if !batch.is_empty() {
                 stream.count_batch(&batch);
                 return Ok(BatchStep::Ready(Some(batch)));

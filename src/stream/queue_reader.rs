@@ -5,13 +5,12 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::config::ConsumedOn;
 use crate::error::{LEAST_UNPACKED_LIMIT, StreamError};
 use crate::protocol::RawMessage;
 use crate::queue::{ChunkQueue, NoEntry, QueueEntry};
 use crate::stream::chunk_reader::{ChunkReader, Rest};
 use crate::stream::deferred::Deferred;
-use crate::stream::demand::{Demand, Wait};
+use crate::stream::demand::{Demand, Handover, Wait};
 use crate::stream::end_state::EndState;
 use crate::stream::handed_out::HandedOut;
 use crate::stream::held_messages::HeldMessages;
@@ -25,10 +24,8 @@ use crate::sync;
 pub(super) struct QueueReader {
     pub(super) queue: Arc<ChunkQueue>,
     pub(super) parts: StreamParts,
-    /// A copy of the setting, because each message needs it. `Next` while a poll collects a batch.
-    consumed_on: ConsumedOn,
-    /// Whether a poll collects a batch, whose messages are not returned yet.
-    is_collecting: bool,
+    /// A copy of `consumed.on`, because each message needs it.
+    pub(super) handover: Handover,
     pub(super) current: Option<ChunkReader>,
     handed_out: HandedOut,
     pub(super) held: HeldMessages,
@@ -46,10 +43,9 @@ impl QueueReader {
             gate: StreamGate::new(&queue, &parts),
             ending: EndState::new(number),
             queue,
-            consumed_on: parts.context.config.consumed_on(),
+            handover: parts.context.config.consumed_on().into(),
             held: HeldMessages::new(&parts),
             parts,
-            is_collecting: false,
             current: None,
             handed_out: HandedOut::default(),
             deferred: None,
@@ -103,7 +99,7 @@ impl QueueReader {
     /// Removes the messages that a seek or a rebalance has replaced while `batch` was collected.
     pub(super) fn remove_outdated(&mut self, batch: &mut Vec<Message>, demand: &Demand) {
         // A commit may already cover these messages, so they would be lost with the partition.
-        if self.consumed_on == ConsumedOn::Return {
+        if demand.handover == Handover::Return {
             return;
         }
         // Partitions stop one by one. One that still delivers would continue after its discarded messages.
@@ -130,7 +126,7 @@ impl QueueReader {
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> Result<Option<usize>, StreamError> {
         let filled = self.take_first(demand, visit);
-        if self.consumed_on == ConsumedOn::Ack || !matches!(filled, Ok(Some(1..))) {
+        if demand.handover == Handover::Ack || !matches!(filled, Ok(Some(1..))) {
             self.queue.in_flight().leave();
         }
         filled
@@ -143,10 +139,10 @@ impl QueueReader {
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> Result<Option<usize>, StreamError> {
         loop {
-            let mut waited = self.pass_gate(demand.wait(true));
+            let mut waited = self.pass_gate(demand.wait(true), demand.handover);
             if waited.is_ok() {
                 demand.begin(self.queue.entries(), self.queue.interruptions());
-                match self.visit_chunk(visit) {
+                match self.visit_chunk(demand.handover, visit) {
                     Continue(0) => {}
                     Continue(count) => return Ok(Some(self.take_more(count, demand, visit))),
                     Break(count) => return Ok(Some(count)),
@@ -161,7 +157,7 @@ impl QueueReader {
                 waited = match self.current {
                     Some(_) if demand.has_time_to_unpack(true) => Ok(()),
                     Some(_) => Err(NoEntry::TimedOut),
-                    None => self.open_first(demand.wait(true)),
+                    None => self.open_first(demand.wait(true), demand.handover),
                 };
             }
             match waited {
@@ -182,8 +178,8 @@ impl QueueReader {
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> usize {
         let mut wait = self.until_stalled(demand.wait(false), sync::now);
-        while self.deferred.is_none() && self.pass_gate(wait).is_ok() {
-            let visited = self.visit_chunk(visit);
+        while self.deferred.is_none() && self.pass_gate(wait, demand.handover).is_ok() {
+            let visited = self.visit_chunk(demand.handover, visit);
             let (Continue(more) | Break(more)) = visited;
             count = count.saturating_add(more);
             if more > 0 {
@@ -213,8 +209,8 @@ impl QueueReader {
     }
 
     /// Waits until the stream may return messages, or must report a mistake with acknowledgements.
-    fn pass_gate(&mut self, wait: Wait) -> Result<(), NoEntry> {
-        let is_awaited = self.consumed_on != ConsumedOn::Return;
+    fn pass_gate(&mut self, wait: Wait, handover: Handover) -> Result<(), NoEntry> {
+        let is_awaited = handover != Handover::Return;
         while self.deferred.is_none() {
             match self.gate.pass(is_awaited, &mut self.ending, &self.parts) {
                 Admission::Open => break,
@@ -237,7 +233,7 @@ impl QueueReader {
         &mut self,
         check: Instant,
         wait: Wait,
-        block: fn(&mut Self, Option<Instant>) -> Result<(), NoEntry>,
+        block: impl FnOnce(&mut Self, Option<Instant>) -> Result<(), NoEntry>,
     ) -> Result<(), NoEntry> {
         if let Some(deadline) = wait.deadline().filter(|it| *it < check) {
             self.next_check = Some(check);
@@ -253,6 +249,7 @@ impl QueueReader {
     #[inline]
     pub(super) fn visit_chunk(
         &mut self,
+        handover: Handover,
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> ControlFlow<usize, usize> {
         let Some(reader) = &mut self.current else {
@@ -262,24 +259,24 @@ impl QueueReader {
             return Continue(0);
         }
         let (in_flight, before) = (self.queue.in_flight(), reader.position());
-        let (count, rest) = match self.consumed_on {
+        let (count, rest) = match handover {
             // The gate is closed between two calls. `next` need not open it: its message is in flight until its ack.
-            ConsumedOn::Ack if in_flight.is_full() => return Continue(0),
-            ConsumedOn::Ack => reader.visit_unacknowledged(&mut self.gate.clock, visit),
+            Handover::Ack if in_flight.is_full() => return Continue(0),
+            Handover::Ack => reader.visit_unacknowledged(&mut self.gate.clock, visit),
             _ if in_flight.is_gated() => return Continue(0),
-            ConsumedOn::Next | ConsumedOn::Return => reader.visit(visit),
+            _ => reader.visit(visit),
         };
         // The position also passes entries without messages, such as control records. After a revocation, messages
         // before them may have been dropped, and a commit must not pass those.
         let has_moved = || reader.position() > before && !reader.info().is_outdated(reader.epoch());
         if count > 0 || has_moved() {
-            if !self.is_collecting {
+            if handover != Handover::Collect {
                 reader
                     .info()
                     .mark_returned(reader.position(), reader.epoch());
             }
             self.handed_out.note(reader.position());
-            if self.consumed_on != ConsumedOn::Next {
+            if handover.consumes() {
                 self.mark_consumed();
                 self.gate.on_return();
             }
@@ -295,17 +292,17 @@ impl QueueReader {
     }
 
     /// Takes the next entry of the queue, before the first message of a call.
-    fn open_first(&mut self, wait: Wait) -> Result<(), NoEntry> {
+    fn open_first(&mut self, wait: Wait, handover: Handover) -> Result<(), NoEntry> {
         // Entries without messages, such as control records, count as consumed at once.
-        if self.is_collecting {
+        if handover == Handover::Collect {
             self.mark_returned();
         }
         self.mark_consumed();
         self.queue.in_flight().leave();
         let check_acks = |ending: &EndState| self.gate.check_acks(ending, &self.parts);
         match self.ending.check(&self.parts, check_acks)? {
-            Some(check) => self.wait_until(check, wait, Self::open_next),
-            None => self.open_next(wait.deadline()),
+            Some(check) => self.wait_until(check, wait, |it, end| it.open_next(end, handover)),
+            None => self.open_next(wait.deadline(), handover),
         }
     }
 
@@ -314,12 +311,12 @@ impl QueueReader {
         demand.takes_more()
             && !demand.is_interrupted(self.queue.interruptions())
             && !self.ending.has_all(&self.parts)
-            && self.open_next(wait.deadline()).is_ok()
+            && self.open_next(wait.deadline(), demand.handover).is_ok()
             // Check this last, because a seek or the next assignment may have filled the queue again.
             && !demand.is_interrupted(self.queue.interruptions())
     }
 
-    fn open_next(&mut self, deadline: Option<Instant>) -> Result<(), NoEntry> {
+    fn open_next(&mut self, deadline: Option<Instant>, handover: Handover) -> Result<(), NoEntry> {
         let Some(entry) = self.queue.take(deadline)? else {
             return Ok(());
         };
@@ -341,7 +338,7 @@ impl QueueReader {
             } => {
                 // Messages before the offset may have been dropped if their generation is over.
                 if !info.is_outdated(epoch) {
-                    if !self.is_collecting {
+                    if handover != Handover::Collect {
                         info.mark_returned(offset, epoch);
                     }
                     self.handed_out.reposition(info, epoch, offset);
@@ -380,8 +377,6 @@ impl QueueReader {
         demand: &mut Demand,
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> Result<Option<usize>, StreamError> {
-        let consumed_on = std::mem::replace(&mut self.consumed_on, ConsumedOn::Next);
-        self.is_collecting = true;
         let filled = if count == 0 {
             self.fill(demand, visit)
         } else {
@@ -389,7 +384,6 @@ impl QueueReader {
             demand.resume(self.queue.entries() + 1);
             Ok(Some(self.take_more(count, demand, visit)))
         };
-        (self.consumed_on, self.is_collecting) = (consumed_on, false);
         // No `hand_out` follows entries without messages.
         if !matches!(filled, Ok(Some(1..))) {
             self.mark_returned();
@@ -405,14 +399,14 @@ impl QueueReader {
     }
 
     /// Puts collected messages in flight. Removes a message if a seek, a pause or a rebalance holds it back.
-    pub(super) fn hand_out(&mut self, batch: &mut Vec<Message>) {
+    pub(super) fn hand_out(&mut self, batch: &mut Vec<Message>, handover: Handover) {
         // First in flight and then checked, or a rebalance could miss messages that are returned.
-        if self.consumed_on == ConsumedOn::Ack {
+        if handover == Handover::Ack {
             let now = sync::now();
             batch.iter_mut().for_each(|it| it.add_unacknowledged(now));
         } else {
             // Only `ack.max.pending` can keep the gate closed.
-            let _ = self.pass_gate(Wait::Not);
+            let _ = self.pass_gate(Wait::Not, handover);
         }
         if !batch.iter().all(Message::is_current) {
             // Once for each partition, so that a resume cannot leave a gap.
@@ -423,13 +417,13 @@ impl QueueReader {
                 !*known.or_insert_with(|| message.is_current())
             }));
             self.rewind(&rest);
-            if self.consumed_on == ConsumedOn::Ack {
+            if handover == Handover::Ack {
                 // Their drop would abandon them. The consumed offset stays before them.
                 rest.iter().for_each(Message::ack);
             }
         }
         self.mark_returned();
-        if self.consumed_on != ConsumedOn::Next {
+        if handover.consumes() {
             self.mark_consumed();
             self.gate.on_return();
             self.queue.in_flight().leave();
