@@ -125,9 +125,8 @@ impl AsyncMessageStream {
     /// As [`MessageStream::commit`].
     pub async fn commit(&mut self) -> Result<Offsets, Error> {
         let stream = self.stream.as_mut().ok_or(Error::Closed)?;
-        let commit = unblock(stream.begin_commit());
-        let _committing = LeaveOnDrop(stream);
-        commit.await
+        let (commit, _gate) = stream.begin_commit();
+        unblock(commit).await
     }
 
     /// Leaves the group and ends all streams of the member, as [`ConsumerConnector::shutdown`] does.
@@ -136,8 +135,7 @@ impl AsyncMessageStream {
     /// `consumed.on=next`, the last message is consumed only if [`next`](Self::next) or [`commit`](Self::commit) was
     /// called after it. A task that reads several streams must first commit or drop the others.
     pub async fn shutdown(&mut self) {
-        // This task cannot consume its message while it waits here.
-        self.stream.iter().for_each(PolledStream::leave);
+        self.stream.iter().for_each(PolledStream::begin_shutdown);
         let connector = self.connector.clone();
         unblock(move || connector.shutdown()).await;
     }
@@ -230,14 +228,5 @@ impl Drop for ShutdownOnDrop {
         if let Some(connector) = self.0.take() {
             in_background(connector, ConsumerConnector::shutdown);
         }
-    }
-}
-
-/// Lets a rebalance continue after a commit, also after a cancelled one.
-struct LeaveOnDrop<'a>(&'a PolledStream);
-
-impl Drop for LeaveOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.leave();
     }
 }

@@ -119,11 +119,10 @@ impl MessageStream {
     /// something to commit. So a loop that commits each batch ends without an error at a shutdown.
     pub fn commit(&mut self) -> Result<Offsets, Error> {
         self.reader.mark_consumed();
+        // A rebalance waits for the commit.
+        let _gate = self.reader.gate.guard();
         let QueueReader { queue, parts, .. } = &self.reader;
-        let committed = parts.commit(queue, self.reader.ending.number);
-        // Only after the commit, so that a rebalance waits for it.
-        queue.in_flight().leave();
-        committed
+        parts.commit(queue, self.reader.ending.number)
     }
 
     /// Returns the messages that are buffered, up to `max.poll.records`.
@@ -250,9 +249,8 @@ impl MessageStream {
 
     /// Consumes the returned messages, before a batch of up to `messages`.
     pub(super) fn begin_batch(&mut self, messages: usize) {
-        self.reader.mark_consumed();
         // Another thread may have read the last batch, and a shutdown must wait for the current reader.
-        self.reader.queue.in_flight().leave();
+        self.reader.finish();
         if messages > 0 {
             self.reader.check_held(self.last_batch);
         }
@@ -356,6 +354,7 @@ impl Drop for MessageStream {
         let QueueReader {
             queue,
             parts,
+            gate,
             ending,
             ..
         } = &mut self.reader;
@@ -363,7 +362,7 @@ impl Drop for MessageStream {
             end.on_drop(ending.number);
         }
         // A rebalance or a shutdown must not wait for this thread.
-        queue.in_flight().leave();
+        gate.close();
         if thread::panicking()
             && let Some(member) = &parts.member
         {

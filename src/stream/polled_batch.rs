@@ -111,7 +111,7 @@ impl PolledBatch {
             reader.rewind(&mem::take(&mut self.messages));
             reader.mark_returned();
         }
-        reader.mark_consumed();
+        reader.finish();
     }
 
     fn take(

@@ -12,6 +12,7 @@ use crate::stream::demand::Wait;
 use crate::stream::message::Message;
 use crate::stream::message_stream::MessageStream;
 use crate::stream::polled_batch::{BatchStep, PolledBatch};
+use crate::stream::stream_gate::GateGuard;
 use crate::stream::stream_parts::StreamParts;
 use crate::sync;
 
@@ -86,8 +87,13 @@ impl PolledStream {
             return Poll::Pending;
         }
         self.left = 0;
+        // The caller may cancel a pending call, and a rebalance must not wait for its next one.
+        let gate = self.stream.reader.gate.guard();
         let wait = match self.batch.collect(&mut self.stream, limits, called)? {
-            BatchStep::Ready(batch) => return Poll::Ready(Ok(batch)),
+            BatchStep::Ready(batch) => {
+                gate.keep_open();
+                return Poll::Ready(Ok(batch));
+            }
             BatchStep::Pending(wait) => wait,
         };
         if self.batch.is_empty() {
@@ -95,7 +101,6 @@ impl PolledStream {
         }
         let check = &mut self.stream.reader.next_check;
         *check = wait.deadline().into_iter().chain(*check).min();
-        self.leave();
         self.wake_when_ready(task);
         Poll::Pending
     }
@@ -111,8 +116,10 @@ impl PolledStream {
 
     /// Consumes the returned messages, and returns the blocking call that commits them.
     ///
-    /// A rebalance waits until [`leave`](Self::leave), as it does for the commit of a blocking stream.
-    pub(crate) fn begin_commit(&mut self) -> impl FnOnce() -> Result<Offsets, Error> + use<> {
+    /// A rebalance waits until the guard is dropped, as it does for the commit of a blocking stream.
+    pub(crate) fn begin_commit(
+        &mut self,
+    ) -> (impl FnOnce() -> Result<Offsets, Error> + use<>, GateGuard) {
         let reader = &mut self.stream.reader;
         // Otherwise a cancelled call has consumed them, and the application has not received its batch.
         if self.batch.is_empty() {
@@ -124,17 +131,17 @@ impl PolledStream {
             ..reader.parts.clone()
         };
         let (queue, number) = (Arc::clone(&reader.queue), reader.ending.number);
-        move || parts.commit(&queue, number)
+        (move || parts.commit(&queue, number), reader.gate.guard())
     }
 
-    /// Lets a rebalance or a shutdown continue without the last message, unless that needs an acknowledgement.
-    pub(crate) fn leave(&self) {
-        self.stream.reader.queue.in_flight().leave();
+    /// Lets a shutdown continue without the last message, which a task that waits for it cannot consume.
+    pub(crate) fn begin_shutdown(&self) {
+        self.stream.reader.gate.close();
     }
 
     /// Returns the stream for its drop in another thread.
     pub(crate) fn into_dropped(self) -> MessageStream {
-        self.leave();
+        self.begin_shutdown();
         let reader = &self.stream.reader;
         let is_last = reader.parts.member.as_ref().map(Arc::strong_count) == Some(1);
         if is_last || thread::panicking() {
@@ -150,7 +157,6 @@ impl PolledStream {
         (self.left, self.turn_began) = (TURN_ITEMS, None);
         // The caller may cancel the call, and a rebalance must not wait for its next one.
         self.batch.put_back(&mut self.stream.reader);
-        self.leave();
         task.wake_by_ref();
     }
 

@@ -59,6 +59,12 @@ impl QueueReader {
         self.handed_out.mark_consumed(self.current.as_ref());
     }
 
+    /// Consumes all returned messages, so that a rebalance or a shutdown need not wait for them.
+    pub(super) fn finish(&mut self) {
+        self.mark_consumed();
+        self.gate.close();
+    }
+
     /// Moves the positions after the entries that polls have collected.
     pub(super) fn mark_returned(&self) {
         self.handed_out.mark_returned(self.current.as_ref());
@@ -125,9 +131,10 @@ impl QueueReader {
         demand: &mut Demand,
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> Result<Option<usize>, StreamError> {
+        let gate = self.gate.guard();
         let filled = self.take_first(demand, visit);
-        if demand.handover == Handover::Ack || !matches!(filled, Ok(Some(1..))) {
-            self.queue.in_flight().leave();
+        if demand.handover != Handover::Ack && matches!(filled, Ok(Some(1..))) {
+            gate.keep_open();
         }
         filled
     }
@@ -297,8 +304,7 @@ impl QueueReader {
         if handover == Handover::Collect {
             self.mark_returned();
         }
-        self.mark_consumed();
-        self.queue.in_flight().leave();
+        self.finish();
         let check_acks = |ending: &EndState| self.gate.check_acks(ending, &self.parts);
         match self.ending.check(&self.parts, check_acks)? {
             Some(check) => self.wait_until(check, wait, |it, end| it.open_next(end, handover)),
@@ -424,9 +430,8 @@ impl QueueReader {
         }
         self.mark_returned();
         if handover.consumes() {
-            self.mark_consumed();
+            self.finish();
             self.gate.on_return();
-            self.queue.in_flight().leave();
         }
     }
 }

@@ -34,6 +34,25 @@ pub(super) enum Admission {
     Ended,
 }
 
+/// Closes the gate when it is dropped, so that no error, panic or cancellation leaves it open.
+#[must_use]
+pub(crate) struct GateGuard(Option<Arc<ChunkQueue>>);
+
+impl GateGuard {
+    /// Leaves the gate open, because the application has messages that it has not consumed.
+    pub(super) fn keep_open(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for GateGuard {
+    fn drop(&mut self) {
+        if let Some(queue) = &self.0 {
+            queue.in_flight().leave();
+        }
+    }
+}
+
 impl StreamGate {
     pub(super) fn new(queue: &Arc<ChunkQueue>, parts: &StreamParts) -> Self {
         let reports = (parts.context.events.clone(), parts.closing.clone());
@@ -78,8 +97,18 @@ impl StreamGate {
     #[inline]
     pub(super) fn follow_thread(&self) {
         if self.thread != sync::thread_id() {
-            self.queue.in_flight().leave();
+            self.close();
         }
+    }
+
+    /// Returns a guard for a step after which the gate is closed.
+    pub(super) fn guard(&self) -> GateGuard {
+        GateGuard(Some(Arc::clone(&self.queue)))
+    }
+
+    /// Lets a rebalance or a shutdown continue without the last messages, unless they need an acknowledgement.
+    pub(super) fn close(&self) {
+        self.queue.in_flight().leave();
     }
 
     /// Records that the stream has returned a message, which ends a wait for acknowledgements.

@@ -95,7 +95,7 @@ impl<'a> Task<'a> {
 }
 
 fn commit(stream: &mut PolledStream) {
+    let (commit, _gate) = stream.begin_commit();
     // The commit fails after a shutdown.
-    let _ = stream.begin_commit()();
-    stream.leave();
+    let _ = commit();
 }
