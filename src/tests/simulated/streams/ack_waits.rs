@@ -17,6 +17,8 @@ fn a_job_that_holds_a_batch_warns_once_and_succeeds() {
             for part in [cause, "2 missing", "next_batch", "stop.wait.ms"] {
                 assert!(text.contains(part), "{text}");
             }
+            let slow = text.find("only slow").unwrap();
+            assert!(Some(slow) < text.find("batch"), "{text}");
             sleep(seconds(20));
             batch.iter().for_each(Message::ack);
             assert!(reader.join().unwrap());
