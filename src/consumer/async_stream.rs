@@ -117,6 +117,15 @@ impl AsyncMessageStream {
         .await
     }
 
+    /// Consumes the last batch except for `rest`, as [`MessageStream::put_back`] does.
+    ///
+    /// Call it before the next request, whose first poll consumes the whole batch.
+    pub fn put_back(&mut self, rest: &[Message]) {
+        if let Some(stream) = &mut self.stream {
+            stream.put_back(rest);
+        }
+    }
+
     /// Consumes everything that the stream has returned, and commits its partitions.
     ///
     /// After a cancelled call the messages are consumed, and the commit may still be stored.

@@ -134,6 +134,14 @@ impl PolledStream {
         (move || parts.commit(&queue, number), reader.gate.guard())
     }
 
+    /// As [`MessageStream::put_back`].
+    pub(crate) fn put_back(&mut self, rest: &[Message]) {
+        // Otherwise a cancelled call has consumed `rest`, and this one would consume what that has collected.
+        if self.batch.is_empty() {
+            self.stream.put_back(rest);
+        }
+    }
+
     /// Lets a shutdown continue without the last message, which a task that waits for it cannot consume.
     pub(crate) fn begin_shutdown(&self) {
         self.stream.reader.gate.close();

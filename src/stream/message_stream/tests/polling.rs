@@ -30,6 +30,32 @@ fn a_message_that_no_poll_has_returned_is_not_in_flight() {
 }
 
 #[test]
+fn put_back_consumes_only_the_beginning_of_a_batch() {
+    let harness = StreamHarness::new(0);
+    harness.fetch(plain(0..6), 6);
+    let mut task = Task::of(&harness);
+    assert_eq!(task.batch(up_to(4)), Poll::Ready(vec![0, 1, 2, 3]));
+    task.stream.put_back(&task.received[1..]);
+    assert_eq!(harness.info.consumed(), Some(1));
+    assert_eq!(harness.position().offset, 1);
+}
+
+#[test]
+fn put_back_consumes_nothing_of_a_cancelled_batch() {
+    let harness = StreamHarness::new(0);
+    harness.fetch(plain(0..2), 2);
+    let mut task = Task::of(&harness);
+    let limits = BatchLimits {
+        wait: Duration::MAX,
+        fill: true,
+        ..up_to(4)
+    };
+    assert_eq!(task.batch(limits), Poll::Pending);
+    task.stream.put_back(&[]);
+    assert_eq!(harness.info.consumed(), Some(0));
+}
+
+#[test]
 fn a_backlog_yields_to_other_tasks() {
     alone(|| {
         let harness = StreamHarness::new(0);
