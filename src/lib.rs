@@ -15,6 +15,7 @@
 //! ```
 //!
 //! A message is consumed when its thread asks the stream for the next one, so a crash repeats messages.
+//! [`process_batch`](MessageStream::process_batch) instead consumes a batch only if its handler succeeds.
 //! Messages that other threads or async tasks process need `consumed.on=ack` and [`Message::ack`].
 //! The [`manual`] lists [when a message can be lost or repeated](manual::compatibility).
 //!
@@ -36,6 +37,7 @@
 //! | read with one thread | [`create_message_stream`](ConsumerConnector::create_message_stream) |
 //! | read with several threads | [`create_message_streams`](ConsumerConnector::create_message_streams) |
 //! | read in an async program | `AsyncMessageStream` |
+//! | store batches, and repeat one that fails | [`process_batch`](MessageStream::process_batch) |
 //! | read batches | [`next_batch`](MessageStream::next_batch) |
 //! | read to the end of the topic and stop | [`stop_at_end`](ConsumerConfigBuilder::stop_at_end), [`StreamError::Incomplete`] |
 //! | read a time window or exact offsets | [`stop_at_time`](ConsumerConfigBuilder::stop_at_time), [`create_message_streams_for_ranges`](ConsumerConnector::create_message_streams_for_ranges) |

@@ -253,7 +253,7 @@ keys! {
 
         /// Maximum number of messages in a batch, unless `BatchLimits` sets one.
         ///
-        /// Limits `next_batch` and `visit_batch`, but not `next`. The later Java consumer has the same key (KIP-41).
+        /// Limits each call for a batch, but not `next`. The later Java consumer has the same key (KIP-41).
         max_poll_records("max.poll.records"): usize = "500", at_least(1);
     }
 

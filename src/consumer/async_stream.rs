@@ -4,7 +4,7 @@ use std::any::Any;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 use std::{fmt, mem, thread};
 
@@ -19,7 +19,7 @@ use crate::consumer::member_owner::MemberOwner;
 use crate::consumer::topics::Topics;
 use crate::error::{Error, StreamError};
 use crate::offsets::Offsets;
-use crate::stream::{BatchLimits, Message, MessageStream, PolledStream};
+use crate::stream::{BatchLimits, BatchPoll, Message, MessageStream, PolledStream};
 use crate::sync;
 
 /// A [`MessageStream`] for async programs, on any runtime.
@@ -39,7 +39,7 @@ use crate::sync;
 ///
 /// By default a message is consumed when the stream is polled for the next one. So concurrent handlers, as with
 /// `spawn` or `buffer_unordered`, need `consumed.on=ack` and [`Message::ack`]. Batches need
-/// [`next_batch`](Self::next_batch) instead of a `Vec` or `chunks_timeout`.
+/// [`process_batch`](Self::process_batch) instead of a `Vec` or `chunks_timeout`.
 ///
 /// Any `MessageStream` converts into this type with `From`. A poll never waits, but it decompresses messages.
 ///
@@ -101,20 +101,49 @@ impl AsyncMessageStream {
         &mut self,
         limits: impl Into<BatchLimits>,
     ) -> Result<Option<Vec<Message>>, StreamError> {
-        let (limits, called) = (limits.into(), sync::now());
-        poll_fn(|context| {
-            let Some(stream) = &mut self.stream else {
-                return Poll::Ready(Ok(None));
-            };
-            let polled = stream.poll_batch(limits, called, context.waker());
-            if polled.is_pending()
-                && let Some(due) = stream.due()
-            {
-                self.set_alarm(due, context);
-            }
-            polled
-        })
-        .await
+        self.await_batch(limits.into(), PolledStream::poll_batch)
+            .await
+    }
+
+    /// Passes a batch to `handler`, and consumes it only if that returns `Ok`.
+    ///
+    /// The rules of [`MessageStream::process_batch`] apply. A call that is cancelled during `handler` counts as a
+    /// failure, so its batch is delivered again.
+    ///
+    /// `handler` is an async function or an async closure, which can borrow its state: write `async |rows| ..`, and
+    /// not `|rows| async { .. }`.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # use kafka_zk_consumer::{AsyncMessageStream, Message};
+    /// # type Failure = Box<dyn std::error::Error + Send + Sync>;
+    /// # struct Database;
+    /// # impl Database { async fn insert(&mut self, _: &[Message]) -> Result<(), Failure> { Ok(()) } }
+    /// # async fn run(mut stream: AsyncMessageStream, mut database: Database) -> Result<(), Failure> {
+    /// let wait = Duration::from_secs(1);
+    /// while stream.process_batch(wait, async |rows| database.insert(rows).await).await?.is_some() {}
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`MessageStream::process_batch`].
+    pub async fn process_batch<E: From<StreamError>>(
+        &mut self,
+        limits: impl Into<BatchLimits>,
+        handler: impl AsyncFnOnce(&[Message]) -> Result<(), E>,
+    ) -> Result<Option<usize>, E> {
+        let batch = self
+            .await_batch(limits.into(), PolledStream::poll_unprocessed)
+            .await;
+        let Some(batch) = batch? else {
+            return Ok(None);
+        };
+        let Some(lent) = self.stream.as_mut().and_then(|it| it.lend(batch)) else {
+            return Ok(Some(0));
+        };
+        handler(lent.messages()).await?;
+        Ok(Some(lent.consume()))
     }
 
     /// Consumes the last batch except for `rest`, as [`MessageStream::put_back`] does.
@@ -155,6 +184,28 @@ impl AsyncMessageStream {
     /// `owned_partitions` block only in a job that had nothing to do, which they make join its group.
     pub fn connector(&self) -> &ConsumerConnector {
         &self.connector
+    }
+
+    /// Repeats `poll` until it returns a batch.
+    async fn await_batch(
+        &mut self,
+        limits: BatchLimits,
+        poll: fn(&mut PolledStream, BatchLimits, Instant, &Waker) -> BatchPoll,
+    ) -> Result<Option<Vec<Message>>, StreamError> {
+        let called = sync::now();
+        poll_fn(|context| {
+            let Some(stream) = &mut self.stream else {
+                return Poll::Ready(Ok(None));
+            };
+            let polled = poll(stream, limits, called, context.waker());
+            if polled.is_pending()
+                && let Some(due) = stream.due()
+            {
+                self.set_alarm(due, context);
+            }
+            polled
+        })
+        .await
     }
 
     /// Wakes the task at `due` at the latest.

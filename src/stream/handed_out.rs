@@ -1,9 +1,11 @@
 //! Tracks returned messages that are not consumed yet.
 
+use std::mem;
 use std::sync::Arc;
 
 use crate::queue::PartitionTopicInfo;
 use crate::stream::chunk_reader::ChunkReader;
+use crate::stream::message::Message;
 
 /// The next offsets after returned messages that are not consumed yet.
 #[derive(Debug, Default)]
@@ -12,6 +14,10 @@ pub(crate) struct HandedOut {
     present: Option<i64>,
     /// Earlier chunks and repositions with their epochs and offsets, in order.
     before: Vec<(Arc<PartitionTopicInfo>, u64, i64)>,
+    /// The batch of `process_batch`, until its handler succeeds. Its offsets are in `before`.
+    ///
+    /// Any other call fetches it again instead of consuming it, so not even a forgotten future can lose it.
+    pub(super) unprocessed: Vec<Message>,
 }
 
 impl HandedOut {
@@ -34,8 +40,33 @@ impl HandedOut {
         }
     }
 
+    /// Keeps the last `batch` from being consumed.
+    pub(crate) fn withhold(&mut self, batch: Vec<Message>, present: Option<&ChunkReader>) {
+        present.into_iter().for_each(|chunk| self.leave(chunk));
+        // `mark_consumed` checks only this list, because it runs for each message.
+        debug_assert!(!self.before.is_empty(), "a batch has no offsets");
+        self.unprocessed = batch;
+    }
+
+    /// Fetches each unprocessed message and each of `rest` again, with the later messages of its partition.
+    ///
+    /// Consumes the earlier ones there.
+    pub(crate) fn rewind(&mut self, rest: &[Message], present: Option<&ChunkReader>) {
+        present.into_iter().for_each(|chunk| self.leave(chunk));
+        for message in mem::take(&mut self.unprocessed).iter().chain(rest) {
+            let (info, epoch) = message.origin();
+            if self.forget(info, epoch) {
+                // A message of an earlier batch must not move the consumed offset back.
+                let consumed = info.update(|state| state.stream_view().consumed);
+                let offset = message.offset().max(consumed.unwrap_or(0));
+                info.mark_consumed(offset, epoch);
+                info.update(|state| state.rewind(Some(offset), epoch));
+            }
+        }
+    }
+
     /// Forgets the offsets of a partition and epoch, except in the current chunk. Returns whether there were any.
-    pub(crate) fn forget(&mut self, info: &Arc<PartitionTopicInfo>, epoch: u64) -> bool {
+    fn forget(&mut self, info: &Arc<PartitionTopicInfo>, epoch: u64) -> bool {
         let count = self.before.len();
         self.before
             .retain(|(of, at, _)| !(Arc::ptr_eq(of, info) && *at == epoch));
@@ -52,7 +83,7 @@ impl HandedOut {
         }
     }
 
-    /// Marks all returned messages as consumed.
+    /// Marks all returned messages as consumed, except for unprocessed ones.
     #[inline]
     pub(crate) fn mark_consumed(&mut self, present: Option<&ChunkReader>) {
         // This runs for each message, but the list is filled only once per chunk.
@@ -66,6 +97,7 @@ impl HandedOut {
 
     #[cold]
     fn mark_earlier_chunks(&mut self) {
+        self.rewind(&[], None);
         for (info, epoch, next) in self.before.drain(..) {
             info.mark_consumed(next, epoch);
         }

@@ -231,7 +231,6 @@ impl Message {
     }
 
     /// Returns whether no seek, pause or rebalance holds the message back.
-    #[cfg(feature = "async")]
     pub(crate) fn is_current(&self) -> bool {
         self.buffer.info.is_current(self.buffer.epoch)
     }

@@ -12,8 +12,9 @@ use crate::protocol::RawMessage;
 use crate::queue::ChunkQueue;
 use crate::stats::CounterShare;
 use crate::stream::batch_limits::BatchLimits;
-use crate::stream::demand::{Demand, Wait};
+use crate::stream::demand::{Demand, Handover, Wait};
 use crate::stream::lender::Stop;
+use crate::stream::lent_batch::LentBatch;
 use crate::stream::message::Message;
 use crate::stream::queue_reader::QueueReader;
 use crate::stream::stream_parts::StreamParts;
@@ -32,7 +33,7 @@ use crate::sync;
 /// stream or calls its [`commit`](Self::commit). Other messages are delivered again after a crash, a rebalance or a
 /// shutdown. With `consumed.on=return`, a message counts as soon as it is returned, as in Kafka 0.8. Messages
 /// for other threads or async tasks need `consumed.on=ack`, and count once they are [acknowledged](Message::ack).
-/// For batches use [`next_batch`](Self::next_batch); collecting messages causes [`Event::ConsumedMessagesHeld`].
+/// For batches use [`process_batch`](Self::process_batch); collecting messages causes [`Event::ConsumedMessagesHeld`].
 ///
 /// An async program converts the stream into an `AsyncMessageStream`.
 pub struct MessageStream {
@@ -130,7 +131,8 @@ impl MessageStream {
     /// Returns `None` after the shutdown, and at the end of a job.
     /// If there are none, waits for the first one, and returns an empty batch when the time is over.
     /// [`BatchLimits`] sets other limits, or waits for a full batch. The whole batch counts as consumed when the
-    /// application requests more or calls [`commit`](Self::commit).
+    /// application requests more or calls [`commit`](Self::commit), even if it has failed to store the batch.
+    /// [`process_batch`](Self::process_batch) consumes a batch only after a success.
     ///
     /// A [`seek`](crate::ConsumerConnector::seek) by another thread ends the batch, and removes the messages of that
     /// partition from it. With `consumed.on=return` they stay, because they count as consumed already.
@@ -156,25 +158,57 @@ impl MessageStream {
         &mut self,
         limits: impl Into<BatchLimits>,
     ) -> Result<Option<Vec<Message>>, StreamError> {
+        self.take_batch(limits.into(), self.reader.handover)
+    }
+
+    /// Passes a batch to `handler`, and consumes it only if that returns `Ok`.
+    ///
+    /// Waits for the batch as [`next_batch`](Self::next_batch) does, and returns its size. Returns 0 without calling
+    /// `handler` if no message arrives in time, and `None` after the shutdown or at the end of a job.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # use kafka_zk_consumer::{Message, MessageStream};
+    /// # type Failure = Box<dyn std::error::Error>;
+    /// # fn store(_: &[Message]) -> Result<(), Failure> { Ok(()) }
+    /// # fn run(mut stream: MessageStream) -> Result<(), Failure> {
+    /// while stream.process_batch(Duration::from_secs(1), |rows| store(rows))?.is_some() {}
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// After `Ok` the batch is consumed at once, so the next automatic commit or the shutdown covers it. With manual
+    /// commits, call [`commit`](Self::commit) after each batch.
+    ///
+    /// After an error or a panic, no commit, rebalance, shutdown or end of a job covers the batch, and the next call
+    /// passes it to its handler again. Its messages are fetched again, and can come in other batches, if that call
+    /// has smaller limits, if the stream has an error to report, or after a pause, a rebalance or another call of the
+    /// stream. A [`seek`](crate::ConsumerConnector::seek) still moves its partition, also from within `handler`.
+    ///
+    /// `consumed.on` does not change these rules, and [`Message::ack`] is not needed. So `handler` must finish all
+    /// its work before it returns. A rebalance or a shutdown waits up to `drain.timeout.ms` for it, and after that the
+    /// next owner repeats the batch.
+    ///
+    /// # Errors
+    /// The error of `handler`, or one of [`next_batch`](Self::next_batch).
+    pub fn process_batch<E: From<StreamError>>(
+        &mut self,
+        limits: impl Into<BatchLimits>,
+        handler: impl FnOnce(&[Message]) -> Result<(), E>,
+    ) -> Result<Option<usize>, E> {
         let limits = limits.into();
-        let mut demand = Demand::new(Wait::within(limits.wait), limits.fill, self.reader.handover);
-        loop {
-            let mut batch = Vec::new();
-            // Builds the message in place. `push` would copy fields that were just written, which stalls the CPU.
-            let visit = |lent: &mut Message, raw| {
-                batch.extend(iter::once_with(|| lent.at(raw)));
-                true
-            };
-            let visited = self.visit_within(limits, &mut demand, visit)?;
-            if batch.is_empty() {
-                return Ok(visited.map(|_| batch));
-            }
-            self.reader.remove_outdated(&mut batch, &demand);
-            if !batch.is_empty() {
-                self.count_batch(&batch);
-                return Ok(Some(batch));
-            }
-        }
+        let batch = match self.take_failed(limits) {
+            None => self.take_batch(limits, Handover::Next)?,
+            failed => failed,
+        };
+        let Some(batch) = batch else {
+            return Ok(None);
+        };
+        let Some(lent) = LentBatch::new(&mut self.reader, batch) else {
+            return Ok(Some(0));
+        };
+        handler(lent.messages())?;
+        Ok(Some(lent.consume()))
     }
 
     /// Consumes the last batch except for `rest`, whose messages are delivered again.
@@ -260,6 +294,43 @@ impl MessageStream {
     pub(super) fn count_batch(&mut self, batch: &[Message]) {
         self.returned.add(batch.len());
         self.last_batch = batch.len();
+    }
+
+    /// Takes the batch of a failed handler, if it still applies and is within `limits`.
+    pub(super) fn take_failed(&mut self, limits: BatchLimits) -> Option<Vec<Message>> {
+        let most = self.most_messages(limits);
+        let batch = self.reader.take_failed(|batch| {
+            // The last message may exceed the limit.
+            let sizes = batch.iter().rev().skip(1).map(|it| it.raw().size());
+            batch.len() <= most && sizes.sum::<usize>() < limits.bytes.max(1)
+        })?;
+        self.count_batch(&batch);
+        Some(batch)
+    }
+
+    fn take_batch(
+        &mut self,
+        limits: BatchLimits,
+        handover: Handover,
+    ) -> Result<Option<Vec<Message>>, StreamError> {
+        let mut demand = Demand::new(Wait::within(limits.wait), limits.fill, handover);
+        loop {
+            let mut batch = Vec::new();
+            // Builds the message in place. `push` would copy fields that were just written, which stalls the CPU.
+            let visit = |lent: &mut Message, raw| {
+                batch.extend(iter::once_with(|| lent.at(raw)));
+                true
+            };
+            let visited = self.visit_within(limits, &mut demand, visit)?;
+            if batch.is_empty() {
+                return Ok(visited.map(|_| batch));
+            }
+            self.reader.remove_outdated(&mut batch, &demand);
+            if !batch.is_empty() {
+                self.count_batch(&batch);
+                return Ok(Some(batch));
+            }
+        }
     }
 
     /// Passes messages to `visit` until it returns `false` or reaches a limit.

@@ -22,6 +22,7 @@
 //! - `demand`: how much a call still takes, how long it waits, and when its messages are consumed
 //! - `deferred`: reports bad messages, after the messages before them
 //! - `handed_out`: messages that were returned but not consumed
+//! - `lent_batch`: a batch that is consumed only if its handler succeeds
 //! - `drain`: waits for such messages, in a rebalance or shutdown
 //! - `held_messages`: warns of messages that are consumed but not dropped
 //! - `end_state`: ends a stream, at the end of its job or at the shutdown
@@ -41,6 +42,7 @@ mod handed_out;
 mod held_messages;
 mod later_ranges;
 mod lender;
+mod lent_batch;
 mod message;
 mod message_stream;
 #[cfg(feature = "async")]
@@ -58,7 +60,7 @@ pub(crate) use drain::Drain;
 pub use message::{Acker, Message};
 pub use message_stream::MessageStream;
 #[cfg(feature = "async")]
-pub(crate) use polled_stream::PolledStream;
+pub(crate) use polled_stream::{BatchPoll, PolledStream};
 pub(crate) use stream_end::{StreamEnd, Verdict};
 pub(crate) use stream_parts::{StreamOwner, StreamParts};
 pub(crate) use stream_queues::StreamQueues;

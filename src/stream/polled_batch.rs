@@ -51,12 +51,13 @@ impl PolledBatch {
         self.messages.is_empty()
     }
 
-    /// Adds the queued messages, for a call that began at `called`.
+    /// Adds the queued messages, for a call that began at `called`. `handover` applies to the complete batch.
     pub(super) fn collect(
         &mut self,
         stream: &mut MessageStream,
         limits: BatchLimits,
         called: Instant,
+        handover: Handover,
     ) -> Result<BatchStep, StreamError> {
         let most = stream.most_messages(limits);
         if most > 0 && self.exceeds(most, limits.bytes) {
@@ -75,7 +76,10 @@ impl PolledBatch {
             }
             let reader = &mut stream.reader;
             // Without any room, the stream waits at its gate.
-            let most = most.min(reader.queue.in_flight().room().max(1));
+            let most = match handover {
+                Handover::Ack => most.min(reader.queue.in_flight().room().max(1)),
+                _ => most,
+            };
             match self.take(reader, most, limits.bytes) {
                 Ok(None) => return Ok(BatchStep::Ready(None)),
                 Ok(Some(_)) | Err(StreamError::Timeout) => {}
@@ -97,7 +101,7 @@ impl PolledBatch {
             if batch.is_empty() {
                 return Ok(BatchStep::Ready(Some(batch)));
             }
-            reader.hand_out(&mut batch, reader.handover);
+            reader.hand_out(&mut batch, handover);
             if !batch.is_empty() {
                 stream.count_batch(&batch);
                 return Ok(BatchStep::Ready(Some(batch)));
@@ -111,7 +115,7 @@ impl PolledBatch {
             reader.rewind(&mem::take(&mut self.messages));
             reader.mark_returned();
         }
-        reader.finish();
+        reader.mark_consumed();
     }
 
     fn take(

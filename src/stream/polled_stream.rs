@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use crate::error::{Error, StreamError};
 use crate::offsets::Offsets;
 use crate::stream::batch_limits::BatchLimits;
-use crate::stream::demand::Wait;
+use crate::stream::demand::{Handover, Wait};
+use crate::stream::lent_batch::LentBatch;
 use crate::stream::message::Message;
 use crate::stream::message_stream::MessageStream;
 use crate::stream::polled_batch::{BatchStep, PolledBatch};
@@ -21,6 +22,9 @@ const TURN_ITEMS: u32 = 128;
 
 /// The time after which a turn ends at the next chunk or compressed message, whose unpacking can be slow.
 const TURN_TIME: Duration = Duration::from_millis(1);
+
+/// The result of a poll for a batch.
+pub(crate) type BatchPoll = Poll<Result<Option<Vec<Message>>, StreamError>>;
 
 /// A [`MessageStream`] that registers a waker instead of waiting.
 ///
@@ -80,7 +84,43 @@ impl PolledStream {
         limits: BatchLimits,
         called: Instant,
         task: &Waker,
-    ) -> Poll<Result<Option<Vec<Message>>, StreamError>> {
+    ) -> BatchPoll {
+        self.collect(limits, called, task, self.stream.reader.handover)
+    }
+
+    /// As [`poll_batch`](Self::poll_batch), for `process_batch`. [`lend`](Self::lend) must follow at once.
+    pub(crate) fn poll_unprocessed(
+        &mut self,
+        limits: BatchLimits,
+        called: Instant,
+        task: &Waker,
+    ) -> BatchPoll {
+        if !self.stream.reader.handed_out.unprocessed.is_empty() {
+            // A handler that fails without waiting must not starve the other tasks.
+            if self.left == 0 {
+                self.yield_turn(task);
+                return Poll::Pending;
+            }
+            if let Some(batch) = self.stream.take_failed(limits) {
+                self.left = 0;
+                return Poll::Ready(Ok(Some(batch)));
+            }
+        }
+        self.collect(limits, called, task, Handover::Next)
+    }
+
+    /// Lends the result of [`poll_unprocessed`](Self::poll_unprocessed) to a handler. `None` if it is empty.
+    pub(crate) fn lend(&mut self, batch: Vec<Message>) -> Option<LentBatch<'_>> {
+        LentBatch::new(&mut self.stream.reader, batch)
+    }
+
+    fn collect(
+        &mut self,
+        limits: BatchLimits,
+        called: Instant,
+        task: &Waker,
+        handover: Handover,
+    ) -> BatchPoll {
         self.timeout = None;
         if self.left == 0 && self.batch.is_empty() {
             self.end_turn(task);
@@ -89,7 +129,10 @@ impl PolledStream {
         self.left = 0;
         // The caller may cancel a pending call, and a rebalance must not wait for its next one.
         let gate = self.stream.reader.gate.guard();
-        let wait = match self.batch.collect(&mut self.stream, limits, called)? {
+        let wait = match self
+            .batch
+            .collect(&mut self.stream, limits, called, handover)?
+        {
             BatchStep::Ready(batch) => {
                 gate.keep_open();
                 return Poll::Ready(Ok(batch));
@@ -159,12 +202,18 @@ impl PolledStream {
         self.stream
     }
 
-    /// Ends the turn, and continues after the other tasks.
+    /// Consumes the returned messages, and ends the turn.
     #[cold]
     fn end_turn(&mut self, task: &Waker) {
+        self.batch.put_back(&mut self.stream.reader);
+        self.yield_turn(task);
+    }
+
+    /// Continues after the other tasks.
+    fn yield_turn(&mut self, task: &Waker) {
         (self.left, self.turn_began) = (TURN_ITEMS, None);
         // The caller may cancel the call, and a rebalance must not wait for its next one.
-        self.batch.put_back(&mut self.stream.reader);
+        self.stream.reader.gate.close();
         task.wake_by_ref();
     }
 

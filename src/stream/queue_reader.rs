@@ -1,6 +1,7 @@
 //! Takes the entries from a stream's queue, and passes their messages to a visitor.
 
 use std::collections::HashMap;
+use std::mem;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use std::time::Instant;
@@ -27,7 +28,7 @@ pub(super) struct QueueReader {
     /// A copy of `consumed.on`, because each message needs it.
     pub(super) handover: Handover,
     pub(super) current: Option<ChunkReader>,
-    handed_out: HandedOut,
+    pub(super) handed_out: HandedOut,
     pub(super) held: HeldMessages,
     deferred: Option<Deferred>,
     pub(super) gate: StreamGate,
@@ -82,19 +83,22 @@ impl QueueReader {
 
     /// Fetches each of `rest` again, with the later messages of its partition. Consumes the earlier ones there.
     pub(super) fn rewind(&mut self, rest: &[Message]) {
-        if let Some(chunk) = &self.current {
-            self.handed_out.leave(chunk);
+        self.handed_out.rewind(rest, self.current.as_ref());
+    }
+
+    /// Takes the batch of a failed handler. `None` if it no longer `fits` or applies, so that it is fetched again.
+    pub(super) fn take_failed(
+        &mut self,
+        fits: impl FnOnce(&[Message]) -> bool,
+    ) -> Option<Vec<Message>> {
+        if self.handed_out.unprocessed.is_empty() {
+            return None;
         }
-        for message in rest {
-            let (info, epoch) = message.origin();
-            if self.handed_out.forget(info, epoch) {
-                // A message of an earlier batch must not move the consumed offset back.
-                let consumed = info.update(|state| state.stream_view().consumed);
-                let offset = message.offset().max(consumed.unwrap_or(0));
-                info.mark_consumed(offset, epoch);
-                info.update(|state| state.rewind(Some(offset), epoch));
-            }
-        }
+        // First in flight and then checked, or a rebalance could miss messages that are returned.
+        let is_open = self.pass_gate(Wait::Not, Handover::Next).is_ok() && self.deferred.is_none();
+        let batch = &mut self.handed_out.unprocessed;
+        let applies = is_open && self.parts.has_lease() && batch.iter().all(Message::is_current);
+        (applies && fits(batch)).then(|| mem::take(batch))
     }
 
     /// Returns the message that the last visit left.
@@ -331,9 +335,7 @@ impl QueueReader {
             QueueEntry::Messages(chunk) => {
                 let offers = Arc::clone(&self.parts.offers);
                 self.current = Some(ChunkReader::new(chunk, self.unpacked_limit(), offers));
-                // In a resumed process, the stream can run before the thread that revokes the partitions.
-                let session = self.parts.committer.owned().session;
-                if !session.is_none_or(&*self.parts.is_leased) {
+                if !self.parts.has_lease() {
                     self.deferred = Some(Deferred::Again);
                 }
             }

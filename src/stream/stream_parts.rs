@@ -35,6 +35,14 @@ pub(crate) struct StreamParts {
 }
 
 impl StreamParts {
+    /// Whether no other member can own the partitions.
+    ///
+    /// In a resumed process, a stream can run before the thread that revokes them.
+    pub(super) fn has_lease(&self) -> bool {
+        let session = self.committer.owned().session;
+        session.is_none_or(&*self.is_leased)
+    }
+
     /// Commits the partitions of the stream with this queue and number.
     pub(super) fn commit(&self, queue: &Arc<ChunkQueue>, number: usize) -> Result<Offsets, Error> {
         let attempts = self.context.config.commit_attempts();

@@ -37,6 +37,7 @@ mod held;
 mod panics;
 #[cfg(feature = "async")]
 mod polling;
+mod processing;
 mod putting_back;
 mod unpacking;
 

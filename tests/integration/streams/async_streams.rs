@@ -1,5 +1,6 @@
 //! Async streams on several runtimes, while nothing fails.
 
+use std::cell::Cell;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -72,6 +73,53 @@ async fn only_a_finished_batch_is_committed() {
     });
     task.await.unwrap();
     assert_eq!(stored(&cluster, 0), Some(3));
+}
+
+#[tokio::test]
+async fn a_cancelled_or_forgotten_handler_consumes_nothing() {
+    for mode in [ConsumedOn::Next, ConsumedOn::Return, ConsumedOn::Ack] {
+        let cluster = cluster_with_orders(1, 5);
+        let mut stream = join(settings(&cluster).consumed_on(mode).stop_at_end(true)).await;
+        for (forgets, commits) in [(false, false), (true, false), (false, true), (true, true)] {
+            let has_begun = Cell::new(false);
+            let mut call = Box::pin(stream.process_batch(Duration::MAX, async |_| {
+                has_begun.set(true);
+                std::future::pending::<Result<(), StreamError>>().await
+            }));
+            while !has_begun.get() {
+                assert!(poll_once(&mut call).await.is_none());
+                tokio::task::yield_now().await;
+            }
+            if forgets {
+                std::mem::forget(call);
+            } else {
+                drop(call);
+            }
+            if commits {
+                stream.commit().await.unwrap();
+                assert_eq!(stored(&cluster, 0).unwrap_or(0), 0);
+            }
+        }
+        // The handler borrows its state, and the loop is `Send`.
+        let task = tokio::spawn(async move {
+            let mut offsets = Vec::new();
+            while stream
+                .process_batch(Duration::MAX, async |rows| store(&mut offsets, rows).await)
+                .await?
+                .is_some()
+            {}
+            stream.shutdown().await;
+            Ok::<_, StreamError>(offsets)
+        });
+        assert_eq!(task.await.unwrap().unwrap(), [0, 1, 2, 3, 4]);
+        assert_eq!(stored(&cluster, 0), Some(5));
+    }
+}
+
+async fn store(offsets: &mut Vec<i64>, rows: &[Message]) -> Result<(), StreamError> {
+    tokio::task::yield_now().await;
+    offsets.extend(rows.iter().map(Message::offset));
+    Ok(())
 }
 
 #[tokio::test]

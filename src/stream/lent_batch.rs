@@ -1,0 +1,42 @@
+//! Lends a batch to the handler of `process_batch`.
+
+use crate::stream::demand::Handover;
+use crate::stream::message::Message;
+use crate::stream::queue_reader::QueueReader;
+use crate::stream::stream_gate::GateGuard;
+
+/// A batch that only [`consume`](Self::consume) consumes. After a drop or a leak, the stream delivers it again.
+pub(crate) struct LentBatch<'a> {
+    reader: &'a mut QueueReader,
+    /// A rebalance waits for the handler.
+    gate: GateGuard,
+}
+
+impl<'a> LentBatch<'a> {
+    /// Lends the `batch` that `reader` has just taken with [`Handover::Next`]. `None` if it is empty.
+    pub(super) fn new(reader: &'a mut QueueReader, batch: Vec<Message>) -> Option<Self> {
+        if batch.is_empty() {
+            return None;
+        }
+        reader.handed_out.withhold(batch, reader.current.as_ref());
+        reader.gate.on_return();
+        let gate = reader.gate.guard();
+        Some(Self { reader, gate })
+    }
+
+    pub(crate) fn messages(&self) -> &[Message] {
+        &self.reader.handed_out.unprocessed
+    }
+
+    /// Consumes the batch, and returns its size.
+    pub(crate) fn consume(self) -> usize {
+        let (count, reader) = (self.messages().len(), self.reader);
+        reader.handed_out.unprocessed = Vec::new();
+        reader.mark_consumed();
+        // A rebalance must wait for the manual commit that follows, or the next owner would repeat the batch.
+        if reader.handover == Handover::Next && !reader.parts.commits_automatically {
+            self.gate.keep_open();
+        }
+        count
+    }
+}
