@@ -323,6 +323,13 @@ impl Book {
         }
     }
 
+    /// Records that the handler of a message has failed.
+    pub(super) fn fail(&mut self, offset: i64, id: u32) {
+        if let Some(line) = self.line(offset, id) {
+            line.duty = Duty::Owed;
+        }
+    }
+
     /// Records the report of a bad message, which the application may give up.
     pub(super) fn give_up(&mut self, offset: i64) -> Checked {
         if self.is_stale {

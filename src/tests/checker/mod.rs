@@ -16,12 +16,13 @@
 //! | epoch | a commit stores the leader epoch of the message before its offset, or none |
 //! | origin | a commit stores a topic id, and a number of partitions that excludes an added one without an offset |
 //! | error | no valid message is reported as bad |
-//! | refetch | no queued message is dropped without a seek, a pause, a rebalance, a bad message or `next` after a cancelled batch |
+//! | refetch | no queued message is dropped without a seek, a pause, a rebalance, a bad message, a failed handler or `next` after a cancelled batch |
 //! | stall | when the faults end, every message arrives |
 //! | wake | no thread needs a timer to notice what another one has done, and no change waits for two fetches of an idle member |
 //! | leak | in the end, no bytes are in a queue, and no message is in flight |
 //!
 //! `Fetcher`, `MessageStream`, `PolledStream`, `Committer`, `Delivery`, `Job` and everything between them are real, including unpacking ahead.
+//! A handler of `process_batch` can fail, panic or be cancelled, and its messages then count as not delivered.
 //! The brokers, the offset store, the session and the leader finder are models.
 //! With origins, the rules also hold across an unclean election between two owners, in a topic that was created
 //! again, and in an added partition. `gap` and `repeat` are suspended until the member has the id of the new topic.

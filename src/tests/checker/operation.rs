@@ -36,6 +36,7 @@ pub(super) enum Op {
     Batch(usize, usize),
     FullBatch(usize, usize),
     Visit(usize, usize),
+    Process(usize, usize, Handler),
     StreamCommit(usize),
 
     /// Acknowledges the held message with this index.
@@ -55,6 +56,14 @@ pub(super) enum Op {
     Lease(bool),
     RefuseCommits(usize),
     FailListener,
+}
+
+/// How a handler of `process_batch` ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Handler {
+    Succeeds,
+    Fails,
+    Panics,
 }
 
 /// Returns a sequence. It lacks some kinds of operations, so that the others meet more often.
@@ -122,6 +131,7 @@ fn lead_to(point: Point, p: usize, random: &mut Random) -> Vec<Op> {
     match point {
         Point::Lookup if is_first => vec![wait, fetch(4), Op::Move(p)],
         Point::Response | Point::Part | Point::Lookup => vec![wait, fetch(4)],
+        Point::Visit if is_first => vec![fetch(2), wait, process(p, 4, random)],
         Point::Visit => vec![wait, Op::Visit(p, 4)],
         Point::Lease if is_first => {
             vec![fetch(1), fetch(1), Op::Next(p), wait, Op::FullBatch(p, 6)]
@@ -129,6 +139,15 @@ fn lead_to(point: Point, p: usize, random: &mut Random) -> Vec<Op> {
         Point::Commit if is_first => vec![wait, [Op::Commit, Op::Watch][random.below(2)]],
         Point::Lease | Point::Stop | Point::Listener | Point::Commit => vec![wait, Op::Rebalance],
     }
+}
+
+fn process(p: usize, count: usize, random: &mut Random) -> Op {
+    use Handler::*;
+    Op::Process(
+        p,
+        count,
+        [Succeeds, Succeeds, Fails, Panics][random.below(4)],
+    )
 }
 
 fn random_op(random: &mut Random, partitions: usize) -> Op {
@@ -142,7 +161,7 @@ fn random_op(random: &mut Random, partitions: usize) -> Op {
     let contents = [
         Messages, Messages, Messages, Messages, Bad, Bad, Committed, Aborted,
     ];
-    match random.below(66) {
+    match random.below(72) {
         0..5 => Op::WaitAt(points[random.below(points.len())]),
         5..8 => Op::Continue,
         8..13 => Op::Append(p, contents[random.below(contents.len())]),
@@ -174,6 +193,7 @@ fn random_op(random: &mut Random, partitions: usize) -> Op {
         59 => Op::Lease(count > 1),
         60 => Op::RefuseCommits(count),
         61 => Op::FailListener,
+        62..68 => process(p, 2 * count, random),
         _ => Op::Watch,
     }
 }

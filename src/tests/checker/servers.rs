@@ -37,7 +37,7 @@ pub(super) enum Point {
     Lookup,
     /// A stream opens a chunk, or a rebalance waits for messages in flight. Both check the lease.
     Lease,
-    /// `visit_batch` lends a message.
+    /// `visit_batch` lends a message, or `process_batch` a batch.
     Visit,
     /// A rebalance stops the fetchers.
     Stop,

@@ -72,6 +72,27 @@ impl<'a> Task<'a> {
         })
     }
 
+    /// Awaits a batch for `handle`. If that fails, the future is dropped or forgotten.
+    pub(super) fn process_batch(
+        &mut self,
+        limits: BatchLimits,
+        handle: impl FnOnce(&[Message]) -> Result<(), StreamError>,
+    ) -> Result<Option<()>, StreamError> {
+        let called = sync::now();
+        let batch = self.call(|stream, task| stream.poll_unprocessed(limits, called, task))?;
+        let Some(batch) = batch else {
+            return Ok(None);
+        };
+        if let Some(lent) = self.stream.lend(batch) {
+            if handle(lent.messages()).is_ok() {
+                lent.consume();
+            } else if self.calls.is_multiple_of(2) {
+                std::mem::forget(lent);
+            }
+        }
+        Ok(Some(()))
+    }
+
     /// Repeats `poll` until it is ready. Commits before some calls.
     fn call<T>(&mut self, mut poll: impl FnMut(&mut PolledStream, &Waker) -> Poll<T>) -> T {
         self.calls += 1;

@@ -50,6 +50,18 @@ fn batches_of_an_async_task_break_no_rule() {
 }
 
 #[test]
+fn failing_and_cancelled_handlers_break_no_rule() {
+    search(400, |random| Scenario {
+        reading: Reading::Process {
+            fill: random.is_one_in(3),
+            is_async: cfg!(feature = "async") && random.is_one_in(2),
+            failures: random.number() & 0xff,
+        },
+        ..Scenario::random(random)
+    });
+}
+
+#[test]
 fn unpacking_ahead_breaks_no_rule() {
     search(400, |random| {
         let mut scenario = Scenario::random(random);
@@ -195,6 +207,12 @@ enum Reading {
     Batch,
     FullBatch,
     Visit,
+    Process {
+        fill: bool,
+        is_async: bool,
+        /// One bit for each of the first handlers, which is set if it fails.
+        failures: u64,
+    },
     #[cfg(feature = "async")]
     Poll,
     #[cfg(feature = "async")]
@@ -209,15 +227,17 @@ impl Reading {
         match self {
             #[cfg(feature = "async")]
             Self::PolledBatch { fill, .. } => fill,
+            Self::Process { fill, .. } => fill,
             _ => self == Self::FullBatch,
         }
     }
 
-    /// Whether `next` can follow a cancelled batch, which is then fetched again.
+    /// Whether another call can follow a cancelled or failed batch, which is then fetched again.
     fn puts_back(self) -> bool {
         match self {
             #[cfg(feature = "async")]
             Self::PolledBatch { fill, mixes } => fill && mixes,
+            Self::Process { failures, .. } => failures != 0,
             _ => false,
         }
     }
@@ -316,6 +336,7 @@ impl Scenario {
     /// Whether a rebalance or a shutdown waits for messages in flight.
     fn awaits_messages(&self) -> bool {
         self.setup.settings.consumed_on != "return"
+            || matches!(self.reading, Reading::Process { .. })
     }
 
     fn has_seek(&self) -> bool {
@@ -417,8 +438,7 @@ impl Run {
             }
             book.append(&setup, Content::Messages);
             // A commit may cover these before the application sees them.
-            let is_early =
-                |content| content == Content::Bad || setup.settings.consumed_on == "return";
+            let is_early = |content| content == Content::Bad || !scenario.awaits_messages();
             let early = book.lines.iter_mut().filter(|line| is_early(line.content));
             early.for_each(|line| line.duty = Duty::Done);
         }
@@ -491,6 +511,24 @@ impl Run {
                 self.repeat(|| stream.peek().map(drop).and_then(|()| next(&mut stream)))
             }
             Reading::Visit => self.repeat(|| Ok(stream.visit_batch(limits, handle)?.map(drop))),
+            #[cfg(feature = "async")]
+            Reading::Process {
+                is_async: true,
+                mut failures,
+                ..
+            } => {
+                let mut task = Task::new(stream, &self.rig.servers);
+                self.repeat(|| task.process_batch(limits, |rows| self.store(rows, &mut failures)));
+            }
+            Reading::Process { mut failures, .. } => self.repeat(|| {
+                match stream.process_batch(limits, |rows| self.store(rows, &mut failures)) {
+                    // The commit fails after a shutdown.
+                    Err(StreamError::Timeout) if failures & 1 == 1 => drop(stream.commit()),
+                    Err(StreamError::Timeout) => {}
+                    processed => return Ok(processed?.map(drop)),
+                }
+                Ok(Some(()))
+            }),
             Reading::Batch | Reading::FullBatch => self.repeat(|| {
                 let batch = stream.next_batch(limits)?;
                 Ok(batch.map(|batch| batch.iter().for_each(handle)))
@@ -520,6 +558,21 @@ impl Run {
         // The thread can change within `clone`, so it must not hold the lock.
         let kept = message.clone();
         self.seen.lock().unacknowledged.push(kept);
+    }
+
+    /// Handles a batch of `process_batch`, unless the next bit of `failures` is set.
+    fn store(&self, rows: &[Message], failures: &mut u64) -> Result<(), StreamError> {
+        let fails = *failures & 1 == 1;
+        *failures >>= 1;
+        switch();
+        if fails {
+            return Err(StreamError::Timeout);
+        }
+        for message in rows {
+            self.see(number(message.topic_partition()), message.offset(), false);
+            self.process(message);
+        }
+        Ok(())
     }
 
     /// Repeats a `call` of a stream until that ends, and checks its errors.

@@ -4,7 +4,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::partition::Next;
 use crate::stream::{BatchLimits, Message, MessageStream};
 use crate::tests::checker::book::{Checked, LastCommit};
 use crate::tests::checker::log::Content;
-use crate::tests::checker::operation::Op;
+use crate::tests::checker::operation::{Handler, Op};
 use crate::tests::checker::rig::{Rig, id, number, partition};
 use crate::tests::checker::servers::{INTERLUDE, Point, Reply, Servers, reach};
 use crate::tests::checker::setup::Setup;
@@ -78,6 +78,8 @@ struct World {
     ended_streams: Cell<usize>,
     /// What the application has not processed, with its stream and the stamp of its partition.
     held: RefCell<Vec<(Message, usize, u32)>>,
+    /// The number of running handlers of `process_batch`.
+    handlers: Cell<usize>,
     /// Of the current release.
     last_commit: Cell<LastCommit>,
     has_drain_timed_out: Cell<bool>,
@@ -103,7 +105,9 @@ impl World {
             Op::Move(p) => self.move_to_new_leader(p),
             Op::Fetch(p, reply) => self.fetch(p, reply),
             Op::Watch => rig.with_watcher(|watcher, stop| watcher.step(false, stop)),
-            Op::Next(p) | Op::Peek(p) | Op::StreamCommit(p) => self.read(p, op),
+            Op::Next(p) | Op::Peek(p) | Op::StreamCommit(p) | Op::Process(p, ..) => {
+                self.read(p, op)
+            }
             Op::Batch(p, _) | Op::FullBatch(p, _) | Op::Visit(p, _) => self.read(p, op),
             Op::Ack(index) => self.acknowledge(index),
             Op::Seek(p, offset) => self.seek(p, offset),
@@ -165,6 +169,7 @@ impl World {
             streams: RefCell::new(streams.into_iter().map(Some).collect()),
             ended_streams: Cell::new(0),
             held: RefCell::default(),
+            handlers: Cell::new(0),
             last_commit: Cell::new(LastCommit::None),
             has_drain_timed_out: Cell::new(false),
         }
@@ -378,7 +383,10 @@ impl World {
             &self.rig.delivery,
             &self.rig.delivery.context.stats.sessions_lost,
         );
-        let (losses_before, was_held) = (losses.get(), self.holds_messages());
+        let (losses_before, was_held) = (
+            losses.get(),
+            self.holds_messages() || self.handlers.get() > 0,
+        );
         let is_revoked = self.act_as(Actor::Group, || match op {
             Op::Rebalance => delivery.revoke().is_ok(),
             Op::Lose => {
@@ -392,7 +400,8 @@ impl World {
         });
         self.follow_events();
         if op == Op::Rebalance && is_revoked {
-            let (is_held, has_waited) = (self.holds_messages(), self.has_drain_timed_out.get());
+            let is_held = self.holds_messages() || self.handlers.get() > 0;
+            let has_waited = self.has_drain_timed_out.get();
             let may_skip = self.servers().faults.lock().has_lacked_lease;
             self.servers().require(
                 !is_held || has_waited || may_skip,
@@ -445,7 +454,7 @@ impl World {
             held.iter()
                 .for_each(|(message, _, stamp)| self.process(message, *stamp));
         }
-        let actor = if matches!(op, Op::Batch(..) | Op::FullBatch(..)) {
+        let actor = if matches!(op, Op::Batch(..) | Op::FullBatch(..) | Op::Process(..)) {
             Actor::Batch
         } else {
             Actor::Stream
@@ -504,12 +513,45 @@ impl World {
                 };
                 Ok(stream.visit_batch(limits(count, false), visit)?.map(drop))
             }
+            Op::Process(_, count, handler) => {
+                let handle = |rows: &[Message]| self.handle(rows, handler);
+                let call = || stream.process_batch(limits(count, count == 6), handle);
+                match catch_unwind(AssertUnwindSafe(call)) {
+                    Ok(processed) => Ok(processed?.map(drop)),
+                    Err(panic) if panic.is::<Handler>() => Ok(Some(())),
+                    Err(panic) => resume_unwind(panic),
+                }
+            }
             // A commit can fail on purpose.
             _ => Ok(stream.commit().map(drop).ok().or(Some(()))),
         }
     }
 
-    fn receive(&self, message: &Message, stream: usize) {
+    /// Runs a handler of `process_batch`, during which any other operation can run.
+    fn handle(&self, rows: &[Message], handler: Handler) -> Result<(), StreamError> {
+        let stamps = Vec::from_iter(rows.iter().map(|it| self.deliver(it)));
+        let actor = self.actors.borrow_mut().pop();
+        self.handlers.set(self.handlers.get() + 1);
+        reach(Point::Visit);
+        self.handlers.set(self.handlers.get() - 1);
+        self.actors.borrow_mut().extend(actor);
+        for (message, stamp) in rows.iter().zip(stamps) {
+            let book = || self.servers().book(message.topic_partition());
+            if handler == Handler::Succeeds {
+                self.process(message, stamp);
+            } else if book().stamp == stamp {
+                book().fail(message.offset(), id(message));
+            }
+        }
+        match handler {
+            Handler::Succeeds => Ok(()),
+            Handler::Fails => Err(StreamError::Timeout),
+            Handler::Panics => resume_unwind(Box::new(handler)),
+        }
+    }
+
+    /// Enters a delivery, and returns the stamp of its partition.
+    fn deliver(&self, message: &Message) -> u32 {
         let mut book = self.servers().book(message.topic_partition());
         let (offset, stamp) = (message.offset(), book.stamp);
         self.servers().check(match self.phase.get() {
@@ -518,7 +560,11 @@ impl World {
                 "stopped: {offset} came during a pause or a rebalance"
             )),
         });
-        drop(book);
+        stamp
+    }
+
+    fn receive(&self, message: &Message, stream: usize) {
+        let stamp = self.deliver(message);
         match self.servers().setup.settings.consumed_on {
             "return" => self.process(message, stamp),
             _ => self
