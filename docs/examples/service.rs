@@ -2,8 +2,9 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use futures_lite::future::poll_once;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::{AsyncMessageStream, ConsumedOn, ConsumerConfigBuilder, Message};
+use kafka_zk_consumer::{AsyncMessageStream, ConsumerConfigBuilder, Message};
 use serde::Deserialize;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
@@ -35,62 +36,47 @@ async fn main() -> Result<(), Failure> {
 
 /// Handles orders until `stop` completes or one of them fails.
 async fn serve(config: ConsumerConfigBuilder, stop: impl Future) -> Result<(), Failure> {
-    let config = config
-        // Without it, a commit covers messages whose tasks still run.
-        .consumed_on(ConsumedOn::Ack)
-        // At most 8 tasks run at a time.
-        .ack_max_pending(8)
-        // The shutdown waits this long for them.
-        .drain_timeout(Duration::from_secs(5))
-        .build()?;
+    // At most 8 tasks run at a time.
+    let config = config.max_poll_records(8).build()?;
     let mut stop = pin!(stop);
     let mut stream = tokio::select! {
         // The join can wait long for brokers or other members.
         stream = AsyncMessageStream::connect(config, "orders") => stream?,
         _ = &mut stop => return Ok(()),
     };
-    let mut tasks = JoinSet::new();
-    let result = tokio::select! {
-        result = read(&mut stream, &mut tasks) => result,
-        _ = stop => Ok(()),
-    };
-    // Waits for the running tasks, commits, and leaves the group.
+    let result = read(&mut stream, stop).await;
+    // Commits the finished batches, and leaves the group.
     stream.shutdown().await;
-    result?;
-    while let Some(finished) = tasks.try_join_next() {
-        finished??;
-    }
-    Ok(())
+    result
 }
 
 async fn read(
     stream: &mut AsyncMessageStream,
-    tasks: &mut JoinSet<Result<(), Failure>>,
+    mut stop: impl Future + Unpin,
 ) -> Result<(), Failure> {
-    loop {
-        tokio::select! {
-            biased;
-            // A task that fails or panics ends the service. The next start repeats its message.
-            Some(finished) = tasks.join_next() => finished??,
-            next = stream.next() => match next {
-                Some(message) => _ = tasks.spawn(handle(message?)),
-                None => return Ok(()),
-            },
-        }
-    }
+    let wait = Duration::from_millis(500);
+    // `stop` is checked between two batches, because a cancelled batch is repeated.
+    while poll_once(&mut stop).await.is_none()
+        && stream.process_batch(wait, handle_all).await?.is_some()
+    {}
+    Ok(())
+}
+
+/// Fails if any order fails, which ends the service. The next start repeats the whole batch.
+async fn handle_all(batch: &[Message]) -> Result<(), Failure> {
+    let tasks = JoinSet::from_iter(batch.iter().cloned().map(handle));
+    tasks.join_all().await.into_iter().collect()
 }
 
 async fn handle(message: Message) -> Result<(), Failure> {
     match serde_json::from_slice(message.value().unwrap_or_default()) {
         Ok(order) => charge_with_retries(&order).await?,
-        // A retry would fail again. A service would also store it for a later repair.
+        // A retry would fail again. The example `database` also stores such a message for a later repair.
         Err(error) => {
             let (partition, offset) = (message.topic_partition(), message.offset());
             eprintln!("skipping message {offset} of {partition}: {error}");
         }
     }
-    // Also needed for a skipped message: no commit passes an unacknowledged one.
-    message.ack();
     Ok(())
 }
 
@@ -122,7 +108,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_next_start_continues_at_a_failed_order() -> Result<(), Failure> {
+    async fn the_next_start_repeats_a_failed_batch() -> Result<(), Failure> {
         let cluster = EmbeddedCluster::builder().topic("orders", 1, 1).start()?;
         let orders = [r#"{"id":1}"#, "not JSON", r#"{"id":2,"failures":3}"#];
         cluster.produce("orders", 0, orders)?;
@@ -135,7 +121,7 @@ mod tests {
 
         let config = cluster.consumer_config("billing").build()?;
         let mut stream = AsyncMessageStream::connect(config, "orders").await?;
-        assert_eq!(stream.next().await.unwrap()?.offset(), 2);
+        assert_eq!(stream.next().await.unwrap()?.offset(), 0);
         stream.shutdown().await;
         Ok(())
     }
