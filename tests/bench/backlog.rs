@@ -18,7 +18,7 @@ const PREFIX: &str = "backlog: ";
 const OVER_TLS: [&str; 2] = [SMALL.label, LARGE.label];
 
 /// The names of the [modes](crate::ours::Mode) of this crate.
-const OURS: [&str; 4] = ["loop", "async", "ack", "pool"];
+const OURS: [&str; 6] = ["loop", "async", "ack", "pool", "batch", "process"];
 
 /// The heading, figure and decimals of each column in docs/benchmarks.md.
 const COLUMNS: [(&str, &str, usize); 6] = [
@@ -165,4 +165,8 @@ fn add_round(name: &str, readings: &BTreeMap<&str, Reading>, report: &mut Report
         );
     }
     add("CPU, ack / loop", readings["ack"].cpu / ours.cpu);
+    add(
+        "CPU, process / batch",
+        readings["process"].cpu / readings["batch"].cpu,
+    );
 }

@@ -8,7 +8,7 @@ use std::{io, mem, process, thread};
 use clap::ValueEnum;
 use kafka_zk_consumer::{
     AsyncMessageStream, ConsumedOn, ConsumerConfig, ConsumerConnector, Message, MessageStream,
-    TopicFilter,
+    StreamError, TopicFilter,
 };
 use rustix::time::{ClockId, clock_gettime};
 
@@ -30,6 +30,10 @@ pub(crate) enum Mode {
     Pool,
     /// An async loop on tokio with one thread, with the default settings.
     Async,
+    /// A loop of `next_batch`.
+    Batch,
+    /// A loop of `process_batch`.
+    Process,
 }
 
 pub(crate) fn read(mode: Mode) {
@@ -41,6 +45,9 @@ pub(crate) fn read(mode: Mode) {
     }
     if mode == Mode::Async {
         return read_async(stream.into());
+    }
+    if matches!(mode, Mode::Batch | Mode::Process) {
+        return read_batches(stream, mode);
     }
     for (count, message) in (1..).zip(stream) {
         let message = message.unwrap();
@@ -87,6 +94,21 @@ async fn read_async(mut stream: AsyncMessageStream) {
         touch(&message.unwrap());
         count += 1;
         MESSAGES.store(count, Ordering::Relaxed);
+    }
+}
+
+fn read_batches(mut stream: MessageStream, mode: Mode) {
+    let wait = Duration::from_secs(1);
+    let handle = |batch: &[Message]| {
+        batch.iter().for_each(touch);
+        MESSAGES.fetch_add(batch.len() as u64, Ordering::Relaxed);
+        Ok::<_, StreamError>(())
+    };
+    if mode == Mode::Process {
+        while stream.process_batch(wait, handle).unwrap().is_some() {}
+    }
+    while let Some(batch) = stream.next_batch(wait).unwrap() {
+        handle(&batch).unwrap();
     }
 }
 
