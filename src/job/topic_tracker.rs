@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::job::job::Job;
 use crate::offsets::Committer;
+use crate::queue::PartitionTopicInfo;
 use crate::sync::{self, Mutex};
 use crate::topics::{Sightings, TopicChange, TopicHistory};
 
@@ -22,7 +23,9 @@ impl TopicTracker {
             history.on_sighting(topic, sighting, patience, now);
         }
         let owned = self.committer.owned();
-        for info in owned.with_former() {
+        let is_sighted =
+            |it: &&Arc<PartitionTopicInfo>| sightings.contains_key(it.topic_partition().topic());
+        for info in owned.with_former().filter(is_sighted) {
             let topic = info.topic_partition().topic();
             info.update(
                 |state| match history.change_since(topic, state.identity.stamp()) {

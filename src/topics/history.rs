@@ -93,6 +93,9 @@ impl TopicHistory {
 
     /// Forgets the deleted topics beyond the limit.
     pub(crate) fn trim(&mut self) {
+        if self.lives.len() <= MAX_DELETED {
+            return;
+        }
         let mut room = MAX_DELETED;
         self.lives.retain(|topic, life| {
             let is_kept = !life.is_deleted() || room.checked_sub(1).map(|it| room = it).is_some();
