@@ -92,12 +92,18 @@ impl SharedJob {
             self.stamps.insert(topic.to_owned(), history.stamp(topic));
         }
         let change = history.change_since(topic, self.stamp(topic));
-        let is_deleted = change.is_some_and(|it| it != TopicChange::Denied);
+        let is_deleted = change.is_some_and(TopicChange::is_final);
         let assigned = Some(&self.owned).filter(|_| self.state.phase == JobPhase::Assigned);
         let owned = self.starting.as_ref().or(assigned);
         let [first, last] = [0, i32::MAX].map(|it| TopicPartition::new(topic, it));
         for (of, partition) in self.state.partitions.range_mut(first..=last) {
             partition.is_hidden = change == Some(TopicChange::Denied);
+            // It will never have a leader.
+            if matches!(change, Some(TopicChange::Shrunk(count)) if of.partition() >= count)
+                && partition.fate.is_pending()
+            {
+                partition.fate.on_deleted();
+            }
             match owned.and_then(|it| it.info(of)) {
                 _ if !is_deleted || partition.fate.is_deleted() => {}
                 // Its stream still returns the queued messages, which may reach the end.

@@ -29,7 +29,7 @@ impl TopicTracker {
             let topic = info.topic_partition().topic();
             info.update(
                 |state| match history.change_since(topic, state.identity.stamp()) {
-                    None | Some(TopicChange::Denied) => {}
+                    None | Some(TopicChange::Denied | TopicChange::Shrunk(_)) => {}
                     // A fetcher follows an id into the next topic, and partitions outside a group never reset its offsets.
                     Some(TopicChange::Recreated)
                         if state.identity.id().is_some() || owned.is_chosen() => {}

@@ -85,7 +85,7 @@ impl CommitHistory {
 
     /// Records that the topic was deleted. Called before the last commit of a revoked partition.
     pub(super) fn end_topic(&mut self, change: TopicChange) {
-        debug_assert!(change != TopicChange::Denied, "a denial ends a topic");
+        debug_assert!(change.is_final(), "{change:?} ends a topic");
         // The notice of the deletion can come after that of the next topic.
         if self.ending != Some(TopicChange::Recreated) {
             self.ending = Some(change);

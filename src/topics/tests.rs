@@ -21,7 +21,7 @@ fn zookeeper_shows_a_recreation_for_good() {
         let is_recreated = seen.iter().any(|it| it.stamp() == stamps[1]);
         assert_eq!(history.is_recreated("t"), is_recreated);
         let change = history.change_since("t", stamps[0]);
-        let is_final = matches!(change, Some(TopicChange::Deleted | TopicChange::Recreated));
+        let is_final = change.is_some_and(TopicChange::is_final);
         assert_eq!(is_final, is_recreated || is_deleted(seen));
         assert_eq!(history.is_new(&TopicPartition::new("t", 0)), is_recreated);
     });
@@ -55,13 +55,13 @@ fn a_topic_without_a_stamp_is_never_called_recreated() {
 fn fewer_partitions_reveal_another_topic_without_a_stamp() {
     let (mut history, began) = (TopicHistory::default(), Instant::now());
     let counts = [(0, 2), (1, 1), (2, 2), (3, 1), (4, 1), (5, 1), (6, 1)];
-    let deleted = counts.map(|(step, count)| {
+    let shrunk = counts.map(|(step, count)| {
         let (stamp, partitions) = (TopicStamp::Unknown, (0..count).collect());
         let sighting = Sighting::Present { stamp, partitions };
         history.on_sighting("t", &sighting, PATIENCE, began + step * STEP);
-        history.change_since("t", stamp) == Some(TopicChange::Deleted)
+        history.change_since("t", stamp) == Some(TopicChange::Shrunk(1))
     });
-    assert_eq!(deleted, [false, false, false, false, false, true, false]);
+    assert_eq!(shrunk, [false, false, false, false, false, true, true]);
 }
 
 /// Calls `check` after each sighting. The member has joined when the topic had the first of `stamps`.

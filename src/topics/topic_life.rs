@@ -8,7 +8,7 @@ use crate::topics::stamp::{Incarnation, TopicStamp};
 /// The latest topic of a name.
 ///
 /// ```text
-///  Present <---> Missing ---> Deleted      Denied follows any state, and Present follows any state
+///  Present ---> Missing ---> Deleted or Shrunk      Present and Denied can follow any state
 /// ```
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct TopicLife {
@@ -25,6 +25,8 @@ enum Presence {
     /// Since this time. A starting broker omits topics for a moment.
     Missing(Instant),
     Deleted,
+    /// It has had only this many partitions for as long as a deletion takes.
+    Shrunk(i32),
     Denied,
 }
 
@@ -36,6 +38,8 @@ pub(crate) enum TopicChange {
     Deleted,
     /// It was deleted, and another topic has its name.
     Recreated,
+    /// It has no stamp, and only this many partitions. It was replaced, or the brokers lag.
+    Shrunk(i32),
 }
 
 impl TopicLife {
@@ -46,12 +50,19 @@ impl TopicLife {
         let partitions = last.map(|it| it.saturating_add(1));
         match (sighting, stamp.compare(self.stamp)) {
             (Sighting::Denied, _) => self.presence = Presence::Denied,
-            (Sighting::Missing, _) => self.on_missing(patience, now),
+            (Sighting::Missing, _) if self.is_deleted() => {}
+            (Sighting::Missing, _) => {
+                if self.has_waited(patience, now) {
+                    (self.presence, self.partitions) = (Presence::Deleted, 0);
+                }
+            }
             // No topic loses partitions, so only that can reveal another one without a stamp.
             (_, Incarnation::Unknown)
                 if !stamp.is_known() && partitions.is_some_and(|it| it < self.partitions) =>
             {
-                self.on_missing(patience, now);
+                if matches!(self.presence, Presence::Shrunk(_)) || self.has_waited(patience, now) {
+                    self.presence = Presence::Shrunk(partitions.unwrap_or(0));
+                }
             }
             // ZooKeeper does not know the ACLs of the brokers.
             (_, Incarnation::Same | Incarnation::Earlier)
@@ -75,6 +86,7 @@ impl TopicLife {
             Presence::Deleted => Some(TopicChange::Deleted),
             _ if self.stamp.compare(known) == Incarnation::Later => Some(TopicChange::Recreated),
             Presence::Denied => Some(TopicChange::Denied),
+            Presence::Shrunk(count) => Some(TopicChange::Shrunk(count)),
             Presence::Present | Presence::Missing(_) => None,
         }
     }
@@ -103,15 +115,20 @@ impl TopicLife {
         }
     }
 
-    fn on_missing(&mut self, patience: Duration, now: Instant) {
+    /// Starts the timer unless it runs. Returns whether it has ended.
+    fn has_waited(&mut self, patience: Duration, now: Instant) -> bool {
         let since = match self.presence {
-            Presence::Deleted => return,
             Presence::Missing(since) => since,
-            Presence::Present | Presence::Denied => now,
+            _ => now,
         };
         self.presence = Presence::Missing(since);
-        if now >= since + patience {
-            (self.presence, self.partitions) = (Presence::Deleted, 0);
-        }
+        now >= since + patience
+    }
+}
+
+impl TopicChange {
+    /// Whether no offset of the topic is valid any more.
+    pub(crate) fn is_final(self) -> bool {
+        matches!(self, Self::Deleted | Self::Recreated)
     }
 }

@@ -24,7 +24,7 @@ use crate::net::{CallEnd, Confirmation};
 use crate::offsets::GroupSession;
 use crate::sync;
 use crate::thread::ShutdownableThread;
-use crate::topics::{Sighting, Sightings, TopicHistory, TopicStamp, partition_lists};
+use crate::topics::{Sighting, Sightings, TopicChange, TopicHistory, TopicStamp, partition_lists};
 
 /// After a longer join, the leaders from before it are requested again.
 const LONG_JOIN: Duration = Duration::from_secs(1);
@@ -207,7 +207,7 @@ impl BrokerMember {
                 .delivery
                 .topics
                 .with(|it| it.change_since(topic, TopicStamp::Unknown));
-            change.is_some()
+            change.is_some_and(|it| it.is_final() || it == TopicChange::Denied)
         };
         Ok(if found.keys().any(is_gone) {
             TopicCheck::Changed("a topic was deleted or denied")
