@@ -266,9 +266,11 @@ impl BrokerMember {
     }
 
     /// A starting broker omits topics for a moment, so a deletion needs a second check.
+    ///
+    /// A job checks its topics itself, because one lagging broker must not end it with an old id.
     fn report(&self, sightings: &Sightings) {
         let patience = self.delivery.context.config.rebalance_backoff();
-        self.delivery.report_topics(sightings, patience);
+        self.delivery.topics.report(sightings, patience, None);
     }
 
     /// Returns the topics of this member by name.
@@ -328,7 +330,8 @@ impl BrokerMember {
             .retain(|topic, it| !it.exists() && self.topic_count.topics().any(|own| own == topic));
         self.delivery.topics.with(TopicHistory::take_denied);
         if !missing.is_empty() {
-            self.report(&missing);
+            let patience = self.delivery.context.config.rebalance_backoff();
+            self.delivery.report_topics(&missing, patience);
             let existing = self.session.topics(&self.delivery.stop).unwrap_or_default();
             found.extend(missing.into_iter().map(|(topic, sighting)| {
                 let nearest = nearest_topic(&topic, &existing);
