@@ -12,7 +12,7 @@ use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
 use crate::offsets::unstored_starts::{Unstored, UnstoredStarts};
 use crate::partition::{PartitionState, SkipReport};
 use crate::queue::{ChunkQueue, PartitionTopicInfo, report_jumps};
-use crate::topics::TopicHistory;
+use crate::topics::{TopicHistory, TopicStamp};
 
 /// A partition, the thread that it is for, and that thread's queue.
 pub(crate) type Share = (TopicPartition, ConsumerThreadId, Arc<ChunkQueue>);
@@ -46,35 +46,7 @@ impl StartingPositions<'_> {
         let mut unstored = UnstoredStarts::of(self.before, self.context);
         let with_offsets = BTreeSet::from_iter(stored.offsets.keys().map(TopicPartition::topic));
         for (partition, thread, queue) in shares {
-            // With a current offset, another member has already read a part of the new topic.
-            let is_recreated =
-                self.topics.is_recreated(partition.topic()) && !stored.current.contains(&partition);
-            let start = stored.offsets.get(&partition).copied();
-            let chosen = is_recreated.then_some(StartOffset::First).or(start);
-            let (offset, rule) = match chosen {
-                Some(StartOffset::At(offset)) => (Some(offset), None),
-                Some(StartOffset::First) => (None, Some(AutoOffsetReset::Smallest)),
-                Some(StartOffset::Unusable) => (None, Some(AutoOffsetReset::None)),
-                None => (None, self.rule_without_offset(&partition, stored)),
-            };
-            let earlier = unstored.take(&partition).filter(|_| !is_recreated);
-            let earlier = earlier.unwrap_or_default();
-            let mut origin = stored.origins.get(&partition).copied().unwrap_or_default();
-            let mut state = PartitionState::new(offset);
-            if self.continues(&earlier, start) {
-                (state, origin.leader_epoch) = (state.at(earlier.position), earlier.leader_epoch);
-            }
-            let mut state = state.with_origin(origin, rule);
-            state.identity.expect(self.topics.stamp(partition.topic()));
-            state.reset.needs_all = stored.added.contains(&partition);
-            if chosen == Some(StartOffset::First) {
-                state.on_recreated(start.and_then(StartOffset::number));
-            }
-            if start.is_none() && !stored.added.contains(&partition) {
-                let report = self.skip_report(partition.topic(), &with_offsets);
-                let first = state.first_start.insert(earlier.first.unwrap_or_default());
-                first.report = report.filter(|_| rule == Some(AutoOffsetReset::Largest));
-            }
+            let state = self.state_of(&partition, unstored.take(&partition), stored, &with_offsets);
             let info = PartitionTopicInfo::new(partition.clone(), queue, state);
             owned
                 .partitions
@@ -83,6 +55,54 @@ impl StartingPositions<'_> {
         unstored.report(self.context);
         report_jumps(owned.infos(), self.context);
         owned
+    }
+
+    /// `earlier` is the last assignment of a kept partition. `with_offsets` are the topics of the stored offsets.
+    fn state_of(
+        &self,
+        partition: &TopicPartition,
+        earlier: Option<Unstored>,
+        stored: &StoredOffsets,
+        with_offsets: &BTreeSet<&str>,
+    ) -> PartitionState {
+        let stamp = self.topics.stamp(partition.topic());
+        // The fetchers of other partitions can have followed the topic already.
+        let is_behind = earlier
+            .as_ref()
+            .is_some_and(|it| TopicStamp::differ(it.stamp, stamp));
+        // With a current offset, another member has already read a part of the new topic.
+        let is_recreated = (is_behind || self.topics.is_recreated(partition.topic()))
+            && !stored.current.contains(partition);
+        let start = stored.offsets.get(partition).copied();
+        let chosen = is_recreated.then_some(StartOffset::First).or(start);
+        let (offset, rule) = match chosen {
+            Some(StartOffset::At(offset)) => (Some(offset), None),
+            Some(StartOffset::First) => (None, Some(AutoOffsetReset::Smallest)),
+            Some(StartOffset::Unusable) => (None, Some(AutoOffsetReset::None)),
+            None => (None, self.rule_without_offset(partition, stored)),
+        };
+        let earlier = earlier.filter(|_| !is_recreated && !is_behind);
+        let earlier = earlier.unwrap_or_default();
+        let mut origin = stored.origins.get(partition).copied().unwrap_or_default();
+        let mut state = PartitionState::new(offset);
+        if self.continues(&earlier, start) {
+            (state, origin.leader_epoch) = (state.at(earlier.position), earlier.leader_epoch);
+        }
+        let mut state = state.with_origin(origin, rule);
+        // Outside a job, only the store knows whether an id is still current.
+        if self.is_job || stamp.id().is_none() {
+            state.identity.expect(stamp);
+        }
+        state.reset.needs_all = stored.added.contains(partition);
+        if chosen == Some(StartOffset::First) {
+            state.on_recreated(start.and_then(StartOffset::number));
+        }
+        if start.is_none() && !stored.added.contains(partition) {
+            let report = self.skip_report(partition.topic(), with_offsets);
+            let first = state.first_start.insert(earlier.first.unwrap_or_default());
+            first.report = report.filter(|_| rule == Some(AutoOffsetReset::Largest));
+        }
+        state
     }
 
     /// Returns whether a kept partition continues at its `earlier` position instead of the stored `start`.

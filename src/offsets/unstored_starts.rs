@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::events::Event;
 use crate::offsets::owned_partitions::OwnedPartitions;
 use crate::partition::FirstStart;
+use crate::topics::TopicStamp;
 
 /// The released partitions whose start or position is not stored.
 pub(crate) struct UnstoredStarts(BTreeMap<TopicPartition, Unstored>);
@@ -19,6 +20,7 @@ pub(super) struct Unstored {
     pub(super) has_offset: bool,
     /// `None` if the next owner finds the same start without it.
     pub(super) first: Option<FirstStart>,
+    pub(super) stamp: TopicStamp,
     /// The consumed offset.
     pub(super) position: Option<i64>,
     /// The leader epoch of the message before it.
@@ -37,6 +39,7 @@ impl UnstoredStarts {
                 (!is_stored && !commits.is_deleted()).then(|| Unstored {
                     has_offset,
                     first: state.first_start.filter(|_| is_largest && !has_offset),
+                    stamp: state.identity.stamp(),
                     position,
                     leader_epoch: position.and_then(|it| state.origin(it).leader_epoch),
                 })

@@ -62,6 +62,27 @@ fn only_a_listener_makes_a_kept_partition_start_again() {
 }
 
 #[test]
+fn a_paused_partition_keeps_no_position_of_a_deleted_topic() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let manual = config(&cluster).auto_commit_enable(false);
+        let manual = manual.consumer_timeout(Some(seconds(20)));
+        let (connector, mut stream) = join(manual.clone());
+        assert_eq!(stream.by_ref().map_while(Result::ok).count(), 4);
+        connector.pause(&[orders(0)]).unwrap();
+        cluster.delete_topic(TOPIC).unwrap();
+        cluster.create_topic(TOPIC, 2, 1).unwrap();
+        cluster.produce(TOPIC, 0, ["a", "b", "c"]).unwrap();
+        sleep(seconds(5));
+        cluster.create_topic("other", 1, 1).unwrap();
+        let _rebalance = connect(manual).create_message_stream("other").unwrap();
+        sleep(seconds(5));
+        connector.resume(&[orders(0)]).unwrap();
+        assert_eq!(take(&mut stream, 3), ["a", "b", "c"]);
+    });
+}
+
+#[test]
 fn a_shutdown_reports_the_starts_that_no_listener_chose() {
     struct Seek;
     impl RebalanceListener for Seek {
