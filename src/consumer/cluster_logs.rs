@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::slice;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -193,7 +194,18 @@ impl ClusterLogs {
             }
         }
         let topics = self.selected_topics(topic_count, ignores_missing, stop)?;
-        self.session.partitions(&topics, stop)
+        let mut found = self.session.partitions(&topics, stop)?;
+        // ZooKeeper lacks a topic that does not exist, while the brokers deny it.
+        for (topic, sighting) in found.iter_mut().filter(|(_, it)| **it == Sighting::Missing) {
+            if !self
+                .metadata
+                .denied(slice::from_ref(topic), stop)?
+                .is_empty()
+            {
+                *sighting = Sighting::Denied;
+            }
+        }
+        Ok(found)
     }
 
     /// Returns the topics by name. Fails if one does not exist, if all are hidden, or if none passes the filter.
