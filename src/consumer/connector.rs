@@ -377,6 +377,7 @@ impl ConsumerConnector {
             .info(topic_partition)
             .is_some_and(|info| info.seek(offset))
         {
+            owned.on_refusal(topic_partition);
             return Err(Error::InvalidArgument {
                 name: "seek",
                 reason: format!("{topic_partition} is not owned by this consumer"),

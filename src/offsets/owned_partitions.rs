@@ -68,6 +68,14 @@ impl OwnedPartitions {
         })
     }
 
+    /// Records that a call was refused for a partition. If the member gets it back, it must not keep its position.
+    pub(crate) fn on_refusal(&self, of: &TopicPartition) {
+        let former = self.former.iter().filter(|it| it.topic_partition() == of);
+        for info in former.chain(self.info(of).filter(|it| it.is_revoked())) {
+            info.update(|state| state.commits.must_repeat = true);
+        }
+    }
+
     pub(crate) fn infos(&self) -> impl Iterator<Item = &Arc<PartitionTopicInfo>> {
         self.partitions.values().map(|owned| &owned.info)
     }
@@ -139,7 +147,10 @@ impl OwnedPartitions {
             return Ok(());
         }
         let allowed = match self.partitions.get(topic_partition) {
-            None => Err(format!("{topic_partition} is not owned by this consumer")),
+            None => {
+                self.on_refusal(topic_partition);
+                Err(format!("{topic_partition} is not owned by this consumer"))
+            }
             Some(owned) => owned
                 .info
                 .update(|it| it.allow_commit(topic_partition, offset)),

@@ -40,7 +40,7 @@ impl UnstoredStarts {
                     has_offset,
                     first: state.first_start.filter(|_| is_largest && !has_offset),
                     stamp: state.identity.stamp(),
-                    position,
+                    position: position.filter(|_| !commits.must_repeat),
                     leader_epoch: position.and_then(|it| state.origin(it).leader_epoch),
                 })
             });

@@ -12,6 +12,8 @@ pub(crate) struct CommitHistory {
     stored: Option<i64>,
     /// Whether a commit of a lower offset may have replaced `stored`.
     is_in_doubt: bool,
+    /// Whether the application expects the uncommitted messages again, because a seek or a commit was refused.
+    pub(crate) must_repeat: bool,
     /// The highest offset from which a reset or a truncation has gone back.
     replaced_until: Option<i64>,
     /// Set once the topic is deleted. A stored offset would apply to the next topic of the same name.
@@ -24,6 +26,7 @@ impl CommitHistory {
             last: stored.map(|offset| (offset, stored)),
             stored,
             is_in_doubt: false,
+            must_repeat: false,
             replaced_until: None,
             ending: None,
         }

@@ -95,6 +95,23 @@ fn a_member_that_has_lost_a_node_returns_to_the_stored_offset() {
 }
 
 #[test]
+fn a_refused_seek_or_commit_returns_to_the_stored_offset() {
+    for seeks in [true, false] {
+        simulate(move || {
+            let cluster = cluster();
+            let (connector, mut stream) = read_two(connect(acking(&cluster)));
+            end_lease(&cluster, &connector);
+            if seeks {
+                connector.seek(&orders(0), 1).unwrap_err();
+            } else {
+                connector.commit_offsets_for([(orders(0), 2)]).unwrap_err();
+            }
+            assert_eq!(consume(&mut stream), "1");
+        });
+    }
+}
+
+#[test]
 fn a_topic_that_is_replaced_in_the_outage_is_read_whole() {
     simulate(|| {
         let cluster = cluster();
