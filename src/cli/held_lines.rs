@@ -1,5 +1,6 @@
 //! Holds the lines for standard error back, for `--quiet`.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::io::{self, Write};
 
@@ -10,6 +11,11 @@ const MOST_LINES: usize = 1_000;
 
 /// `None` while lines are printed at once.
 static HELD: Mutex<Option<HeldLines>> = Mutex::new(None);
+
+thread_local! {
+    /// Whether the lines of this thread pass.
+    static IS_URGENT: Cell<bool> = const { Cell::new(false) };
+}
 
 #[derive(Default)]
 struct HeldLines {
@@ -22,7 +28,7 @@ pub(crate) struct StandardError;
 
 impl Write for StandardError {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
-        let is_held = HELD.lock().as_mut().map(|it| it.push(lines)).is_some();
+        let is_held = !IS_URGENT.get() && HELD.lock().as_mut().map(|it| it.push(lines)).is_some();
         if !is_held {
             io::stderr().write_all(lines)?;
         }
@@ -37,6 +43,13 @@ impl Write for StandardError {
 /// Holds all further lines of [`StandardError`] back.
 pub(crate) fn hold() {
     *HELD.lock() = Some(HeldLines::default());
+}
+
+/// Prints the lines that `print` writes at once, if `is_urgent` is set.
+pub(crate) fn pass_if(is_urgent: bool, print: impl FnOnce()) {
+    let before = IS_URGENT.replace(is_urgent || IS_URGENT.get());
+    print();
+    IS_URGENT.set(before);
 }
 
 /// Prints the held lines, and further ones at once.

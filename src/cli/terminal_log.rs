@@ -31,15 +31,14 @@ impl Log for TerminalLog {
             warnings::record(&text);
         }
         suspend_bar(|| {
-            if record.target() == POSSIBLE_LOSS {
-                held_lines::release();
-            }
-            self.0.log(
-                &Record::builder()
-                    .metadata(record.metadata().clone())
-                    .args(format_args!("{text}"))
-                    .build(),
-            );
+            held_lines::pass_if(record.target() == POSSIBLE_LOSS, || {
+                self.0.log(
+                    &Record::builder()
+                        .metadata(record.metadata().clone())
+                        .args(format_args!("{text}"))
+                        .build(),
+                );
+            });
         });
     }
 

@@ -49,11 +49,8 @@ fn a_quiet_job_warns_once_of_a_deleted_topic_and_succeeds() {
             .unwrap();
         let stderr = String::from_utf8(output.stderr).unwrap();
         assert!(output.status.success(), "{stderr}");
-        Vec::from_iter(
-            stderr
-                .lines()
-                .filter_map(|it| Some(it.strip_prefix("warning: ")?.to_owned())),
-        )
+        let warning = |it: &str| it.strip_prefix("warning: ").unwrap().to_owned();
+        Vec::from_iter(stderr.lines().map(warning))
     };
     let create = || {
         cluster.create_topic("old", 1, 1).unwrap();
