@@ -39,8 +39,8 @@ const SLOW_JOIN: Duration = Duration::from_secs(10);
 const REPEAT_TIMEOUTS: u32 = 20;
 
 /// The usual cause of such ends.
-const FULL_LINK: &str = "the lease has ended repeatedly although the session lasts; if fetches fill the link and delay \
-    ZooKeeper's responses, lower socket.receive.buffer.bytes or raise zookeeper.session.timeout.ms";
+const FULL_LINK: &str = "the lease has ended repeatedly; if ZooKeeper is up, and fetches fill the link and delay \
+    its responses, lower socket.receive.buffer.bytes or raise zookeeper.session.timeout.ms";
 
 /// Turns ZooKeeper events into rebalances. Events that arrive together cause one rebalance.
 pub(crate) struct ZooKeeperRebalancer {
