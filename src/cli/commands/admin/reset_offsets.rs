@@ -17,7 +17,9 @@ pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError>
     let (admin, plans) = plan(arguments, &mut skipped)?;
     let is_partial = !skipped.is_empty();
     skipped.after(&plans, || {
-        apply(&admin, &plans, arguments)?;
+        // A pipe would import a part of the named groups with success.
+        let exports = arguments.export && (!is_partial || arguments.groups.all_groups);
+        apply(&admin, &plans, exports, arguments)?;
         if is_partial && arguments.execute && arguments.shift_by.is_some() {
             return Err(ExitError::Runtime(
                 "repeat --shift-by only for the groups that were skipped:".into(),
@@ -31,10 +33,11 @@ pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError>
 fn apply(
     admin: &GroupAdmin,
     plans: &[ResetPlan],
+    exports: bool,
     arguments: &ResetArguments,
 ) -> Result<(), ExitError> {
     // Before the first write, because a name can be unfit for the format.
-    let export = arguments.export.then(|| export(plans, arguments));
+    let export = exports.then(|| export(plans, arguments));
     let export = export.transpose()?;
     let is_shift = arguments.execute && arguments.shift_by.is_some();
     let (mut rows, mut cure) = (Vec::new(), String::new());
@@ -124,8 +127,8 @@ fn plan(
             Err(error) => skipped.add(group, &error, explain(group, &error)),
         }
     }
-    // As with `export-offsets`, a pipe would import a part of the named groups with success.
-    let exports_names = arguments.export && !arguments.groups.all_groups;
+    // As `export-offsets` does, it prints all named groups or nothing.
+    let exports_names = arguments.export && !arguments.execute && !arguments.groups.all_groups;
     if skipped.has_mistake || (exports_names && !skipped.is_empty()) {
         plans.clear();
     }
