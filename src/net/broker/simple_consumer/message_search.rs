@@ -115,7 +115,10 @@ impl MessageSearch<'_> {
         match fetched.header.error {
             None => log.on_fetched(fetched, self.isolation),
             // ListOffsets needs only the right to describe the topic. Such a client gets the broker's result.
-            Some(ErrorCode::TopicAuthorizationFailed) => log.cancel(),
+            Some(ErrorCode::TopicAuthorizationFailed) => {
+                log.is_denied = true;
+                log.cancel();
+            }
             // Retention may have passed the position.
             Some(code @ ErrorCode::OffsetOutOfRange) => {
                 let time = OffsetTime::Earliest;

@@ -20,6 +20,8 @@ pub(super) struct SearchedLog {
     /// Damage that begins at this offset or earlier ends the search. Later damage is skipped.
     last_to_stop: i64,
     is_over: bool,
+    /// Whether the broker has denied a fetch.
+    pub(super) is_denied: bool,
     /// Whether deleted offsets end the search.
     stops_at_loss: bool,
     /// The timestamp of the last message that the search has passed.
@@ -36,6 +38,7 @@ impl SearchedLog {
             last_to_stop: from.offset,
             stops_at_loss: false,
             is_over: false,
+            is_denied: false,
             passed: None,
         }
     }

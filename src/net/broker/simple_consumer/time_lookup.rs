@@ -171,6 +171,12 @@ impl<'a> TimeLookup<'a> {
                 }
                 result => result?,
             }
+            if let Some((of, _)) = logs.iter().find(|(_, it)| it.is_denied) {
+                log::warn!(
+                    "cannot check for messages without timestamps: no right to READ topic {}",
+                    of.topic()
+                );
+            }
             unread.retain(|(of, range)| {
                 let is_empty =
                     |it: &SearchedLog| it.last_passed().is_none() && it.result().is_log_end;
