@@ -178,14 +178,16 @@ impl MessageStream {
     /// ```
     ///
     /// After `Ok` the batch is consumed at once, so the next automatic commit or the shutdown covers it. With manual
-    /// commits, call [`commit`](Self::commit) after each batch.
+    /// commits, call [`commit`](Self::commit) after each batch; a rebalance waits for that only with the default
+    /// `consumed.on=next`.
     ///
     /// After an error or a panic, no commit, rebalance, shutdown or end of a job covers the batch, and the next call
     /// passes it to its handler again. Its messages are fetched again, and can come in other batches, if that call
     /// has smaller limits, if the stream has an error to report, or after a pause, a rebalance or another call of the
     /// stream. A [`seek`](crate::ConsumerConnector::seek) still moves its partition, also from within `handler`.
+    /// After a seek past a failed batch, [`ranges_read`](crate::ConsumerConnector::ranges_read) lists that batch.
     ///
-    /// `consumed.on` does not change these rules, and [`Message::ack`] is not needed. So `handler` must finish all
+    /// No value of `consumed.on` weakens this guarantee, and [`Message::ack`] is not needed. So `handler` must finish all
     /// its work before it returns. A rebalance or a shutdown waits up to `drain.timeout.ms` for it, and after that the
     /// next owner repeats the batch.
     ///
