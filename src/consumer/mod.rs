@@ -10,7 +10,7 @@
 //! - `async_stream`: the stream for async programs
 //! - `background_shutdown`: shuts its member down without blocking the runtime
 //! - `connector_core`: the state that all handles share; starts and joins the member's threads
-//! - `group_backend`: the only place that chooses between ZooKeeper and a coordinating broker
+//! - `group_backend`: chooses the implementations for ZooKeeper or for a coordinating broker
 //! - `chosen_partitions`: reads partitions without a group
 //! - `chosen_ranges`: checks ranges of offsets
 //! - `cluster_logs`: the partitions and offsets that a job requests
