@@ -17,7 +17,7 @@
 //! A message is consumed when its thread asks the stream for the next one, so a crash repeats messages.
 //! [`process_batch`](MessageStream::process_batch) instead consumes a batch only if its handler succeeds.
 //! Messages that other threads or async tasks process need `consumed.on=ack` and [`Message::ack`].
-//! The [`manual`] lists [when a message can be lost or repeated](manual::compatibility).
+//! The [`manual`] has a [guide](manual::guide), and lists [when a message can be lost or repeated](manual::guarantees).
 //!
 //! ```text
 //!            threads of the connector                      threads of the application
@@ -101,6 +101,9 @@ mod zk;
 /// Compiles the examples of the documents.
 #[cfg(doctest)]
 mod documents {
+    #[cfg(feature = "embedded")]
+    #[doc = include_str!("../docs/guide.md")]
+    struct Guide;
     #[doc = include_str!("../docs/migration.md")]
     struct MigrationGuide;
     #[doc = include_str!("../docs/jobs.md")]

@@ -1,5 +1,5 @@
-//! The guides and examples. Begin with [`migration`] to replace a JVM consumer, or with the [`tour`] to learn how a
-//! consumer works.
+//! The guides and examples. Begin with the [`guide`] to write a consumer, with [`migration`] to replace a JVM consumer,
+//! or with the [`tour`] to learn how a consumer works.
 //!
 //! This module exists only in the documentation.
 
@@ -32,6 +32,7 @@ macro_rules! example {
     };
 }
 
+page!(archive, "archive.md");
 page!(r#async, "async.md");
 page!(benchmarks, "benchmarks.md", "speed.svg");
 page!(compatibility, "compatibility.md");
@@ -39,12 +40,16 @@ page!(configuration, "configuration.md");
 page!(design, "design.md");
 page!(drills, "drills.md");
 page!(embedded, "embedded.md");
+page!(failures, "failures.md");
+page!(guarantees, "guarantees.md");
+page!(guide, "guide.md");
 page!(jobs, "jobs.md");
 page!(kzc, "kzc.md");
 page!(labs, "labs.md");
 page!(migration, "migration.md");
 page!(security, "security.md");
 page!(tour, "tour.md", "threads.svg", "demo.svg");
+page!(troubleshooting, "troubleshooting.md");
 page!(upgrading, "upgrading.md");
 
 /// Programs that need no cluster, and a script that moves a topic.

@@ -179,13 +179,17 @@ mod tests {
         assert_eq!(unknown_options(&kzc, "groups list --names --x"), ["x"]);
         for page in [
             include_str!("../../README.md"),
+            include_str!("../../docs/archive.md"),
             include_str!("../../docs/compatibility.md"),
             include_str!("../../docs/configuration.md"),
             include_str!("../../docs/drills.md"),
+            include_str!("../../docs/failures.md"),
+            include_str!("../../docs/guarantees.md"),
             include_str!("../../docs/jobs.md"),
             include_str!("../../docs/kzc.md"),
             include_str!("../../docs/migration.md"),
             include_str!("../../docs/security.md"),
+            include_str!("../../docs/troubleshooting.md"),
         ] {
             for command in page.replace("\\\n", "").split("kzc ").skip(1) {
                 let arguments = command.split(['`', ')', '\n']).next().unwrap();

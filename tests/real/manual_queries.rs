@@ -16,7 +16,7 @@ const EARLY_FILES: usize = 40;
 
 #[test]
 fn the_query_of_a_job_finds_later_keys_and_fields() {
-    let page = include_str!("../../docs/jobs.md");
+    let page = include_str!("../../docs/archive.md");
     let (cluster, folder) = (cluster(), tempfile::tempdir().unwrap());
     let write = |key: Option<&str>, value: Option<&[u8]>, timestamp| {
         let headers = [("trace", value)];

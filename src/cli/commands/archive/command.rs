@@ -125,7 +125,7 @@ fn refuse_url(folder: &Path, root: &Path) -> Result<(), ExitError> {
     if is_url && !root.join(STATE).is_dir() {
         return Err(ExitError::Usage(format!(
             "cannot archive to {name}: DIR must be a folder, not a URL; archive to a disk, and move the files to a \
-             bucket as docs/jobs.md#moving-files-to-an-object-store shows"
+             bucket as docs/archive.md#moving-files-to-an-object-store shows"
         )));
     }
     Ok(())

@@ -16,7 +16,7 @@ const VERSION: u64 = 1;
 const CHECKSUM: &str = ",\"checksum\":";
 
 pub(super) const RESTORE: &str =
-    "restore it from a backup, or start the topic again as docs/jobs.md#recovery shows";
+    "restore it from a backup, or start the topic again as docs/archive.md#recovery shows";
 
 #[derive(Deserialize, Serialize)]
 struct Versioned<T> {
