@@ -15,7 +15,7 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// Reports lost or possibly lost messages. With `fail.on.data.loss`, the log record has a target of its own.
+    /// Reports lost or possibly lost messages. With `fail.on.data.loss`, the log record has a separate target.
     pub(crate) fn report_possible_loss(&self, event: Event) {
         if self.config.fail_on_data_loss() {
             // `kzc` prints the records of this target despite `--quiet`.

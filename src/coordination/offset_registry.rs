@@ -398,7 +398,7 @@ impl WrittenOffset {
     }
 }
 
-/// Takes one node for each topic, and returns those that exist.
+/// Takes one node for each topic, and returns the existing nodes.
 fn by_topic<'a>(
     topics: &BTreeSet<&'a str>,
     nodes: impl Iterator<Item = Result<Option<Znode>, ZkError>>,

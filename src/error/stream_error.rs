@@ -169,7 +169,7 @@ fn places(offsets: &[(TopicPartition, i64)]) -> String {
     Truncated(&Vec::from_iter(places)).to_string()
 }
 
-/// Omits the number of a partition that only stands for its topic.
+/// Omits the number of a partition that only represents its topic.
 fn subject(of: &TopicPartition, reason: &str) -> String {
     if reason.ends_with(UNLISTED) {
         return of.topic().to_owned();

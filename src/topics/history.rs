@@ -112,7 +112,7 @@ impl TopicHistory {
         denied.map(|(topic, _)| topic.clone()).collect()
     }
 
-    /// Forgets all denials and returns their topics, before a rebalance finds those that last.
+    /// Forgets all denials and returns their topics, before a rebalance finds the lasting ones.
     pub(crate) fn take_denied(&mut self) -> Vec<String> {
         let denied = self.denied();
         self.lives.values_mut().for_each(TopicLife::forget_denial);
