@@ -50,6 +50,19 @@ With --from-beginning it prints the old ones first.
 The options of kafka-console-consumer work too, such as
 --property print.key=true.
 
+A full output pipe delays the exit after a signal; a second signal, at least
+200 ms later, aborts the process.
+
+A timeout is a failure if no message was read and the brokers still deny a
+topic.
+
+A killed run can leave half a line; on Linux, the next run that appends with
+`>>` first adds a line break. A run that commits in a permanent group also adds
+it with `>`, as in `{ job || job; } > file`. Other runs continue the unfinished
+line, because it may be a label, as in `{ printf 'last,'; job; } > file`. An
+output that is closed at the start (`>&-`) causes at most a warning, because
+Rust replaces it with `/dev/null`.
+
 `kzc --help` lists the exit statuses.";
 
 pub(crate) const PERF_EXAMPLE: &str = "\
@@ -57,6 +70,13 @@ Examples:
   kzc perf --zookeeper localhost:2181 --topic orders --messages 1000000
   kzc perf --zookeeper localhost:2181 --topic orders --streams 4 --json
   kzc perf --zookeeper localhost:2181 --topic orders --show-detailed-stats
+
+The defaults are auto.offset.reset=smallest and consumer.timeout.ms=1000; a
+configured value replaces them, even `largest` or `-1`. The columns are those
+of `kafka-consumer-perf-test` 1.1.1: one MB is 2^20 bytes of values, and
+detailed rows have totals since the start, but rates for the interval. Each
+stream can exceed --messages by 8,192. A timeout is a failure if no message was
+read and the brokers still deny a topic.
 
 `kzc --help` lists the exit statuses.";
 
@@ -150,6 +170,12 @@ pub(crate) struct ConsumeArguments {
     ///
     /// A day such as 2026-12-17, today or yesterday, a time such as 2026-12-17T08:30:00+01:00, or milliseconds since
     /// 1970. The default zone is UTC. The run does not use the group: its offsets are neither read nor changed.
+    ///
+    /// A duration such as 6h or "2 days ago" works too.
+    ///
+    /// If the message just before the start time has no timestamp, kzc warns, and starts up to one segment early, or
+    /// with Kafka 4 at the oldest message. A time selects a message, never a transaction marker or, with
+    /// `read_committed`, an aborted message; to skip those, kzc reads the log, which can take a while.
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, conflicts_with_all = ["group", "from_beginning"], value_parser = time, help_heading = headings::POSITION)]
     pub(crate) from_time: Option<i64>,
 
@@ -157,6 +183,9 @@ pub(crate) struct ConsumeArguments {
     ///
     /// A time as for --from-time. Implies --exit-at-end. Without another start, the run begins at the oldest message.
     /// Requires messages with timestamps.
+    ///
+    /// A run with both times joins no group. With only an end time, auto.offset.reset defaults to `smallest`; a
+    /// configured `largest` still applies, also from a file.
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time, help_heading = headings::POSITION)]
     pub(crate) until_time: Option<i64>,
 
@@ -171,6 +200,8 @@ pub(crate) struct ConsumeArguments {
     ///
     /// A number, earliest or latest. Without --partition, -N begins N messages before the end of each partition. The
     /// run does not use the group: its offsets are neither read nor changed.
+    ///
+    /// -N needs no timestamps, but it counts offsets, so it finds fewer messages after compaction or transactions.
     #[arg(long, value_name = "OFFSET", allow_negative_numbers = true, conflicts_with_all = ["group", "from_beginning", "from_time"], help_heading = headings::POSITION)]
     offset: Option<OffsetArgument>,
 
@@ -202,12 +233,35 @@ pub(crate) struct ConsumeArguments {
     ///
     /// Requires --exit-at-end, --until-time or --ranges. The file is written before each commit, and also after a
     /// failure or a signal.
+    ///
+    /// A spreadsheet would take the topic name `-a` for a formula, so kzc writes it as `'-a`. kzc replaces the file in
+    /// one step, so the file of a killed worker covers what it has committed. A file that cannot be replaced, such as a
+    /// mount point in a container, is written in place; so is that of --summary-json. Its folder must still be
+    /// writable, or kzc refuses the file before any output. An earlier file remains if the run fails before it has any
+    /// ranges, and a pipe gets only the last table.
     #[arg(long, value_name = "FILE", help_heading = headings::JOBS)]
     pub(crate) ranges_out: Option<PathBuf>,
 
     /// Write the counts, ranges and warnings of the run as JSON
     ///
     /// The file is also written after a failure, with its reasons. Its status is null until the run ends.
+    ///
+    /// `status`: the exit status; `null` during the run, and after a kill.
+    ///
+    /// `ended_by`: `end`, `limit`, `timeout`, `signal`, `closed_output` or `error`; `share` if a job without commits
+    /// has left partitions to other members.
+    ///
+    /// `messages`, `skipped`: the printed messages, and the skipped bad messages or batches.
+    ///
+    /// `remaining`, `ranges`: in a job, the number of offsets that are left, and the ranges that this worker has
+    /// printed.
+    ///
+    /// `incomplete`: the failed partitions with their reasons; a signal or a timeout adds none.
+    ///
+    /// `warnings`: the first 1,000 different warnings and errors, also with --quiet.
+    ///
+    /// A command line that cannot be parsed leaves the file as it was. A second signal, or one before the run has
+    /// connected, counts as a kill, after which --quiet prints nothing.
     #[arg(long, value_name = "FILE", help_heading = headings::OUTPUT)]
     pub(crate) summary_json: Option<PathBuf>,
 
@@ -218,6 +272,12 @@ pub(crate) struct ConsumeArguments {
     /// Print the lines of `kzc archive`, with values in this form
     ///
     /// Requires --json. Each line then has every key, so that DuckDB and pandas find the same columns in all lines.
+    ///
+    /// `value_json` has the bytes of the value unchanged, so the value `null`, and JSON with line breaks or with blanks
+    /// around it, go to `value_base64`. So does JSON for which DuckDB or pandas would refuse the whole file: half a
+    /// surrogate pair, a number whose whole part exceeds 64 bits, or more than 100 levels of nesting.
+    ///
+    /// For lines above 16 MiB, raise `maximum_object_size` of DuckDB's `read_json`.
     #[arg(
         long,
         value_name = "MODE",
@@ -231,6 +291,9 @@ pub(crate) struct ConsumeArguments {
     /// Fields to print, in this order; by default the value
     ///
     /// A tab separates them.
+    ///
+    /// The fields have the forms of Kafka's console consumer: `CreateTime:<milliseconds>` or `LogAppendTime:...`,
+    /// `<name>:<value>,...` for headers, and `null`, `NO_TIMESTAMP` or `NO_HEADERS` for a missing field.
     #[arg(long, value_name = "FIELD,...", value_delimiter = ',', value_enum, help_heading = headings::OUTPUT)]
     pub(crate) print: Vec<OutputField>,
 
@@ -244,6 +307,8 @@ pub(crate) struct ConsumeArguments {
     /// Do not commit offsets
     ///
     /// The next run of the group reads the same messages again. Has no effect on a temporary group.
+    ///
+    /// If this run warns of a deleted topic, the next one does too.
     #[arg(long, help_heading = headings::JOBS)]
     pub(crate) no_commit: bool,
 

@@ -21,7 +21,13 @@ Examples:
 
 On a terminal, the demo draws one member live.
 The first key ends its script, and q ends the run.
-The exit status is 1 if a message was lost.";
+The exit status is 1 if a message was lost.
+
+`NO_COLOR` disables the colours. With a pipe, `TERM=dumb` or `-v`, the demo
+prints a line for each event instead, and measures how long rebalances and
+leader changes take. At the end, a message is `lost` if it was acknowledged but
+never received, `rewritten` if it was sent again, and `strange` if it was never
+written.";
 
 pub(crate) const DEV_CLUSTER_EXAMPLE: &str = "\
 Examples:

@@ -24,6 +24,19 @@ Examples:
   kzc archive data --print --topic orders |
     kzc produce --broker localhost:9092 --topic copy --json --keep-partitions
 
+Lines end with `\\n` or `\\r\\n`. kzc removes a byte order mark, converts UTF-16
+text that starts with one, and sends other bytes unchanged. An empty line is an
+empty message, but is skipped if lines need a separator or JSON.
+
+Only one request for each partition is under way, so retries keep the order. A
+line above 256 KiB is sent alone, so that no later line is written if the topic
+refuses it. Messages without keys rotate over the partitions; in a batch of
+more than 1,000 they stay in runs, which compress better.
+
+After a signal, kzc sends every complete line that it has read, and fails with
+the number of the first unsent one if input is left. It does not retry then,
+but a silent broker can delay the exit by 35 seconds.
+
 The options of kafka-console-producer work too, such as
 --property parse.key=true.
 

@@ -1,4 +1,7 @@
 //! Prints the notes of the tool on standard error.
+//!
+//! A terminal shows a progress bar, unless the output is a pipe or the run starts in the background, because another
+//! program could write between its updates.
 
 use std::io::Write;
 

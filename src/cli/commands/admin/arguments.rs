@@ -26,12 +26,51 @@ Examples:
   kzc groups check readers --wait 60
   kzc groups reset-offsets readers --topic orders --by-duration 6h --execute
 
-Nothing changes without --execute.";
+Nothing changes without --execute.
+
+A space, a control character or `%` in a name is shown as in a URL, such as
+`a%20b`; --json and exports have the exact name. An argument can have either
+form, and a group with exactly that name comes first.
+
+Some groups show less: group.protocol=streams only offsets, Kafka Connect only
+members, and share groups only their name. A group with group.protocol=consumer
+shows only offsets if an ACL hides one of its topics. A check of all groups
+skips the types of groups that have no offsets.
+
+The total lag omits deleted partitions, and with a note those without an
+offset.
+
+All checks of a reset run before the first write, and if a write fails, you can
+repeat the command. The exception is --shift-by, which would shift twice; its
+error lists the remaining offsets for --from-file. An unknown name or a running
+group stops `reset-offsets` and `delete` for all groups, because the command
+may be wrong. A missing right or an unreachable broker stops only the groups
+that it affects, except in an --export of named groups.
+
+Except with --to-current, a new offset outside the log moves to its nearer end.
+A reset of a group in ZooKeeper also writes to Kafka if it has offsets there,
+or with offsets.storage=kafka. After `delete`, the offsets in Kafka remain
+until offsets.retention.minutes have passed. Deleting a group in ZooKeeper,
+also a temporary one, needs ZooKeeper 3.4; Kafka 0.8.0 and 0.8.1 come with 3.3.
+
+A JVM member stores -1 for an unknown position, so --from-file skips an
+exported line with that offset, and warns. A file of one group applies to each
+group on the command line, and a file of several gives each its own lines.
+Without groups on the command line, --from-file resets those of the file, or
+else group.id.
+
+The header of a table is optional, and can reorder the columns or add others.
+If several columns hold offsets, kzc prefers one with a name such as
+`NEW-OFFSET` or `target`.";
 
 pub(crate) const TOP_EXAMPLE: &str = "\
 Examples:
   kzc top readers --zookeeper localhost:2181
-  kzc top readers --bootstrap-server localhost:9092 > deployment.log";
+  kzc top readers --bootstrap-server localhost:9092 > deployment.log
+
+`READ/S` is the rate between two commits, and `WRITTEN/S` covers 10 seconds. If
+a refresh takes a second longer than the last one, the first line shows the age
+of the rows, and each status becomes `-`.";
 
 pub(crate) const TOPICS_EXAMPLE: &str = "\
 Examples:

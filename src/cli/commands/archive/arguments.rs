@@ -80,6 +80,9 @@ pub(crate) struct ArchiveArguments {
     /// Write a folder for each day of the timestamps, in UTC
     ///
     /// All runs of a topic must agree on this option.
+    ///
+    /// To write few files, each stream keeps up to 256 MiB of lines in a temporary file in `_kzc`, and begins new files
+    /// when that is full.
     #[arg(long, help_heading = headings::FILES)]
     pub(super) by_day: bool,
 
@@ -112,6 +115,13 @@ pub(crate) struct ArchiveArguments {
     /// Compare the files with their receipts; needs no broker
     ///
     /// The status is 3 if a file is missing, changed or without a receipt.
+    ///
+    /// Lost ranges are listed, but do not change the status. The check covers all topics, or those of --topic, and
+    /// ignores other names that begin with `_` or `.`, such as `_SUCCESS`.
+    ///
+    /// A run and --print ignore all names that no run could have written, such as your own
+    /// `orders/2026-11.jsonl.gz`. --verify still reports that file, because it has no receipt and a query of the folder
+    /// reads it too; to exclude it, name it `_2026-11.jsonl.gz`.
     #[arg(long, group = "action", conflicts_with_all = OF_A_RUN, help_heading = headings::RESTORE)]
     pub(super) verify: bool,
 
@@ -126,12 +136,34 @@ pub(crate) struct ArchiveArguments {
     pub(super) allow_moved: bool,
 
     /// Print the summary as a JSON object
+    ///
+    /// A run and --verify print `messages`, `files`, `bytes`, `receipts` and `lost`; a run adds `partitions` and
+    /// `errors`, and --verify the lists `missing`, `staged`, `changed`, `unknown` and `damaged`.
     #[arg(long, help_heading = headings::OUTPUT)]
     pub(super) json: bool,
 
     /// Write the counts, positions and warnings of the run as JSON
     ///
     /// The file is also written after a failure, with its reasons. Its status is null until the run ends.
+    ///
+    /// `messages`, `files`, `bytes`: the commits of this worker.
+    ///
+    /// `base64_values`: the number of those messages with bytes in `value_base64`, which a query of the values omits.
+    ///
+    /// `position`: the offset at which the next run continues.
+    ///
+    /// `log_end`, `stable_end`: the end of the log at the start of the run; with `read_committed`, the second stops at
+    /// an open transaction.
+    ///
+    /// `last_timestamp`: the timestamp of the last archived message.
+    ///
+    /// `new_topics`: the topics that the run has begun; an old topic here has lost its receipts.
+    ///
+    /// `deleted_topics`: the stored topics of a filter that were deleted since the last run.
+    ///
+    /// `lost`, `errors`: the lost ranges, and the errors of topics and partitions.
+    ///
+    /// An unknown value is null.
     #[arg(long, value_name = "FILE", help_heading = headings::OUTPUT)]
     pub(super) summary_json: Option<PathBuf>,
 

@@ -34,6 +34,9 @@
 //! - `print`: prints the lines of topics in the order of their offsets
 //! - `reader`: reads and checks receipts and files, for both
 //! - `report`: the summaries
+//!
+//! A run postpones partitions that deliver nothing; however many they are, they delay it by only a few times
+//! `stop.wait.ms`.
 
 mod advisory_lock;
 pub(crate) mod arguments;

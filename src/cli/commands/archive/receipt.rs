@@ -1,4 +1,16 @@
 //! The record of one commit. This is stored data, which every later release must read.
+//!
+//! A receipt is one line of JSON:
+//!
+//! - `version`, `id`: the format, which is 1, and a random id
+//! - `topic`, `partition`, `number`: the place of the receipt
+//! - `start`, `end`: the offsets that it covers, without `end`; each `start` is the previous `end`
+//! - `options`: `by_day`, `values` and `read_committed`
+//! - `log`: `cluster_id`, `topic_id`, `created` and `last_message`, which reveal another log; `null` if unknown
+//! - `lost`: the ranges that could not be read, each with `start` and `end`
+//! - `files`: for each file its `staged` and final `name`, its `count` of messages, and the `size` and CRC-32
+//!   `checksum` of its stored bytes
+//! - `checksum`: the CRC-32 of the line before `,"checksum":`
 
 use std::fmt;
 use std::ops::Range;
