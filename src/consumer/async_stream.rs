@@ -44,9 +44,13 @@ use crate::sync;
 /// Any `MessageStream` converts into this type with `From`. A poll never waits, but it decompresses messages.
 ///
 /// Dropping the last stream shuts the member down in another thread, and so does a panic that drops any stream. The
-/// drop does not wait for that, but the end of the dropping thread does. So the member leaves before the process exits
-/// if the exiting thread has dropped the stream or has joined that thread, as the end of `#[tokio::main]` does. In other
-/// cases, on Windows and with musl, call [`shutdown`](Self::shutdown).
+/// drop does not wait for that, but the end of the dropping thread does, for at most 10 seconds more than
+/// `drain.timeout.ms`. So the member leaves before the process exits if the exiting thread has dropped the stream or
+/// has joined that thread, as the end of `#[tokio::main]` does. In other cases, on Windows and with musl, call
+/// [`shutdown`](Self::shutdown).
+///
+/// During a backlog the stream yields to other tasks after 128 messages, or after a millisecond at the next batch. The
+/// stream also yields between any two batches.
 pub struct AsyncMessageStream {
     /// `None` only within `drop`.
     stream: Option<PolledStream>,

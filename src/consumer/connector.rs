@@ -245,6 +245,9 @@ impl ConsumerConnector {
     /// # }
     /// ```
     ///
+    /// One fetch serves all ranges within its response, so thousands of small ranges cost about as much as reading
+    /// their span once.
+    ///
     /// # Errors
     /// As [`create_message_streams_for`](Self::create_message_streams_for), but the list may be empty.
     /// [`Error::InvalidArgument`] also for a range that is outside its log, overlaps another one, or ends before its

@@ -1,4 +1,7 @@
 //! The state that all handles of a member share, and its threads.
+//!
+//! The commit of a shutdown is cancelled after three seconds without progress. Each successful request of the offset
+//! store is progress, so a commit of thousands of partitions can take longer, while a silent server cannot.
 
 use std::mem;
 use std::sync::Arc;

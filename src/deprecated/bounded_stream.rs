@@ -22,6 +22,8 @@ use crate::thread::StopSignal;
 /// The streams of a connector end together, so each one needs a thread, or all need one `Poller`.
 /// A stream does not wait for other members, and [`report`](Self::report) shows the partitions that are short. It returns
 /// [`StreamError::Incomplete`] only after `stop.wait.ms` without progress, and for an abandoned message.
+///
+/// Its end does not prove that the group is done, and a pause does not keep it open at a bad message.
 #[deprecated = "set `stop.at.end`, and use `MessageStream`"]
 pub struct BoundedStream {
     stream: MessageStream,

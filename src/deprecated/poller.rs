@@ -15,6 +15,8 @@ use crate::stream::{Message, MessageStream};
 const TURN: Duration = Duration::from_millis(10);
 
 /// Reads streams in turn. A batch counts as consumed at the next [`poll`](Self::poll).
+///
+/// A `Poller` of several idle streams notices a message up to 10 ms late.
 #[deprecated = "use `create_message_stream` with several topics, and `next_batch`"]
 #[derive(Debug)]
 pub struct Poller {

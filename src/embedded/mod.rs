@@ -32,6 +32,21 @@
 //! | deny rights, as ACLs do | [`EmbeddedCluster::set_denied`], [`AccessRight`] |
 //! | inspect leaders and logs | [`ClusterDescription`] |
 //! | run only ZooKeeper, or read and write its nodes | [`EmbeddedZooKeeper`], [`LocalSession`] |
+//!
+//! Each of these faults takes one call:
+//!
+//! - a crash, a clean stop or the restart of a broker: `kill`, `stop`, `restart`, `restart_on_new_port`
+//! - a rolling upgrade, mixed versions and old logs: `restart_as`, `ClusterBuilder::broker_version`, `message_format`
+//! - a change of leader and its side effects: `move_leader`, `elect_uncleanly`, `lower_high_watermark`,
+//!   `set_replicating`
+//! - a broker that is cut off from its cluster but not from clients: `set_isolated`
+//! - refused, slow, silent or closed connections: `disturb` and `heal`, `cut_connections`
+//! - an error code, an incomplete frame, a wrong length or correlation id, or no response: `spoil_response`
+//! - a missing right: READ or DESCRIBE, on a topic or a group: `set_denied`
+//! - damaged, lost, expired or compacted messages: `corrupt`, `truncate`, `set_log_start`, `compact`
+//! - throttled connections, and slow tiered storage: `set_quota`, `slow_remote_reads`
+//! - open or aborted transactions, and expired offsets: `begin_transaction`, `age_offsets`
+//! - faults of ZooKeeper, the end of a session, and a server without its ensemble: `zookeeper()`
 
 //  EmbeddedCluster
 //    |-- EmbeddedZooKeeper <== clients

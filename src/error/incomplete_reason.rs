@@ -22,6 +22,10 @@ pub enum IncompleteReason {
     /// The topic was deleted.
     TopicDeleted,
     /// This worker made no progress for `stop.wait.ms`. The next run continues.
+    ///
+    /// The timer begins when the streams exist, and does not run for a stream while the application processes its
+    /// message. If a batch with `fill` gets no further message for that time, the stream returns the partial batch, and
+    /// the timer starts at the next call.
     Stalled,
     /// The partition belongs to another member, or to none, and its committed offset is short.
     OtherMember,

@@ -168,6 +168,8 @@ events! {
     ///
     /// Reported once for each rebalance. Creating the streams fails after `stop.wait.ms` in a job. It also fails after
     /// `consumer.timeout.ms`, but not before `rebalance.max.retries` times `rebalance.backoff.ms`.
+    ///
+    /// The member takes part in rebalances during the wait.
     PendingOffset {
         /// The first such partition.
         topic_partition: TopicPartition,
@@ -316,6 +318,9 @@ events! {
     ///
     /// Reported only with `auto.offset.reset=largest`, and not after a seek in `on_assign`.
     /// A commit in `on_revoke` prevents it.
+    ///
+    /// If the member keeps a partition in a rebalance, it continues at its position, and so does `kzc`. With a
+    /// listener, it reads again from where it began, because `on_revoke` may have discarded the results.
     #[non_exhaustive]
     StartNotStored {
         /// The offset at which this member has started each partition.
@@ -328,6 +333,9 @@ events! {
     /// Partitions have an offset only in the storage that this member does not use, so `auto.offset.reset` applies.
     ///
     /// With `fail.on.data.loss` and `largest`, the rebalance fails instead.
+    ///
+    /// The member searches in Kafka if `__consumer_offsets` exists, and in ZooKeeper if `zookeeper.connect` is set.
+    /// With `largest`, it repeats a failed search for 2 seconds, and then warns.
     #[non_exhaustive]
     OffsetsInOtherStorage {
         /// The storage that has the offsets.
@@ -350,6 +358,27 @@ events! {
     /// A topic was deleted and created again. The member reads it from its first message.
     ///
     /// `auto.offset.reset` and the offsets of the earlier topic have no effect.
+    ///
+    /// With ZooKeeper, the member notices that the topic's node has changed, or is newer than the group's offsets.
+    /// Without ZooKeeper, each fetch names the topic's id (KIP-516), so the broker rejects the old position. That needs
+    /// Kafka 3.1, and a leader that does not redirect the member to a follower. Otherwise the member compares the ids
+    /// after an error, and after at most a second without a fetch.
+    ///
+    /// The member misses the change, and skips the start of the new topic, in these cases:
+    ///
+    /// - Without ZooKeeper: the brokers are older than 2.8, or fetches name no id and the topic is replaced between
+    ///   two comparisons.
+    /// - Without ZooKeeper: another client or `commit_offsets_with_metadata` commits an old offset after the creation.
+    /// - With ZooKeeper: the topic is replaced during a commit, and the member crashes or loses ZooKeeper before it can
+    ///   undo the commit.
+    /// - With ZooKeeper: the member ends before its next rebalance, and the group had no offset of the old topic, so
+    ///   `largest` applies.
+    /// - With ZooKeeper, and offsets only in Kafka: a member commits just after the creation, and ends or loses its
+    ///   session before its next rebalance.
+    /// - With ZooKeeper: the member reads chosen partitions outside a job, or would have to remember more than 10,000
+    ///   deleted topics.
+    /// - No member was running, and the offsets were only in Kafka. Brokers before 0.10.1 keep the old offsets. Later
+    ///   brokers delete them, so `largest` applies.
     TopicRecreated {
         /// Partitions of the topic that this member owns.
         partitions: Vec<TopicPartition>,
@@ -359,6 +388,18 @@ events! {
     ///
     /// Fetching continues where the log was truncated. Messages that the application is processing can be delivered
     /// again. Not reported for brokers before 0.11.
+    ///
+    /// The member misses the point where the logs diverge, and skips the new messages before its position, in these
+    /// cases:
+    ///
+    /// - The messages have format 0 or 1, or the leader epoch of a batch is damaged.
+    /// - The member has fetched nothing since a seek, or since an offset without an epoch; only offsets in Kafka from
+    ///   2.1 on have one.
+    /// - The new leader completely lacks the epoch of the stored offset (`StoredEpochMissing` or `LogTruncated`), or
+    ///   several fetched epochs.
+    /// - The broker is Kafka 2.0 or older, and an ACL denies the request for epochs, or the new leader's log was empty.
+    /// - The broker is Kafka 1.1 or older, and the new leader has messages of an earlier epoch beyond the member's
+    ///   position.
     LogTruncated {
         /// The partition.
         topic_partition: TopicPartition,
@@ -476,6 +517,12 @@ events! {
     ///
     /// Its partition waits for a seek or `skip_bad_message`, and reports this every minute. With `on.bad.message=skip` it
     /// continues after the message.
+    ///
+    /// No checksum covers an offset, so a wrong one at the end of a response can look like a gap of compaction, and
+    /// skip messages without a report. If a damaged offset is too high, the broker can hide the intact messages up to
+    /// it, and a skip then drops them too. A broker searches its log file by the sizes, and may return nothing after a
+    /// damaged one. The partition then stops, perhaps without a report, until a `seek` past the next entry of the
+    /// broker's offset index, about 4 KiB later.
     BadMessage {
         /// The partition.
         topic_partition: TopicPartition,

@@ -25,6 +25,18 @@
 //!
 //! This layer sends no request to ZooKeeper or to a group's coordinator. It reaches a stream only through the layer
 //! `queue`: it fills the stream's queue, and decompresses the batches that the stream has put into `Offers`.
+//!
+//! A message reaches the application in this way:
+//!
+//! 1. The fetcher reserves room in the queues, and omits partitions that get none, so a slow stream delays only its own
+//!    partitions.
+//! 2. It reads each message set into a buffer of the pool, and checks offsets and checksums while the bytes are in the
+//!    CPU's cache. For uncompressed messages of formats 0 and 1, it also keeps hints, so that the stream need not read
+//!    their headers.
+//! 3. It moves the fetch offset and queues the set under one lock. A set of more than about 1 MiB is queued in parts,
+//!    so that the stream can start early. A set that arrives slowly gets a part every 250 ms.
+//! 4. `MessageStream` decompresses in the thread of the application, except for batches that a fetcher has unpacked
+//!    while it waited for room.
 
 mod checks;
 mod fetch_context;

@@ -23,6 +23,18 @@
 //! - `reported_problems`: reports each problem of an assignment once
 //! - `broker_group`: replaces the first two steps on clusters without ZooKeeper
 //! - `fixed_assignment`: replaces them for partitions that the application chooses
+//!
+//! While members join one after the other, each attempt can meet a new member, or another owner that is about to
+//! release. So a conflict causes a warning, or ends the first rebalance, only if the same owner node has blocked the
+//! member for a while.
+//!
+//! The session often survives the end of a lease, for example if fetches have filled the link and delayed ZooKeeper's
+//! responses. If it still holds all its owner nodes, no other member has had the partitions. So a member without a
+//! listener continues at its positions, before the next rebalance revokes anything. Only a partition for which it has
+//! refused a `seek` or a commit returns to the stored offset, because the application expects its messages again. A
+//! member with a listener returns to the stored offsets, because `on_lost` may have discarded its results. On a full
+//! link it can repeat the same messages forever, so the second end of a lease logs a warning that names
+//! `socket.receive.buffer.bytes`.
 
 mod application_code;
 mod attempts;

@@ -22,6 +22,16 @@
 //! - `job_client`: the requests that both threads send
 //! - `poll_schedule`: when to read the offsets of other members
 //! - `shared_job`: copies between the rules and the owned partitions
+//!
+//! A partition whose leader does not respond keeps the `Fate` *pending*, while the worker reads the others. Its goal
+//! can then be later than the limits of other workers. So the worker requests all limits again after its last goal, and
+//! rebalances if they have risen and the group has other members.
+//!
+//! The thread `job` commits each partition that has reached its limit, and polls the offsets of the others while a
+//! stream waits. A result counts only if the topic still has the same stamp afterwards, because it could belong to a
+//! new topic of that name.
+//!
+//! With offsets in Kafka, a job joins its group even if it has nothing to read, so that they do not expire.
 
 mod end_finder;
 mod fate;

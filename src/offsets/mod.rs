@@ -24,6 +24,10 @@
 //! - `zookeeper_offsets`, `kafka_offsets`, `dual_offsets`, `memory_offsets`: the stores
 //! - `other_storage`: reports offsets in the store that the member does not use
 //! - `zookeeper_directory`: the brokers that are registered in ZooKeeper
+//!
+//! `Committer` runs one commit at a time, and holds the same lock while partitions are released, so no commit follows a
+//! release. The commit hook runs after the offsets are chosen and before they are sent, so a file that it syncs has all
+//! their messages.
 
 mod auto_commit;
 mod built_in_store;

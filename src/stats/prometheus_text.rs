@@ -84,6 +84,17 @@ const OF_PARTITION: [Metric<PartitionStats, Option<i64>>; 10] = [
 /// let text = kafka_zk_consumer::prometheus_text(&[(&[("group", "readers")], &stats)]);
 /// assert!(text.contains("kzc_messages_total{group=\"readers\"} 0\n"));
 /// ```
+///
+/// These rules of Prometheus make useful alerts:
+///
+/// | alert | expression |
+/// |---|---|
+/// | a member does not consume | `max_over_time(kzc_consuming[5m]) == 0` |
+/// | commits fail | `increase(kzc_commit_failures_total[10m]) > 0` |
+/// | lag does not fall | `min_over_time(kzc_lag[15m]) > 0 and deriv(kzc_lag[15m]) >= 0` |
+/// | a partition waits for the application | `kzc_stopped == 1` |
+/// | a handler has dropped a message | `kzc_abandoned_messages > 0` |
+/// | a handler hangs, with `kzc_unacknowledged_messages` in flight | `kzc_oldest_unacknowledged_seconds > 300` |
 pub fn prometheus_text(snapshots: &[(&[(&str, &str)], &StatsSnapshot)]) -> String {
     let mut text = String::new();
     for &(name, help, value) in COUNTERS {

@@ -11,6 +11,13 @@
 //! - `sighting`: what one response shows of a topic
 //! - `topic_life`: what has become of the topics of one name, with the only timer for a missing one
 //! - `history`: the lives of all topics of a connector
+//!
+//! If the history returned a change only once, a rebalance could overtake the thread that has received the change, and
+//! start the next topic before the job knows of it. For the same reason, a stamp replaces a count of incarnations: it
+//! is also valid in stored data, and in another process.
+//!
+//! A fetcher reports no sighting. It compares the id itself, because each partition may follow a new topic only when
+//! its own leader has that topic.
 
 mod history;
 mod sighting;

@@ -35,6 +35,9 @@
 //! and ends sessions that the server still honours.
 //!
 //! This layer does not know groups, topics or brokers.
+//!
+//! Only a successful write or `sync` renews the lease, because a server that is cut off from the others still serves
+//! reads. A write whose connection breaks may have succeeded, so the call reads the node before it repeats the write.
 
 mod access;
 mod addresses;

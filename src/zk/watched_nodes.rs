@@ -1,4 +1,8 @@
 //! Remembers watched nodes until they change.
+//!
+//! The member watches its own owner nodes and the registrations of all members, and `WatchedNodes` remembers each node
+//! until its watch fires or the connection breaks. So the check for a deleted owner node needs no request, and a
+//! rebalance reads only the registrations that have changed.
 
 use std::collections::HashMap;
 

@@ -10,6 +10,17 @@
 //! - `leaderless_partitions`: the partitions that wait for it
 //! - `silent_brokers`: moves partitions away from brokers that do not respond, and reports quotas
 //! - `reminders`: the reports that the thread repeats
+//!
+//! The hard failures are those without an error:
+//!
+//! - The broker hangs. Its socket would time out only much later, so `SilentBrokers` requests the leaders from other
+//!   brokers, and moves the partitions that have a new one.
+//! - The metadata names no live leader, as on 0.8 and 0.9 after a silent failure. `ElectedLeaders` reads the leader
+//!   from the partition's znode until the metadata agrees.
+//! - The leader is cut off, and does not know its successor. The leader finder confirms the leaders every
+//!   `metadata.max.age.ms`, through a `Quorum` of responses.
+//! - The log is another one. `ClusterIdentity` refuses another cluster, and the fetcher compares topic ids and leader
+//!   epochs. A commit to Kafka stores all three, so that the next owner can run the same checks.
 
 mod leader_finder;
 mod leaderless_partitions;

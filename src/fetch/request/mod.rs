@@ -14,6 +14,19 @@
 //! - `request_builder`: reserves the room, and chooses the wait
 //! - `failed_lookups`: when a lookup is repeated
 //! - `id_timer`: when topic ids need a check
+//!
+//! A *turn* is one message set. Four rules keep a fault of one partition or broker from taking the turns of the others:
+//!
+//! - A fetcher keeps others waiting for one second at most. Then they pass its waiting partitions, and may use the room
+//!   that it has reserved. A partition that was passed may exceed `queued.max.message.chunks` when its fetcher returns,
+//!   and a late set that finds the queue full is fetched again.
+//! - A failed lookup waits for a fetch. The fetches get as much time as the failure took, as long as they return
+//!   messages.
+//! - A request keeps its room while the fetcher checks the topic ids after a pause.
+//! - After a failed request, the partitions without messages come first, and the one at which it broke comes last.
+//!
+//! On a thin link, each 4 KiB of a response restart the socket timeout, and bytes that no earlier response had restart
+//! the timer of a job.
 
 mod failed_lookups;
 mod fetch_round;

@@ -25,6 +25,16 @@
 //! - `lease`: combines heartbeats and confirmations of the coordinator
 //! - `broker_session`: sends heartbeats and confirms the coordinator until the shutdown
 //! - `migration_guard`: waits until the group has no members in ZooKeeper
+//!
+//! When the response to a heartbeat announces a rebalance, the member revokes and commits, and sends JoinGroup. That
+//! request waits for all members, so other requests use a second connection during that time. The group's leader
+//! assigns the partitions, SyncGroup returns them, and the member starts fetching.
+//!
+//! The lease lasts up to nine tenths of `session.timeout.ms` from the last successful heartbeat or SyncGroup. But a
+//! coordinator that is cut off still responds to heartbeats, while its successor gives the partitions to other members.
+//! So the `Lease` also needs a confirmation, which `CoordinatorCheck` requests from a random other broker. When that
+//! lease ends, the member always returns to the stored offsets, so `session.timeout.ms` must be far above the delay of
+//! a full link.
 
 mod broker_member;
 mod broker_rebalancer;

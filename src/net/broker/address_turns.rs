@@ -1,4 +1,7 @@
 //! Divides the time for a connection among the addresses of a host name.
+//!
+//! An address that has sent a byte gets the whole `socket.timeout.ms` for its handshake and login. Only a rejected
+//! password or token ends the attempt, because more logins could lock the account.
 
 use std::collections::VecDeque;
 use std::io::ErrorKind;

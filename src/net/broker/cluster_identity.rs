@@ -1,4 +1,10 @@
 //! Recognises the brokers of another cluster.
+//!
+//! A client follows a cluster that was wiped, once no broker of the old one responds. With ZooKeeper, `/cluster/id`
+//! must have the new id. Without ZooKeeper, every bootstrap server that responds must report the new id. They must also
+//! outnumber the unreachable bootstrap servers that were brokers of the old cluster: two of three suffice, but one does
+//! not. The client does not follow while a broker rejects its login, or while another address of the same name is
+//! silent.
 
 use std::collections::HashMap;
 use std::error::Error as _;

@@ -1,4 +1,11 @@
 //! Keeps connections open between requests for metadata, coordinators and offsets.
+//!
+//! A cancelled request would close the reserved connection, so a shutdown leaves a heartbeat or a commit half a second
+//! for its response.
+//!
+//! Commits and LeaveGroup use a connection that is open already, so they also work while the broker closes new ones, as
+//! at `connection_creation_rate`. Only a shutdown during a join can need a new one, because the broker still holds the
+//! JoinGroup.
 
 use std::collections::BTreeMap;
 use std::mem;

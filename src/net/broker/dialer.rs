@@ -1,4 +1,8 @@
 //! Opens connections to one broker.
+//!
+//! `Dialer::open` runs the whole handshake, one request at a time, and only then does a `Connection` exist. Pipelining
+//! two requests would save a round trip, but over TLS, Kafka 2.5 to 3.3 leave the second unread for 300 ms
+//! (KAFKA-13559).
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;

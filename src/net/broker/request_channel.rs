@@ -1,4 +1,11 @@
 //! Sends requests to one broker, one at a time, over a connection that it opens on demand.
+//!
+//! When a heartbeat or a lookup gets no byte for a second after an idle time, the client repeats it on a new
+//! connection. Before a commit or a join, the client tests an idle connection in the same way, from Kafka 0.10.0 on.
+//!
+//! A broker may hold a fetch or a join for long, so their silence proves nothing. A fetch on a dropped connection is
+//! reported as `BrokerSilent`, and repeated after `socket.timeout.ms`. A JoinGroup that was under way is repeated after
+//! `rebalance.timeout.ms`.
 
 use std::mem;
 use std::ops::RangeInclusive;

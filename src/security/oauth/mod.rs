@@ -13,6 +13,9 @@
 //! - `client_credentials`: the request to a token endpoint, and its response
 //! - `endpoint`, `http_response`: one POST over HTTPS
 //! - `unsigned_claims`: Kafka's tokens for development
+//!
+//! All connections share one token. A login replaces it after 80 % of its life, or earlier if it lives for less than
+//! 10 s.
 
 #[cfg(feature = "oauth")]
 mod client_credentials;

@@ -1,4 +1,18 @@
 //! Decides which of several metadata responses describes the cluster.
+//!
+//! If two responses differ, the client requests the metadata from a third, and the highest leader epoch wins. At a tie
+//! the majority wins, or else the broker that counts the other one as dead.
+//!
+//! Old metadata can make a valid offset seem out of range, or its topic seem recreated. So a member keeps the offset
+//! until a second broker confirms that. Only a reader without ZooKeeper, on brokers before Kafka 2.4, resets an
+//! out-of-range offset at once. Other lookups, also those of `kzc produce` and `GroupAdmin`, use the first response if
+//! no second one arrives.
+//!
+//! A running member is stricter about metadata that would move its position: a lower leader epoch, another topic id or
+//! a deleted topic. It waits until two brokers report that, unless the cluster has only one.
+//!
+//! While a leader reports no topic ids, as with an `inter.broker.protocol.version` below 2.8, the member fetches by
+//! name, and compares the ids when they return.
 
 use std::collections::{BTreeMap, BTreeSet};
 
