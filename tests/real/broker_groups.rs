@@ -128,10 +128,11 @@ fn assert_rejected(version: KafkaVersion, text: &str) {
     let cluster = version.start(1);
     let config = broker_config(&cluster.servers(), GROUP).build().unwrap();
     let error = kafka_zk_consumer::ConsumerConnector::connect(config).unwrap_err();
-    let cure = "before Kafka 2.4, use zookeeper.connect (--zookeeper) instead of bootstrap.servers";
+    let cure = "use zookeeper.connect (--zookeeper) instead of bootstrap.servers before Kafka 2.4, \
+                or start kzc dev-cluster with --kafka-version 4.4";
     assert_eq!(
         error.to_string(),
-        format!("broker {} {text}; {cure}", cluster.address(0))
+        format!("{cure}: broker {} {text}", cluster.address(0))
     );
 }
 
