@@ -148,7 +148,7 @@ impl fmt::Display for Shortfall {
             Self::Restarted(passed) => write!(
                 f,
                 "{LOST} the offset of the group, and the job has passed over {}; \
-                 to read them, reset the offsets with kzc groups reset-offsets",
+                 to read them, run kzc groups reset-offsets --to-earliest",
                 offsets(passed)
             ),
             Self::Overtaken(lost) => write!(

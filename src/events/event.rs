@@ -646,7 +646,9 @@ fn ack_wait_cause(is_at_limit: bool) -> &'static str {
 fn reset_effect(from: i64, to: i64) -> String {
     match to {
         _ if from < to => format!("skips up to {} messages", from.abs_diff(to)),
-        0 => format!("repeats up to {from} messages"),
+        0 => format!(
+            "repeats up to {from} messages; if the log has begun again, its unread old messages are lost"
+        ),
         // Only the rule knows whether `to` is the start or the end of the log.
         _ => String::from(
             "misses any unread messages before that offset; the log was cut, or has begun again",
