@@ -266,7 +266,9 @@ impl GroupOffsets {
             table.check_titles(&titles, topic, ZNODE)?;
             self.add(line, cells).map_err(fail)?;
             if offset == UNKNOWN {
-                log::warn!("{}", table.locate(line, "skipped, because -1 is no offset"));
+                // The log has one line for each record.
+                let note = table.locate(line, "skipped, because -1 is no offset:");
+                log::warn!("{}", note.replacen("\n ", "", 1));
             }
         }
         table.report_titles(&titles);
