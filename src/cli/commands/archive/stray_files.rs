@@ -1,7 +1,7 @@
 //! Finds visible files past the last receipt of their partition, as after `_kzc` was restored from a backup.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use kafka_zk_consumer::TopicPartition;
@@ -26,7 +26,11 @@ pub(super) fn refuse_stray_files<D: Disk + Clone>(
     let (mut folders, mut lines) = (vec![top.clone()], Vec::new());
     let mut ends = BTreeMap::new();
     while let Some(folder) = folders.pop() {
-        let names = disk.list(&folder)?;
+        let names = match disk.list(&folder) {
+            // A file of the owner can have the name of a day.
+            Err(error) if error.kind() == ErrorKind::NotADirectory && folder != top => continue,
+            names => names?,
+        };
         let days = names.iter().filter(|it| folder == top && is_day_folder(it));
         folders.extend(days.map(|it| folder.join(it)));
         let files = || names.iter().filter_map(|it| Some((it, origin(it)?)));

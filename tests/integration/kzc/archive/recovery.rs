@@ -42,7 +42,7 @@ fn other_files_of_the_owner_stop_no_run_and_no_restore() {
     shell(
         &archive,
         &format!(
-            "cd orders; mkdir day=old; touch 2026-11.jsonl.gz 0-9.jsonl day=list {later}.md5 day=old/{later}"
+            "cd orders; mkdir day=old; touch 2026-11.jsonl.gz 0-9.jsonl day=list day=2020-01-01 {later}.md5 day=old/{later}"
         ),
     );
     archive.add(0, 2..3);
