@@ -125,8 +125,12 @@ impl StartingPositions<'_> {
         if self.is_job && !stores_starts {
             return Some(SkipReport::AtEnd);
         }
+        // To a job, a group whose offsets in Kafka have expired looks like a new one.
+        let may_be_old = self.is_job && config.stores_offsets_in_kafka();
+        if may_be_old || self.topics.formerly_owned.contains(topic) {
+            return Some(SkipReport::AsLoss);
+        }
         let has_begun = match &self.topics.begun {
-            _ if self.topics.formerly_owned.contains(topic) => true,
             Some(begun) if begun.contains(topic) => true,
             // In a new group, one member stores its starts before another has found its own.
             Some(_) if stores_starts => false,

@@ -24,6 +24,8 @@ pub(crate) struct FirstStart {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SkipReport {
     Soon,
+    /// Soon, and as a possible loss: the offsets of the group may have expired.
+    AsLoss,
     /// At the end of a job, because its application usually seeks first.
     AtEnd,
 }

@@ -33,12 +33,15 @@ pub(crate) fn report_skipped<'a>(
         return;
     }
     let (mut unreported, mut times, mut is_complete) = (Vec::new(), Vec::new(), true);
+    let mut is_loss = false;
     for info in infos {
         let start = info.update(|state| state.first_start).unwrap_or_default();
         is_complete &= !start.needs_count();
         if let Some((_, time)) = start.skipped {
             unreported.push(info);
-            times.extend((start.report == Some(SkipReport::Soon)).then_some(time));
+            is_loss |= start.report == Some(SkipReport::AsLoss);
+            let soon = start.report.filter(|it| *it != SkipReport::AtEnd);
+            times.extend(soon.map(|_| time));
         }
     }
     let is_due = match occasion {
@@ -53,7 +56,13 @@ pub(crate) fn report_skipped<'a>(
         let (count, _) = info.update(|state| state.first_start.as_mut()?.skipped.take())?;
         Some((info.topic_partition().clone(), count))
     }));
-    if !counts.is_empty() {
-        context.events.send(Event::BacklogSkipped { counts });
+    if counts.is_empty() {
+        return;
+    }
+    let event = Event::BacklogSkipped { counts };
+    if is_loss {
+        context.report_possible_loss(event);
+    } else {
+        context.events.send(event);
     }
 }

@@ -359,6 +359,18 @@ fn a_limit_does_not_hide_expired_messages() {
 }
 
 #[test]
+fn a_quiet_job_warns_if_its_offsets_in_kafka_may_have_expired() {
+    let cluster = three_days(BrokerVersion::V2_3);
+    let job = "--topic orders --exit-at-end --fail-on-data-loss --quiet --property dual.commit.enabled=false";
+    // The second run of a group finds the start that the first has stored.
+    for (storage, warns) in [("kafka", true), ("kafka", false), ("zookeeper", false)] {
+        let words = format!("{job} --group {storage} --property offsets.storage={storage}");
+        let (status, _, text) = run_words(&cluster, &words);
+        assert_eq!((status, text.contains("passes over")), (0, warns), "{text}");
+    }
+}
+
+#[test]
 fn from_beginning_at_the_end_is_explained_except_in_a_job() {
     let cluster = cluster_with_orders(1, 3);
     for _ in 0..2 {
