@@ -666,7 +666,11 @@ impl Run {
             false => self.missing().is_none(),
         };
         let may_time_out = self.scenario.may_time_out();
-        let limit = TIMER * if may_time_out { 150 } else { 50 };
+        let mut limit = TIMER * if may_time_out { 150 } else { 50 };
+        if let Reading::Process { fill, failures, .. } = *reading {
+            // After a commit, a failed batch is fetched again, and waits its second to become full.
+            limit += TIMER * 10 * failures.count_ones() * u32::from(fill);
+        }
         let rule = if wait_for(Some(began + limit), is_over) {
             "end"
         } else {
