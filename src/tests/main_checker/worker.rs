@@ -318,8 +318,9 @@ impl Worker {
             ("zookeeper.session.timeout.ms", 600),
             // Under a load, both kinds of session have their default timeouts.
             ("session.timeout.ms", history.load.map_or(1500, |_| 4500)),
+            // The shorter of these two timeouts limits the lease.
+            ("rebalance.timeout.ms", history.load.map_or(2000, |_| 4500)),
             ("heartbeat.interval.ms", 300),
-            ("rebalance.timeout.ms", 2000),
             ("rebalance.backoff.ms", 150),
             ("socket.timeout.ms", 1000),
             ("offsets.channel.socket.timeout.ms", 1000),
