@@ -116,7 +116,9 @@ fn an_empty_queue_takes_a_set_larger_than_its_room() {
 #[test]
 fn a_used_queue_takes_only_the_parts_that_fit() {
     let fetcher = OnePartition::with_room(3 * MIB, None);
-    let _others = fetcher.info.queue().reserve(MIB / 2, &bounded(1).0);
+    // A mere reservation would give way after a second.
+    let mut others = fetcher.info.queue().empty_reservation();
+    others.resize(MIB / 2);
     fetcher.expect_nothing();
     fetcher.receive(&response(&set(0..750, ENTRY), false)[..]);
     assert_eq!(fetcher.offsets(), [0..103, 103..206]);
