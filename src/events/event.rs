@@ -538,7 +538,7 @@ events! {
     /// `consumed.on` is set to any value.
     #[non_exhaustive]
     ConsumedMessagesHeld = Warn, "the application still holds messages that count as consumed, so a failure can lose them; \
-        handle batches with process_batch, or set consumed.on=ack; \
+        use process_batch, finish each batch of next_batch before the next call, or set consumed.on=ack; \
         if they are finished, set consumed.on=next";
 
     /// With `consumed.on=ack`, a message has been unacknowledged for a minute. Reported every minute.
