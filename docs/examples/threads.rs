@@ -19,10 +19,11 @@ fn main() -> Result<(), Box<dyn Error>> {
         .fail_on_data_loss(true)
         .build()?;
     let connector = ConsumerConnector::connect(config)?;
-    let streams = connector.create_message_streams([("orders", 2)])?;
-
+    let handle = connector.clone();
     // Ends the streams, commits what they have read, and leaves the group.
-    ctrlc::set_handler(move || connector.shutdown())?;
+    ctrlc::set_handler(move || handle.shutdown())?;
+
+    let streams = connector.create_message_streams([("orders", 2)])?;
     thread::scope(|scope| {
         for stream in streams.into_values().flatten() {
             scope.spawn(move || read(stream));

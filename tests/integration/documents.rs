@@ -42,7 +42,9 @@ fn readme_program_shuts_down_and_lists_its_crates() {
             .unwrap()
     };
     let program = block("rust,no_run");
-    assert!(program.contains("connector.shutdown()"), "{program}");
+    // A signal during the join must end it too.
+    let (before_join, _) = program.split_once("create_message_stream").unwrap();
+    assert!(before_join.contains(".shutdown()"), "{program}");
     // The doc test cannot find a missing crate, because it has all development dependencies.
     let words = program.split(|it: char| !it.is_alphanumeric() && !"_:".contains(it));
     let mut used = BTreeSet::from_iter(words.filter_map(|it| Some(it.split_once("::")?.0)));
