@@ -14,11 +14,14 @@ use crate::cli::standard_output::write;
 
 pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError> {
     let mut skipped = SkippedGroups::default();
-    let (admin, plans) = plan(arguments, &mut skipped)?;
+    let (admin, mut plans) = plan(arguments, &mut skipped)?;
     let is_partial = !skipped.is_empty();
+    // A pipe would import a part of the named groups with success.
+    let exports = arguments.export && (!is_partial || arguments.groups.all_groups);
+    if skipped.has_mistake || (arguments.export && !exports && !arguments.execute) {
+        plans.clear();
+    }
     skipped.after(&plans, || {
-        // A pipe would import a part of the named groups with success.
-        let exports = arguments.export && (!is_partial || arguments.groups.all_groups);
         apply(&admin, &plans, exports, arguments)?;
         if is_partial && arguments.execute && arguments.shift_by.is_some() {
             return Err(ExitError::Runtime(
@@ -126,11 +129,6 @@ fn plan(
             ) => return Err(error.into()),
             Err(error) => skipped.add(group, &error, explain(group, &error)),
         }
-    }
-    // As `export-offsets` does, it prints all named groups or nothing.
-    let exports_names = arguments.export && !arguments.execute && !arguments.groups.all_groups;
-    if skipped.has_mistake || (exports_names && !skipped.is_empty()) {
-        plans.clear();
     }
     Ok((admin, plans))
 }
