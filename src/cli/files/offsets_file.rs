@@ -266,9 +266,8 @@ impl GroupOffsets {
             table.check_titles(&titles, topic, ZNODE)?;
             self.add(line, cells).map_err(fail)?;
             if offset == UNKNOWN {
-                // The log has one line for each record.
-                let note = table.locate(line, "skipped, because -1 is no offset:");
-                log::warn!("{}", note.replacen("\n ", "", 1));
+                let (name, text) = (table.name(), table.quote(line));
+                log::warn!("{name}, line {line}: skipped, because -1 is no offset: {text}");
             }
         }
         table.report_titles(&titles);

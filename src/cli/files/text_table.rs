@@ -178,10 +178,18 @@ impl TextTable {
 
     /// Returns the text of an [`error`](Self::error).
     pub(crate) fn locate(&self, line: usize, reason: impl Display) -> String {
-        let text = self.text.lines().nth(line.saturating_sub(1));
-        let text = excerpt(&text.unwrap_or_default().replace(['\t', CELL_BREAK], " "));
         let reason = printable(&reason.to_string());
-        format!("{}, line {line}: {reason}\n  {text}", self.name)
+        format!(
+            "{}, line {line}: {reason}\n  {}",
+            self.name,
+            self.quote(line)
+        )
+    }
+
+    /// Returns the printable beginning of a line.
+    pub(super) fn quote(&self, line: usize) -> String {
+        let text = self.text.lines().nth(line.saturating_sub(1));
+        excerpt(&text.unwrap_or_default().replace(['\t', CELL_BREAK], " "))
     }
 
     /// Records a line of text above the first row. Unknown column names could mean another order or a count.
