@@ -67,12 +67,18 @@ pub(crate) fn suspend_bar<T>(write: impl FnOnce() -> T) -> T {
     BAR.suspend(write)
 }
 
-/// Returns whether the next program of a pipeline, or the shell of a background job, can write to the terminal.
+/// Returns whether another program of a pipeline, or the shell of a background job, can write to the terminal.
 fn shares_terminal() -> bool {
-    let output = fstat(io::stdout()).map(|it| FileType::from_raw_mode(it.st_mode));
+    let mut ends = [fstat(io::stdin()), fstat(io::stdout())]
+        .into_iter()
+        .flatten();
     // Some shells connect a pipeline with sockets.
-    matches!(output, Ok(FileType::Fifo | FileType::Socket))
-        || tcgetpgrp(io::stderr()).is_ok_and(|it| it != getpgrp())
+    ends.any(|it| {
+        matches!(
+            FileType::from_raw_mode(it.st_mode),
+            FileType::Fifo | FileType::Socket
+        )
+    }) || tcgetpgrp(io::stderr()).is_ok_and(|it| it != getpgrp())
 }
 
 fn style(template: &str) -> ProgressStyle {

@@ -71,7 +71,10 @@ fn consume(cluster: &EmbeddedCluster, more: &str) -> String {
 fn shows_progress_on_a_terminal() {
     let cluster = cluster(1);
     let of = format!("--zookeeper {} --topic orders", cluster.connect_string());
-    let shown = on_terminal("xterm", &format!("seq 5000 | kzc produce {of}"));
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("lines");
+    let command = format!("seq 5000 > {0}; kzc produce {of} < {0}", file.display());
+    let shown = on_terminal("xterm", &command);
     for part in [
         " messages, ",
         "/s",
@@ -95,12 +98,12 @@ fn shows_no_progress_in_a_pipeline_or_in_the_background() {
     let of = format!("--zookeeper {} --topic orders", cluster.connect_string());
     let root = folder.path().display();
     for command in [
-        format!("seq 5000 | kzc produce {of} | cat"),
+        format!("seq 5000 | kzc produce {of}"),
         format!("kzc consume {of} --from-beginning --exit-at-end | tail -1"),
         format!("kzc perf {of} --messages 5000 | cat"),
         format!("kzc archive {root} {of} --json | cat"),
         format!("kzc archive {root} --verify --json | cat"),
-        format!("set -m; seq 5000 | kzc produce {of} & wait"),
+        format!("set -m; kzc perf {of} --messages 5000 & wait"),
     ] {
         let shown = on_terminal("xterm", &command);
         assert!(shown.contains("5000"), "{command}: {shown:?}");
