@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::config::ConsumerConfig;
-use crate::events::{Event, EventSender};
+use crate::events::{Event, EventSender, POSSIBLE_LOSS};
 use crate::stats::Stats;
 
 /// The configuration, counters and events of a connector.
@@ -18,8 +18,7 @@ impl Context {
     /// Reports lost or possibly lost messages. With `fail.on.data.loss`, the log record has a separate target.
     pub(crate) fn report_possible_loss(&self, event: Event) {
         if self.config.fail_on_data_loss() {
-            // `kzc` prints the records of this target despite `--quiet`.
-            log::warn!(target: "kafka_zk_consumer::events::possible_loss", "{event}");
+            log::warn!(target: POSSIBLE_LOSS, "{event}");
             self.events.send_unlogged(event);
         } else {
             self.events.send(event);

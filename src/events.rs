@@ -17,6 +17,9 @@ pub use event::Event;
 pub(crate) use no_offset_text::NoOffsetText;
 pub(crate) use reported_reasons::ReportedReasons;
 
+/// The log target of lost or possibly lost messages. `kzc` prints its records despite `--quiet`.
+pub(crate) const POSSIBLE_LOSS: &str = "kafka_zk_consumer::events::possible_loss";
+
 /// Maximum number of unread events.
 const CAPACITY: usize = 1024;
 

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use kafka_zk_consumer::embedded::BrokerVersion;
+use kafka_zk_consumer::protocol::NewMessage;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -26,6 +28,29 @@ fn quiet_prints_warnings_only_after_a_failure() {
     let more = [&JOB[..], &["-q", "-v", "--skip-message-on-error"]].concat();
     let (status, stdout, stderr) = run(&cluster, "consume", &more);
     assert_eq!((status, stdout.lines().count(), &*stderr), (0, 1, ""));
+}
+
+#[test]
+fn damage_before_a_window_is_a_possible_loss() {
+    // The damaged message could lack a timestamp, and so belong to the window.
+    let cluster = quick_cluster().version(BrokerVersion::V2_3);
+    let cluster = cluster.topic(TOPIC, 1, 1).start().unwrap();
+    for time in [1_600_000_000_000, 1_700_000_000_000] {
+        let message = NewMessage {
+            value: Some(b"a"),
+            timestamp: Some(time),
+            ..NewMessage::default()
+        };
+        cluster.produce_messages(TOPIC, 0, [message]).unwrap();
+    }
+    cluster.corrupt(TOPIC, 0, 0).unwrap();
+    for (more, warnings) in [("", 0), ("--fail-on-data-loss", 1)] {
+        let job = format!("--from-time 2022-01-01 --exit-at-end --quiet {more}");
+        let (status, stdout, stderr) =
+            run(&cluster, "consume", &Vec::from_iter(job.split_whitespace()));
+        let count = stderr.matches("cannot check for messages without").count();
+        assert_eq!((status, &*stdout, count), (0, "a\n", warnings), "{stderr}");
+    }
 }
 
 #[test]

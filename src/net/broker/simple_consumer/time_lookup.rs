@@ -13,6 +13,7 @@ use std::ops::Range;
 use crate::cluster::TopicPartition;
 use crate::config::IsolationLevel;
 use crate::error::{Error, Truncated};
+use crate::events::POSSIBLE_LOSS;
 use crate::net::broker::simple_consumer::SimpleConsumer;
 use crate::net::broker::simple_consumer::found_offset::{FoundOffset, FoundOffsets, now_millis};
 use crate::net::broker::simple_consumer::message_search::{MessageSearch, SearchedLogs};
@@ -164,18 +165,14 @@ impl<'a> TimeLookup<'a> {
                 logs.insert((*of).clone(), log);
             }
             let (leader, isolation) = (self.leader, IsolationLevel::ReadUncommitted);
-            match (MessageSearch { leader, isolation }).run(&mut logs) {
+            let obstacle = match (MessageSearch { leader, isolation }).run(&mut logs) {
                 // Damage outside a window must not make it unreadable.
-                Err(error @ Error::Incomplete { .. }) => {
-                    log::warn!("cannot check for messages without timestamps: {error}");
-                }
-                result => result?,
-            }
-            if let Some((of, _)) = logs.iter().find(|(_, it)| it.is_denied) {
-                log::warn!(
-                    "cannot check for messages without timestamps: no right to READ topic {}",
-                    of.topic()
-                );
+                Err(error @ Error::Incomplete { .. }) => Some(error.to_string()),
+                Err(error) => return Err(error),
+                Ok(()) => logs.iter().find_map(obstacle),
+            };
+            if let Some(obstacle) = obstacle {
+                log::warn!(target: POSSIBLE_LOSS, "cannot check for messages without timestamps: {obstacle}");
             }
             unread.retain(|(of, range)| {
                 let is_empty =
@@ -212,6 +209,15 @@ impl<'a> TimeLookup<'a> {
         found.extend(logs.into_iter().map(|(of, log)| (of, log.result())));
         Ok(found)
     }
+}
+
+/// Describes why a search has ended before its first message. `None` if it has read one, or there is none.
+fn obstacle((of, log): (&TopicPartition, &SearchedLog)) -> Option<String> {
+    if log.is_denied {
+        return Some(format!("no right to READ topic {}", of.topic()));
+    }
+    let is_damaged = log.last_passed().is_none() && !log.result().is_log_end;
+    is_damaged.then(|| format!("{of} is damaged at offset {}", log.position()))
 }
 
 /// Returns the partitions that were searched by timestamps. No message was written at a future time.
