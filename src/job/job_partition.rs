@@ -108,7 +108,7 @@ impl JobPartition {
         if let Some(position) = position.filter(|_| progress.is_read) {
             self.fate.on_log_end(position);
         }
-        // The offset that a commit stores for a deleted topic belongs to its successor.
+        // The offset that a commit stores for a deleted topic belongs to the recreated one.
         if !progress.is_deleted {
             (self.stored, self.is_in_doubt) = (progress.stored, progress.is_in_doubt);
         }

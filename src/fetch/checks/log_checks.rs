@@ -15,7 +15,7 @@ use crate::net::cluster::cluster_view::ClusterView;
 use crate::partition::LookupTicket;
 use crate::queue::PartitionTopicInfo;
 use crate::thread::StopSignal;
-use crate::topics::TopicStamp;
+use crate::topics::{Incarnation, TopicStamp};
 
 type Positions = [(Arc<PartitionTopicInfo>, LookupTicket)];
 
@@ -82,8 +82,9 @@ fn confirmed_id<'a>(
         return Ok(id);
     }
     let topic = info.topic_partition().topic();
+    let is_same = |other| TopicStamp::from(other).compare(id.into()) == Incarnation::Same;
     let mut failure = FetchFailure::from(match confirmed() {
-        Ok(view) if view.topic(topic).and_then(|it| it.id) == id => return Ok(id),
+        Ok(view) if is_same(view.topic(topic).and_then(|it| it.id)) => return Ok(id),
         Ok(_) => String::from("the leader has an outdated topic id"),
         Err(error) => error.chain(),
     });
