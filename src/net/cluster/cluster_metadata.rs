@@ -12,7 +12,8 @@ use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::config::SecurityProtocol;
-use crate::error::{Error, ErrorCode};
+use crate::error::{Error, ErrorCode, GRANT_TOPIC};
+use crate::events::ReportedReasons;
 use crate::net::broker::canceller::CallEnd;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection_pool::ConnectionPool;
@@ -43,6 +44,8 @@ pub(crate) struct ClusterMetadata {
     order: Arc<BrokerOrder>,
     elected: ElectedLeaders,
     state: Mutex<RefreshState>,
+    /// The topics that were reported as possibly hidden.
+    hidden: Mutex<ReportedReasons>,
 }
 
 struct RefreshState {
@@ -127,6 +130,7 @@ impl ClusterMetadata {
             options,
             elected: ElectedLeaders::default(),
             state: Mutex::new(state),
+            hidden: Mutex::default(),
         }
     }
 
@@ -387,12 +391,29 @@ impl ClusterMetadata {
         }
         let query = MetadataQuery::new(&existing, Confirmation::IfDoubtful);
         let (_, response, _) = self.request(query, &CallEnd::at(stop))?;
-        let denied = response
-            .basic
-            .topics
-            .into_iter()
-            .filter(|it| it.error == Some(ErrorCode::TopicAuthorizationFailed));
-        Ok(denied.map(|it| it.topic).collect())
+        let mut denied = Vec::new();
+        for it in response.basic.topics {
+            self.warn_if_hidden(&it.topic, it.error);
+            if it.error == Some(ErrorCode::TopicAuthorizationFailed) {
+                denied.push(it.topic);
+            }
+        }
+        Ok(denied)
+    }
+
+    /// Warns once if the brokers have reported a topic of ZooKeeper as unknown.
+    ///
+    /// Call it only if the topic is missed, because a new one has the same `error` for a moment.
+    pub(super) fn warn_if_hidden(&self, topic: &str, error: Option<ErrorCode>) {
+        if error == Some(ErrorCode::UnknownTopicOrPartition)
+            && self.directory.is_authoritative()
+            && self.hidden.lock().is_new(topic)
+        {
+            log::warn!(
+                "ZooKeeper lists topic {topic}, but the brokers do not know it; \
+                 before Kafka 1.0, an ACL may hide it: {GRANT_TOPIC}"
+            );
+        }
     }
 
     /// Replaces [`Error::UnknownTopic`] by [`Error::TopicDenied`] if an ACL hides the topic.

@@ -70,6 +70,10 @@ impl<'a> LeaderRequests<'a> {
         if !results.failed.is_empty() {
             self.metadata.request_refresh();
         }
+        for of in results.failed.iter().filter_map(|(it, _)| it.first()) {
+            let error = view.topic(of.topic()).and_then(|it| it.error);
+            self.metadata.warn_if_hidden(of.topic(), error);
+        }
         Ok(results)
     }
 

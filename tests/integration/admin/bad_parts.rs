@@ -114,6 +114,28 @@ fn an_export_fails_for_a_topic_that_kafka_0_11_hides() {
 }
 
 #[test]
+fn each_command_names_an_acl_for_a_hidden_topic() {
+    let cluster = quick_cluster().version(BrokerVersion::V0_11_0);
+    let cluster = cluster.topic(TOPIC, 1, 1).start().unwrap();
+    let options = format!("--zookeeper {}", cluster.connect_string());
+    let kzc = Operator { options };
+    kzc.import("a", "orders,0,0");
+    cluster.set_denied(DescribeTopic, TOPIC, true);
+    for (words, status, warnings) in [
+        ("topics orders", 1, 1),
+        ("groups describe a", 0, 1),
+        ("groups check a", 3, 1),
+        ("groups reset-offsets a --topic orders --to-latest", 1, 1),
+        ("consume --topic orders --partition 0 --offset 0", 1, 1),
+        ("topics typo", 1, 0),
+    ] {
+        let (_, stderr) = kzc.run(words, "", status);
+        let count = stderr.matches("ZooKeeper lists topic").count();
+        assert_eq!(count, warnings, "{words}: {stderr}");
+    }
+}
+
+#[test]
 fn bad_topics_do_not_hide_the_others() {
     let (cluster, kzc) = three_groups();
     cluster.set_denied(DescribeTopic, "secret", true);
