@@ -13,6 +13,7 @@ use crate::queue::ChunkQueue;
 use crate::stats::CounterShare;
 use crate::stream::batch_limits::BatchLimits;
 use crate::stream::demand::{Demand, Handover, Wait};
+use crate::stream::held_messages::warn_if_consumed;
 use crate::stream::lender::Stop;
 use crate::stream::lent_batch::LentBatch;
 use crate::stream::message::Message;
@@ -218,7 +219,8 @@ impl MessageStream {
     /// `rest` is the end of the batch, in its order. Unlike a [`seek`](crate::ConsumerConnector::seek), the call cannot
     /// move a partition that a rebalance has assigned again, or whose log was replaced, since the batch was returned.
     ///
-    /// Has an effect only with `consumed.on=next`, the default.
+    /// Has an effect only with `consumed.on=next`, the default. Logs a warning if `rest` is consumed already, as after
+    /// another call of the stream, or with `consumed.on=return`.
     ///
     /// ```no_run
     /// # use std::time::Duration;
@@ -233,6 +235,7 @@ impl MessageStream {
     /// # }
     /// ```
     pub fn put_back(&mut self, rest: &[Message]) {
+        warn_if_consumed(rest);
         self.reader.rewind(rest);
         self.reader.mark_consumed();
     }

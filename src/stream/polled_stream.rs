@@ -9,6 +9,7 @@ use crate::error::{Error, StreamError};
 use crate::offsets::Offsets;
 use crate::stream::batch_limits::BatchLimits;
 use crate::stream::demand::{Handover, Wait};
+use crate::stream::held_messages::warn_if_consumed;
 use crate::stream::lent_batch::LentBatch;
 use crate::stream::message::Message;
 use crate::stream::message_stream::MessageStream;
@@ -182,6 +183,8 @@ impl PolledStream {
         // Otherwise a cancelled call has consumed `rest`, and this one would consume what that has collected.
         if self.batch.is_empty() {
             self.stream.put_back(rest);
+        } else {
+            warn_if_consumed(rest);
         }
     }
 
