@@ -26,7 +26,9 @@ pub struct BatchLimits {
     ///
     /// A job also returns a batch at its end, and after `stop.wait.ms` without another message.
     pub fill: bool,
-    /// Maximum number of messages. Default `None`: `max.poll.records`. 0 only marks earlier messages as consumed.
+    /// Maximum number of messages. Default `None`: `max.poll.records`.
+    ///
+    /// 0 only marks earlier messages as consumed. Such a call never returns `None`, so it cannot end a loop.
     pub messages: Option<usize>,
     /// Bytes of keys and values that make a batch full. The last message may exceed them. Default `usize::MAX`.
     pub bytes: usize,
