@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::cluster::TopicPartition;
 use crate::context::Context;
@@ -33,6 +34,8 @@ pub(crate) struct Committer {
     pub(crate) hook: CommitHook,
     /// A write that must not happen unless the member commits.
     deferred: Mutex<Option<Box<dyn FnOnce() + Send>>>,
+    /// Whether the member has ever tried to commit.
+    has_committed: AtomicBool,
     owned: Mutex<Arc<OwnedPartitions>>,
     /// Held while writing to the store. Taken before the lock of `owned`.
     writing: Mutex<()>,
@@ -50,6 +53,7 @@ impl Committer {
             session,
             hook: CommitHook::default(),
             deferred: Mutex::default(),
+            has_committed: AtomicBool::new(false),
             owned: Mutex::default(),
             writing: Mutex::default(),
         }
@@ -202,8 +206,12 @@ impl Committer {
     ///
     /// A commit may have stored an offset of the deleted topic since then, which would skip new messages.
     pub(crate) fn reset_recreated(&self, stop: &StopSignal) {
+        let may_be_stale = self.context.config.auto_commit_enable()
+            || self.has_committed.load(Ordering::SeqCst)
+            // Only ZooKeeper shows that an earlier offset is older than its topic. A dry run leaves it to the real one.
+            || self.store.may_expire();
         let owned = self.owned();
-        if !owned.to_reset().is_empty() {
+        if may_be_stale && !owned.to_reset().is_empty() {
             let attempts = self.context.config.commit_attempts();
             let outcome = self.commit_consumed(attempts, stop, OwnedPartitions::to_reset);
             self.report(&owned, outcome);
@@ -290,6 +298,7 @@ impl Committer {
         stop: &StopSignal,
         mut attempt: impl FnMut(&MutexGuard<'_, ()>) -> Option<Result<Offsets, Error>>,
     ) -> Result<Offsets, Error> {
+        self.has_committed.store(true, Ordering::SeqCst);
         let deferred = self.deferred.lock().take();
         if let Some(write) = deferred {
             write();

@@ -122,6 +122,31 @@ fn a_commit_during_the_replacement_skips_no_new_message() {
     }
 }
 
+#[test]
+fn a_member_that_never_commits_leaves_the_report() {
+    for commits in [false, true] {
+        simulate(move || {
+            let cluster = start(modern().version(BrokerVersion::V2_3), 1);
+            let manual = config(&cluster).auto_commit_enable(false);
+            let earlier = connect(manual.clone());
+            earlier.commit_offsets_for([(orders(0), 1)]).unwrap();
+            let (connector, mut stream) = join(manual.clone());
+            assert_eq!(take(&mut stream, 1), ["1"]);
+            if commits {
+                stream.commit().unwrap();
+            }
+            recreate(&cluster);
+            sleep(seconds(30));
+            assert_eq!(take(&mut stream, 3), NEW);
+            connector.shutdown();
+            let (next, mut stream) = join(manual);
+            assert_eq!(take(&mut stream, 3), NEW);
+            let is_reported = matches!(warnings(&next)[..], [Event::TopicRecreated { .. }]);
+            assert_eq!(is_reported, !commits);
+        });
+    }
+}
+
 /// Replaces the topic a `delay` after the start of a member's last commit.
 fn replace_during_commit(storage: OffsetsStorage, is_job: bool, is_chosen: bool, delay: Duration) {
     let cluster = start(modern().version(BrokerVersion::V2_3), 1);
