@@ -450,6 +450,7 @@ impl ConsumerConnector {
             .starts(&times, config.isolation_level())?
             .into_complete()?;
         self.core.time_warnings.on_lookup(&found);
+        self.core.delivery.check_job_topics(found.keys(), &stop);
         Ok(found.into_iter().map(|(of, it)| (of, it.offset)).collect())
     }
 

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{TopicPartition, topic_names};
 use crate::config::AutoOffsetReset;
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
@@ -220,6 +220,23 @@ impl Delivery {
     pub(crate) fn report_topics(&self, sightings: &Sightings, patience: Duration) {
         self.topics
             .report(sightings, patience, self.job().as_deref());
+    }
+
+    /// Ends those of a job's `partitions` whose topic was created again, so that no seek uses an offset of the new one.
+    pub(crate) fn check_job_topics<'a>(
+        &self,
+        partitions: impl Iterator<Item = &'a TopicPartition>,
+        stop: &StopSignal,
+    ) {
+        let owned = self.owned();
+        let topics = topic_names(partitions.filter(|it| owned.info(it).is_some()));
+        if self.job().is_none() || topics.is_empty() {
+            return;
+        }
+        // After a failure, the job still checks its topics before it ends.
+        if let Ok(found) = self.session.partitions(&topics, stop) {
+            self.report_topics(&found, self.context.config.rebalance_backoff());
+        }
     }
 
     /// Finds the topics in which the group has offsets, before the first join. `list` returns the member's topics.

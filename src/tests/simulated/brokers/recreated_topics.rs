@@ -2,7 +2,8 @@
 
 use crate::config::{AutoOffsetReset, OffsetsStorage};
 use crate::embedded::ResponseFault;
-use crate::error::ErrorCode;
+use crate::error::{ErrorCode, IncompleteReason};
+use crate::protocol::OffsetTime;
 use crate::tests::simulated::harness::*;
 use crate::tests::simulation::spawn;
 
@@ -143,6 +144,31 @@ fn a_member_that_never_commits_leaves_the_report() {
             assert_eq!(take(&mut stream, 3), NEW);
             let is_reported = matches!(warnings(&next)[..], [Event::TopicRecreated { .. }]);
             assert_eq!(is_reported, !commits);
+        });
+    }
+}
+
+#[test]
+fn a_job_takes_no_start_from_the_next_topic() {
+    for is_recreated in [false, true] {
+        simulate(move || {
+            let cluster = start(modern().version(BrokerVersion::V2_3), 1);
+            let connector = connect(config(&cluster).stop_at_end(true));
+            let streams = connector.create_message_streams_for([orders(0)], 1);
+            connector.pause(&[orders(0)]).unwrap();
+            if is_recreated {
+                recreate(&cluster);
+            }
+            let starts = connector.offsets_for_times([(orders(0), OffsetTime::Earliest)]);
+            connector.seek(&orders(0), starts.unwrap()[0].1).unwrap();
+            connector.resume(&[orders(0)]).unwrap();
+            let items = streams.unwrap().remove(0);
+            let ends = Vec::from_iter(items.map(|it| it.err()?.incomplete_reason()));
+            if is_recreated {
+                assert_eq!(ends, [Some(IncompleteReason::TopicDeleted)]);
+            } else {
+                assert_eq!(ends, [None, None]);
+            }
         });
     }
 }
