@@ -17,7 +17,7 @@ pub use event::Event;
 pub(crate) use no_offset_text::NoOffsetText;
 pub(crate) use reported_reasons::ReportedReasons;
 
-/// The log target of lost or possibly lost messages. `kzc` prints its records despite `--quiet`.
+/// The log target of lost or possibly lost messages. Its records can pass `--quiet` of `kzc`.
 pub(crate) const POSSIBLE_LOSS: &str = "kafka_zk_consumer::events::possible_loss";
 
 /// Maximum number of unread events.

@@ -54,7 +54,8 @@ impl Log for TerminalLog {
 
 /// Reports possibly lost, delayed or repeated messages, which the status does not show.
 pub(crate) fn warn_despite_quiet(text: &str) {
-    log::warn!(target: POSSIBLE_LOSS, "{text}");
+    // With the library's target, `RUST_LOG=kzc=info` would hide the line.
+    held_lines::pass_if(true, || log::warn!("{text}"));
 }
 
 /// Sets whether possible losses are printed despite `--quiet`, as they are by default.
