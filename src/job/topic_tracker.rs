@@ -19,6 +19,8 @@ impl TopicTracker {
     /// Records sightings, and ends the partitions of deleted topics. A missing topic is deleted after `patience`.
     pub(crate) fn report(&self, sightings: &Sightings, patience: Duration, job: Option<&Job>) {
         let (mut history, now) = (self.history.lock(), sync::now());
+        // First, because the caller must still find a topic that this report deletes.
+        history.trim();
         for (topic, sighting) in sightings {
             history.on_sighting(topic, sighting, patience, now);
         }
@@ -40,7 +42,6 @@ impl TopicTracker {
         if let Some(job) = job {
             job.on_topics(sightings.keys(), &history);
         }
-        history.trim();
     }
 
     pub(crate) fn new(committer: Arc<Committer>) -> Self {
