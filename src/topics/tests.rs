@@ -64,6 +64,18 @@ fn fewer_partitions_reveal_another_topic_without_a_stamp() {
     assert_eq!(shrunk, [false, false, false, false, false, true, true]);
 }
 
+#[test]
+fn fewer_partitions_do_not_hasten_a_deletion() {
+    let (mut history, began) = (TopicHistory::default(), Instant::now());
+    let stamp = TopicStamp::Unknown;
+    let present = |partitions| Sighting::Present { stamp, partitions };
+    let sightings = [present(vec![0, 1]), present(vec![0]), Sighting::Missing];
+    for (step, sighting) in (0..).zip(&sightings) {
+        history.on_sighting("t", sighting, PATIENCE, began + step * PATIENCE);
+    }
+    assert_eq!(history.change_since("t", stamp), None);
+}
+
 /// Calls `check` after each sighting. The member has joined when the topic had the first of `stamps`.
 fn for_all_sequences(stamps: [TopicStamp; 3], check: impl Fn(&[Sighting], &TopicHistory)) {
     let present = stamps.map(|stamp| Sighting::Present {

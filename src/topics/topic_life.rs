@@ -8,7 +8,8 @@ use crate::topics::stamp::{Incarnation, TopicStamp};
 /// The latest topic of a name.
 ///
 /// ```text
-///  Present ---> Missing ---> Deleted or Shrunk      Present and Denied can follow any state
+///  Present ---> Missing -----> Deleted      Present and Denied can follow any state
+///          +--> Shrinking ---> Shrunk
 /// ```
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct TopicLife {
@@ -25,6 +26,8 @@ enum Presence {
     /// Since this time. A starting broker omits topics for a moment.
     Missing(Instant),
     Deleted,
+    /// It has had fewer partitions since this time, as on a lagging broker.
+    Shrinking(Instant),
     /// It has had only this many partitions for as long as a deletion takes.
     Shrunk(i32),
     Denied,
@@ -52,7 +55,7 @@ impl TopicLife {
             (Sighting::Denied, _) => self.presence = Presence::Denied,
             (Sighting::Missing, _) if self.is_deleted() => {}
             (Sighting::Missing, _) => {
-                if self.has_waited(patience, now) {
+                if self.has_waited(Presence::Missing, patience, now) {
                     (self.presence, self.partitions) = (Presence::Deleted, 0);
                 }
             }
@@ -60,7 +63,9 @@ impl TopicLife {
             (_, Incarnation::Unknown)
                 if !stamp.is_known() && partitions.is_some_and(|it| it < self.partitions) =>
             {
-                if matches!(self.presence, Presence::Shrunk(_)) || self.has_waited(patience, now) {
+                if matches!(self.presence, Presence::Shrunk(_))
+                    || self.has_waited(Presence::Shrinking, patience, now)
+                {
                     self.presence = Presence::Shrunk(partitions.unwrap_or(0));
                 }
             }
@@ -87,7 +92,7 @@ impl TopicLife {
             _ if self.stamp.compare(known) == Incarnation::Later => Some(TopicChange::Recreated),
             Presence::Denied => Some(TopicChange::Denied),
             Presence::Shrunk(count) => Some(TopicChange::Shrunk(count)),
-            Presence::Present | Presence::Missing(_) => None,
+            Presence::Present | Presence::Missing(_) | Presence::Shrinking(_) => None,
         }
     }
 
@@ -115,13 +120,22 @@ impl TopicLife {
         }
     }
 
-    /// Starts the timer unless it runs. Returns whether it has ended.
-    fn has_waited(&mut self, patience: Duration, now: Instant) -> bool {
+    /// Starts the timer unless it runs for the same `doubt`. Returns whether it has ended.
+    fn has_waited(
+        &mut self,
+        doubt: fn(Instant) -> Presence,
+        patience: Duration,
+        now: Instant,
+    ) -> bool {
         let since = match self.presence {
-            Presence::Missing(since) => since,
+            Presence::Missing(since) | Presence::Shrinking(since)
+                if self.presence == doubt(since) =>
+            {
+                since
+            }
             _ => now,
         };
-        self.presence = Presence::Missing(since);
+        self.presence = doubt(since);
         now >= since + patience
     }
 }
