@@ -164,6 +164,7 @@ impl Committer {
         stop: &StopSignal,
         offsets: impl Fn(&OwnedPartitions) -> Offsets,
     ) -> Result<Offsets, Error> {
+        self.begin_commit();
         let mut meant = None;
         self.attempts(attempts, stop, |writing| {
             let owned = self.owned();
@@ -181,6 +182,7 @@ impl Committer {
         attempts: u32,
         stop: &StopSignal,
     ) -> Result<Offsets, Error> {
+        self.begin_commit();
         self.attempts(attempts, stop, |writing| {
             Some(self.write_given(writing, offsets, metadata, stop))
         })
@@ -213,7 +215,9 @@ impl Committer {
         let owned = self.owned();
         if may_be_stale && !owned.to_reset().is_empty() {
             let attempts = self.context.config.commit_attempts();
-            let outcome = self.commit_consumed(attempts, stop, OwnedPartitions::to_reset);
+            let outcome = self.attempts(attempts, stop, |writing| {
+                Some(self.write_owned(writing, stop, OwnedPartitions::to_reset))
+            });
             self.report(&owned, outcome);
         }
     }
@@ -291,6 +295,15 @@ impl Committer {
             .for_each(|info| info.update(|state| state.release()));
     }
 
+    /// Records that this is no dry run, and runs the deferred write.
+    fn begin_commit(&self) {
+        self.has_committed.store(true, Ordering::SeqCst);
+        let deferred = self.deferred.lock().take();
+        if let Some(write) = deferred {
+            write();
+        }
+    }
+
     /// Repeats `attempt` until it succeeds, fails for good, or returns `None`, which keeps the previous outcome.
     fn attempts(
         &self,
@@ -298,11 +311,6 @@ impl Committer {
         stop: &StopSignal,
         mut attempt: impl FnMut(&MutexGuard<'_, ()>) -> Option<Result<Offsets, Error>>,
     ) -> Result<Offsets, Error> {
-        self.has_committed.store(true, Ordering::SeqCst);
-        let deferred = self.deferred.lock().take();
-        if let Some(write) = deferred {
-            write();
-        }
         let backoff = self.context.config.offsets_channel_backoff();
         let mut left = attempts;
         let mut outcome = Ok(Offsets::new());
