@@ -165,14 +165,15 @@ impl<'a> TimeLookup<'a> {
                 logs.insert((*of).clone(), log);
             }
             let (leader, isolation) = (self.leader, IsolationLevel::ReadUncommitted);
-            let obstacle = match (MessageSearch { leader, isolation }).run(&mut logs) {
+            let obstacles = match (MessageSearch { leader, isolation }).run(&mut logs) {
                 // Damage outside a window must not make it unreadable.
-                Err(error @ Error::Incomplete { .. }) => Some(error.to_string()),
+                Err(error @ Error::Incomplete { .. }) => BTreeSet::from([error.to_string()]),
                 Err(error) => return Err(error),
-                Ok(()) => logs.iter().find_map(obstacle),
+                Ok(()) => logs.iter().filter_map(obstacle).collect(),
             };
-            if let Some(obstacle) = obstacle {
-                log::warn!(target: POSSIBLE_LOSS, "cannot check for messages without timestamps: {obstacle}");
+            if !obstacles.is_empty() {
+                let all = Truncated(&Vec::from_iter(obstacles)).to_string();
+                log::warn!(target: POSSIBLE_LOSS, "cannot check for messages without timestamps: {all}");
             }
             unread.retain(|(of, range)| {
                 let is_empty =
