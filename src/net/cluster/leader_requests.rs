@@ -217,7 +217,11 @@ fn by_leader<'v>(
             },
         };
         match failed.last_mut() {
-            Some((alike, last)) if last.to_string() == error.to_string() => alike.push(of),
+            Some((alike, Error::TopicDenied { topic, .. } | Error::UnknownTopic { topic, .. }))
+                if topic == of.topic() =>
+            {
+                alike.push(of)
+            }
             _ => failed.push((vec![of], error)),
         }
     }
