@@ -55,18 +55,18 @@ impl HeldMessages {
     }
 }
 
-/// Warns if the application puts back messages that will not come again. Returns the offset of the first.
-pub(super) fn warn_if_consumed(rest: &[Message]) -> Option<i64> {
-    let first = rest.iter().find(|it| {
-        let consumed = || it.origin().0.update(|state| state.committable());
-        it.is_current() && consumed() > Some(it.offset())
-    })?;
-    log::warn!(
-        "cannot put back offset {} of {}, which is consumed; seek to it, or use process_batch",
-        first.offset(),
-        first.topic_partition()
-    );
-    Some(first.offset())
+/// Warns if the application puts back messages that will not come again.
+pub(super) fn warn_if_consumed(rest: &[Message]) {
+    let is_consumed = |it: &&Message| {
+        it.is_current() && it.origin().0.update(|state| state.committable()) > Some(it.offset())
+    };
+    if let Some(first) = rest.iter().find(is_consumed) {
+        log::warn!(
+            "cannot put back offset {} of {}, which is consumed; seek to it, or use process_batch",
+            first.offset(),
+            first.topic_partition()
+        );
+    }
 }
 
 /// Buffers that the stream has left, and of which the application has messages.

@@ -3,6 +3,7 @@
 //! - `main_checker`: histories of whole connectors, on a simulated cluster and network
 //! - `checker`: searches the orders of one member's operations and threads
 //! - `group_checker`: histories of a group, on a ZooKeeper in memory
+//! - `logged_warnings`: records the warnings of a call
 //! - `memory_bound`: the memory formula of `queued.max.bytes`
 //! - `mutated_bytes`: damaged input for all decoders
 //! - `own_process`: measures the memory of a test in another process
@@ -13,6 +14,7 @@
 mod checker;
 #[cfg(feature = "embedded")]
 mod group_checker;
+pub(crate) mod logged_warnings;
 #[cfg(feature = "embedded")]
 mod main_checker;
 #[cfg(all(feature = "embedded", feature = "zstd"))]

@@ -1,7 +1,7 @@
 //! Batches of which the application consumes only the beginning.
 
 use super::*;
-use crate::stream::held_messages::warn_if_consumed;
+use crate::tests::logged_warnings::warnings_of;
 
 /// Returns a batch of the offsets 0 to 5, from two chunks.
 fn batch_of_six(harness: &mut StreamHarness) -> Vec<Message> {
@@ -71,18 +71,22 @@ fn an_earlier_batch_stays_consumed() {
     let mut harness = StreamHarness::new(0);
     let earlier = batch_of_six(&mut harness);
     assert_eq!(harness.next(), Some(Ok(6)));
-    assert_eq!(warn_if_consumed(&earlier), Some(0));
-    harness.stream.put_back(&earlier);
+    let warnings = warnings_of(|| harness.stream.put_back(&earlier));
+    assert!(
+        warnings.starts_with("cannot put back offset 0 "),
+        "{warnings}"
+    );
     assert_eq!(harness.info.consumed(), Some(6));
 }
 
 #[test]
 fn only_a_consumed_rest_causes_a_warning() {
-    for (consumed_on, warning) in [("next", None), ("ack", None), ("return", Some(2))] {
+    for (consumed_on, warns) in [("next", false), ("ack", false), ("return", true)] {
         let mut harness = StreamHarness::with(0, &[("consumed.on", consumed_on)]);
         let batch = batch_of_six(&mut harness);
-        assert_eq!(warn_if_consumed(&batch[2..]), warning);
+        let warnings = warnings_of(|| harness.stream.put_back(&batch[2..]));
+        assert_eq!(warnings.contains("put back offset 2 "), warns, "{warnings}");
         harness.info.seek(50);
-        assert_eq!(warn_if_consumed(&batch[2..]), None);
+        assert_eq!(warnings_of(|| harness.stream.put_back(&batch[2..])), "");
     }
 }
