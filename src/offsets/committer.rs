@@ -72,11 +72,7 @@ impl Committer {
         stop: &StopSignal,
     ) -> Result<StoredOffsets, Error> {
         let call = OffsetCall::new(session, stop);
-        let mut offsets = self.store.fetch(partitions, &call)?;
-        offsets
-            .offsets
-            .retain(|_, offset| *offset >= StartOffset::At(0));
-        Ok(offsets)
+        self.store.fetch(partitions, &call).map(without_negative)
     }
 
     /// See [`OffsetStore::may_expire`].
@@ -95,11 +91,8 @@ impl Committer {
         partitions: &[TopicPartition],
         stop: &StopSignal,
     ) -> Result<StoredOffsets, Error> {
-        let mut offsets = self.store.peek(partitions, &OffsetCall::new(None, stop))?;
-        offsets
-            .offsets
-            .retain(|_, offset| *offset >= StartOffset::At(0));
-        Ok(offsets)
+        let call = OffsetCall::new(None, stop);
+        self.store.peek(partitions, &call).map(without_negative)
     }
 
     /// Returns those of `topics` in which any of the listed partitions has an offset.
@@ -443,6 +436,11 @@ impl Committer {
         let count = u64::try_from(count).unwrap_or(u64::MAX);
         self.context.stats.commit_failures.add(count);
     }
+}
+
+fn without_negative(mut stored: StoredOffsets) -> StoredOffsets {
+    stored.offsets.retain(|_, it| *it >= StartOffset::At(0));
+    stored
 }
 
 /// Marks a partition whose commit the brokers deny. A job fetches nothing from an empty log, so only that shows it.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::cluster::{LogOrigin, TopicPartition};
+use crate::cluster::{LogOrigin, TopicPartition, topic_names};
 use crate::context::Context;
 use crate::error::{Error, ErrorCode};
 use crate::net::{BrokerDirectory, CallEnd, CoordinatorOptions, OffsetChannel, Tenure};
@@ -201,10 +201,7 @@ impl KafkaOffsets {
         may_be_old: bool,
         call: &OffsetCall,
     ) -> Result<Sightings, Error> {
-        let mut names: Vec<&str> = partitions.iter().map(TopicPartition::topic).collect();
-        names.sort_unstable();
-        names.dedup();
-        let names: Vec<String> = names.into_iter().map(str::to_owned).collect();
+        let names = topic_names(partitions);
         let known = |name: &String| Some((name.clone(), self.topics.lock().get(name)?.clone()));
         if may_be_old && let Some(topics) = names.iter().map(known).collect() {
             return Ok(topics);

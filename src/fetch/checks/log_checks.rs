@@ -1,10 +1,10 @@
 //! Checks that a fetcher reads the right log from the right leader.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::cluster::{TopicId, TopicPartition};
+use crate::cluster::{TopicId, TopicPartition, topic_names};
 use crate::config::GroupCoordination;
 use crate::error::Error;
 use crate::fetch::fetch_context::FetchContext;
@@ -160,6 +160,5 @@ pub(crate) fn known_epochs(infos: &[Arc<PartitionTopicInfo>]) -> BTreeMap<TopicP
 pub(crate) fn topics_of<'a>(
     infos: impl Iterator<Item = &'a Arc<PartitionTopicInfo>>,
 ) -> Vec<String> {
-    let topics: BTreeSet<_> = infos.map(|it| it.topic_partition().topic()).collect();
-    topics.into_iter().map(str::to_owned).collect()
+    topic_names(infos.map(|it| it.topic_partition()))
 }
