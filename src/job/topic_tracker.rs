@@ -18,12 +18,8 @@ pub(crate) struct TopicTracker {
 impl TopicTracker {
     /// Records sightings, and ends the partitions of deleted topics. A missing topic is deleted after `patience`.
     pub(crate) fn report(&self, sightings: &Sightings, patience: Duration, job: Option<&Job>) {
-        let (mut history, now) = (self.history.lock(), sync::now());
-        // First, because the caller must still find a topic that this report deletes.
-        history.trim();
-        for (topic, sighting) in sightings {
-            history.on_sighting(topic, sighting, patience, now);
-        }
+        let mut history = self.history.lock();
+        history.on_sightings(sightings, patience, sync::now());
         let owned = self.committer.owned();
         let is_sighted =
             |it: &&Arc<PartitionTopicInfo>| sightings.contains_key(it.topic_partition().topic());

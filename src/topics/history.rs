@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
-use crate::topics::sighting::Sighting;
+use crate::topics::sighting::{Sighting, Sightings};
 use crate::topics::stamp::{Incarnation, TopicStamp};
 use crate::topics::topic_life::{TopicChange, TopicLife};
 
@@ -26,8 +26,16 @@ pub(crate) struct TopicHistory {
 }
 
 impl TopicHistory {
-    /// Records a sighting. A topic counts as deleted once all sightings have lacked it for `patience`.
-    pub(crate) fn on_sighting(
+    /// Records a response. A topic counts as deleted once all sightings have lacked it for `patience`.
+    pub(crate) fn on_sightings(&mut self, all: &Sightings, patience: Duration, now: Instant) {
+        // First, because the caller must still find a topic that this response deletes.
+        self.trim();
+        for (topic, sighting) in all {
+            self.on_sighting(topic, sighting, patience, now);
+        }
+    }
+
+    pub(super) fn on_sighting(
         &mut self,
         topic: &str,
         sighting: &Sighting,
@@ -92,7 +100,7 @@ impl TopicHistory {
     }
 
     /// Forgets the deleted topics beyond the limit.
-    pub(crate) fn trim(&mut self) {
+    fn trim(&mut self) {
         if self.lives.len() <= MAX_DELETED {
             return;
         }

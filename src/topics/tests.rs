@@ -76,6 +76,19 @@ fn fewer_partitions_do_not_hasten_a_deletion() {
     assert_eq!(history.change_since("t", stamp), None);
 }
 
+#[test]
+fn a_full_history_keeps_the_latest_deletion() {
+    let mut history = TopicHistory::default();
+    let mut delete = |numbers: std::ops::Range<u32>| {
+        let all = numbers.map(|it| (format!("{it:05}"), Sighting::Missing));
+        history.on_sightings(&all.collect(), Duration::ZERO, Instant::now());
+    };
+    delete(0..10_002);
+    delete(10_002..10_003);
+    let changes = ["10001", "10002"].map(|it| history.change_since(it, TopicStamp::Unknown));
+    assert_eq!(changes, [None, Some(TopicChange::Deleted)]);
+}
+
 /// Calls `check` after each sighting. The member has joined when the topic had the first of `stamps`.
 fn for_all_sequences(stamps: [TopicStamp; 3], check: impl Fn(&[Sighting], &TopicHistory)) {
     let present = stamps.map(|stamp| Sighting::Present {
