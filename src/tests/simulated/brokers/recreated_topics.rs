@@ -1,6 +1,7 @@
 //! Topics that are replaced in an instant, by a log that has the member's position.
 
 use crate::config::{AutoOffsetReset, OffsetsStorage};
+use crate::coordination::TopicFilter;
 use crate::embedded::ResponseFault;
 use crate::error::{ErrorCode, IncompleteReason};
 use crate::protocol::OffsetTime;
@@ -146,6 +147,34 @@ fn a_member_that_never_commits_leaves_the_report() {
             assert_eq!(is_reported, !commits);
         });
     }
+}
+
+#[test]
+fn a_reset_in_kafka_uses_up_no_report_of_another_topic() {
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V2_3), 1);
+        cluster.create_topic("other", 1, 1).unwrap();
+        let earlier = connect(config(&cluster));
+        earlier.commit_offsets_for([(other(), 0)]).unwrap();
+        cluster.delete_topic("other").unwrap();
+        let dry = config(&cluster)
+            .offsets_storage(OffsetsStorage::Kafka)
+            .auto_commit_enable(false)
+            .stop_at_end(true)
+            .fail_on_data_loss(true);
+        for _ in 0..2 {
+            let connector = connect(dry.clone());
+            let filter = TopicFilter::whitelist("o.*").unwrap();
+            let _streams = connector
+                .create_message_streams_by_filter(&filter, 1)
+                .unwrap();
+            let is_report = |it: &Event| matches!(it, Event::TopicDeleted { .. });
+            assert!(warnings(&connector).iter().any(is_report));
+            recreate(&cluster);
+            sleep(seconds(30));
+            connector.shutdown();
+        }
+    });
 }
 
 #[test]
