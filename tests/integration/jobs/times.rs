@@ -106,6 +106,17 @@ fn only_a_time_after_a_timestamp_is_exact() {
 }
 
 #[test]
+fn aborted_messages_hide_none_without_a_timestamp() {
+    for (first, start) in [(untimed(), 0), (at(100), 3)] {
+        let log = TimedLog::start();
+        log.servers.produce_messages(TOPIC, 0, [first]).unwrap();
+        log.servers.abort_transaction(log.begin(&[200])).unwrap();
+        log.produce(&[300]);
+        assert_eq!(look_up(&connect(log.config()), 150), start);
+    }
+}
+
+#[test]
 fn both_ends_of_a_window_are_delivered_messages() {
     // Each marker has the broker's time, which is after all windows.
     let log = TimedLog::start();

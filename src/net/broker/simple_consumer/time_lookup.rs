@@ -151,9 +151,11 @@ impl<'a> TimeLookup<'a> {
         found: &FoundOffsets,
         log_starts: &FoundOffsets,
     ) -> Result<BTreeSet<TopicPartition>, Error> {
+        // Aborted messages between the broker's result and the found one would hide the message before them.
+        let end = |it: &FoundOffset| it.offset.min(it.first_newer.unwrap_or(i64::MAX));
         let unread = log_starts
             .iter()
-            .filter_map(|(of, start)| Some((of, start.offset..found.get(of)?.offset)));
+            .filter_map(|(of, start)| Some((of, start.offset..end(found.get(of)?))));
         let mut unread = Vec::from_iter(unread.filter(|(_, it)| !it.is_empty()));
         let (mut untimed, mut width) = (BTreeSet::new(), 1);
         while !unread.is_empty() {
