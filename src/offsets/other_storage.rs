@@ -11,7 +11,7 @@ use crate::config::{AutoOffsetReset, OffsetsStorage};
 use crate::context::Context;
 use crate::coordination::GroupRegistry;
 use crate::error::{Error, ErrorCode};
-use crate::events::Event;
+use crate::events::{Event, POSSIBLE_LOSS};
 use crate::net::{BrokerDirectory, CallEnd, CoordinatorOptions, OffsetChannel};
 use crate::offsets::committer::Offsets;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
@@ -131,6 +131,11 @@ fn read_kafka(
     Ok(found)
 }
 
+/// Whether the brokers deny a topic. The member reads it once the right is granted, without another search.
+fn denies_topic(error: &Error) -> bool {
+    matches!(error, Error::Partition { code, .. } if *code == ErrorCode::TopicAuthorizationFailed)
+}
+
 struct ComparedOffsets<S> {
     store: S,
     other: OtherStorage,
@@ -170,17 +175,13 @@ impl<S> ComparedOffsets<S> {
                 return Err(error);
             }
             // An ACL usually denies a storage because the group has never used it, unless other topics show that.
-            let may_lose = skips && (error.is_retriable() || !offsets.is_empty());
-            let level = if may_lose {
-                log::Level::Warn
+            let may_lose = error.is_retriable() || denies_topic(&error) || !offsets.is_empty();
+            let text = format!("cannot check whether the group needs offsets.storage={storage}");
+            if skips && may_lose {
+                log::warn!(target: POSSIBLE_LOSS, "{text}: {}", error.chain());
             } else {
-                log::Level::Debug
-            };
-            log::log!(
-                level,
-                "cannot check whether the group needs offsets.storage={storage}: {}",
-                error.chain()
-            );
+                log::debug!("{text}: {}", error.chain());
+            }
         }
         if offsets.is_empty() {
             return Ok(());

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::embedded::{AccessRight, Api, BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::protocol::NewMessage;
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -368,6 +368,20 @@ fn a_quiet_job_warns_if_its_offsets_in_kafka_may_have_expired() {
         let (status, _, text) = run_words(&cluster, &words);
         assert_eq!((status, text.contains("passes over")), (0, warns), "{text}");
     }
+}
+
+#[test]
+fn a_quiet_job_warns_if_a_denial_hides_its_other_offsets() {
+    let cluster = quick_cluster().version(BrokerVersion::V2_3);
+    let cluster = cluster.topic(TOPIC, 1, 1).topic("open", 1, 1);
+    let cluster = cluster.topic("__consumer_offsets", 1, 1).start().unwrap();
+    cluster.set_denied(AccessRight::DescribeTopic, TOPIC, true);
+    let job = "--whitelist o.* --group g --exit-at-end --fail-on-data-loss --quiet --property stop.wait.ms=1000";
+    let (_, _, text) = run_words(&cluster, job);
+    assert!(
+        text.contains("warning: cannot check whether the group needs"),
+        "{text}"
+    );
 }
 
 #[test]
