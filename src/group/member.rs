@@ -212,21 +212,25 @@ impl Member {
     }
 
     fn find_begun_topics(&self) {
-        self.delivery.find_begun_topics(|| {
-            if !self.delivery.context.config.stores_offsets_in_kafka() {
-                return self.view.own_partitions();
-            }
-            // The search for a coordinator would delay the report that there is no broker.
-            if self.brokers.is_empty()? {
-                return Err(Error::GroupChanged);
-            }
-            let topics = self.view.own_partitions()?;
-            let names = topics.keys().cloned().collect();
-            let old = self.group.topics_of_former_members(names)?;
+        let is_in_kafka = self.delivery.context.config.stores_offsets_in_kafka();
+        if is_in_kafka && self.delivery.owned().generation == 0 {
+            let names = self
+                .view
+                .own_partitions()
+                .map(|it| it.into_keys().collect());
+            // After a failure, the attempt fails too, and the next one tries again.
+            let old = names.and_then(|it| self.group.topics_of_former_members(it));
+            let old = old.unwrap_or_default();
             self.delivery
                 .topics
                 .with(|it| it.formerly_owned.extend(old));
-            Ok(topics)
+        }
+        self.delivery.find_begun_topics(|| {
+            // The search for a coordinator would delay the report that there is no broker.
+            if is_in_kafka && self.brokers.is_empty()? {
+                return Err(Error::GroupChanged);
+            }
+            self.view.own_partitions()
         });
     }
 

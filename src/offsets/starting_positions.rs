@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
-use crate::config::AutoOffsetReset;
+use crate::config::{AutoOffsetReset, GroupCoordination};
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
@@ -125,9 +125,10 @@ impl StartingPositions<'_> {
         if self.is_job && !stores_starts {
             return Some(SkipReport::AtEnd);
         }
-        // To a job, a group whose offsets in Kafka have expired looks like a new one.
-        let may_be_old = self.is_job && config.stores_offsets_in_kafka();
-        if may_be_old || self.topics.formerly_owned.contains(topic) {
+        // Without ZooKeeper, a group whose offsets have expired looks like a new one.
+        let may_be_old =
+            config.group_coordination() != GroupCoordination::ZooKeeper || !with_offsets.is_empty();
+        if (self.is_job && may_be_old) || self.topics.formerly_owned.contains(topic) {
             return Some(SkipReport::AsLoss);
         }
         let has_begun = match &self.topics.begun {

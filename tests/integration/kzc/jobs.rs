@@ -360,14 +360,47 @@ fn a_limit_does_not_hide_expired_messages() {
 
 #[test]
 fn a_quiet_job_warns_if_its_offsets_in_kafka_may_have_expired() {
-    let cluster = three_days(BrokerVersion::V2_3);
     let job = "--topic orders --exit-at-end --fail-on-data-loss --quiet --property dual.commit.enabled=false";
+    let (old, new) = (
+        three_days(BrokerVersion::V2_3),
+        three_days(BrokerVersion::V4_4),
+    );
+    let in_kafka = "--property offsets.storage=kafka";
+    // A run without commits leaves the same nodes as one whose offsets have expired.
+    run_words(
+        &old,
+        &format!("{job} --group expired {in_kafka} --no-commit"),
+    );
     // The second run of a group finds the start that the first has stored.
-    for (storage, warns) in [("kafka", true), ("kafka", false), ("zookeeper", false)] {
-        let words = format!("{job} --group {storage} --property offsets.storage={storage}");
-        let (status, _, text) = run_words(&cluster, &words);
-        assert_eq!((status, text.contains("passes over")), (0, warns), "{text}");
+    for (cluster, group, warns) in [
+        (&old, format!("expired {in_kafka}"), true),
+        (&old, format!("expired {in_kafka}"), false),
+        (&old, format!("new {in_kafka}"), false),
+        (&old, String::from("zookeeper"), false),
+        (&new, String::from("any"), true),
+        (&new, String::from("any"), false),
+    ] {
+        let (status, _, text) = run_words(cluster, &format!("{job} --group {group}"));
+        assert_eq!(
+            (status, text.contains("passes over")),
+            (0, warns),
+            "{group}: {text}"
+        );
     }
+}
+
+#[test]
+fn a_quiet_job_warns_if_an_old_group_skips_a_new_topic() {
+    let cluster = cluster_with_orders(1, 3);
+    let job = "--whitelist o.* --group g --exit-at-end --fail-on-data-loss --quiet";
+    assert_eq!(run_words(&cluster, job).2, "");
+    cluster.create_topic("other", 1, 1).unwrap();
+    cluster.produce("other", 0, ["a", "b"]).unwrap();
+    let (status, _, text) = run_words(&cluster, job);
+    assert!(
+        status == 0 && text.contains("passes over 2 messages"),
+        "{text}"
+    );
 }
 
 #[test]
