@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{TopicPartition, topic_names};
 use crate::config::{AutoOffsetReset, GroupCoordination};
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
+use crate::error::Truncated;
+use crate::events::POSSIBLE_LOSS;
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
 use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
 use crate::offsets::unstored_starts::{Unstored, UnstoredStarts};
@@ -53,6 +55,7 @@ impl StartingPositions<'_> {
                 .insert(partition, OwnedPartition { info, thread });
         }
         unstored.report(self.context);
+        self.warn_of_expiry(&owned, stored, &with_offsets);
         report_jumps(owned.infos(), self.context);
         owned
     }
@@ -103,6 +106,34 @@ impl StartingPositions<'_> {
             first.report = report.filter(|_| rule == Some(AutoOffsetReset::Largest));
         }
         state
+    }
+
+    /// Warns of an old group that starts again with `smallest`. With `largest`, the skipped messages are reported.
+    fn warn_of_expiry(
+        &self,
+        owned: &OwnedPartitions,
+        stored: &StoredOffsets,
+        with_offsets: &BTreeSet<&str>,
+    ) {
+        let config = &self.context.config;
+        let repeats = config.auto_offset_reset() == AutoOffsetReset::Smallest;
+        // With manual commits, a group can lack offsets forever.
+        if !repeats || !config.auto_commit_enable() || self.before.generation > 0 {
+            return;
+        }
+        let topics = topic_names(owned.partitions.keys().filter(|of| {
+            self.topics.formerly_owned.contains(of.topic())
+                && !with_offsets.contains(of.topic())
+                && !stored.added.contains(of)
+        }));
+        if !topics.is_empty() {
+            log::warn!(
+                target: POSSIBLE_LOSS,
+                "the group has read {} before, but its offsets in Kafka are missing and may have expired; \
+                 it starts at the oldest message, so it can repeat some and miss deleted ones",
+                Truncated(&topics)
+            );
+        }
     }
 
     /// Returns whether a kept partition continues at its `earlier` position instead of the stored `start`.

@@ -390,6 +390,20 @@ fn a_quiet_job_warns_if_its_offsets_in_kafka_may_have_expired() {
 }
 
 #[test]
+fn a_job_from_the_beginning_warns_of_expired_offsets() {
+    let cluster = three_days(BrokerVersion::V2_3);
+    let job = "--topic orders --exit-at-end --from-beginning --fail-on-data-loss --quiet \
+               --property dual.commit.enabled=false --property offsets.storage=kafka --group";
+    // A run without commits leaves the same nodes as one whose offsets have expired.
+    let warnings = ["new", "old --no-commit", "old --no-commit", "old", "old"].map(|group| {
+        let (status, _, text) = run_words(&cluster, &format!("{job} {group}"));
+        assert_eq!(status, 0, "{text}");
+        text.matches("may have expired").count()
+    });
+    assert_eq!(warnings, [0, 0, 0, 1, 0]);
+}
+
+#[test]
 fn a_quiet_job_warns_if_an_old_group_skips_a_new_topic() {
     let cluster = cluster_with_orders(1, 3);
     let job = "--whitelist o.* --group g --exit-at-end --fail-on-data-loss --quiet";
