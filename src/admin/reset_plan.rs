@@ -83,7 +83,8 @@ impl ResetPlan {
             let count = self.counts.get(topic).copied().unwrap_or(0);
             (0..count).map(move |number| TopicPartition::new(topic.as_str(), number))
         }));
-        let (mut own_topics, mut foreign) = (BTreeSet::new(), BTreeSet::new());
+        // For each topic with this crate's text, the number of partitions that the group has started.
+        let (mut started, mut foreign) = (HashMap::new(), BTreeSet::new());
         for (of, stored) in all
             .iter()
             .zip(channel.fetch_with_origins(&all, false, end)?)
@@ -92,8 +93,10 @@ impl ResetPlan {
                 Ok(Some((_, origin))) if origin.metadata(None).is_empty() => {
                     foreign.insert(of);
                 }
-                Ok(Some(_)) => {
-                    own_topics.insert(of.topic());
+                Ok(Some((_, origin))) => {
+                    let count = origin.partitions.unwrap_or(i32::MAX);
+                    let least = started.entry(of.topic()).or_insert(count);
+                    *least = count.min(*least);
                 }
                 // Kafka 0.8.2 responds so for a partition without an offset.
                 Err(Error::Partition {
@@ -105,12 +108,19 @@ impl ResetPlan {
                 Ok(None) | Err(_) => {}
             }
         }
+        // An added partition that the reset omits must still count as added, or its first messages could be skipped.
+        let mut counts = self.counts.clone();
+        for of in all.iter().filter(|it| !self.changes.contains_key(it)) {
+            if let Some(&count) = started.get(of.topic()).filter(|it| of.partition() >= **it) {
+                counts.insert(of.topic().to_owned(), count);
+            }
+        }
         let origin = |of: &TopicPartition| LogOrigin {
-            partitions: self.counts.get(of.topic()).copied(),
+            partitions: counts.get(of.topic()).copied(),
             ..LogOrigin::default()
         };
         let own = self.changes.keys();
-        let own = own.filter(|of| own_topics.contains(of.topic()) && !foreign.contains(of));
+        let own = own.filter(|of| started.contains_key(of.topic()) && !foreign.contains(of));
         Ok(own.map(|of| (of.clone(), origin(of))).collect())
     }
 

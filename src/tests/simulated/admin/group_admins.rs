@@ -92,6 +92,27 @@ fn groups_of_an_unreachable_broker_share_one_wait() {
     });
 }
 
+#[test]
+fn a_reset_of_one_partition_skips_no_added_one() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (member, mut stream) = join(config(&cluster));
+        assert_eq!(take(&mut stream, 2), ["0", "1"]);
+        stream.commit().unwrap();
+        member.shutdown();
+        cluster.add_partitions(TOPIC, 2).unwrap();
+        cluster.produce(TOPIC, 1, ["added"]).unwrap();
+        let (admin, target) = (
+            admin(&cluster),
+            ResetTarget::Offsets([(orders(0), 2)].into()),
+        );
+        let plan = admin.plan_reset(GROUP, &[], &target, false).unwrap();
+        admin.reset(&plan).unwrap();
+        let (_next, mut stream) = join(config(&cluster).set("auto.offset.reset", "largest"));
+        assert_eq!(take(&mut stream, 1), ["added"]);
+    });
+}
+
 fn admin(cluster: &EmbeddedCluster) -> GroupAdmin {
     GroupAdmin::connect(&config(cluster).build().unwrap()).unwrap()
 }
