@@ -61,7 +61,9 @@ impl BrokerGroups<'_> {
             group.partition(partition);
         }
         for it in fetched.into_iter().filter(|it| it.offset.is_some()) {
-            group.partition(it.topic_partition).kafka_offset = it.offset;
+            let is_outdated = it.offset > Some(0) && self.0.is_outdated(&it);
+            let partition = group.partition(it.topic_partition);
+            (partition.kafka_offset, partition.is_outdated) = (it.offset, is_outdated);
         }
         Ok(Some(group))
     }

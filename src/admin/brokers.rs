@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::admin::group_list::GroupList;
 use crate::admin::outages::Outages;
-use crate::cluster::TopicPartition;
+use crate::cluster::{LogOrigin, TopicPartition};
 use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::coordination::check_topic;
 use crate::error::Error;
@@ -17,9 +17,10 @@ use crate::net::{
     CoordinatorOptions, FoundOffsets, LeaderRequests, OffsetChannel, SimpleConsumer,
     SimpleConsumerOptions,
 };
-use crate::protocol::OffsetTime;
+use crate::protocol::{FetchedOffset, OffsetTime};
 use crate::sync;
 use crate::thread::Stopper;
+use crate::topics::TopicStamp;
 
 /// The brokers and the offset range of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -95,6 +96,15 @@ impl Brokers {
     pub(super) fn check_visible(&self, topics: &[String]) -> Result<(), Error> {
         let (denied, nearest) = (self.denied(topics)?.pop(), None);
         denied.map_or(Ok(()), |topic| Err(Error::TopicDenied { topic, nearest }))
+    }
+
+    /// Whether the note of a `stored` offset names another topic id than the last topology.
+    pub(super) fn is_outdated(&self, stored: &FetchedOffset) -> bool {
+        let (text, cluster) = (stored.metadata.as_deref(), self.directory.identity().id());
+        let origin = LogOrigin::of_commit(None, text.unwrap_or_default(), cluster.as_deref());
+        let view = self.metadata.view();
+        let topic = view.topic(stored.topic_partition.topic());
+        TopicStamp::differ(origin.topic_id, topic.and_then(|it| it.id))
     }
 
     pub(super) fn topology(&self) -> Result<Topology, Error> {

@@ -8,6 +8,9 @@ use crate::cluster::TopicPartition;
 use crate::error::Error;
 use crate::quoting::{encode_name, shell_group, shell_option};
 
+/// The note on a partition whose offset [is outdated](GroupPartition::is_outdated).
+pub(super) const OUTDATED: &str = "the stored offset belongs to a deleted topic; members read the new one from its first message unless you reset the offset";
+
 /// The members, owners, offsets and lag of a group at one time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -72,6 +75,8 @@ pub struct GroupPartition {
     pub owner: Option<String>,
     /// The transaction that created the owner znode. Each rebalance of its owner changes it.
     pub claim: Option<i64>,
+    /// Whether the offset is known to belong to a deleted topic of the same name. Members ignore such an offset.
+    pub is_outdated: bool,
 }
 
 impl GroupDescription {
@@ -266,6 +271,9 @@ impl GroupPartition {
 
     fn range_note(&self, name: &TopicPartition) -> Option<String> {
         let (offset, start, end) = (self.offset()?, self.log_start?, self.log_end?);
+        if self.is_outdated && (start..=end).contains(&offset) {
+            return Some(format!("{name}: {OUTDATED}"));
+        }
         if offset < start {
             return Some(format!(
                 "{name}: {} messages from offset {offset} no longer exist; \

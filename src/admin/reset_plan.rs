@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::admin::brokers::{Brokers, Topology};
-use crate::admin::group_description::{GroupDescription, GroupPartition};
+use crate::admin::group_description::{GroupDescription, GroupPartition, OUTDATED};
 use crate::admin::topic_selection::TopicSelection;
 use crate::admin::zookeeper_groups::ZooKeeperGroups;
 use crate::cluster::{LogOrigin, TopicPartition};
@@ -222,6 +222,13 @@ impl ResetPlan {
                     .push(format!("{name}: skipped, because no offset is stored"));
                 continue;
             };
+            let is_relative = matches!(
+                target,
+                ResetTarget::Current | ResetTarget::Shift(_) | ResetTarget::Stored(_)
+            );
+            if is_relative && stored.is_some_and(|it| it.is_outdated) {
+                self.notes.push(format!("{name}: {OUTDATED}"));
+            }
             let new = match target {
                 ResetTarget::Current => wanted,
                 _ => wanted.max(start).min(end),

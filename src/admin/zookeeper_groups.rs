@@ -12,6 +12,7 @@ use crate::coordination::{
 };
 use crate::error::{Error, ErrorCode};
 use crate::quoting::encode_name;
+use crate::topics::{Sighting, Sightings, partitions_of};
 use crate::zk::{ZkClient, Znode};
 
 const ROOT: &str = "/consumers";
@@ -58,6 +59,7 @@ impl ZooKeeperGroups {
             partition.claim = Some(node.created);
         }
         let (stored, offsets) = self.partition_nodes(&format!("{path}/offsets"))?;
+        let written = Vec::from_iter(offsets.iter().map(|(of, it)| (of.clone(), it.modified)));
         for (partition, node) in offsets {
             let offset = parse_offset(&node.data).unwrap_or_else(|reason| {
                 let name = encode_name(&partition.to_string());
@@ -70,7 +72,8 @@ impl ZooKeeperGroups {
         }
         let subscribed = group.subscribed_topics();
         topics.extend(owned.into_iter().chain(stored).chain(subscribed.clone()));
-        let partitions = self.partitions(topics)?;
+        let found = self.topics(topics)?;
+        let partitions = partitions_of(&found);
         for partition in partitions
             .iter()
             .filter(|it| subscribed.contains(it.topic()))
@@ -87,6 +90,12 @@ impl ZooKeeperGroups {
             group.kafka_failure = add_kafka_offsets(&mut group, &partitions, brokers)
                 .err()
                 .map(|it| it.chain());
+        }
+        for (of, written) in written {
+            let stamp = found.get(of.topic()).map(Sighting::stamp);
+            let it = group.partition(of);
+            it.is_outdated = it.zookeeper_offset >= it.kafka_offset.max(Some(1))
+                && stamp.is_some_and(|it| it.is_created_after(written));
         }
         Ok(group)
     }
@@ -164,17 +173,10 @@ impl ZooKeeperGroups {
         Ok(count.map(|it| it.topics().map(str::to_owned).collect()))
     }
 
-    fn partitions(&self, mut topics: BTreeSet<String>) -> Result<Vec<TopicPartition>, Error> {
+    fn topics(&self, mut topics: BTreeSet<String>) -> Result<Sightings, Error> {
         // A member can register any name, and ZooKeeper rejects some in a path.
         topics.retain(|it| check_topic(it).is_ok());
-        let found = TopicRegistry::new(Arc::clone(&self.zk)).partitions(&Vec::from_iter(topics))?;
-        let partitions = found.iter().flat_map(|(topic, sighting)| {
-            sighting
-                .partitions()
-                .iter()
-                .map(|it| TopicPartition::new(topic.as_str(), *it))
-        });
-        Ok(partitions.collect())
+        TopicRegistry::new(Arc::clone(&self.zk)).partitions(&Vec::from_iter(topics))
     }
 
     fn partition_nodes(&self, parent: &str) -> Result<PartitionNodes, Error> {

@@ -15,7 +15,7 @@ use crate::partition::Progress;
 use crate::queue::{ChunkQueue, SkipOccasion, report_jumps, report_skipped};
 use crate::sync::{Mutex, MutexGuard};
 use crate::thread::StopSignal;
-use crate::topics::Sightings;
+use crate::topics::{Sightings, partitions_of};
 
 /// The next offset to read of each partition.
 pub type Offsets = Vec<(TopicPartition, i64)>;
@@ -101,12 +101,7 @@ impl Committer {
         topics: &Sightings,
         stop: &StopSignal,
     ) -> Result<BTreeSet<String>, Error> {
-        let partitions = Vec::from_iter(topics.iter().flat_map(|(name, topic)| {
-            topic
-                .partitions()
-                .iter()
-                .map(|it| TopicPartition::new(name.as_str(), *it))
-        }));
+        let partitions = partitions_of(topics);
         if partitions.is_empty() || self.store.is_custom() {
             return Ok(BTreeSet::new());
         }

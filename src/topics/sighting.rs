@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::cluster::TopicPartition;
 use crate::topics::stamp::TopicStamp;
 
 /// The result of a request for some topics, by their names.
@@ -51,4 +52,13 @@ pub(crate) fn partition_lists(sightings: &Sightings) -> BTreeMap<String, Vec<i32
     let all = sightings.iter();
     all.map(|(topic, it)| (topic.clone(), it.partitions().to_vec()))
         .collect()
+}
+
+/// Returns the partitions of all topics, sorted.
+pub(crate) fn partitions_of(sightings: &Sightings) -> Vec<TopicPartition> {
+    let all = sightings.iter().flat_map(|(topic, it)| {
+        let numbers = it.partitions().iter();
+        numbers.map(|number| TopicPartition::new(topic.as_str(), *number))
+    });
+    all.collect()
 }

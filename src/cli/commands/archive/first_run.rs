@@ -119,6 +119,13 @@ fn of_group(
         .filter(|(it, _)| partitions.contains(it))
     {
         match (stored.offset(), stored.log_end) {
+            _ if stored.is_outdated => {
+                warn_despite_quiet(&format!(
+                    "the offset of group {name} in {partition} belongs to a deleted topic; \
+                     the archive begins at the oldest message"
+                ));
+                offsets.insert(partition.clone(), stored.log_start.unwrap_or(0));
+            }
             (Some(offset), Some(end)) if offset > end => {
                 return failure(format!(
                     "{offset} is after the end of {partition}, which is {end}; use --from-time"

@@ -116,6 +116,31 @@ fn a_start_time_applies_only_to_the_first_run() {
 }
 
 #[test]
+fn ignores_a_groups_offset_of_a_deleted_topic() {
+    for (version, is_recreated) in [(V0_8_2, true), (V4_4, true), (V4_4, false)] {
+        let archive = Archive::new(version, 1, 2);
+        let config = archive.cluster.consumer_config("nightly").stop_at_end(true);
+        assert_eq!(only_stream(&connect(config), TOPIC).count(), 2);
+        if is_recreated {
+            archive.cluster.delete_topic(TOPIC).unwrap();
+            archive.cluster.create_topic(TOPIC, 1, 1).unwrap();
+            archive.add(0, 0..2);
+        }
+        archive.add(0, 2..3);
+        let (status, _, stderr) = archive.run(&["--from-group", "nightly", "--quiet"]);
+        assert_eq!(
+            (status, stderr.contains("deleted topic")),
+            (0, is_recreated),
+            "{stderr}"
+        );
+        assert_eq!(
+            archive.offsets(0),
+            if is_recreated { &[0, 1, 2][..] } else { &[2] }
+        );
+    }
+}
+
+#[test]
 fn starts_at_the_offsets_of_a_group() {
     let archive = Archive::new(V0_8_2, 2, 5);
     archive.refuse(&["--from-group", "nightly"], 1, "nightly");
