@@ -45,7 +45,7 @@ fn loading_coordinator_causes_no_reset() {
 }
 
 #[test]
-fn shutdown_does_not_wait_for_a_coordinator() {
+fn shutdown_ends_the_search_for_a_coordinator() {
     // Kafka 0.8.2.2: the search for the coordinator never ended.
     simulate(|| {
         let cluster = SimulatedCluster::start(cluster(1));
@@ -68,19 +68,27 @@ fn shutdown_does_not_wait_for_a_coordinator() {
                 "{ended}"
             );
         });
-
-        let connector = connect(
-            in_kafka(&cluster)
-                .auto_commit_enable(true)
-                .auto_commit_interval(LONG),
-        );
-        let _stream = consume_first(&connector);
-        cluster.disturb(0, ConnectionFault::Silence).unwrap();
-        let begun = now();
-        connector.shutdown();
-        // The limit is 3 s, which the ZooKeeper in memory checks every 250 ms.
-        assert!(now() - begun <= millis(3300), "{:?}", now() - begun);
     });
+}
+
+#[test]
+fn shutdown_does_not_wait_for_a_silent_coordinator() {
+    // The limit is 3 s, which the ZooKeeper in memory checks every 250 ms. The commit of the start may still be
+    // running, and gets 500 ms before that.
+    for (pause, limit) in [(seconds(1), millis(3300)), (millis(0), millis(3800))] {
+        simulate(move || {
+            let cluster = SimulatedCluster::start(cluster(1));
+            produce_numbers(&cluster, "orders", 1, 0..10);
+            let automatic = in_kafka(&cluster).auto_commit_enable(true);
+            let connector = connect(automatic.auto_commit_interval(LONG));
+            let _stream = consume_first(&connector);
+            sleep(pause);
+            cluster.disturb(0, ConnectionFault::Silence).unwrap();
+            let begun = now();
+            connector.shutdown();
+            assert!(now() - begun <= limit, "{:?}", now() - begun);
+        });
+    }
 }
 
 #[test]
