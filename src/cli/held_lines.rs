@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::io::{self, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
@@ -11,6 +12,8 @@ const MOST_LINES: usize = 1_000;
 
 /// `None` while lines are printed at once.
 static HELD: Mutex<Option<HeldLines>> = Mutex::new(None);
+
+static PASSES_LOSSES: AtomicBool = AtomicBool::new(true);
 
 thread_local! {
     /// Whether the lines of this thread pass.
@@ -50,6 +53,15 @@ pub(crate) fn pass_if(is_urgent: bool, print: impl FnOnce()) {
     let before = IS_URGENT.replace(is_urgent || IS_URGENT.get());
     print();
     IS_URGENT.set(before);
+}
+
+/// Sets whether the library's warnings of possible losses are urgent, as they are by default.
+pub(crate) fn pass_losses(are_urgent: bool) {
+    PASSES_LOSSES.store(are_urgent, Ordering::Relaxed);
+}
+
+pub(crate) fn passes_losses() -> bool {
+    PASSES_LOSSES.load(Ordering::Relaxed)
 }
 
 /// Prints the held lines, and further ones at once.

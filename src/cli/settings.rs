@@ -14,10 +14,10 @@ use crate::cli::broker_wait::BrokerWait;
 use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments, PerfArguments};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::held_lines::pass_losses;
 use crate::cli::listed_names::exact_names;
 use crate::cli::printable::printable;
 use crate::cli::restart::build_or_restart;
-use crate::cli::terminal_log::show_losses;
 use crate::cli::value_parsers::OffsetArgument;
 
 const ZOOKEEPER: &str = "zookeeper.connect";
@@ -97,7 +97,7 @@ impl Settings {
             builder = builder.consumed_on(ConsumedOn::Next);
         }
         let mut settings = Self::build(builder, &arguments.common, is_temporary)?;
-        show_losses(settings.config.fail_on_data_loss());
+        pass_losses(settings.config.fail_on_data_loss());
         // A temporary group only finds later partitions, which a window with an end does not read.
         let is_window = has_start && settings.config.stop_at_end();
         settings.joins_group = !(arguments.chooses_partitions() || is_window);

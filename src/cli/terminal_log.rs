@@ -2,7 +2,6 @@
 
 use std::env;
 use std::io::Write;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use env_logger::Target;
 use log::{Level, LevelFilter, Log, Metadata, Record};
@@ -18,9 +17,6 @@ use crate::cli::warnings;
 /// The target of the library's warnings that neither the status nor a later run shows.
 const POSSIBLE_LOSS: &str = "kafka_zk_consumer::events::possible_loss";
 
-/// Whether that target passes `--quiet`.
-static SHOWS_LOSSES: AtomicBool = AtomicBool::new(true);
-
 /// Logs one printable line per record, without damage to the progress bar.
 struct TerminalLog(env_logger::Logger);
 
@@ -34,7 +30,7 @@ impl Log for TerminalLog {
         if record.level() <= Level::Warn {
             warnings::record(&text);
         }
-        let is_urgent = record.target() == POSSIBLE_LOSS && SHOWS_LOSSES.load(Ordering::Relaxed);
+        let is_urgent = record.target() == POSSIBLE_LOSS && held_lines::passes_losses();
         suspend_bar(|| {
             held_lines::pass_if(is_urgent, || {
                 self.0.log(
@@ -56,11 +52,6 @@ impl Log for TerminalLog {
 pub(crate) fn warn_despite_quiet(text: &str) {
     // With the library's target, `RUST_LOG=kzc=info` would hide the line.
     held_lines::pass_if(true, || log::warn!("{text}"));
-}
-
-/// Sets whether possible losses are printed despite `--quiet`, as they are by default.
-pub(crate) fn show_losses(are_shown: bool) {
-    SHOWS_LOSSES.store(are_shown, Ordering::Relaxed);
 }
 
 /// Starts the log. `RUST_LOG` replaces the levels, and adds times and modules.
