@@ -106,7 +106,7 @@ impl Member {
 
     fn register(&mut self) -> Result<(), Error> {
         self.drop_finished_topics()?;
-        self.find_begun_topics();
+        self.find_begun_topics()?;
         self.ensure_registered()?;
         self.members = self.group.watch_members()?;
         self.release.has_peers = self.members.len() > 1;
@@ -211,19 +211,22 @@ impl Member {
         Ok(())
     }
 
-    fn find_begun_topics(&self) {
+    fn find_begun_topics(&self) -> Result<(), Error> {
         let is_in_kafka = self.delivery.context.config.stores_offsets_in_kafka();
         if is_in_kafka && self.delivery.owned().generation == 0 {
             let names = self
                 .view
                 .own_partitions()
                 .map(|it| it.into_keys().collect());
-            // After a failure, the attempt fails too, and the next one tries again.
-            let old = names.and_then(|it| self.group.topics_of_former_members(it));
-            let old = old.unwrap_or_default();
-            self.delivery
-                .topics
-                .with(|it| it.formerly_owned.extend(old));
+            match names.and_then(|it| self.group.topics_of_former_members(it)) {
+                Ok(old) => self
+                    .delivery
+                    .topics
+                    .with(|it| it.formerly_owned.extend(old)),
+                // After its first assignment, the member could not distinguish its own nodes.
+                Err(error) if error.is_retriable() => return Err(error),
+                Err(error) => log::debug!("former members not found: {}", error.chain()),
+            }
         }
         self.delivery.find_begun_topics(|| {
             // The search for a coordinator would delay the report that there is no broker.
@@ -232,6 +235,7 @@ impl Member {
             }
             self.view.own_partitions()
         });
+        Ok(())
     }
 
     /// Registers the member, unless its node exists and is unchanged.
