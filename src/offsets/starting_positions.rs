@@ -3,12 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::cluster::{TopicPartition, topic_names};
+use crate::cluster::TopicPartition;
 use crate::config::{AutoOffsetReset, GroupCoordination};
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
-use crate::error::Truncated;
-use crate::events::POSSIBLE_LOSS;
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
 use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
 use crate::offsets::unstored_starts::{Unstored, UnstoredStarts};
@@ -55,7 +53,6 @@ impl StartingPositions<'_> {
                 .insert(partition, OwnedPartition { info, thread });
         }
         unstored.report(self.context);
-        self.warn_of_expiry(&owned, stored, &with_offsets);
         report_jumps(owned.infos(), self.context);
         owned
     }
@@ -101,6 +98,11 @@ impl StartingPositions<'_> {
             state.on_recreated(start.and_then(StartOffset::number));
         }
         if start.is_none() && !stored.added.contains(partition) {
+            let config = &self.context.config;
+            // With manual commits, a group can lack offsets forever.
+            state.reset.may_need_all = config.auto_offset_reset() == AutoOffsetReset::Smallest
+                && config.auto_commit_enable()
+                && self.is_old(partition.topic(), with_offsets);
             let report = self.skip_report(partition.topic(), with_offsets);
             let first = state.first_start.insert(earlier.first.unwrap_or_default());
             first.report = report.filter(|_| rule == Some(AutoOffsetReset::Largest));
@@ -108,32 +110,9 @@ impl StartingPositions<'_> {
         state
     }
 
-    /// Warns of an old group that starts again with `smallest`. With `largest`, the skipped messages are reported.
-    fn warn_of_expiry(
-        &self,
-        owned: &OwnedPartitions,
-        stored: &StoredOffsets,
-        with_offsets: &BTreeSet<&str>,
-    ) {
-        let config = &self.context.config;
-        let repeats = config.auto_offset_reset() == AutoOffsetReset::Smallest;
-        // With manual commits, a group can lack offsets forever.
-        if !repeats || !config.auto_commit_enable() || self.before.generation > 0 {
-            return;
-        }
-        let topics = topic_names(owned.partitions.keys().filter(|of| {
-            self.topics.formerly_owned.contains(of.topic())
-                && !with_offsets.contains(of.topic())
-                && !stored.added.contains(of)
-        }));
-        if !topics.is_empty() {
-            log::warn!(
-                target: POSSIBLE_LOSS,
-                "the group has read {} before, but its offsets in Kafka are missing and may have expired; \
-                 it starts at the oldest message, so it can repeat some and miss deleted ones",
-                Truncated(&topics)
-            );
-        }
+    /// Whether the group has run before, although it has no offset for a partition of `topic`.
+    fn is_old(&self, topic: &str, with_offsets: &BTreeSet<&str>) -> bool {
+        self.topics.formerly_owned.contains(topic) || (self.is_job && !with_offsets.is_empty())
     }
 
     /// Returns whether a kept partition continues at its `earlier` position instead of the stored `start`.
@@ -157,9 +136,8 @@ impl StartingPositions<'_> {
             return Some(SkipReport::AtEnd);
         }
         // Without ZooKeeper, a group whose offsets have expired looks like a new one.
-        let may_be_old =
-            config.group_coordination() != GroupCoordination::ZooKeeper || !with_offsets.is_empty();
-        if (self.is_job && may_be_old) || self.topics.formerly_owned.contains(topic) {
+        let may_be_old = self.is_job && config.group_coordination() == GroupCoordination::Kafka;
+        if may_be_old || self.is_old(topic, with_offsets) {
             return Some(SkipReport::AsLoss);
         }
         let has_begun = match &self.topics.begun {

@@ -24,7 +24,7 @@ pub(crate) struct FirstStart {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SkipReport {
     Soon,
-    /// Soon, and as a possible loss: the offsets of the group may have expired.
+    /// Soon, and as a possible loss: the group is not known to be new.
     AsLoss,
     /// At the end of a job, because its application usually seeks first.
     AtEnd,

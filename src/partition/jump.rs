@@ -31,6 +31,8 @@ pub(crate) enum JumpCause {
     /// A new leader has other messages before the position.
     Truncated,
     Recreated,
+    /// The log begins after offset 0, and an old group has no offset in it.
+    Unrecorded,
 }
 
 /// The jumps of a partition that still need a report.
@@ -52,13 +54,17 @@ impl Jump {
             {
                 Some(Shortfall::Restarted(span.start..self.to))
             }
-            JumpCause::PastEnd { .. } | JumpCause::Truncated | JumpCause::Recreated => None,
+            JumpCause::PastEnd { .. }
+            | JumpCause::Truncated
+            | JumpCause::Recreated
+            | JumpCause::Unrecorded => None,
         }
     }
 
-    pub(crate) fn event(self, topic_partition: TopicPartition) -> Event {
+    /// `None` if no event fits, because programs take [`Event::OffsetReset`] for a known loss.
+    pub(crate) fn event(self, topic_partition: TopicPartition) -> Option<Event> {
         let Self { from, to, cause } = self;
-        match cause {
+        Some(match cause {
             JumpCause::Expired | JumpCause::PastEnd { .. } => Event::OffsetReset {
                 topic_partition,
                 from,
@@ -72,7 +78,8 @@ impl Jump {
             JumpCause::Recreated => Event::TopicRecreated {
                 partitions: vec![topic_partition],
             },
-        }
+            JumpCause::Unrecorded => return None,
+        })
     }
 }
 

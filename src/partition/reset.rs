@@ -11,6 +11,8 @@ pub(crate) struct Reset {
     last: Option<i64>,
     /// Whether the group needs the log from offset 0 on, because that is newer than its offsets.
     pub(crate) needs_all: bool,
+    /// Whether the group is old, but has no offset that shows how much of the log it has read.
+    pub(crate) may_need_all: bool,
 }
 
 impl Reset {

@@ -267,6 +267,8 @@ impl PartitionState {
         } else {
             if let Some(from) = from.filter(|it| *it < offset) {
                 self.record_jump(from, offset, JumpCause::Expired);
+            } else if from.is_none() && self.reset.may_need_all && offset > 0 {
+                self.record_jump(0, offset, JumpCause::Unrecorded);
             }
             self.end.pass(self.committable(), self.fetched, offset);
             self.jump_to(offset);

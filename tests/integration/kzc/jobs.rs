@@ -395,12 +395,15 @@ fn a_job_from_the_beginning_warns_of_expired_offsets() {
     let job = "--topic orders --exit-at-end --from-beginning --fail-on-data-loss --quiet \
                --property dual.commit.enabled=false --property offsets.storage=kafka --group";
     // A run without commits leaves the same nodes as one whose offsets have expired.
-    let warnings = ["new", "old --no-commit", "old --no-commit", "old", "old"].map(|group| {
+    let warnings = |group| {
         let (status, _, text) = run_words(&cluster, &format!("{job} {group}"));
         assert_eq!(status, 0, "{text}");
         text.matches("may have expired").count()
-    });
-    assert_eq!(warnings, [0, 0, 0, 1, 0]);
+    };
+    assert_eq!(["whole --no-commit", "whole"].map(warnings), [0, 0]);
+    cluster.set_log_start(TOPIC, 0, 1).unwrap();
+    let groups = ["new", "old --no-commit", "old --no-commit", "old", "old"];
+    assert_eq!(groups.map(warnings), [0, 0, 0, 1, 0]);
 }
 
 #[test]
