@@ -8,9 +8,6 @@ use crate::cluster::TopicPartition;
 use crate::error::Error;
 use crate::quoting::{encode_name, shell_group, shell_option};
 
-/// The note on a partition whose offset [is outdated](GroupPartition::is_outdated).
-pub(super) const OUTDATED: &str = "the stored offset belongs to a deleted topic; members read the new one from its first message unless you reset the offset";
-
 /// The members, owners, offsets and lag of a group at one time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -75,7 +72,9 @@ pub struct GroupPartition {
     pub owner: Option<String>,
     /// The transaction that created the owner znode. Each rebalance of its owner changes it.
     pub claim: Option<i64>,
-    /// Whether the offset is known to belong to a deleted topic of the same name. Members ignore such an offset.
+    /// Whether the offset is older than its topic, or names another topic id.
+    ///
+    /// The topic was created again, or the offset was copied before it.
     pub is_outdated: bool,
 }
 
@@ -271,8 +270,10 @@ impl GroupPartition {
 
     fn range_note(&self, name: &TopicPartition) -> Option<String> {
         let (offset, start, end) = (self.offset()?, self.log_start?, self.log_end?);
-        if self.is_outdated && (start..=end).contains(&offset) {
-            return Some(format!("{name}: {OUTDATED}"));
+        if self.is_outdated && offset <= end {
+            return Some(format!(
+                "{name}: offset {offset} is older than its topic, which may have been created again"
+            ));
         }
         if offset < start {
             return Some(format!(

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::admin::brokers::{Brokers, Topology};
-use crate::admin::group_description::{GroupDescription, GroupPartition, OUTDATED};
+use crate::admin::group_description::{GroupDescription, GroupPartition};
 use crate::admin::topic_selection::TopicSelection;
 use crate::admin::zookeeper_groups::ZooKeeperGroups;
 use crate::cluster::{LogOrigin, TopicPartition};
@@ -224,10 +224,15 @@ impl ResetPlan {
             };
             let is_relative = matches!(
                 target,
-                ResetTarget::Current | ResetTarget::Shift(_) | ResetTarget::Stored(_)
+                ResetTarget::Current
+                    | ResetTarget::Shift(_)
+                    | ResetTarget::Stored(OffsetsStorage::ZooKeeper)
             );
             if is_relative && stored.is_some_and(|it| it.is_outdated) {
-                self.notes.push(format!("{name}: {OUTDATED}"));
+                self.notes.push(format!(
+                    "{name}: the offset is older than its topic; if that was created again, \
+                     this reset skips its first messages, so reset to the earliest offset instead"
+                ));
             }
             let new = match target {
                 ResetTarget::Current => wanted,

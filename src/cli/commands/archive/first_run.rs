@@ -118,14 +118,14 @@ fn of_group(
         .iter()
         .filter(|(it, _)| partitions.contains(it))
     {
+        // Copied offsets look the same, and are right.
+        if stored.is_outdated {
+            warn_despite_quiet(&format!(
+                "the offset of group {name} in {partition} is older than its topic; if that was created again, \
+                 the archive omits its first messages, so begin a new one without --from-group"
+            ));
+        }
         match (stored.offset(), stored.log_end) {
-            _ if stored.is_outdated => {
-                warn_despite_quiet(&format!(
-                    "the offset of group {name} in {partition} belongs to a deleted topic; \
-                     the archive begins at the oldest message"
-                ));
-                offsets.insert(partition.clone(), stored.log_start.unwrap_or(0));
-            }
             (Some(offset), Some(end)) if offset > end => {
                 return failure(format!(
                     "{offset} is after the end of {partition}, which is {end}; use --from-time"

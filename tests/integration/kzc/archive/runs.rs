@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use kafka_zk_consumer::ConsumerConnector;
 use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V4_4};
 use kafka_zk_consumer::protocol::NewMessage;
+use kafka_zk_consumer::{ConsumerConnector, GroupAdmin, ResetTarget};
 
 use super::fixture::Archive;
 use crate::kzc::running::Running;
@@ -116,11 +116,11 @@ fn a_start_time_applies_only_to_the_first_run() {
 }
 
 #[test]
-fn ignores_a_groups_offset_of_a_deleted_topic() {
+fn warns_of_a_groups_offset_of_a_deleted_topic() {
     for (version, is_recreated) in [(V0_8_2, true), (V4_4, true), (V4_4, false)] {
         let archive = Archive::new(version, 1, 2);
         let config = archive.cluster.consumer_config("nightly").stop_at_end(true);
-        assert_eq!(only_stream(&connect(config), TOPIC).count(), 2);
+        assert_eq!(only_stream(&connect(config.clone()), TOPIC).count(), 2);
         if is_recreated {
             archive.cluster.delete_topic(TOPIC).unwrap();
             archive.cluster.create_topic(TOPIC, 1, 1).unwrap();
@@ -129,14 +129,24 @@ fn ignores_a_groups_offset_of_a_deleted_topic() {
         archive.add(0, 2..3);
         let (status, _, stderr) = archive.run(&["--from-group", "nightly", "--quiet"]);
         assert_eq!(
-            (status, stderr.contains("deleted topic")),
+            (status, stderr.contains("older than its topic")),
             (0, is_recreated),
             "{stderr}"
         );
-        assert_eq!(
-            archive.offsets(0),
-            if is_recreated { &[0, 1, 2][..] } else { &[2] }
-        );
+        assert_eq!(archive.offsets(0), [2]);
+        let admin = GroupAdmin::connect(&config.build().unwrap()).unwrap();
+        let shift = admin.plan_reset("nightly", &[], &ResetTarget::Shift(1), false);
+        for notes in [
+            admin.describe("nightly").unwrap().notes(),
+            shift.unwrap().notes,
+        ] {
+            let notes = notes.concat();
+            assert_eq!(
+                notes.contains("older than its topic"),
+                is_recreated,
+                "{notes}"
+            );
+        }
     }
 }
 
