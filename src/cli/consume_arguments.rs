@@ -308,8 +308,8 @@ pub(crate) struct ConsumeArguments {
     ///
     /// The next run of the group reads the same messages again. Has no effect on a temporary group.
     ///
-    /// If this run warns of a deleted topic, the next one does too. But offsets in Kafka are set to 0 if ZooKeeper
-    /// shows that their topic is created again during the run, because the next run could skip its first messages.
+    /// If this run warns of a deleted topic, the next one does too. But offsets in Kafka can be set to 0 if
+    /// ZooKeeper shows that their topic is created again during the run, or the next run could skip messages.
     #[arg(long, help_heading = headings::JOBS)]
     pub(crate) no_commit: bool,
 

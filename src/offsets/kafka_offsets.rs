@@ -13,7 +13,7 @@ use crate::net::{BrokerDirectory, CallEnd, CoordinatorOptions, OffsetChannel, Te
 use crate::offsets::group_session::GroupSession;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::stats::Stats;
-use crate::topics::{Sighting, Sightings, TopicStamp};
+use crate::topics::{Sighting, Sightings, TopicStamp, partitions_of};
 
 /// The offset store for `offsets.storage=kafka`.
 ///
@@ -309,12 +309,8 @@ impl OffsetStore for KafkaOffsets {
         }
         let topics = self.topics(partitions, false, call)?;
         let own: HashSet<_> = partitions.iter().collect();
-        let all = topics.iter().flat_map(|(name, it)| {
-            it.partitions()
-                .iter()
-                .map(|number| TopicPartition::new(name.as_str(), *number))
-        });
-        let others = all.filter(|it| !own.contains(it)).collect();
+        let mut others = partitions_of(&topics);
+        others.retain(|it| !own.contains(it));
         let Fetched { mut offsets, open } = self.fetch_repeatedly(partitions, others, call)?;
         if !open.is_empty() {
             offsets.extend(self.fetch_unknown_again(open, call)?);
