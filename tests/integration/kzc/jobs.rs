@@ -366,7 +366,7 @@ fn a_quiet_job_warns_if_its_offsets_in_kafka_may_have_expired() {
         three_days(BrokerVersion::V4_4),
     );
     let in_kafka = "--property offsets.storage=kafka";
-    // A run without commits leaves the same nodes as one whose offsets have expired.
+    // After a run without commits, the group looks as if its offsets had expired.
     run_words(
         &old,
         &format!("{job} --group expired {in_kafka} --no-commit"),
@@ -394,7 +394,7 @@ fn a_job_from_the_beginning_warns_of_expired_offsets() {
     let cluster = three_days(BrokerVersion::V2_3);
     let job = "--topic orders --exit-at-end --from-beginning --fail-on-data-loss --quiet \
                --property dual.commit.enabled=false --property offsets.storage=kafka --group";
-    // A run without commits leaves the same nodes as one whose offsets have expired.
+    // After a run without commits, the group looks as if its offsets had expired.
     let warnings = |group| {
         let (status, _, text) = run_words(&cluster, &format!("{job} {group}"));
         assert_eq!(status, 0, "{text}");
