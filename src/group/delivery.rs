@@ -28,7 +28,7 @@ use crate::queue::{PartitionTopicInfo, SkipOccasion, report_skipped};
 use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
 use crate::sync::{self, Mutex};
 use crate::thread::{StopSignal, Stopper};
-use crate::topics::Sightings;
+use crate::topics::{Incarnation, Sightings, TopicStamp};
 use crate::zk::SHUTDOWN_GRACE;
 
 // A silent connection must leave time for a new one.
@@ -343,6 +343,13 @@ impl Delivery {
             &stored_offsets.topics,
             self.context.config.rebalance_backoff(),
         );
+        let is_replaced = |(topic, stamp): (&String, &TopicStamp)| {
+            stamp.compare(self.topics.with(|it| it.stamp(topic))) == Incarnation::Later
+        };
+        // The member would read the new topic as the old one, and repeat that after the next rebalance.
+        if session.is_some() && stored_offsets.stamps.iter().any(is_replaced) {
+            return Err(Error::GroupChanged);
+        }
         let owned = &self.create_partitions(shares, &stored_offsets, session, is_recovered);
         self.with_job(|job| job.prepare(owned));
         *self.lost.lock() = None;

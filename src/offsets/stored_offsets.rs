@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use crate::cluster::{LogOrigin, TopicPartition};
-use crate::topics::Sightings;
+use crate::topics::{Sightings, TopicStamp};
 
 /// The start of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,6 +39,8 @@ pub(crate) struct StoredOffsets {
     pub(crate) current: BTreeSet<TopicPartition>,
     /// The topics just before the request for the offsets. Empty for ZooKeeper.
     pub(crate) topics: Sightings,
+    /// The topics just after the request to ZooKeeper. Empty for Kafka.
+    pub(crate) stamps: HashMap<String, TopicStamp>,
 }
 
 impl StoredOffsets {

@@ -228,6 +228,9 @@ impl OffsetStore for ZooKeeperOffsets {
                 topic: Some(seen.topic).filter(|it| ends_with_topic && it.is_known()),
             };
             all_known.insert(partition.clone(), known);
+            stored
+                .stamps
+                .insert(partition.topic().to_owned(), seen.topic);
             // ZooKeeper shows whether an offset is older than its topic.
             if start.and_then(StartOffset::number) > Some(0) {
                 stored.current.insert(partition.clone());

@@ -178,6 +178,33 @@ fn a_reset_in_kafka_uses_up_no_report_of_another_topic() {
 }
 
 #[test]
+fn a_topic_that_is_replaced_before_its_claim_is_read_once() {
+    for delay in (650..2000).step_by(100) {
+        simulate(move || {
+            let cluster = start(modern().version(BrokerVersion::V2_3), 1);
+            let connector = connect(config(&cluster));
+            cluster.sessions.with(|it| it.round_trip = millis(100));
+            let member = connector.clone();
+            let reading = spawn(move || {
+                let stream = member.create_message_stream(TOPIC).unwrap();
+                stream.map_while(Result::ok).count()
+            });
+            sleep(millis(delay));
+            recreate(&cluster);
+            let owner = cluster
+                .zookeeper()
+                .local_session()
+                .get("/consumers/g/owners/orders/0");
+            let count = reading.join().unwrap();
+            assert!(
+                owner.is_ok() || count == NEW.len(),
+                "{count} after {delay} ms"
+            );
+        });
+    }
+}
+
+#[test]
 fn a_job_takes_no_start_from_the_next_topic() {
     for is_recreated in [false, true] {
         simulate(move || {
