@@ -164,8 +164,9 @@ impl ZooKeeperGroups {
                 let start = Instant::now();
                 let is_over = || start.elapsed() > FILTER_LIMIT;
                 match count.resolve_filter(&topics, self.exclude_internal, &is_over) {
-                    Ok(_) if is_over() => Err(format!("its filter takes over {FILTER_LIMIT:?}")),
-                    count => count,
+                    Err(Error::Closed) => Err(format!("its filter takes over {FILTER_LIMIT:?}")),
+                    Err(Error::InvalidArgument { reason, .. }) => Err(reason),
+                    count => Ok(count?),
                 }
             }
             count => count,

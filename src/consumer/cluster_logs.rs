@@ -11,9 +11,7 @@ use crate::config::IsolationLevel;
 use crate::consumer::topic_description::TopicDescription;
 use crate::consumer::window_ends::WindowEnds;
 use crate::context::Context;
-use crate::coordination::{
-    TopicCount, TopicRegistry, invalid_filter, nearest_topic, unknown_topic,
-};
+use crate::coordination::{TopicCount, TopicRegistry, nearest_topic, unknown_topic};
 use crate::error::Error;
 use crate::job::JobLogs;
 use crate::net::{
@@ -222,9 +220,8 @@ impl ClusterLogs {
             self.metadata.report_if_empty(stop);
         }
         let exclude_internal = self.context.config.exclude_internal_topics();
-        let passing = topic_count
-            .resolve_filter(&existing, exclude_internal, &|| stop.is_stopped())
-            .map_err(invalid_filter)?;
+        let passing =
+            topic_count.resolve_filter(&existing, exclude_internal, &|| stop.is_stopped())?;
         let mut topics: Vec<String> = passing.topics().map(str::to_owned).collect();
         if ignores_missing {
             topics.retain(|it| existing.binary_search(it).is_ok());

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::consumer::group_backend::GroupBackend;
-use crate::coordination::{GroupRegistry, TopicCount, TopicRegistry, invalid_filter};
+use crate::coordination::{GroupRegistry, TopicCount, TopicRegistry};
 use crate::error::Error;
 use crate::events::Event;
 use crate::group::Delivery;
@@ -32,7 +32,7 @@ pub(super) fn report_lost_topics(
         stop.is_stopped()
     });
     let mut reported = Vec::new();
-    for topic in passing.map_err(invalid_filter)?.topics() {
+    for topic in passing?.topics() {
         if offsets.is_unmarked(topic)? {
             // Before the mark, because this run can be killed in between.
             let topic = topic.to_owned();

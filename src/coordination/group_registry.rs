@@ -306,17 +306,21 @@ impl RegisteredMember {
         topics: &[String],
         exclude_internal: bool,
         is_over: &dyn Fn() -> bool,
-    ) -> Self {
+    ) -> Result<Self, Error> {
         if self.topic_count.regex().is_none() {
-            return self;
+            return Ok(self);
         }
-        let resolved = self
+        let resolved = match self
             .topic_count
-            .resolve_filter(topics, exclude_internal, is_over);
-        Self {
+            .resolve_filter(topics, exclude_internal, is_over)
+        {
+            Err(Error::InvalidArgument { reason, .. }) => Err(reason),
+            resolved => Ok(resolved?),
+        };
+        Ok(Self {
             client: self.client,
             ..Self::new(self.id, resolved)
-        }
+        })
     }
 
     /// Returns the reason for a warning about this one of `members`, whose filters are resolved.

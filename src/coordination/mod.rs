@@ -64,5 +64,4 @@ pub(crate) use range_assignor::RangeAssignor;
 pub(crate) use round_robin_assignor::RoundRobinAssignor;
 pub(crate) use topic_count::{MAX_STREAMS, TopicCount, check_topic};
 pub use topic_filter::TopicFilter;
-pub(crate) use topic_filter::invalid_filter;
 pub(crate) use topic_registry::{TopicRegistry, nearest_topic, unknown_topic};

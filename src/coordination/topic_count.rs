@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use crate::coordination::topic_filter::{TopicFilter, WildcardPattern};
+use crate::coordination::topic_filter::{TopicFilter, WildcardPattern, invalid_filter};
 use crate::error::{ArgumentFault, Error};
 use crate::json_object::JsonObject;
 
@@ -114,14 +114,14 @@ impl TopicCount {
 
     /// Replaces a filter by those of `topics` that it selects.
     ///
-    /// `exclude_internal` is as in [`TopicFilter::allows`]. Fails if the filter cannot be evaluated.
-    /// Thousands of topics take time. Once `is_over` returns `true`, the rest is skipped and the result is useless.
+    /// `exclude_internal` is the setting of this member, also for the filter of another one.
+    /// Fails if the filter cannot be evaluated, and with [`Error::Closed`] once `is_over`: thousands of topics take time.
     pub(crate) fn resolve_filter(
         &self,
         topics: &[String],
         exclude_internal: bool,
         is_over: &dyn Fn() -> bool,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Error> {
         match self {
             Self::Static(counts) => Ok(Self::Static(counts.clone())),
             Self::Wildcard {
@@ -129,17 +129,17 @@ impl TopicCount {
                 regex,
                 streams,
             } => {
-                let filter = TopicFilter::new(*pattern, regex)?;
+                let filter = TopicFilter::new(*pattern, regex).map_err(invalid_filter)?;
                 let mut counts = BTreeMap::new();
                 for topic in topics {
                     if is_over() {
-                        break;
+                        return Err(Error::Closed);
                     }
-                    if filter.allows(topic, exclude_internal)? {
+                    if filter.selects(topic, exclude_internal)? {
                         counts.insert(topic.clone(), *streams);
                     }
                 }
-                check_total(&counts)?;
+                check_total(&counts).map_err(invalid_filter)?;
                 Ok(Self::Static(counts))
             }
         }
@@ -418,7 +418,8 @@ mod tests {
             evaluated.set(evaluated.get() + 1);
             evaluated.get() > 3
         };
-        assert_eq!(slow.resolve_filter(&topics, true, &is_over), Ok(fixed(&[])));
+        let resolved = slow.resolve_filter(&topics, true, &is_over);
+        assert!(matches!(resolved, Err(Error::Closed)), "{resolved:?}");
         assert_eq!(evaluated.get(), 4);
     }
 
@@ -442,7 +443,8 @@ mod tests {
         ] {
             let reason = parsed(text)
                 .resolve_filter(&topics, true, &|| false)
-                .unwrap_err();
+                .unwrap_err()
+                .to_string();
             assert!(reason.contains(part), "`{reason}` lacks `{part}`");
         }
     }

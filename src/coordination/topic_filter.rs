@@ -91,7 +91,14 @@ impl TopicFilter {
     /// # Errors
     /// [`Error::InvalidArgument`] if the expression cannot be evaluated for this name.
     pub fn selects(&self, topic: &str, exclude_internal: bool) -> Result<bool, Error> {
-        self.allows(topic, exclude_internal).map_err(invalid_filter)
+        if exclude_internal && INTERNAL_TOPICS.contains(&topic) {
+            return Ok(false);
+        }
+        let matches = self.regex.matches(topic).map_err(invalid_filter)?;
+        Ok(match self.pattern {
+            WildcardPattern::WhiteList => matches,
+            WildcardPattern::BlackList => !matches,
+        })
     }
 
     pub(crate) fn pattern(&self) -> WildcardPattern {
@@ -107,20 +114,6 @@ impl TopicFilter {
             text,
         })
     }
-
-    /// Returns whether the filter selects a topic.
-    ///
-    /// `exclude_internal` is the setting of this member, not of the member that registered the filter.
-    pub(crate) fn allows(&self, topic: &str, exclude_internal: bool) -> Result<bool, String> {
-        if exclude_internal && INTERNAL_TOPICS.contains(&topic) {
-            return Ok(false);
-        }
-        let matches = self.regex.matches(topic)?;
-        Ok(match self.pattern {
-            WildcardPattern::WhiteList => matches,
-            WildcardPattern::BlackList => !matches,
-        })
-    }
 }
 
 impl fmt::Display for TopicFilter {
@@ -134,7 +127,7 @@ impl fmt::Display for TopicFilter {
 }
 
 /// Returns the error for an invalid filter.
-pub(crate) fn invalid_filter(reason: String) -> Error {
+pub(super) fn invalid_filter(reason: String) -> Error {
     Error::InvalidArgument {
         name: "topic filter",
         reason,
@@ -171,7 +164,7 @@ mod tests {
     fn a_whitelist_selects_matching_topics() {
         // Kafka 0.8.2.2: members disagreed about internal topics.
         for exclude_internal in [true, false] {
-            let allows = |regex, topic| whitelist(regex).allows(topic, exclude_internal).unwrap();
+            let allows = |regex, topic| whitelist(regex).selects(topic, exclude_internal).unwrap();
             assert!(allows("white1,white2", "white2"));
             assert!(!allows("white1,white2", "black1"));
             assert!(allows(".+", "alltopics"));
@@ -198,7 +191,11 @@ mod tests {
     #[test]
     fn a_blacklist_selects_other_topics() {
         for exclude_internal in [true, false] {
-            let allows = |topic| blacklist("black1").allows(topic, exclude_internal).unwrap();
+            let allows = |topic| {
+                blacklist("black1")
+                    .selects(topic, exclude_internal)
+                    .unwrap()
+            };
             assert!(allows("white2"));
             assert!(!allows("black1"));
             assert_eq!(allows("__consumer_offsets"), !exclude_internal);
@@ -215,11 +212,11 @@ mod tests {
             ("", "a"),
         ] {
             assert!(
-                !whitelist(regex).allows(topic, true).unwrap(),
+                !whitelist(regex).selects(topic, true).unwrap(),
                 "{regex} {topic}"
             );
         }
-        assert!(whitelist("a|ab|abc").allows("abc", true).unwrap());
+        assert!(whitelist("a|ab|abc").selects("abc", true).unwrap());
     }
 
     #[test]

@@ -257,7 +257,7 @@ fn an_invalid_registration_does_not_affect_other_members(kind: ServerKind) {
     }
     let members = group.watch_registrations().unwrap().into_iter();
     let members: Vec<_> = members
-        .map(|member| member.resolve_filter(&topics, true, &|| false))
+        .map(|member| member.resolve_filter(&topics, true, &|| false).unwrap())
         .collect();
     let ids: Vec<_> = members.iter().map(|member| member.id.as_str()).collect();
     assert_eq!(ids, ["g_B", "g_a", "g_\u{e9}", "g_\u{ea}", "g_\u{ffee}"]);

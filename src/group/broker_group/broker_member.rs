@@ -9,7 +9,7 @@ use crate::cluster::{TopicPartition, topic_names};
 use crate::config::{AutoOffsetReset, PartitionAssignmentStrategy};
 use crate::coordination::{
     Assignment, AssignmentContext, PartitionAssignor, RangeAssignor, RoundRobinAssignor,
-    TopicCount, invalid_filter, nearest_topic,
+    TopicCount, nearest_topic,
 };
 use crate::error::Error;
 use crate::events::Event;
@@ -285,13 +285,8 @@ impl BrokerMember {
             .into_keys()
             .collect();
         let exclude_internal = self.delivery.context.config.exclude_internal_topics();
-        let passing = self
-            .topic_count
-            .resolve_filter(&all, exclude_internal, &|| end.is_reached());
-        if end.is_reached() {
-            return Err(Error::Closed);
-        }
-        passing.map_err(invalid_filter)
+        self.topic_count
+            .resolve_filter(&all, exclude_internal, &|| end.is_reached())
     }
 
     /// Distributes the member's partitions over its streams. Skips topics that it has not subscribed to.

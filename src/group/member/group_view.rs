@@ -6,7 +6,7 @@ use crate::config::PartitionAssignmentStrategy;
 use crate::context::Context;
 use crate::coordination::{
     Assignment, AssignmentContext, GroupRegistry, PartitionAssignor, RangeAssignor,
-    RegisteredMember, RoundRobinAssignor, TopicCount, TopicRegistry, invalid_filter, nearest_topic,
+    RegisteredMember, RoundRobinAssignor, TopicCount, TopicRegistry, nearest_topic,
 };
 use crate::error::Error;
 use crate::events::Event;
@@ -104,10 +104,7 @@ impl GroupView {
             .map(|member| {
                 member.resolve_filter(judged, exclude_internal, &|| self.stop.is_stopped())
             })
-            .collect();
-        if self.stop.is_stopped() {
-            return Err(Error::Closed);
-        }
+            .collect::<Result<_, _>>()?;
         let mut found = unusable_members(group, &members);
         let assignment = self.assign_partitions(&members, &mut found, report)?;
         let owned: BTreeSet<&str> = assignment.owners().keys().map(|of| of.topic()).collect();
@@ -179,7 +176,6 @@ impl GroupView {
         let exclude_internal = self.context.config.exclude_internal_topics();
         self.topic_count
             .resolve_filter(all_topics, exclude_internal, &|| self.stop.is_stopped())
-            .map_err(invalid_filter)
     }
 
     /// Reads the partitions and assigns them. Adds problems with topics to `found`.
@@ -261,4 +257,48 @@ fn unusable_members(group: &GroupRegistry, members: &[RegisteredMember]) -> Vec<
 
 fn names(topic_count: &TopicCount) -> Vec<String> {
     topic_count.topics().map(str::to_owned).collect()
+}
+
+#[cfg(all(test, feature = "embedded"))]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::support::ZooKeeperShell;
+    use crate::thread::Stopper;
+    use crate::zk::tests::servers::ServerKind;
+    use crate::zk::{ZkClient, ZkConfig};
+
+    #[test]
+    fn a_shutdown_makes_no_topic_of_a_filter_missing() {
+        let server = ServerKind::Embedded.start();
+        let (connect, limit) = (server.connect_string(), Duration::from_secs(20));
+        let shell = ZooKeeperShell::connect(&connect);
+        let node = r#"{"version":1,"partitions":{"0":[0]}}"#;
+        shell.put("/brokers/topics/t", node).unwrap();
+        let config = ZkConfig {
+            connect,
+            session_timeout: limit,
+            connection_timeout: limit,
+            security: Default::default(),
+        };
+        let (zk, _events) = ZkClient::connect(config).unwrap();
+        let filter = r#"{"subscription":{".*":1},"pattern":"white_list"}"#;
+        let (group, stopper) = (GroupRegistry::new(Arc::clone(&zk), "g"), Stopper::new());
+        group.register("g_m", filter, &stopper.signal()).unwrap();
+        // The requests ignore the stop, as if it came just after their responses.
+        let mut view = GroupView::new(
+            String::from("g_m"),
+            TopicCount::parse(filter.as_bytes()).unwrap(),
+            TopicRegistry::new(zk),
+            Context::with(&[]).0,
+            stopper.signal(),
+        );
+        let report = |it: &Sightings| assert!(it.values().all(Sighting::exists), "{it:?}");
+        let mut assign = || view.assign(&group, &[String::from("g_m")], report);
+        assert_eq!(assign().unwrap().owners().len(), 1);
+        stopper.stop();
+        assert!(matches!(assign(), Err(Error::Closed)));
+    }
 }

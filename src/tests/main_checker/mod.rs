@@ -16,6 +16,7 @@
 //! | flow | within `Layout::recovery` after the last fault, members read each partition whose leader they can reach |
 //! | share | *while* a fault or a thin link lasts, each partition with a backlog and a healthy leader gets a message within `Load::patience`: three turns of the others |
 //! | lease | distance, a limit on connections, a new leader or one loss of connections costs no lease, and fails no start |
+//! | exists | no worker takes a topic for deleted that has always existed |
 //! | foreign | no message of another cluster is delivered |
 //! | expiry | a job that runs every four days keeps its offsets on a broker |
 //! | end | every stream and every shutdown ends |

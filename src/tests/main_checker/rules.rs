@@ -351,6 +351,13 @@ impl Ledger {
         }
     }
 
+    /// Checks a topic that counts as deleted for a worker, after its shutdown.
+    pub(super) fn check_deleted(&mut self, process: usize, name: &str) {
+        if !self.is_replaced(process, name) {
+            self.fail(format!("exists: worker {process} takes {name} for deleted"));
+        }
+    }
+
     /// Records a broken rule. The history continues, so that its threads end in the usual way.
     pub(super) fn fail(&mut self, failure: String) {
         log::trace!("{failure}");

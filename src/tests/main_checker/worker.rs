@@ -16,6 +16,7 @@ use crate::tests::main_checker::load::FETCH;
 use crate::tests::main_checker::rules::Ledger;
 use crate::tests::main_checker::servers::Servers;
 use crate::tests::simulation::{FOREVER, JoinHandle, now, set_host, sleep, sleep_until, spawn};
+use crate::topics::{TopicChange, TopicStamp};
 
 /// How long an application that polls waits for a batch.
 const POLL: Duration = Duration::from_millis(200);
@@ -124,6 +125,19 @@ impl Worker {
         }
         self.state.lock().is_leaving = true;
         self.shut_down();
+        self.check_deletions();
+    }
+
+    fn check_deletions(&self) {
+        let Some(topics) = self.connector.get().map(|it| &it.core.delivery.topics) else {
+            return;
+        };
+        for name in self.history.names() {
+            let change = topics.with(|it| it.change_since(name, TopicStamp::default()));
+            if change == Some(TopicChange::Deleted) {
+                self.record(|ledger, _| ledger.check_deleted(self.process, name));
+            }
+        }
     }
 
     fn create_streams(&self, config: ConsumerConfig) -> Result<Vec<MessageStream>, Error> {
