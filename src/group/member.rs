@@ -214,19 +214,16 @@ impl Member {
     fn find_begun_topics(&self) -> Result<(), Error> {
         let is_in_kafka = self.delivery.context.config.stores_offsets_in_kafka();
         if is_in_kafka && self.delivery.owned().generation == 0 {
-            let names = self
-                .view
-                .own_partitions()
-                .map(|it| it.into_keys().collect());
-            match names.and_then(|it| self.group.topics_of_former_members(it)) {
-                Ok(old) => self
-                    .delivery
-                    .topics
-                    .with(|it| it.formerly_owned.extend(old)),
-                // After its first assignment, the member could not distinguish its own nodes.
-                Err(error) if error.is_retriable() => return Err(error),
-                Err(error) => log::debug!("former members not found: {}", error.chain()),
-            }
+            // After its first assignment, the member could not distinguish its own nodes.
+            let topics = self.view.topic_names()?;
+            let old = match self.group.topics_of_former_members(topics.clone()) {
+                // A node that cannot be read may be old.
+                Err(Error::NoAuth { .. }) => topics,
+                old => old?,
+            };
+            self.delivery
+                .topics
+                .with(|it| it.formerly_owned.extend(old));
         }
         self.delivery.find_begun_topics(|| {
             // The search for a coordinator would delay the report that there is no broker.

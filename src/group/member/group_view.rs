@@ -121,13 +121,17 @@ impl GroupView {
 
     /// Returns the partitions of this member's topics. Sets no watch.
     pub(super) fn own_partitions(&self) -> Result<Sightings, Error> {
+        self.topics.partitions(&self.topic_names()?)
+    }
+
+    /// Returns the topics of this member. Sets no watch.
+    pub(super) fn topic_names(&self) -> Result<Vec<String>, Error> {
         let all_topics = if self.has_filter() {
             self.topics.topics()?
         } else {
             Vec::new()
         };
-        let topics = names(&self.own_topics(&all_topics)?);
-        self.topics.partitions(&topics)
+        Ok(names(&self.own_topics(&all_topics)?))
     }
 
     pub(super) fn topic_count(&self) -> &TopicCount {

@@ -371,11 +371,16 @@ fn a_quiet_job_warns_if_its_offsets_in_kafka_may_have_expired() {
         &old,
         &format!("{job} --group expired {in_kafka} --no-commit"),
     );
+    let shell = ZooKeeperShell::connect(&old.zookeeper().connect_string());
+    let unreadable = "/consumers/locked/owners/orders";
+    shell.put(unreadable, "").unwrap();
+    shell.set_permissions(unreadable, 30).unwrap();
     // The second run of a group finds the start that the first has stored.
     for (cluster, group, warns) in [
         (&old, format!("expired {in_kafka}"), true),
         (&old, format!("expired {in_kafka}"), false),
         (&old, format!("new {in_kafka}"), false),
+        (&old, format!("locked {in_kafka}"), true),
         (&old, String::from("zookeeper"), false),
         (&new, String::from("any"), true),
         (&new, String::from("any"), false),
