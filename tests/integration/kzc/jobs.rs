@@ -433,8 +433,10 @@ fn a_quiet_job_warns_if_a_denial_hides_its_other_offsets() {
     cluster.set_denied(AccessRight::DescribeTopic, TOPIC, true);
     let job = "--whitelist o.* --group g --exit-at-end --fail-on-data-loss --quiet --property stop.wait.ms=1000";
     let (_, _, text) = run_words(&cluster, job);
+    // It passes the earlier warning, which only the failure releases.
     assert!(
-        text.contains("warning: cannot check whether the group needs"),
+        text.starts_with("warning: cannot check whether the group needs")
+            && text.contains("warning: cannot find the ends"),
         "{text}"
     );
 }
