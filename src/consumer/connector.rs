@@ -433,6 +433,7 @@ impl ConsumerConnector {
     ///
     /// Sends the requests from the calling thread, each within `socket.timeout.ms`. Repeats them once if a leader
     /// has moved, and for up to `socket.timeout.ms` while a new leader returns `OffsetNotAvailable`.
+    /// A job then checks that the topics are still the ones it reads, which can wait for ZooKeeper.
     ///
     /// # Errors
     /// [`Error::InvalidArgument`] for an illegal topic, and for a negative partition or time. [`Error::NoLeader`]
