@@ -522,14 +522,11 @@ impl ClusterMetadata {
     /// Also returns whether the response would pass [`Confirmation::Required`].
     fn request(
         &self,
-        mut query: MetadataQuery<'_>,
+        query: MetadataQuery<'_>,
         end: &CallEnd,
     ) -> Result<(RegisteredBrokers, FullMetadata, bool), Error> {
         let (longest, stop) = (self.options.socket_timeout, &end.stop);
         let mut timeout = FIRST_TIMEOUT.min(longest);
-        let avoids_names =
-            !query.finds_all && !query.may_create && self.directory.may_create_topics();
-        query.finds_all |= avoids_names;
         let mut has_followed = false;
         loop {
             let registered = self.directory.brokers(stop)?;
@@ -554,11 +551,7 @@ impl ClusterMetadata {
                     has_followed = true;
                 }
                 Err(error) => return Err(error),
-                Ok(mut response) => {
-                    if avoids_names {
-                        let listed = &mut response.basic.topics;
-                        listed.retain(|it| query.topics.contains(&it.topic));
-                    }
+                Ok(response) => {
                     self.directory.update(&response.basic.brokers);
                     return Ok((registered, response, round.is_confirmed));
                 }

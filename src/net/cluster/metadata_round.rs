@@ -197,15 +197,28 @@ impl MetadataRound<'_> {
     fn request(&self, broker: &Broker, version: ProtocolVersion) -> Result<FullMetadata, Error> {
         let options = self.options.for_channel(version, self.timeout);
         let (query, pool) = (self.query, self.directory.connections());
-        let topics = if query.finds_all { &[] } else { query.topics };
         pool.call(broker, options, self.end, |channel| {
             let ours = FullMetadataRequest::VERSIONS;
             let version = match channel.common_version::<FullMetadataRequest>(ours)? {
                 common @ FIRST_WITHOUT_CREATION.. => common,
                 _ => OLDEST,
             };
+            // Only if names could create topics, because the list of all topics omits the denied ones.
+            let avoids_names =
+                version == OLDEST && !query.may_create && self.directory.may_create_topics();
+            let topics = if query.finds_all || avoids_names {
+                &[]
+            } else {
+                query.topics
+            };
             let mut response = FullMetadata::default();
             request_in_parts(channel, version, topics, query.may_create, &mut response)?;
+            if avoids_names && !query.finds_all {
+                response
+                    .basic
+                    .topics
+                    .retain(|it| query.topics.contains(&it.topic));
+            }
             // The client may not have had an id before.
             let found = response.basic.cluster_id.as_deref();
             let checked = pool.cluster.check(&broker.address, found);

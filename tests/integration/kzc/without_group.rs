@@ -10,7 +10,7 @@ use crate::members::quick_cluster;
 
 fn cluster(version: BrokerVersion) -> (EmbeddedCluster, String) {
     let cluster = quick_cluster().version(version).topic("orders", 1, 1);
-    let cluster = cluster.start().unwrap();
+    let cluster = cluster.auto_create_topics(1, 1).start().unwrap();
     cluster.produce("orders", 0, ["a", "b"]).unwrap();
     let broker = cluster.bootstrap()[0].to_string();
     (cluster, broker)

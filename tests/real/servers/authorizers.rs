@@ -1,9 +1,11 @@
-//! Embedded brokers deny as real brokers with an authorizer do.
+//! Real brokers with an authorizer, and embedded brokers that deny as they do.
 
 use kafka_zk_consumer::embedded::{AccessRight, BrokerVersion};
 use kafka_zk_consumer::net::{ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::{FetchRequest, ListOffsetsRequest, OffsetFetchRequest};
-use kafka_zk_consumer::{ErrorCode, OffsetTime, OffsetsStorage, TopicPartition};
+use kafka_zk_consumer::{
+    ConsumerConfig, ConsumerConnector, Error, ErrorCode, OffsetTime, OffsetsStorage, TopicPartition,
+};
 
 use crate::members::*;
 use crate::support::*;
@@ -18,22 +20,51 @@ const DENIALS: [(&str, AccessRight); 4] = [
 
 const TOPICS: [&str; 3] = ["open", "hidden", "listed"];
 
+const SETTINGS: [(&str, &str); 3] = [
+    (
+        "authorizer.class.name",
+        "kafka.security.auth.SimpleAclAuthorizer",
+    ),
+    ("allow.everyone.if.no.acl.found", "true"),
+    ("auto.create.topics.enable", "true"),
+];
+
 #[test]
 #[ignore = "for tests/run.sh --all-brokers"]
 fn embedded_brokers_deny_as_kafka_0_11_and_4_4() {
-    let settings = [
-        (
-            "authorizer.class.name",
-            "kafka.security.auth.SimpleAclAuthorizer",
-        ),
-        ("allow.everyone.if.no.acl.found", "true"),
-        ("auto.create.topics.enable", "true"),
-    ];
-    let old = RealCluster::start_with(KafkaVersion::V0_11_0_3, 1, &settings);
+    let old = RealCluster::start_with(KafkaVersion::V0_11_0_3, 1, &SETTINGS);
     compare(&old.addresses()[0], BrokerVersion::V0_11_0);
     drop(old);
     let new = KRaftNode::start_with_authorizer("4.4.0");
     compare(&new.address(), BrokerVersion::V4_4);
+}
+
+/// Needs a real broker, because the embedded 2.3 has no request that names a topic without creating it.
+#[test]
+#[ignore = "for tests/run.sh --all-brokers"]
+fn a_hidden_topic_is_not_missing_with_only_the_address_of_kafka_2_3() {
+    let cluster = RealCluster::start_with(KafkaVersion::V2_3_1, 1, &SETTINGS);
+    let address = &cluster.addresses()[0];
+    let code = || client(address).topic_metadata(&["hidden"]).unwrap().topics[0].error;
+    wait_until(LIMIT, "the topic", || code().is_none());
+    let mut broker = BrokerConnection::open(address).unwrap();
+    broker.allow(1, "other", (2, "hidden"), 8).unwrap();
+    wait_until(LIMIT, "the ACL", || code().is_some());
+    let config = ConsumerConfig::builder()
+        .bootstrap_servers(address)
+        .group_id("g");
+    let connector = ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap();
+    // The second round would find a topic that the first has created.
+    for _ in 0..2 {
+        let errors = ["hidden", "missing"].map(|it| connector.describe_topics(it).unwrap_err());
+        assert!(
+            matches!(
+                errors,
+                [Error::TopicDenied { .. }, Error::UnknownTopic { .. }]
+            ),
+            "{errors:?}"
+        );
+    }
 }
 
 fn compare(real: &str, version: BrokerVersion) {
