@@ -57,6 +57,7 @@ impl StoredOffsets {
             }
         }
         self.added.extend(other.added);
+        self.stamps.extend(other.stamps);
         self
     }
 }

@@ -179,10 +179,15 @@ fn a_reset_in_kafka_uses_up_no_report_of_another_topic() {
 
 #[test]
 fn a_topic_that_is_replaced_before_its_claim_is_read_once() {
-    for delay in (650..2000).step_by(100) {
+    let storages = [OffsetsStorage::ZooKeeper, OffsetsStorage::Kafka];
+    for (delay, storage) in (650..2500)
+        .step_by(100)
+        .flat_map(|at| storages.map(|it| (at, it)))
+    {
         simulate(move || {
             let cluster = start(modern().version(BrokerVersion::V2_3), 1);
-            let connector = connect(config(&cluster));
+            let settings = config(&cluster).offsets_storage(storage);
+            let connector = connect(settings.dual_commit_enabled(storage == OffsetsStorage::Kafka));
             cluster.sessions.with(|it| it.round_trip = millis(100));
             let member = connector.clone();
             let reading = spawn(move || {
@@ -195,10 +200,15 @@ fn a_topic_that_is_replaced_before_its_claim_is_read_once() {
                 .zookeeper()
                 .local_session()
                 .get("/consumers/g/owners/orders/0");
+            // Dual commits read Kafka first, and ZooKeeper then shows the new topic.
+            let is_late = match storage {
+                OffsetsStorage::Kafka => requests(&cluster, Api::OffsetFetch) > 0,
+                _ => owner.is_ok(),
+            };
             let count = reading.join().unwrap();
             assert!(
-                owner.is_ok() || count == NEW.len(),
-                "{count} after {delay} ms"
+                is_late || count == NEW.len(),
+                "{count} after {delay} ms in {storage:?}"
             );
         });
     }
