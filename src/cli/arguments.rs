@@ -63,7 +63,7 @@ Exit status:
   2    unusable command line or configuration
   3    `groups check`, `archive --verify` or `drill` found problems
   129  ended immediately by SIGHUP
-  130  ended immediately by SIGINT: the second one, or before the connection
+  130  ended immediately by SIGINT: the second one, or while the run prepares
   143  ended immediately by SIGTERM";
 
 const COMPLETIONS_EXAMPLE: &str = "\
