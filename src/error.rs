@@ -417,7 +417,7 @@ pub enum Error {
         other_topic: String,
     },
 
-    /// The group changed while its partitions were assigned.
+    /// The group or one of its topics changed while its partitions were assigned.
     #[error("the group changed during the rebalance")]
     GroupChanged,
 

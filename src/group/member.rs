@@ -213,11 +213,11 @@ impl Member {
 
     fn find_begun_topics(&self) -> Result<(), Error> {
         let is_in_kafka = self.delivery.context.config.stores_offsets_in_kafka();
+        // After its first assignment, the member could not distinguish its own nodes.
         if is_in_kafka && self.delivery.owned().generation == 0 {
-            // After its first assignment, the member could not distinguish its own nodes.
             let topics = self.view.topic_names()?;
             let old = match self.group.topics_of_former_members(topics.clone()) {
-                // A node that cannot be read may be old.
+                // Without the nodes, any of the topics may be old.
                 Err(Error::NoAuth { .. }) => topics,
                 old => old?,
             };
