@@ -70,8 +70,9 @@ impl StreamEnd for Job {
         if (!is_waiting || shared.starting.is_some()) && now < deadline {
             return Verdict::Wait(deadline);
         }
-        if now >= deadline {
-            // A slow response can still be arriving, also with the messages of other streams first.
+        // A slow response can still be arriving, also with the messages of other streams first.
+        // The last stream also covers the partitions of ended ones, where a commit can have gone back.
+        if now >= deadline || !shared.state.has_other_open_stream(stream) {
             shared.refresh();
         } else if let Some(queue) = self
             .queues

@@ -402,6 +402,11 @@ impl JobState {
         self.streams.iter().any(|it| it.is_open)
     }
 
+    pub(super) fn has_other_open_stream(&self, stream: usize) -> bool {
+        let mut streams = self.streams.iter().enumerate();
+        streams.any(|(number, it)| number != stream && it.is_open)
+    }
+
     /// Returns the streams that wait for a commit, an assignment or the group.
     pub(super) fn waiting_streams(&self) -> impl Iterator<Item = usize> {
         let streams = self.streams.iter().enumerate();

@@ -4,7 +4,7 @@ use crate::protocol::MessageFormat;
 use crate::tests::checker::log::Content::{Bad, Messages};
 use crate::tests::checker::operation::Op::*;
 use crate::tests::checker::servers::Point;
-use crate::tests::checker::servers::Reply::{Entries, Withheld};
+use crate::tests::checker::servers::Reply::{Broken, Entries, Withheld};
 use crate::tests::checker::setup::{Settings, Setup};
 use crate::tests::checker::world::run;
 
@@ -159,6 +159,25 @@ fn a_job_confirms_a_late_commit_while_another_stream_stalls() {
     };
     let ops = [Watch, Append(0, Messages), Cut(1), CommitAt(0, 6)];
     assert_eq!(run(setup, &ops), Ok(()));
+}
+
+#[test]
+fn the_last_stream_of_a_job_notices_a_commit_back_in_an_ended_one() {
+    let mut setup = Setup {
+        partitions: 2,
+        streams: 2,
+        stored: None,
+        ..JOB
+    };
+    setup.settings.reset = "largest";
+    let read = [
+        Fetch(0, Broken),
+        Seek(0, 1),
+        Fetch(0, Entries(2)),
+        Batch(0, 4),
+    ];
+    let end = [Visit(0, 6), CommitAt(0, 3), FullBatch(1, 6)];
+    assert_eq!(run(setup, &[&read[..], &end].concat()), Ok(()));
 }
 
 #[test]
