@@ -234,6 +234,8 @@ impl Job {
     }
 
     /// Returns the topics whose own streams have ended, and in which the application has nothing left to commit.
+    ///
+    /// Includes owned topics that were hidden at the start. The job has no ends there, but other workers may wait.
     pub(crate) fn finished_topics(&self) -> BTreeSet<String> {
         let shared = self.shared.lock();
         let mut topics = shared.state.ended_topics();
@@ -242,6 +244,14 @@ impl Job {
                 .uncommitted()
                 .for_each(|it| _ = topics.remove(it.topic()));
         }
+        let is_owned = |topic: &&String| {
+            shared
+                .owned
+                .partitions
+                .keys()
+                .any(|it| it.topic() == *topic)
+        };
+        topics.extend(shared.state.unlisted.iter().filter(is_owned).cloned());
         topics
     }
 

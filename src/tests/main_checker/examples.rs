@@ -79,6 +79,19 @@ fn a_topic_that_gets_hidden_is_not_called_deleted() {
 }
 
 #[test]
+fn a_worker_releases_a_topic_that_was_hidden_at_its_start() {
+    // Worker 2 waits for the share of `u` that worker 0 gets with the right. Worker 0 has the later goals in `t`.
+    let hide = Deny(AccessRight::DescribeTopic, "u");
+    let steps = [Join(2), Wait(20), hide, Append("t", 1), Join(0), Wait(400)];
+    let history = History {
+        topics: 2,
+        streams: Streams::Names,
+        ..without_zookeeper(2, &steps)
+    };
+    expect(history, &[("u", "grant READ")]);
+}
+
+#[test]
 fn a_late_goal_does_not_make_workers_wait_for_each_other() {
     // Worker 0 gets an early limit for its own partition, and a late goal for that of worker 2.
     let first = [
