@@ -162,7 +162,7 @@ fn a_job_confirms_a_late_commit_while_another_stream_stalls() {
 }
 
 #[test]
-fn the_last_stream_of_a_job_notices_a_commit_back_in_an_ended_one() {
+fn a_job_notices_a_commit_back_in_an_ended_stream() {
     let mut setup = Setup {
         partitions: 2,
         streams: 2,

@@ -173,7 +173,7 @@ impl Process {
         let infos = Vec::from_iter(own.map(|it| Arc::clone(&it.info)));
         drop(ledger);
         for info in infos.iter().filter(|it| it.is_current(0)) {
-            // The lock stands for the wait of a rebalance for messages in flight.
+            // The lock replaces the wait of a rebalance for messages in flight.
             info.update(|_| {
                 let next = self.ledger.lock().process(info);
                 next.inspect(|next| info.mark_consumed(*next, 0));

@@ -42,7 +42,7 @@ fn embedded_brokers_deny_as_kafka_0_11_and_4_4() {
 /// Needs a real broker, because the embedded 2.3 has no request that names a topic without creating it.
 #[test]
 #[ignore = "for tests/run.sh --all-brokers"]
-fn a_hidden_topic_is_not_missing_with_only_the_address_of_kafka_2_3() {
+fn a_hidden_topic_is_denied_with_the_address_of_kafka_2_3() {
     let cluster = RealCluster::start_with(KafkaVersion::V2_3_1, 1, &SETTINGS);
     let address = &cluster.addresses()[0];
     let code = || client(address).topic_metadata(&["hidden"]).unwrap().topics[0].error;
