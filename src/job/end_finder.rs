@@ -92,9 +92,17 @@ impl EndFinder {
         }
         logs.confirm_leaders(&topics, stop)?;
         let wanted = job.update(SharedJob::wanted_ends);
-        let ends = find_ends(&**logs, &wanted, context, stop)?;
+        let mut ends = find_ends(&**logs, &wanted, context, stop)?;
         let mut new = ends.found.clone();
         new.retain(|of, _| wanted.is_new(of));
+        // An empty log counts as finished without a fetch, so nothing else checks that it is of the job's topic.
+        let empty = new.iter().filter(|(_, it)| it.start >= it.goal);
+        let doubted = self
+            .client
+            .check_topics(&topic_names(empty.map(|(of, _)| of)), stop)?;
+        for logs in [&mut ends.found, &mut new] {
+            logs.retain(|of, _| !doubted.contains(of.topic()));
+        }
         // Before the worker fetches, because its first commit passes the expired offsets.
         let expired = self.find_expired(&new, stop)?;
         if job.update(|job| job.state.is_shared()) {
@@ -103,7 +111,11 @@ impl EndFinder {
             let emptied = job.update(|job| job.offsets_ticket(new.into_keys().collect()));
             self.client.read_offsets(emptied, stop)?;
         }
-        job.on_ends(ends.found, expired, ends.failed.is_empty());
+        job.on_ends(
+            ends.found,
+            expired,
+            ends.failed.is_empty() && doubted.is_empty(),
+        );
         Ok(ends.failed)
     }
 

@@ -274,6 +274,13 @@ fn topic_that_is_recreated_during_the_job_is_not_read() {
 }
 
 #[test]
+fn an_empty_log_of_the_next_topic_does_not_finish_a_job() {
+    let late = Break(0, Api::ListOffsets, BrokerFault::Delay(900));
+    let steps = [Join(0), late, Wait(100), Delete("t"), Create("t", 1, 0)];
+    expect_in_both_modes(History::new(1, &steps), &[("t/0", DELETED)]);
+}
+
+#[test]
 fn topic_that_is_recreated_before_the_join_is_not_read() {
     // The second worker has its ends, and waits for the session of the first one.
     let start = [Join(0), Wait(400), Crash(0), Join(2), Wait(20)];
