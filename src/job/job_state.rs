@@ -107,7 +107,8 @@ impl JobState {
             JobPhase::Assigned if self.is_bounded => self.have_all_finished(),
             JobPhase::Assigned if !self.is_shared() || !self.is_last(stream) => true,
             // After a failure, the wait for other members could not lead to a success.
-            JobPhase::Assigned => self.is_group_done(stream) || self.has_failed(stream),
+            JobPhase::Assigned if self.has_failed(stream) => !self.doubts_own(stream),
+            JobPhase::Assigned => self.is_group_done(stream),
         };
         match self.deadline(stream, now) {
             _ if is_settled => Verdict::End(self.end(stream, EndCause::Settled)),
@@ -550,6 +551,12 @@ impl JobState {
         let mut partitions = self.of_stream(stream);
         partitions
             .any(|(_, it)| !it.has_reached_goal() && (it.is_reported || it.failure().is_some()))
+    }
+
+    /// Whether the watcher must still check an offset that the application has committed.
+    fn doubts_own(&self, stream: usize) -> bool {
+        let mut partitions = self.of_stream(stream);
+        partitions.any(|(_, it)| it.stream.is_some() && it.is_doubtful() && it.failure().is_none())
     }
 
     /// Returns the partitions of the topics of a stream.

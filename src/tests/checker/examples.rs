@@ -2,6 +2,7 @@
 
 use crate::protocol::MessageFormat;
 use crate::tests::checker::log::Content::{Bad, Messages};
+use crate::tests::checker::operation::Handler::Succeeds;
 use crate::tests::checker::operation::Op::*;
 use crate::tests::checker::servers::Point;
 use crate::tests::checker::servers::Reply::{Broken, Entries, Withheld};
@@ -178,6 +179,24 @@ fn a_job_notices_a_commit_back_in_an_ended_stream() {
     ];
     let end = [Visit(0, 6), CommitAt(0, 3), FullBatch(1, 6)];
     assert_eq!(run(setup, &[&read[..], &end].concat()), Ok(()));
+}
+
+#[test]
+fn a_failed_job_does_not_blame_a_commit_after_its_limit() {
+    let setup = Setup {
+        partitions: 2,
+        streams: 2,
+        ..JOB
+    };
+    let read = [
+        Fetch(0, Entries(4)),
+        Expire(0),
+        Process(1, 6, Succeeds),
+        Rebalance,
+        Rebalance,
+    ];
+    let commit = [Append(1, Messages), Process(1, 6, Succeeds), CommitAt(1, 6)];
+    assert_eq!(run(setup, &[&read[..], &commit].concat()), Ok(()));
 }
 
 #[test]
