@@ -402,7 +402,7 @@ impl Delivery {
                 is_recovered,
             };
             let owned = positions.create_partitions(shares, stored);
-            self.pauses.restore(&owned, |it| topics.is_recreated(it));
+            self.pauses.restore(&owned, topics);
             Arc::new(owned)
         })
     }

@@ -8,6 +8,7 @@ use crate::error::Error;
 use crate::offsets::{Committer, OwnedPartitions};
 use crate::queue::PartitionTopicInfo;
 use crate::sync::Mutex;
+use crate::topics::{Incarnation, TopicHistory};
 
 /// The partitions that the application has paused.
 ///
@@ -56,12 +57,13 @@ impl Pauses {
     /// Pauses the partitions of a new assignment that were paused before. Forgets all other pauses.
     ///
     /// A recreated topic only has the name of the paused one.
-    pub(super) fn restore(&self, next: &OwnedPartitions, is_recreated: impl Fn(&str) -> bool) {
+    pub(super) fn restore(&self, next: &OwnedPartitions, topics: &TopicHistory) {
         self.paused.lock().retain(|partition, latest| {
-            let Some(info) = next
-                .info(partition)
-                .filter(|_| !is_recreated(partition.topic()))
-            else {
+            let (topic, stamp) = (partition.topic(), latest.update(|it| it.identity.stamp()));
+            // Its fetcher can have followed the topic before those of other partitions.
+            let is_current = !topics.is_recreated(topic)
+                || topics.stamp(topic).compare(stamp) == Incarnation::Same;
+            let Some(info) = next.info(partition).filter(|_| is_current) else {
                 return false;
             };
             info.pause();

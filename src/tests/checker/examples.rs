@@ -200,6 +200,20 @@ fn a_failed_job_does_not_blame_a_commit_after_its_limit() {
 }
 
 #[test]
+fn a_pause_in_a_new_topic_outlasts_a_partition_of_the_old_one() {
+    let mut setup = Setup {
+        partitions: 2,
+        ..Setup::PLAIN
+    };
+    setup.settings.has_origins = true;
+    // Only partition 0 follows the topic before the rebalance.
+    let follow = [Move(0), Recreate(0), Fetch(0, Withheld), Move(0)];
+    let pause = [Pause(0), Rebalance, Cut(0), Append(0, Messages), Rebalance];
+    let read = [Fetch(0, Entries(4)), Fetch(0, Entries(4)), Batch(0, 1)];
+    assert_eq!(run(setup, &[&follow[..], &pause, &read].concat()), Ok(()));
+}
+
+#[test]
 fn a_job_fails_if_a_lost_commit_may_have_gone_back() {
     // The store has written offset 0. The position is at the end again, but no commit follows.
     let read = [Fetch(0, Entries(4)), Batch(0, 4), StreamCommit(0)];
