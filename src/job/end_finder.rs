@@ -87,22 +87,24 @@ impl EndFinder {
         } = &self.client;
         // First, so that any later topic of the same name differs from that of the ends.
         let topics = topic_names(&job.update(SharedJob::wanted_ends).pending);
-        if !mem::take(&mut self.has_new_stamps) {
+        let is_first = mem::take(&mut self.has_new_stamps);
+        if !is_first {
             self.client.check_topics(&topics, stop)?;
         }
         logs.confirm_leaders(&topics, stop)?;
         let wanted = job.update(SharedJob::wanted_ends);
         let mut ends = find_ends(&**logs, &wanted, context, stop)?;
+        // The ends can be of the next topic. A later assignment would show that, but an empty log needs none.
+        let is_unchecked = |of: &&_| {
+            ends.found
+                .get(*of)
+                .is_some_and(|it| !is_first || it.start >= it.goal)
+        };
+        let unchecked = topic_names(wanted.pending.iter().filter(is_unchecked));
+        let doubted = self.client.check_topics(&unchecked, stop)?;
+        ends.found.retain(|of, _| !doubted.contains(of.topic()));
         let mut new = ends.found.clone();
         new.retain(|of, _| wanted.is_new(of));
-        // An empty log counts as finished without a fetch, so nothing else checks that it is of the job's topic.
-        let empty = new.iter().filter(|(_, it)| it.start >= it.goal);
-        let doubted = self
-            .client
-            .check_topics(&topic_names(empty.map(|(of, _)| of)), stop)?;
-        for logs in [&mut ends.found, &mut new] {
-            logs.retain(|of, _| !doubted.contains(of.topic()));
-        }
         // Before the worker fetches, because its first commit passes the expired offsets.
         let expired = self.find_expired(&new, stop)?;
         if job.update(|job| job.state.is_shared()) {
@@ -111,11 +113,8 @@ impl EndFinder {
             let emptied = job.update(|job| job.offsets_ticket(new.into_keys().collect()));
             self.client.read_offsets(emptied, stop)?;
         }
-        job.on_ends(
-            ends.found,
-            expired,
-            ends.failed.is_empty() && doubted.is_empty(),
-        );
+        let is_complete = ends.failed.is_empty() && doubted.is_empty();
+        job.on_ends(ends.found, expired, is_complete);
         Ok(ends.failed)
     }
 

@@ -281,6 +281,17 @@ fn an_empty_log_of_the_next_topic_does_not_finish_a_job() {
 }
 
 #[test]
+fn a_late_end_of_the_next_topic_does_not_finish_a_job() {
+    // The new log ends at the stored offset, so its partition needs no fetch.
+    let first = [Join(2), Consume(2, ALL), Wait(800), Append("t", 0)];
+    let late = Break(0, Api::ListOffsets, BrokerFault::Delay(900));
+    let replace = [Wait(500), Delete("t"), Create("t", 1, 2)];
+    let second = [FailLookups(99), Join(0), Wait(2000), FailLookups(0), late];
+    let steps = [&first[..], &second, &replace].concat();
+    expect_in_both_modes(History::new(1, &steps), &[("t/0", DELETED)]);
+}
+
+#[test]
 fn topic_that_is_recreated_before_the_join_is_not_read() {
     // The second worker has its ends, and waits for the session of the first one.
     let start = [Join(0), Wait(400), Crash(0), Join(2), Wait(20)];
