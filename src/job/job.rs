@@ -70,17 +70,14 @@ impl StreamEnd for Job {
         if (!is_waiting || shared.starting.is_some()) && now < deadline {
             return Verdict::Wait(deadline);
         }
-        // A slow response can still be arriving, also with the messages of other streams first.
-        // The last stream also covers the partitions of ended ones, where a commit can have gone back.
-        if now >= deadline || !shared.state.has_other_open_stream(stream) {
+        if now >= deadline {
+            // A slow response can still be arriving, also with the messages of other streams first.
             shared.refresh();
-        } else if let Some(queue) = self
-            .queues
-            .get(stream)
-            .filter(|_| shared.state.phase == JobPhase::Assigned)
-        {
+        } else if shared.state.phase == JobPhase::Assigned {
             let owned = Arc::clone(&shared.owned);
-            shared.copy_progress_of(owned.infos_of(queue));
+            let covered = shared.state.covered_by(stream);
+            let infos = Vec::from_iter(covered.filter_map(|of| owned.info(of)));
+            shared.copy_progress_of(infos.into_iter());
         }
         // After a seek, the progress can show a bad message that the stream has not reached yet.
         let has_all = has_all && interruptions() == before;

@@ -403,9 +403,12 @@ impl JobState {
         self.streams.iter().any(|it| it.is_open)
     }
 
-    pub(super) fn has_other_open_stream(&self, stream: usize) -> bool {
-        let mut streams = self.streams.iter().enumerate();
-        streams.any(|(number, it)| number != stream && it.is_open)
+    /// Returns the partitions on which the end of a stream depends. The last one also covers those of ended ones.
+    pub(super) fn covered_by(&self, stream: usize) -> impl Iterator<Item = &TopicPartition> {
+        let is_last = self.is_last(stream);
+        let is_covered = move |it: &JobPartition| is_last || it.stream == Some(stream);
+        self.of_stream(stream)
+            .filter_map(move |(of, it)| is_covered(it).then_some(of))
     }
 
     /// Returns the streams that wait for a commit, an assignment or the group.
