@@ -232,7 +232,7 @@ impl Job {
 
     /// Returns the topics whose own streams have ended, and in which the application has nothing left to commit.
     ///
-    /// Includes owned topics that were hidden at the start. The job has no ends there, but other workers may wait.
+    /// Includes owned topics without ends that were hidden at the start, because other workers may wait for them.
     pub(crate) fn finished_topics(&self) -> BTreeSet<String> {
         let shared = self.shared.lock();
         let mut topics = shared.state.ended_topics();
@@ -241,14 +241,15 @@ impl Job {
                 .uncommitted()
                 .for_each(|it| _ = topics.remove(it.topic()));
         }
-        let is_owned = |topic: &&String| {
-            shared
-                .owned
+        let SharedJob { state, owned, .. } = &*shared;
+        let unknown = || {
+            owned
                 .partitions
                 .keys()
-                .any(|it| it.topic() == *topic)
+                .filter(|it| !state.partitions.contains_key(it))
         };
-        topics.extend(shared.state.unlisted.iter().filter(is_owned).cloned());
+        let is_held = |topic: &&String| unknown().any(|it| it.topic() == *topic);
+        topics.extend(state.unlisted.iter().filter(is_held).cloned());
         topics
     }
 
