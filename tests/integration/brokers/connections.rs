@@ -38,13 +38,13 @@ fn connections_that_were_closed_while_idle_fail_no_call() {
 
 #[test]
 fn a_job_that_gets_no_connection_for_its_last_check_warns() {
-    let cluster = start(BrokerVersion::V4_4);
-    // Which thread gets the last connection depends on timing.
-    let warns = |_| {
-        let log = run_limited(&cluster, 1, "--offset -2 --property stop.wait.ms=1500", 1);
-        log.contains("cannot check the topics after the last fetch")
-    };
-    assert!((0..5).any(warns));
+    // This start needs no lookup, which would compete with the fetcher for the connection.
+    let options = "--partition 0 --offset earliest --property stop.wait.ms=1500";
+    let log = run_limited(&start(BrokerVersion::V4_4), 1, options, 1);
+    assert!(
+        log.contains("cannot check the topics after the last fetch"),
+        "{log}"
+    );
 }
 
 #[test]
