@@ -87,8 +87,8 @@ impl EndFinder {
         } = &self.client;
         // First, so that any later topic of the same name differs from that of the ends.
         let topics = topic_names(&job.update(SharedJob::wanted_ends).pending);
-        let is_first = mem::take(&mut self.has_new_stamps);
-        if !is_first {
+        let has_new_stamps = mem::take(&mut self.has_new_stamps);
+        if !has_new_stamps {
             self.client.check_topics(&topics, stop)?;
         }
         logs.confirm_leaders(&topics, stop)?;
@@ -96,9 +96,8 @@ impl EndFinder {
         let mut ends = find_ends(&**logs, &wanted, context, stop)?;
         // The ends can be of the next topic. A later assignment would show that, but an empty log needs none.
         let is_unchecked = |of: &&_| {
-            ends.found
-                .get(*of)
-                .is_some_and(|it| !is_first || it.start >= it.goal)
+            let found = ends.found.get(*of);
+            found.is_some_and(|it| !has_new_stamps || it.start >= it.goal)
         };
         let unchecked = topic_names(wanted.pending.iter().filter(is_unchecked));
         let doubted = self.client.check_topics(&unchecked, stop)?;

@@ -242,13 +242,10 @@ impl Job {
                 .for_each(|it| _ = topics.remove(it.topic()));
         }
         let SharedJob { state, owned, .. } = &*shared;
-        let unknown = || {
-            owned
-                .partitions
-                .keys()
-                .filter(|it| !state.partitions.contains_key(it))
+        let is_held = |topic: &&String| {
+            let mut all = owned.partitions.keys();
+            all.any(|it| it.topic() == *topic && !state.partitions.contains_key(it))
         };
-        let is_held = |topic: &&String| unknown().any(|it| it.topic() == *topic);
         topics.extend(state.unlisted.iter().filter(is_held).cloned());
         topics
     }
