@@ -60,7 +60,7 @@ impl Pauses {
     pub(super) fn restore(&self, next: &OwnedPartitions, topics: &TopicHistory) {
         self.paused.lock().retain(|partition, latest| {
             let (topic, stamp) = (partition.topic(), latest.update(|it| it.identity.stamp()));
-            // Its fetcher can have followed the topic before those of other partitions.
+            // This partition can belong to the new topic already, while others still have the old one.
             let is_current = !topics.is_recreated(topic)
                 || topics.stamp(topic).compare(stamp) == Incarnation::Same;
             let Some(info) = next.info(partition).filter(|_| is_current) else {

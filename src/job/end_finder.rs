@@ -94,7 +94,8 @@ impl EndFinder {
         logs.confirm_leaders(&topics, stop)?;
         let wanted = job.update(SharedJob::wanted_ends);
         let mut ends = find_ends(&**logs, &wanted, context, stop)?;
-        // The ends can be of the next topic. A later assignment would show that, but an empty log needs none.
+        // The topic can have been replaced during the requests. At the start, the first assignment shows that, so
+        // only empty logs need a check: they count as finished without an assignment.
         let is_unchecked = |of: &&_| {
             let found = ends.found.get(*of);
             found.is_some_and(|it| !has_new_stamps || it.start >= it.goal)

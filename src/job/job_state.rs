@@ -403,7 +403,7 @@ impl JobState {
         self.streams.iter().any(|it| it.is_open)
     }
 
-    /// Returns the partitions on which the end of a stream depends. The last one also covers those of ended ones.
+    /// Returns the partitions that decide the end of a stream: its own, or for the last stream all of its topics.
     pub(super) fn covered_by(&self, stream: usize) -> impl Iterator<Item = &TopicPartition> {
         let is_last = self.is_last(stream);
         let is_covered = move |it: &JobPartition| is_last || it.stream == Some(stream);
@@ -556,7 +556,7 @@ impl JobState {
             .any(|(_, it)| !it.has_reached_goal() && (it.is_reported || it.failure().is_some()))
     }
 
-    /// Whether the watcher must still check an offset that the application has committed.
+    /// Whether an owned partition has an offset after the known end of its log, which the watcher must still check.
     fn doubts_own(&self, stream: usize) -> bool {
         let mut partitions = self.of_stream(stream);
         partitions.any(|(_, it)| it.stream.is_some() && it.is_doubtful() && it.failure().is_none())

@@ -203,7 +203,7 @@ impl MetadataRound<'_> {
                 common @ FIRST_WITHOUT_CREATION.. => common,
                 _ => OLDEST,
             };
-            // Only if names could create topics, because the list of all topics omits the denied ones.
+            // The list of all topics omits denied ones, so it replaces names only if those could create topics.
             let avoids_names =
                 version == OLDEST && !query.may_create && self.directory.may_create_topics();
             let topics = if query.finds_all || avoids_names {

@@ -200,7 +200,7 @@ fn a_failed_job_does_not_blame_a_commit_after_its_limit() {
 }
 
 #[test]
-fn a_pause_in_a_new_topic_outlasts_a_partition_of_the_old_one() {
+fn a_rebalance_keeps_a_pause_in_the_recreated_topic() {
     let mut setup = Setup {
         partitions: 2,
         ..Setup::PLAIN

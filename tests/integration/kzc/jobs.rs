@@ -374,6 +374,7 @@ fn a_quiet_job_warns_if_its_offsets_in_kafka_may_have_expired() {
     let shell = ZooKeeperShell::connect(&old.zookeeper().connect_string());
     let unreadable = "/consumers/locked/owners/orders";
     shell.put(unreadable, "").unwrap();
+    // All permissions except READ.
     shell.set_permissions(unreadable, 30).unwrap();
     // The second run of a group finds the start that the first has stored.
     for (cluster, group, warns) in [
@@ -433,7 +434,7 @@ fn a_quiet_job_warns_if_a_denial_hides_its_other_offsets() {
     cluster.set_denied(AccessRight::DescribeTopic, TOPIC, true);
     let job = "--whitelist o.* --group g --exit-at-end --fail-on-data-loss --quiet --property stop.wait.ms=1000";
     let (_, _, text) = run_words(&cluster, job);
-    // It passes the earlier warning, which only the failure releases.
+    // The other warning is older, but `--quiet` holds it back until the run fails.
     assert!(
         text.starts_with("warning: cannot check whether the group needs")
             && text.contains("warning: cannot find the ends"),
