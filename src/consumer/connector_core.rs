@@ -251,8 +251,10 @@ impl ConnectorCore {
         let mut stage = self.stage.lock();
         self.delivery.stop_of_caller()?;
         let (rebalancer, job) = reading(stage.backend()?)?;
-        self.delivery
-            .set_streams(queues.clone(), job.as_ref().map(|it| Arc::clone(&it.job)));
+        self.delivery.set_streams(
+            queues.clone(),
+            job.as_ref().map(|it| Arc::clone(&it.client.job)),
+        );
         // A listener can seek, which the stored offsets do not show.
         let may_skip = !self.delivery.listener.is_set();
         let skips = may_skip

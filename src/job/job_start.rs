@@ -1,10 +1,7 @@
 //! Starts a job: notes its topics, finds its ends, and decides whether the worker joins its group.
 
-use std::sync::Arc;
-
 use crate::error::Error;
 use crate::job::end_finder::EndFinder;
-use crate::job::job::Job;
 use crate::job::job_client::JobClient;
 use crate::job::job_watcher::JobWatcher;
 use crate::thread::{ShutdownableThread, StopSignal};
@@ -12,7 +9,7 @@ use crate::topics::Sightings;
 
 /// A job before its first assignment, and the bodies of its threads.
 pub(crate) struct JobStart {
-    pub(crate) job: Arc<Job>,
+    pub(crate) client: JobClient,
     watcher: JobWatcher,
     /// `None` if the ends are known.
     finder: Option<EndFinder>,
@@ -39,16 +36,24 @@ impl JobStart {
         Ok(start)
     }
 
-    /// See [`JobWatcher::skips_join`].
+    /// Returns whether the group has committed everything already, so that the worker need not join.
+    ///
+    /// A broker deletes the offsets of a group that has no member for too long, so such a group is always joined. So
+    /// is one that lacks the offset of an empty partition, whose first messages the next job could skip.
     pub(crate) fn skips_join(&self, stop: &StopSignal) -> bool {
-        self.watcher.skips_join(stop)
+        let JobClient { job, committer, .. } = &self.client;
+        let ticket = job.update(|job| {
+            let may_skip = job.state.is_shared() && job.state.has_ends();
+            may_skip.then(|| job.offsets_ticket(job.state.select(|_| true)))
+        });
+        !committer.may_expire()
+            && ticket.is_some_and(|it| self.client.read_offsets(it, stop).is_ok())
+            && job.update(|job| job.state.try_idle())
     }
 
     /// Starts the threads `job` and `job-ends`.
     pub(crate) fn start_threads(self) -> Result<Vec<ShutdownableThread>, Error> {
-        let Self {
-            watcher, finder, ..
-        } = self;
+        let (watcher, finder) = (self.watcher, self.finder);
         let watching = ShutdownableThread::start("job", move |stop| watcher.run(&stop));
         let finding =
             finder.map(|it| ShutdownableThread::start("job-ends", move |stop| it.run(&stop)));
@@ -57,8 +62,8 @@ impl JobStart {
 
     fn new(client: JobClient, finder: Option<EndFinder>) -> Self {
         Self {
-            job: Arc::clone(&client.job),
-            watcher: JobWatcher::new(client),
+            watcher: JobWatcher::new(client.clone()),
+            client,
             finder,
         }
     }

@@ -1,27 +1,37 @@
 //! Sends the requests of a job.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use crate::cluster::topic_names;
+use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel;
 use crate::error::Error;
 use crate::events::ReportedReasons;
+use crate::job::job::Job;
 use crate::job::job_client::JobClient;
-use crate::job::watch_round::{FetchedEnds, JobRequest, WatchRound};
+use crate::job::job_partition::JobPartition;
+use crate::job::poll_schedule::PollSchedule;
+use crate::job::shared_job::SharedJob;
+use crate::net::OffsetMap;
 use crate::offsets::OwnedPartitions;
-use crate::partition::jobs;
+use crate::partition::{LookupTicket, jobs};
 use crate::protocol::OffsetTime;
+use crate::queue::PartitionTopicInfo;
 use crate::sync;
 use crate::thread::StopSignal;
 
 /// Pause between two rounds of requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
+/// Least pause between two checks, for each topic of the job. Each topic can take a request to ZooKeeper.
+const PAUSE_PER_TOPIC: Duration = Duration::from_millis(10);
+
 /// Commits finished partitions, checks the topics, and polls the offsets of the other members.
 pub(crate) struct JobWatcher {
     client: JobClient,
     reported: ReportedReasons,
-    round: WatchRound,
+    polls: PollSchedule,
+    next_topic_check: Instant,
 }
 
 impl JobWatcher {
@@ -30,7 +40,7 @@ impl JobWatcher {
         loop {
             let next = sync::now() + POLL_INTERVAL;
             if sync::receive_or_stop(&self.client.job.bell.1, &[stop.receiver()], next).is_ok() {
-                self.round.on_wait(sync::now());
+                self.polls.restart(sync::now());
             }
             if stop.is_stopped() {
                 return;
@@ -41,68 +51,45 @@ impl JobWatcher {
 
     /// Runs one round. `polls_all` reads all offsets of other members, even if that is not due.
     pub(crate) fn step(&mut self, polls_all: bool, stop: &StopSignal) {
-        self.round.begin(polls_all);
-        while let Some(request) = self
-            .client
-            .job
-            .update(|job| self.round.next(job, sync::now()))
-        {
-            if let Err(error) = self.send(request, stop) {
-                log::debug!("state of the job not updated: {}", error.chain());
-                break;
-            }
+        match self.round(polls_all, stop) {
+            Ok(()) | Err(Error::Closed) => {}
+            Err(error) => log::debug!("state of the job not updated: {}", error.chain()),
         }
-        self.client
-            .job
-            .update(|job| self.client.job.wake_streams_after(job, true));
+        let job = &self.client.job;
+        job.update(|shared| job.wake_streams_after(shared, true));
     }
 
-    /// Sends a request without the lock, and passes its response to the job.
-    fn send(&mut self, request: JobRequest, stop: &StopSignal) -> Result<(), Error> {
-        let JobClient { job, logs, .. } = &self.client;
-        match request {
-            JobRequest::Confirm(fetched) => self.confirm(fetched, stop),
-            JobRequest::Commit(owned) => self.commit(&owned, stop),
-            JobRequest::Topics(topics) => _ = self.client.check_topics(&topics, stop)?,
-            JobRequest::Offsets(ticket) => self.client.read_offsets(ticket, stop)?,
-            JobRequest::FirstMessages(from) => {
-                let mut first = logs.first_messages(&from, stop)?;
-                let doubted = self.client.check_topics(&topic_names(first.keys()), stop)?;
-                first.retain(|of, _| !doubted.contains(of.topic()));
-                job.update(|job| job.on_first_messages(&from, &first));
-            }
-            JobRequest::LogEnds(partitions) => {
-                let (end, isolation) = (OffsetTime::Latest, IsolationLevel::ReadUncommitted);
-                let ends = logs.offsets(&partitions, end, isolation, stop)?;
-                job.update(|job| job.on_log_ends(&ends.found));
+    /// Sends the requests that are due. A request without partitions or topics is not sent.
+    fn round(&mut self, polls_all: bool, stop: &StopSignal) -> Result<(), Error> {
+        self.confirm_fetched(stop)?;
+        self.commit_finished(stop)?;
+        if self.next_topic_check <= sync::now() {
+            self.watch_topics(stop)?;
+        }
+        self.poll(polls_all, stop)?;
+        if self.polls.take_probe(sync::now()) {
+            for partitions in while_open(&self.client.job, |job| job.state.awaited_partitions())? {
+                self.probe(&partitions, stop)?;
             }
         }
-        Ok(())
+        self.check_log_ends(stop)
     }
 
     pub(crate) fn new(client: JobClient) -> Self {
         Self {
-            round: WatchRound::new(client.context.config.rebalance_backoff(), sync::now()),
-            reported: ReportedReasons::default(),
             client,
+            reported: ReportedReasons::default(),
+            polls: PollSchedule::new(sync::now()),
+            next_topic_check: sync::now(),
         }
     }
 
-    /// Notes the stamps of the topics, for a job that needs no request for its ends.
-    pub(crate) fn watch_topics(&mut self, stop: &StopSignal) -> Result<(), Error> {
-        let topics = self
-            .client
-            .job
-            .update(|job| self.round.take_topics(job, sync::now()));
-        self.send(JobRequest::Topics(topics), stop)
-    }
-
-    fn confirm(&mut self, fetched: FetchedEnds, stop: &StopSignal) {
+    /// Checks that the topics of the partitions that are fetched to their ends are still those of the job.
+    fn confirm_fetched(&mut self, stop: &StopSignal) -> Result<(), Error> {
+        let client = &self.client;
+        let fetched = while_open(&client.job, |job| unconfirmed(&job.owned))?;
         let topics = topic_names(fetched.iter().map(|(info, _)| info.topic_partition()));
-        let doubted = self
-            .client
-            .check_topics(&topics, stop)
-            .map_err(|it| it.chain());
+        let doubted = client.check_topics(&topics, stop).map_err(|it| it.chain());
         match &doubted {
             Ok(doubted) => {
                 for (info, ticket) in fetched {
@@ -116,41 +103,118 @@ impl JobWatcher {
             }
             Err(_) => {}
         }
-        self.client
-            .job
-            .update(|job| job.state.on_check(doubted.err()));
+        client.job.update(|job| job.state.on_check(doubted.err()));
+        Ok(())
     }
 
-    /// Returns whether the group has committed everything already, so that the worker need not join.
-    ///
-    /// A broker deletes the offsets of a group that has no member for too long, so such a group is always joined. So
-    /// is one that lacks the offset of an empty partition, whose first messages the next job could skip.
-    pub(crate) fn skips_join(&self, stop: &StopSignal) -> bool {
-        let ticket = self.client.job.update(|job| {
-            let may_skip = job.state.is_shared() && job.state.has_ends();
-            may_skip.then(|| job.offsets_ticket(job.state.select(|_| true)))
-        });
-        !self.client.committer.may_expire()
-            && ticket.is_some_and(|it| self.client.read_offsets(it, stop).is_ok())
-            && self.client.job.update(|job| job.state.try_idle())
-    }
-
-    /// Makes one attempt. The next round repeats a commit that has failed.
-    fn commit(&mut self, owned: &OwnedPartitions, stop: &StopSignal) {
-        let outcome = self
-            .client
-            .committer
-            .commit_changed(1, stop, |it| it.is_read);
-        let failure = outcome.as_ref().err().map(Error::chain);
+    /// Commits the partitions that have reached their limits. The next round repeats a commit that has failed.
+    fn commit_finished(&mut self, stop: &StopSignal) -> Result<(), Error> {
+        let JobClient { job, committer, .. } = &self.client;
+        let due = while_open(job, |job| {
+            job.refresh();
+            job.state.needs_commit().then(|| Arc::clone(&job.owned))
+        })?;
+        let Some(owned) = due else {
+            return Ok(());
+        };
+        let outcome = committer.commit_changed(1, stop, |it| it.is_read);
         // The last commit of a shutdown reports its own outcome.
-        if failure
-            .as_ref()
-            .is_some_and(|it| !stop.is_stopped() && self.reported.is_new(it))
-        {
-            self.client.committer.report(owned, outcome);
-        }
         if !stop.is_stopped() {
-            self.client.job.update(|job| job.state.on_commit(failure));
+            let failure = outcome.as_ref().err().map(Error::chain);
+            if failure.as_ref().is_some_and(|it| self.reported.is_new(it)) {
+                committer.report(&owned, outcome);
+            }
+            job.update(|job| job.state.on_commit(failure));
         }
+        Ok(())
     }
+
+    /// Looks for deleted topics, also among those of other members. The first call notes their stamps.
+    pub(super) fn watch_topics(&mut self, stop: &StopSignal) -> Result<(), Error> {
+        let JobClient { job, context, .. } = &self.client;
+        let topics = while_open(job, |job| job.state.unfinished_topics())?;
+        let least = PAUSE_PER_TOPIC.saturating_mul(topics.len().try_into().unwrap_or(u32::MAX));
+        self.next_topic_check = sync::now() + least.max(context.config.rebalance_backoff());
+        self.client.check_topics(&topics, stop).map(drop)
+    }
+
+    /// Reads the group's offsets of all partitions that this worker does not own, if that is due or `is_forced`.
+    fn poll(&mut self, is_forced: bool, stop: &StopSignal) -> Result<(), Error> {
+        let now = sync::now();
+        let ticket = while_open(&self.client.job, |job| {
+            let (all, deadline) = (job.state.partitions_to_poll(), job.state.next_deadline(now));
+            let is_due = is_forced || self.polls.take_complete(all.len(), deadline, now);
+            is_due.then(|| job.offsets_ticket(all))
+        })?;
+        ticket.map_or(Ok(()), |it| self.client.read_offsets(it, stop))
+    }
+
+    /// Reads the offsets of more and more partitions, until one is short. A stream that needs all must wait then.
+    fn probe(&self, mut rest: &[TopicPartition], stop: &StopSignal) -> Result<(), Error> {
+        let (job, mut count) = (&self.client.job, 1);
+        while !rest.is_empty() {
+            let probed;
+            (probed, rest) = rest.split_at(count.min(rest.len()));
+            let ticket = while_open(job, |job| job.offsets_ticket(probed.to_vec()))?;
+            self.client.read_offsets(ticket, stop)?;
+            self.check_log_ends(stop)?;
+            self.search(probed, stop)?;
+            let are_reached = |job: &mut SharedJob| {
+                let mut probed = probed.iter().filter_map(|it| job.state.partitions.get(it));
+                probed.all(JobPartition::has_reached_goal)
+            };
+            if !while_open(job, are_reached)? {
+                break;
+            }
+            count *= 2;
+        }
+        Ok(())
+    }
+
+    /// Finds the first messages after the group's offsets. A goal is reached if only markers are left before it.
+    fn search(&self, partitions: &[TopicPartition], stop: &StopSignal) -> Result<(), Error> {
+        let JobClient { job, logs, .. } = &self.client;
+        let from: OffsetMap = while_open(job, |job| {
+            let start = |of| job.state.partitions.get(of)?.unsearched();
+            partitions
+                .iter()
+                .filter_map(|of| Some((of.clone(), start(of)?)))
+                .collect()
+        })?;
+        let mut first = logs.first_messages(&from, stop)?;
+        let doubted = self.client.check_topics(&topic_names(first.keys()), stop)?;
+        first.retain(|of, _| !doubted.contains(of.topic()));
+        job.update(|job| job.on_first_messages(&from, &first));
+        Ok(())
+    }
+
+    /// Requests the ends of logs again, which shows whether the stored offsets after them are valid.
+    ///
+    /// Includes the partitions of this worker, for which the application can commit any offset.
+    fn check_log_ends(&self, stop: &StopSignal) -> Result<(), Error> {
+        let JobClient { job, logs, .. } = &self.client;
+        let doubtful = while_open(job, |job| job.state.select(JobPartition::is_doubtful))?;
+        let (end, isolation) = (OffsetTime::Latest, IsolationLevel::ReadUncommitted);
+        let ends = logs.offsets(&doubtful, end, isolation, stop)?;
+        job.update(|job| job.on_log_ends(&ends.found));
+        Ok(())
+    }
+}
+
+/// Calls the job under its lock, for the next request. Fails once all streams have ended, which ends the round.
+fn while_open<T>(job: &Job, call: impl FnOnce(&mut SharedJob) -> T) -> Result<T, Error> {
+    let result = job.update(|job| job.state.has_open_stream().then(|| call(job)));
+    result.ok_or(Error::Closed)
+}
+
+/// Returns the partitions that have been fetched to their ends since the last check of their topics.
+fn unconfirmed(owned: &OwnedPartitions) -> Vec<(Arc<PartitionTopicInfo>, LookupTicket)> {
+    let fetched = owned.infos().filter_map(|info| {
+        let ticket = info.update(|state| {
+            let is_due = jobs::is_fetched(state) && !state.commits.is_deleted();
+            jobs::unconfirmed(state).filter(|_| is_due)
+        })?;
+        Some((Arc::clone(info), ticket))
+    });
+    fetched.collect()
 }

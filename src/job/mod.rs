@@ -17,7 +17,7 @@
 //! - `job_partition`: the job's state of one partition
 //! - `fate`: what has become of its log
 //! - `topic_tracker`: applies the changes of topics to the owned partitions, and to the job if there is one
-//! - `watch_round`, `job_watcher`: the next request, and the thread that sends it
+//! - `job_watcher`: the thread that commits, checks the topics, and polls the offsets
 //! - `log_ends`, `end_finder`: the requests for the goals and limits, and their retries
 //! - `job_client`: the requests that both threads send
 //! - `poll_schedule`: when to read the offsets of other members
@@ -45,7 +45,6 @@ mod log_ends;
 mod poll_schedule;
 mod shared_job;
 mod topic_tracker;
-mod watch_round;
 
 #[cfg(test)]
 mod tests;
