@@ -1,7 +1,6 @@
 use std::time::Duration;
 
 use crate::config::ConsumerConfig;
-use crate::error::Error;
 use crate::security::Security;
 
 /// Addresses, timeouts and credentials of ZooKeeper.
@@ -25,22 +24,5 @@ impl ZkConfig {
             connection_timeout: config.zookeeper_connection_timeout(),
             security: config.security().clone(),
         }
-    }
-
-    pub(super) fn check_timeouts(&self) -> Result<(), Error> {
-        let timeouts = [
-            ("zookeeper.session.timeout.ms", self.session_timeout),
-            ("zookeeper.connection.timeout.ms", self.connection_timeout),
-        ];
-        for (key, timeout) in timeouts {
-            let millis = timeout.as_millis();
-            if millis == 0 || i32::try_from(millis).is_err() {
-                return Err(Error::InvalidConfig {
-                    key: key.into(),
-                    reason: format!("{millis} is not between 1 and {}", i32::MAX),
-                });
-            }
-        }
-        Ok(())
     }
 }

@@ -3,7 +3,7 @@ use crate::events::Event;
 /// A change of the session or of a watched node. Paths are relative to the chroot.
 ///
 /// Read the node again after an event. There may be more events than changes, never fewer.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ZkEvent {
     Session(SessionEvent),
     NodeCreated(String),
@@ -13,7 +13,7 @@ pub(crate) enum ZkEvent {
 }
 
 /// A change of the connection or the session.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SessionEvent {
     /// The connection broke. The session lives on at least until its lease ends.
     Disconnected,

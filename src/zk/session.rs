@@ -93,9 +93,8 @@ impl ZkSession {
     /// Creates the state before the first link. Also returns the receiver of the events.
     pub(super) fn new(config: ZkConfig) -> Result<(Arc<Self>, Receiver<ZkEvent>), Error> {
         let connect = ConnectString::parse(&config.connect)?;
-        config.check_timeouts()?;
         let executor = Arc::new(Executor::new());
-        let (events, receiver) = EventQueue::new(Arc::clone(&executor));
+        let (events, receiver) = EventQueue::new();
         let state = LinkState {
             link: None,
             session: None,

@@ -78,7 +78,9 @@ fn mod_files_contain_no_code() {
 fn every_thread_has_an_owner_and_every_wait_a_limit() {
     // Resolving a host name can be neither limited nor cancelled, so its thread may outlive its owner.
     // The `sleep` of the ZooKeeper supervisor is a timer, which ends with its task. That of TLS takes 0.2 ms.
+    // The number of watches limits the events of ZooKeeper.
     let exceptions = [
+        ("event_queue.rs", "unbounded("),
         ("thread.rs", "spawn("),
         ("connect.rs", "spawn("),
         ("supervisor.rs", "sleep("),
