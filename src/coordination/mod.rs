@@ -59,7 +59,6 @@ pub(crate) use group_registry::{GroupRegistry, RegisteredMember};
 pub(crate) use offset_registry::{
     OffsetRegistry, OwnedOffset, SeenNode, SeenOffset, parse as parse_offset,
 };
-pub(crate) use owner_registry::Claim;
 pub(crate) use range_assignor::RangeAssignor;
 pub(crate) use round_robin_assignor::RoundRobinAssignor;
 pub(crate) use topic_count::{MAX_STREAMS, TopicCount, check_topic};

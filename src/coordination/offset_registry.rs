@@ -241,29 +241,21 @@ impl OffsetRegistry {
         offsets: &[OwnedOffset],
     ) -> Vec<Result<WrittenOffset, Error>> {
         let owner = self.in_session(session);
-        let nodes: Vec<Write> = offsets
+        let written = owner.write_over(offsets);
+        let changed = offsets
             .iter()
-            .map(|offset| Write {
-                path: self.path_of(&offset.partition),
-                data: offset.offset.to_string().into(),
-                over: offset.node,
-            })
-            .collect();
-        let mut written: Vec<Result<WrittenOffset, Error>> = Vec::with_capacity(offsets.len());
-        let mut changed = Vec::new();
-        for (index, result) in owner.write_over(&nodes).into_iter().enumerate() {
-            if is_changed(&result) {
-                changed.push(index);
-            }
-            written.push(result.map(WrittenOffset::as_seen).map_err(Error::from));
-        }
-        let again: Vec<&OwnedOffset> = changed.iter().filter_map(|it| offsets.get(*it)).collect();
-        for (index, result) in changed.iter().zip(owner.store_over_found(session, &again)) {
-            if let Some(place) = written.get_mut(*index) {
-                *place = result;
-            }
-        }
-        written
+            .zip(&written)
+            .filter(|(_, it)| is_changed(it));
+        let changed = Vec::from_iter(changed.map(|(offset, _)| offset));
+        let mut again = owner.store_over_found(session, &changed).into_iter();
+        let results = written.into_iter().map(|version| match version {
+            Err(ZkError::BadVersion { .. }) => again.next().unwrap_or(Err(Error::Closed)),
+            version => Ok(WrittenOffset {
+                version: version?,
+                replaced: None,
+            }),
+        });
+        results.collect()
     }
 
     /// Reads the changed nodes, then their owners, and stores the offsets that the session still owns.
@@ -299,17 +291,14 @@ impl OffsetRegistry {
                 }
             })
             .collect();
-        let still_owned = offsets.iter().zip(&checked).zip(paths);
-        let nodes: Vec<Write> = still_owned
-            .filter_map(|((offset, checked), path)| {
-                Some(Write {
-                    path,
-                    data: offset.offset.to_string().into(),
-                    over: checked.as_ref().ok()?.node,
-                })
+        let still_owned = offsets.iter().zip(&checked).filter_map(|(&offset, found)| {
+            let node = found.as_ref().ok()?.node;
+            Some(OwnedOffset {
+                node,
+                ..offset.clone()
             })
-            .collect();
-        let mut results = self.write_over(&nodes).into_iter();
+        });
+        let mut results = self.write_over(&Vec::from_iter(still_owned)).into_iter();
         let written = checked.into_iter().map(|checked| {
             let found = checked?;
             let version = results.next().unwrap_or(Err(ZkError::Cancelled))?;
@@ -322,23 +311,22 @@ impl OffsetRegistry {
     }
 
     /// Writes the nodes that have not changed. The others fail with an error for [`is_changed`].
-    fn write_over(&self, nodes: &[Write]) -> Vec<Result<i32, ZkError>> {
+    fn write_over(&self, offsets: &[OwnedOffset]) -> Vec<Result<i32, ZkError>> {
         let mut sets = Vec::new();
         let mut creates = Vec::new();
-        for node in nodes {
-            match node.over {
-                SeenNode::Version(version) => {
-                    sets.push((node.path.clone(), node.data.clone(), Some(version)));
-                }
-                SeenNode::Absent => creates.push((node.path.clone(), node.data.clone())),
+        for it in offsets {
+            let (path, data) = (self.path_of(&it.partition), it.offset.to_string().into());
+            match it.node {
+                SeenNode::Version(version) => sets.push((path, data, Some(version))),
+                SeenNode::Absent => creates.push((path, data)),
                 SeenNode::Unknown => {}
             }
         }
         let mut set = self.zk.set_all(&sets).into_iter();
         let created = create_all(&self.zk, &creates, NodeLifetime::Persistent);
         let mut created = created.into_iter().map(first_version);
-        let results = nodes.iter().map(|node| {
-            let result = match node.over {
+        let results = offsets.iter().map(|it| {
+            let result = match it.node {
                 SeenNode::Version(_) => set.next(),
                 SeenNode::Absent => created.next(),
                 SeenNode::Unknown => None,
@@ -346,7 +334,7 @@ impl OffsetRegistry {
             match result {
                 // Deleted or created by another client.
                 None | Some(Err(ZkError::NoNode { .. } | ZkError::BadVersion { .. })) => {
-                    Err(changed(&node.path))
+                    Err(changed(&self.path_of(&it.partition)))
                 }
                 Some(result) => result,
             }
@@ -361,13 +349,6 @@ impl OffsetRegistry {
             .collect();
         self.zk.set_all(&nodes)
     }
-}
-
-/// A write that requires an unchanged node.
-struct Write {
-    path: String,
-    data: Vec<u8>,
-    over: SeenNode,
 }
 
 impl SeenOffset {
@@ -385,15 +366,6 @@ impl SeenOffset {
                 is_of_earlier_topic: topic.is_created_after(node.modified),
                 topic,
             },
-        }
-    }
-}
-
-impl WrittenOffset {
-    fn as_seen(version: i32) -> Self {
-        Self {
-            version,
-            replaced: None,
         }
     }
 }

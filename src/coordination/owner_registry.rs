@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
 use crate::coordination::consumer_id::ConsumerThreadId;
-use crate::coordination::redo::{create_all, redo, replace};
+use crate::coordination::redo::{create_all, redo};
 use crate::error::Error;
 use crate::zk::{CreateOutcome, NodeLifetime, ZkClient, ZkError, Znode};
 
@@ -18,28 +18,10 @@ pub(crate) struct OwnerRegistry {
 }
 
 /// The result of claiming one partition.
-#[derive(Debug)]
-pub(crate) enum Claim {
-    /// The owner node was created.
-    Created,
-    /// This session owned the partition already. The node now names the right thread.
-    AlreadyMine,
-    /// Another session owns the partition.
-    Conflict {
-        /// The thread id in the node.
-        owner: String,
-    },
-    /// The result is unknown, so the partition must be released.
-    Failed(Error),
-}
-
-impl Claim {
-    #[cfg(all(test, any(feature = "embedded", feature = "real-brokers")))]
-    /// Returns whether this session owns the partition.
-    pub(crate) fn is_mine(&self) -> bool {
-        matches!(self, Self::Created | Self::AlreadyMine)
-    }
-}
+///
+/// [`Error::OwnershipConflict`] if another session owns it. After any other error the result is unknown, so the
+/// partition must be released.
+type Claim = Result<(), Error>;
 
 impl OwnerRegistry {
     /// `group` is the node of the group.
@@ -74,32 +56,20 @@ impl OwnerRegistry {
             .map(|(partition, thread)| (self.path_of(partition), thread.as_str().into()))
             .collect();
         let Some(session) = self.zk.session_id() else {
-            return claims
-                .iter()
-                .map(|_| Claim::Failed(Error::SessionExpired))
-                .collect();
+            return claims.iter().map(|_| Err(Error::SessionExpired)).collect();
         };
         // In a later session, a node that was read as this member's can belong to another one.
         let owner = Self {
             zk: self.zk.in_session(session),
             path: self.path.clone(),
         };
-        let mut states = owner.try_claim(&nodes);
+        let mut results = owner.try_claim(&nodes);
         for _ in 0..VANISHED_LIMIT {
-            let vanished = |state: &ClaimState| matches!(state, ClaimState::Vanished);
-            redo(&nodes, &mut states, vanished, |again| {
+            redo(&nodes, &mut results, is_open, |again| {
                 owner.try_claim(again)
             });
         }
-        states
-            .into_iter()
-            .map(|state| match state {
-                ClaimState::Settled(claim) => claim,
-                ClaimState::Exists | ClaimState::Stale(_) | ClaimState::Vanished => {
-                    Claim::Failed(Error::GroupChanged)
-                }
-            })
-            .collect()
+        results
     }
 
     /// Deletes the owner nodes of this session, in two round trips. Keeps those of other sessions.
@@ -131,66 +101,38 @@ impl OwnerRegistry {
         Ok(None)
     }
 
-    fn try_claim(&self, nodes: &[(String, Vec<u8>)]) -> Vec<ClaimState> {
-        let mut states: Vec<ClaimState> = create_all(&self.zk, nodes, NodeLifetime::Ephemeral)
-            .into_iter()
-            .map(|outcome| match outcome {
-                Ok(CreateOutcome::Created) => ClaimState::Settled(Claim::Created),
-                Ok(CreateOutcome::Exists) => ClaimState::Exists,
-                Err(error) => ClaimState::failed(error),
-            })
-            .collect();
-        let exists = |state: &ClaimState| matches!(state, ClaimState::Exists);
-        redo(nodes, &mut states, exists, |taken| self.find_owners(taken));
-        self.rewrite(nodes, &mut states);
-        states
+    fn try_claim(&self, nodes: &[(String, Vec<u8>)]) -> Vec<Claim> {
+        let created = create_all(&self.zk, nodes, NodeLifetime::Ephemeral).into_iter();
+        let mut claims = Vec::from_iter(created.map(|outcome| match outcome? {
+            CreateOutcome::Created => Ok(()),
+            CreateOutcome::Exists => Err(Error::GroupChanged),
+        }));
+        redo(nodes, &mut claims, is_open, |taken| {
+            let paths: Vec<String> = taken.iter().map(|(path, _)| path.clone()).collect();
+            let found = taken.iter().zip(self.zk.get_all(&paths));
+            found
+                .map(|((path, thread), node)| self.adopt(path, thread, node?))
+                .collect()
+        });
+        claims
     }
 
-    /// Finds out which session owns each existing node.
-    fn find_owners(&self, taken: &[(String, Vec<u8>)]) -> Vec<ClaimState> {
-        let paths: Vec<String> = taken.iter().map(|(path, _)| path.clone()).collect();
-        taken
-            .iter()
-            .zip(self.zk.get_all(&paths))
-            .map(|((_, wanted), node)| match node {
-                Ok(None) => ClaimState::Vanished,
-                Ok(Some(node)) if !self.zk.owns(&node) => {
-                    let owner = text(&node);
-                    ClaimState::Settled(Claim::Conflict { owner })
-                }
-                Ok(Some(node)) if node.data == *wanted => ClaimState::Settled(Claim::AlreadyMine),
-                Ok(Some(node)) => ClaimState::Stale(node.version),
-                Err(error) => ClaimState::failed(error),
-            })
-            .collect()
-    }
-
-    /// Corrects the thread in nodes of this session from an earlier attempt.
+    /// Accepts an existing node of this session, and corrects the thread that an earlier attempt has written.
     ///
-    /// Kafka 0.8.2.2 does not, and remains in conflict with itself forever.
-    fn rewrite(&self, nodes: &[(String, Vec<u8>)], states: &mut [ClaimState]) {
-        let stale: Vec<(String, Vec<u8>, Option<i32>)> = nodes
-            .iter()
-            .zip(states.iter())
-            .filter_map(|((path, wanted), state)| match state {
-                ClaimState::Stale(version) => Some((path.clone(), wanted.clone(), Some(*version))),
-                _ => None,
-            })
-            .collect();
-        if stale.is_empty() {
-            return;
+    /// Kafka 0.8.2.2 does not correct it, and remains in conflict with itself forever.
+    fn adopt(&self, path: &str, thread: &[u8], node: Option<Znode>) -> Claim {
+        let node = node.ok_or(Error::GroupChanged)?;
+        if !self.zk.owns(&node) {
+            let (path, owner) = (path.to_owned(), text(&node));
+            return Err(Error::OwnershipConflict { path, owner });
         }
-        let results = self
-            .zk
-            .set_all(&stale)
-            .into_iter()
-            .map(|result| match result {
-                Ok(_) => ClaimState::Settled(Claim::AlreadyMine),
-                Err(ZkError::NoNode { .. } | ZkError::BadVersion { .. }) => ClaimState::Vanished,
-                Err(error) => ClaimState::failed(error),
-            });
-        let stale = |state: &ClaimState| matches!(state, ClaimState::Stale(_));
-        replace(states, stale, results.collect());
+        if node.data == thread {
+            return Ok(());
+        }
+        match self.zk.set(path, thread, Some(node.version)) {
+            Err(ZkError::NoNode { .. } | ZkError::BadVersion { .. }) => Err(Error::GroupChanged),
+            written => Ok(written.map(drop)?),
+        }
     }
 
     pub(super) fn paths_of<'a>(
@@ -203,21 +145,9 @@ impl OwnerRegistry {
     }
 }
 
-/// The state of a claim.
-enum ClaimState {
-    Settled(Claim),
-    /// A node exists; its owner is unknown.
-    Exists,
-    /// A node of this session, with this version, names another thread.
-    Stale(i32),
-    /// The node disappeared or changed in between.
-    Vanished,
-}
-
-impl ClaimState {
-    fn failed(error: ZkError) -> Self {
-        Self::Settled(Claim::Failed(error.into()))
-    }
+/// Whether the node exists with an unknown owner, or has disappeared or changed in between.
+fn is_open(claim: &Claim) -> bool {
+    matches!(claim, Err(Error::GroupChanged))
 }
 
 pub(super) fn text(node: &Znode) -> String {

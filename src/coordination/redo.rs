@@ -58,15 +58,10 @@ pub(super) fn redo<N: Clone, T>(
         .map(|(node, _)| node.clone())
         .collect();
     if !again.is_empty() {
-        replace(results, is_selected, attempt(&again));
-    }
-}
-
-/// Replaces the selected results by those of a second attempt.
-pub(super) fn replace<T>(results: &mut [T], is_selected: impl Fn(&T) -> bool, second: Vec<T>) {
-    let places = results.iter_mut().filter(|result| is_selected(result));
-    for (place, result) in places.zip(second) {
-        *place = result;
+        let places = results.iter_mut().filter(|result| is_selected(result));
+        for (place, result) in places.zip(attempt(&again)) {
+            *place = result;
+        }
     }
 }
 

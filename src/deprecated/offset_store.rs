@@ -67,17 +67,17 @@ impl OffsetCall {
     ///
     /// `None` for offsets and partitions that the application has chosen.
     pub fn session(&self) -> Option<i64> {
-        self.call.session().filter(|_| !self.call.is_explicit())
+        self.call.session.filter(|_| !self.call.is_explicit)
     }
 
     /// Returns whether the connector shuts down and no longer needs the result.
     pub fn is_cancelled(&self) -> bool {
-        self.call.is_cancelled()
+        self.call.stop.is_stopped()
     }
 
     /// Waits for `time`. Returns `false` at once if the call is cancelled.
     pub fn pause(&self, time: Duration) -> bool {
-        self.call.pause(time)
+        self.call.stop.pause(time)
     }
 
     /// Returns the texts of `commit_offsets_with_metadata`, in the order of the offsets. Empty in other calls.

@@ -7,9 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
-use crate::coordination::{
-    BrokerRegistry, Claim, GroupRegistry, TopicCount, TopicRegistry, unix_millis,
-};
+use crate::coordination::{BrokerRegistry, GroupRegistry, TopicCount, TopicRegistry, unix_millis};
 use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::group::delivery::{Delivery, ThreadPartition};
@@ -300,22 +298,12 @@ impl Member {
         debug_assert!(self.claimed.is_empty(), "an old owner node is left");
         let mut outcome = Ok(());
         for ((partition, _), claim) in mine.iter().zip(self.group.owners.claim(mine)) {
-            let refused = match claim {
-                Claim::Created | Claim::AlreadyMine => None,
-                Claim::Conflict { owner } => Some(Error::OwnershipConflict {
-                    path: self.group.owners.path_of(partition),
-                    owner,
-                }),
-                Claim::Failed(error) => Some(error),
-            };
-            if matches!(refused, Some(Error::OwnershipConflict { .. })) {
+            if matches!(claim, Err(Error::OwnershipConflict { .. })) {
                 self.delivery.pauses.forget(partition);
             } else {
                 self.claimed.insert(partition.clone());
             }
-            if let (Ok(()), Some(error)) = (&outcome, refused) {
-                outcome = Err(error);
-            }
+            outcome = outcome.and(claim);
         }
         if outcome.is_err() {
             // `claimed` keeps the nodes that cannot be deleted now.

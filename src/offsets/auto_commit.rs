@@ -37,7 +37,9 @@ impl AutoCommit {
             let owned = self.committer.owned();
             // A periodic commit is complete, because old brokers expire single offsets.
             let outcome = if is_periodic {
-                self.committer.commit_unrevoked(1, stop)
+                // Revoked partitions are left to the commit after `on_revoke`.
+                self.committer
+                    .commit_consumed(1, stop, |it| !it.is_revoked())
             } else {
                 self.committer
                     .commit_changed(self.all_attempts, stop, |_| true)

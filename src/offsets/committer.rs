@@ -12,7 +12,7 @@ use crate::offsets::commit_hook::CommitHook;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::owned_partitions::OwnedPartitions;
 use crate::partition::Progress;
-use crate::queue::{ChunkQueue, SkipOccasion, report_jumps, report_skipped};
+use crate::queue::{PartitionTopicInfo, SkipOccasion, report_jumps, report_skipped};
 use crate::sync::{Mutex, MutexGuard};
 use crate::thread::StopSignal;
 use crate::topics::{Sightings, partitions_of};
@@ -109,55 +109,40 @@ impl Committer {
         Ok(stored.keys().map(|it| it.topic().to_owned()).collect())
     }
 
-    /// As [`commit_owned`](Self::commit_owned), but leaves revoked partitions to the commit after `on_revoke`.
-    pub(crate) fn commit_unrevoked(
-        &self,
-        attempts: u32,
-        stop: &StopSignal,
-    ) -> Result<Offsets, Error> {
-        self.commit_consumed(attempts, stop, OwnedPartitions::to_commit_unrevoked)
-    }
-
-    /// As [`commit_unrevoked`](Self::commit_unrevoked), for the offsets that are not stored and that `is_due` selects.
+    /// Commits the offsets that are not stored and that `is_due` selects. Omits revoked partitions.
     pub(crate) fn commit_changed(
         &self,
         attempts: u32,
         stop: &StopSignal,
         is_due: impl Fn(&Progress) -> bool,
     ) -> Result<Offsets, Error> {
-        self.commit_consumed(attempts, stop, |owned| owned.to_commit_changed(&is_due))
+        self.commit_consumed(attempts, stop, |info| {
+            let progress = info.update(|state| Progress::of(state));
+            !info.is_revoked() && !progress.is_committed && is_due(&progress)
+        })
     }
 
-    /// Commits the consumed offsets of all owned partitions. Each attempt reads them again.
+    /// Commits the consumed offsets of all owned partitions.
+    pub(crate) fn commit_owned(&self, attempts: u32, stop: &StopSignal) -> Result<Offsets, Error> {
+        self.commit_consumed(attempts, stop, |_| true)
+    }
+
+    /// Commits the consumed offset of each owned partition that `is_selected`. Each attempt reads them again.
     ///
     /// If a rebalance comes between two attempts, the result is the failure before it: the caller meant other
     /// partitions.
-    pub(crate) fn commit_owned(&self, attempts: u32, stop: &StopSignal) -> Result<Offsets, Error> {
-        self.commit_consumed(attempts, stop, OwnedPartitions::to_commit)
-    }
-
-    /// As [`commit_owned`](Self::commit_owned), for the partitions of one stream.
-    pub(crate) fn commit_stream(
-        &self,
-        queue: &Arc<ChunkQueue>,
-        attempts: u32,
-        stop: &StopSignal,
-    ) -> Result<Offsets, Error> {
-        self.commit_consumed(attempts, stop, |owned| owned.to_commit_of(queue))
-    }
-
-    fn commit_consumed(
+    pub(crate) fn commit_consumed(
         &self,
         attempts: u32,
         stop: &StopSignal,
-        offsets: impl Fn(&OwnedPartitions) -> Offsets,
+        is_selected: impl Fn(&Arc<PartitionTopicInfo>) -> bool,
     ) -> Result<Offsets, Error> {
         self.begin_commit();
         let mut meant = None;
         self.attempts(attempts, stop, |writing| {
             let owned = self.owned();
             let meant = meant.get_or_insert_with(|| Arc::clone(&owned));
-            Arc::ptr_eq(meant, &owned).then(|| self.write_owned(writing, stop, &offsets))
+            Arc::ptr_eq(meant, &owned).then(|| self.write_owned(writing, stop, &is_selected))
         })
     }
 
@@ -201,10 +186,11 @@ impl Committer {
             // Only ZooKeeper shows that an earlier offset is older than its topic. A dry run leaves it to the real one.
             || self.store.may_expire();
         let owned = self.owned();
-        if may_be_stale && !owned.to_reset().is_empty() {
+        let is_deleted = |it: &Arc<PartitionTopicInfo>| it.update(|it| it.commits.is_deleted());
+        if may_be_stale && !owned.to_commit(is_deleted).is_empty() {
             let attempts = self.context.config.commit_attempts();
             let outcome = self.attempts(attempts, stop, |writing| {
-                Some(self.write_owned(writing, stop, OwnedPartitions::to_reset))
+                Some(self.write_owned(writing, stop, is_deleted))
             });
             self.report(&owned, outcome);
         }
@@ -224,8 +210,8 @@ impl Committer {
         let writing = self.writing.lock();
         let outcome = match earlier {
             // The application has consumed more since.
-            Ok(committed) if committed != owned.to_commit() => {
-                self.write_owned(&writing, stop, OwnedPartitions::to_commit)
+            Ok(committed) if committed != owned.to_commit(|_| true) => {
+                self.write_owned(&writing, stop, |_| true)
             }
             outcome => outcome,
         };
@@ -327,7 +313,7 @@ impl Committer {
         &self,
         writing: &MutexGuard<'_, ()>,
         stop: &StopSignal,
-        offsets: impl Fn(&OwnedPartitions) -> Offsets,
+        is_selected: impl Fn(&Arc<PartitionTopicInfo>) -> bool,
     ) -> Result<Offsets, Error> {
         let owned = self.owned();
         if owned.partitions.is_empty() {
@@ -335,7 +321,7 @@ impl Committer {
         }
         self.check_session(&owned)?;
         let call = OffsetCall::new(owned.session, stop);
-        self.write(writing, &offsets(&owned), Vec::new(), call)
+        self.write(writing, &owned.to_commit(is_selected), Vec::new(), call)
     }
 
     /// Fails if the session of the owner nodes has ended, because other members may own the partitions.
@@ -364,8 +350,11 @@ impl Committer {
                 Err(error) => refused.push((partition.clone(), error)),
             }
         }
-        let mut call = OffsetCall::given(owned.session, stop);
-        call.metadata.clone_from(metadata);
+        let call = OffsetCall {
+            is_explicit: true,
+            metadata: metadata.clone(),
+            ..OffsetCall::new(owned.session, stop)
+        };
         self.write(writing, &allowed, refused, call)
     }
 

@@ -69,8 +69,8 @@ impl KafkaOffsets {
     }
 
     fn end(&self, call: &OffsetCall) -> CallEnd {
-        let (session, id) = (Arc::clone(&self.session), call.session());
-        CallEnd::unless(call.stop(), move || {
+        let (session, id) = (Arc::clone(&self.session), call.session);
+        CallEnd::unless(&call.stop, move || {
             id.is_none_or(|id| session.is_leased(id))
         })
     }
@@ -78,7 +78,7 @@ impl KafkaOffsets {
     /// Replaces [`Error::Closed`] if the lease has ended the call, not a shutdown.
     fn explain(error: Error, call: &OffsetCall) -> Error {
         match error {
-            Error::Closed if !call.is_cancelled() => Error::SessionExpired,
+            Error::Closed if !call.stop.is_stopped() => Error::SessionExpired,
             error => error,
         }
     }
@@ -121,7 +121,7 @@ impl KafkaOffsets {
                 log::debug!("offset not known yet: {}", error.chain());
             }
             retries -= 1;
-            if !call.pause(self.backoff) {
+            if !call.stop.pause(self.backoff) {
                 return Err(Error::Closed);
             }
         }
@@ -136,7 +136,7 @@ impl KafkaOffsets {
         let mut fetched = Fetched::default();
         let results =
             self.channel
-                .fetch_with_origins(partitions, call.session().is_some(), &self.end(call));
+                .fetch_with_origins(partitions, call.session.is_some(), &self.end(call));
         let results = results.map_err(|error| Self::explain(error, call))?;
         for (partition, result) in partitions.iter().zip(results) {
             match result {
@@ -206,7 +206,7 @@ impl KafkaOffsets {
         if may_be_old && let Some(topics) = names.iter().map(known).collect() {
             return Ok(topics);
         }
-        let topics = self.session.partitions(&names, call.stop())?;
+        let topics = self.session.partitions(&names, &call.stop)?;
         self.topics.lock().clone_from(&topics);
         Ok(topics)
     }
@@ -340,13 +340,13 @@ impl OffsetStore for KafkaOffsets {
         if offsets.is_empty() {
             return Ok(Vec::new());
         }
-        let generation = call.session().and_then(|id| self.session.generation(id));
+        let generation = call.session.and_then(|id| self.session.generation(id));
         let (origins, metadata, end) = (&call.origins, &call.metadata, &self.end(call));
         let results = self
             .channel
             .commit(offsets, origins, metadata, generation, end);
         let results = results.map_err(|error| Self::explain(error, call))?;
-        if let Some(id) = call.session() {
+        if let Some(id) = call.session {
             let errors = results.iter().filter_map(|result| result.as_ref().err());
             errors.for_each(|error| self.session.on_commit_error(id, error));
         }

@@ -1,7 +1,6 @@
 //! The interface of the offset stores.
 
 use std::collections::HashMap;
-use std::time::Duration;
 
 use crate::cluster::{LogOrigin, TopicPartition};
 use crate::error::Error;
@@ -12,7 +11,7 @@ pub(crate) use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
 /// Stores the next offset to read of each partition.
 ///
 /// The committer makes one call at a time, and holds its lock. A call must end soon after
-/// [`OffsetCall::is_cancelled`] returns `true`.
+/// its [`stop`](OffsetCall::stop).
 pub(crate) trait OffsetStore: Send + Sync {
     /// Returns the stored offsets of `partitions`, which were just assigned to this member.
     fn fetch(
@@ -54,9 +53,15 @@ pub(crate) trait OffsetStore: Send + Sync {
 /// The context of one call to an [`OffsetStore`].
 #[derive(Clone, Debug)]
 pub(crate) struct OffsetCall {
-    stop: StopSignal,
-    session: Option<i64>,
-    is_explicit: bool,
+    /// Stopped when the connector shuts down and no longer needs the result.
+    pub(crate) stop: StopSignal,
+    /// The session under which the member owns the partitions.
+    ///
+    /// When it has ended, other members may own them. `None` outside the group: for a connector without
+    /// streams, and for partitions that the application has chosen.
+    pub(crate) session: Option<i64>,
+    /// Whether the application has chosen the offsets. They are written even if they are stored already.
+    pub(crate) is_explicit: bool,
     /// The data that a commit stores beside the offsets, if the store can.
     pub(crate) origins: HashMap<TopicPartition, LogOrigin>,
     /// The texts that the application stores beside the offsets, if the store can.
@@ -72,40 +77,5 @@ impl OffsetCall {
             origins: HashMap::new(),
             metadata: HashMap::new(),
         }
-    }
-
-    /// Creates the context of a commit of offsets that the application has chosen.
-    pub(crate) fn given(session: Option<i64>, stop: &StopSignal) -> Self {
-        Self {
-            is_explicit: true,
-            ..Self::new(session, stop)
-        }
-    }
-
-    /// Returns the session under which the member owns the partitions.
-    ///
-    /// When it has ended, other members may own them. `None` outside the group: for a connector without
-    /// streams, and for partitions that the application has chosen.
-    pub(crate) fn session(&self) -> Option<i64> {
-        self.session
-    }
-
-    /// Returns whether the connector shuts down and no longer needs the result.
-    pub(crate) fn is_cancelled(&self) -> bool {
-        self.stop.is_stopped()
-    }
-
-    /// Waits for `time`. Returns `false` at once if the call [is cancelled](Self::is_cancelled).
-    pub(crate) fn pause(&self, time: Duration) -> bool {
-        self.stop.pause(time)
-    }
-
-    /// Returns whether the application has chosen the offsets. They are written even if they are stored already.
-    pub(crate) fn is_explicit(&self) -> bool {
-        self.is_explicit
-    }
-
-    pub(crate) fn stop(&self) -> &StopSignal {
-        &self.stop
     }
 }

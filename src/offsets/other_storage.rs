@@ -151,7 +151,7 @@ impl<S> ComparedOffsets<S> {
         let skips = config.auto_offset_reset() == AutoOffsetReset::Largest;
         let deadline = sync::now() + RETRY_TIME;
         let (offsets, failure) = loop {
-            let read = self.other.read(partitions, &self.context, call.stop());
+            let read = self.other.read(partitions, &self.context, &call.stop);
             let (mut offsets, mut failures) = (Offsets::new(), Vec::new());
             for result in read.unwrap_or_else(|error| vec![Err(error)]) {
                 match result {
@@ -163,12 +163,12 @@ impl<S> ComparedOffsets<S> {
             let retries = skips
                 && failure.as_ref().is_some_and(Error::is_retriable)
                 && sync::now() < deadline;
-            if !retries || !call.stop().pause(RETRY_BACKOFF) {
+            if !retries || !call.stop.pause(RETRY_BACKOFF) {
                 break (offsets, failure);
             }
         };
         if let Some(error) = failure {
-            if call.is_cancelled() {
+            if call.stop.is_stopped() {
                 return Err(Error::Closed);
             }
             if skips && error.is_retriable() && config.fail_on_data_loss() {

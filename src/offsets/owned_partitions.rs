@@ -6,7 +6,6 @@ use std::sync::Arc;
 use crate::cluster::TopicPartition;
 use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
-use crate::partition::Progress;
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
 
 /// The partitions of one generation (the original's topic registry). Empty between two generations.
@@ -103,38 +102,17 @@ impl OwnedPartitions {
             .filter(move |info| Arc::ptr_eq(info.queue(), queue))
     }
 
-    /// Returns the offsets to commit. Omits partitions without a known position.
-    pub(crate) fn to_commit(&self) -> Vec<(TopicPartition, i64)> {
-        to_commit(self.infos())
-    }
-
-    /// As [`to_commit`](Self::to_commit), without revoked partitions.
-    pub(crate) fn to_commit_unrevoked(&self) -> Vec<(TopicPartition, i64)> {
-        to_commit(self.infos().filter(|info| !info.is_revoked()))
-    }
-
-    /// As [`to_commit_unrevoked`](Self::to_commit_unrevoked), for changed partitions that `is_due` selects.
-    pub(crate) fn to_commit_changed(
+    /// Returns the offset to commit of each partition that `is_selected`. Omits those without a known position.
+    pub(crate) fn to_commit(
         &self,
-        is_due: impl Fn(&Progress) -> bool,
+        is_selected: impl Fn(&Arc<PartitionTopicInfo>) -> bool,
     ) -> Vec<(TopicPartition, i64)> {
-        to_commit(self.infos().filter(|info| {
-            let progress = info.update(|state| Progress::of(state));
-            !info.is_revoked() && !progress.is_committed && is_due(&progress)
-        }))
-    }
-
-    /// As [`to_commit`](Self::to_commit), for the partitions of one stream.
-    pub(crate) fn to_commit_of(&self, queue: &Arc<ChunkQueue>) -> Vec<(TopicPartition, i64)> {
-        to_commit(self.infos_of(queue))
-    }
-
-    /// As [`to_commit`](Self::to_commit), for partitions whose topic was created again.
-    pub(crate) fn to_reset(&self) -> Vec<(TopicPartition, i64)> {
-        to_commit(
-            self.infos()
-                .filter(|info| info.update(|it| it.commits.is_deleted())),
-        )
+        let selected = self.infos().filter(|info| is_selected(info));
+        let offsets = selected.filter_map(|info| {
+            let offset = info.update(|state| state.next_commit())?;
+            Some((info.topic_partition().clone(), offset))
+        });
+        offsets.collect()
     }
 
     /// Checks whether the application may commit `offset`. Before the first assignment, it may commit any.
@@ -160,17 +138,4 @@ impl OwnedPartitions {
             reason,
         })
     }
-}
-
-fn to_commit<'a>(
-    infos: impl Iterator<Item = &'a Arc<PartitionTopicInfo>>,
-) -> Vec<(TopicPartition, i64)> {
-    infos
-        .filter_map(|info| {
-            Some((
-                info.topic_partition().clone(),
-                info.update(|state| state.next_commit())?,
-            ))
-        })
-        .collect()
 }

@@ -45,6 +45,16 @@ impl KnownNode {
         attempted: None,
         topic: None,
     };
+
+    fn on_write(&mut self, offset: i64, version: &Result<i32, Error>) {
+        match version {
+            Ok(version) => {
+                self.node = SeenNode::Version(*version);
+                (self.offset, self.attempted) = (Some(offset), None);
+            }
+            Err(_) => (self.offset, self.attempted) = (None, Some(offset)),
+        }
+    }
 }
 
 type Results = Vec<Result<(), Error>>;
@@ -66,7 +76,7 @@ impl ZooKeeperOffsets {
 
     /// Returns for each offset whether it must be written. Takes one round trip if any has changed.
     fn are_due(&self, offsets: &[(TopicPartition, i64)], call: &OffsetCall) -> Vec<bool> {
-        let is_forced = call.session().is_none() && call.is_explicit();
+        let is_forced = call.session.is_none() && call.is_explicit;
         let is_changed =
             |(of, offset): &(_, i64)| is_forced || self.known(of).offset != Some(*offset);
         let changed = offsets.iter().filter(|it| is_changed(it));
@@ -91,7 +101,7 @@ impl ZooKeeperOffsets {
         }
         // A failed commit must not wait for ZooKeeper again.
         if results.is_empty() || results.iter().any(Result::is_ok) {
-            let fenced = call.session().map(|it| self.nodes.in_session(it));
+            let fenced = call.session.map(|it| self.nodes.in_session(it));
             for of in unchecked.undo_late(fenced.as_ref().unwrap_or(&self.nodes)) {
                 if let Some(known) = self.known.lock().get_mut(&of) {
                     known.node = SeenNode::Absent;
@@ -101,103 +111,57 @@ impl ZooKeeperOffsets {
         *self.unchecked.lock() = unchecked;
     }
 
-    /// Commits offsets regardless of the stored ones and of the owners.
-    fn commit_any(&self, offsets: &[(TopicPartition, i64)]) -> Results {
-        let mut results = Vec::with_capacity(offsets.len());
-        for ((partition, offset), written) in offsets.iter().zip(self.nodes.store(offsets)) {
-            let mut known = self.known.lock();
-            if let Some(known) = known.get_mut(partition) {
-                *known = match &written {
-                    Ok(version) => KnownNode {
-                        node: SeenNode::Version(*version),
-                        offset: Some(*offset),
-                        attempted: None,
-                        ..*known
-                    },
-                    Err(_) => KnownNode {
-                        attempted: Some(*offset),
-                        topic: known.topic,
-                        ..KnownNode::UNKNOWN
-                    },
-                };
+    /// Writes offsets of partitions that `session` owns, or without one regardless of stored offsets and owners.
+    fn write(&self, offsets: &[(TopicPartition, i64)], session: Option<i64>) -> Results {
+        let versions = match session {
+            Some(session) => self.write_owned(offsets, session),
+            None => self.nodes.store(offsets),
+        };
+        for ((partition, offset), version) in offsets.iter().zip(&versions) {
+            if let Some(known) = self.known.lock().get_mut(partition) {
+                known.on_write(*offset, version);
             }
-            drop(known);
-            results.push(self.counted(written.map(drop)));
+            if version.is_ok() {
+                self.context.stats.zookeeper_commits.increment();
+            }
         }
-        results
+        versions.into_iter().map(|it| it.map(drop)).collect()
     }
 
-    /// Commits offsets of partitions that `session` owns.
-    fn commit_owned(&self, offsets: &[(TopicPartition, i64)], session: i64) -> Results {
+    /// Returns the new version of each node, and reports the offsets of other processes that it replaces.
+    fn write_owned(
+        &self,
+        offsets: &[(TopicPartition, i64)],
+        session: i64,
+    ) -> Vec<Result<i32, Error>> {
         let owned = Vec::from_iter(offsets.iter().map(|(partition, offset)| OwnedOffset {
             partition: partition.clone(),
             offset: *offset,
             node: self.known(partition).node,
         }));
-        let written = offsets.iter().zip(self.nodes.store_owned(session, &owned));
-        let results = written.map(|((partition, offset), written)| {
-            let known = self.known(partition);
-            let written = written.map(|written| {
-                self.report_overwritten(partition, *offset, &known, written.replaced);
-                written.version
-            });
-            self.learn(partition, *offset, &known, &written);
-            self.counted(written.map(drop))
+        let written = owned.iter().zip(self.nodes.store_owned(session, &owned));
+        let versions = written.map(|(offset, written)| {
+            let written = written?;
+            if let Some(replaced) = written.replaced {
+                self.report_overwritten(offset, replaced.ok().flatten());
+            }
+            Ok(written.version)
         });
-        results.collect()
+        versions.collect()
     }
 
-    fn learn(
-        &self,
-        partition: &TopicPartition,
-        offset: i64,
-        before: &KnownNode,
-        written: &Result<i32, Error>,
-    ) {
-        let known = match written {
-            Ok(version) => KnownNode {
-                node: SeenNode::Version(*version),
-                offset: Some(offset),
-                attempted: None,
-                ..*before
-            },
-            Err(_) => KnownNode {
-                offset: None,
-                attempted: Some(offset),
-                ..*before
-            },
-        };
-        self.known.lock().insert(partition.clone(), known);
-    }
-
-    fn report_overwritten(
-        &self,
-        partition: &TopicPartition,
-        offset: i64,
-        before: &KnownNode,
-        replaced: Option<Result<Option<i64>, String>>,
-    ) {
-        let Some(replaced) = replaced else {
-            return;
-        };
-        let found = replaced.ok().flatten();
+    fn report_overwritten(&self, written: &OwnedOffset, found: Option<i64>) {
+        let before = self.known(&written.partition);
         let is_ours = found.is_some() && (found == before.attempted || found == before.offset);
         if is_ours || before.node == SeenNode::Unknown {
             return;
         }
         self.context.stats.offsets_overwritten.increment();
         self.context.events.send(Event::OffsetOverwritten {
-            topic_partition: partition.clone(),
+            topic_partition: written.partition.clone(),
             found,
-            stored: offset,
+            stored: written.offset,
         });
-    }
-
-    fn counted(&self, written: Result<(), Error>) -> Result<(), Error> {
-        if written.is_ok() {
-            self.context.stats.zookeeper_commits.increment();
-        }
-        written
     }
 }
 
@@ -208,7 +172,7 @@ impl OffsetStore for ZooKeeperOffsets {
         call: &OffsetCall,
     ) -> Result<StoredOffsets, Error> {
         // Chosen partitions outside a job continue in a recreated topic, without another fetch.
-        let ends_with_topic = call.session().is_some() || self.context.config.stop_at_end();
+        let ends_with_topic = call.session.is_some() || self.context.config.stop_at_end();
         let mut stored = StoredOffsets::default();
         let mut all_known = HashMap::new();
         for (partition, seen) in self.nodes.read(partitions)? {
@@ -261,10 +225,7 @@ impl OffsetStore for ZooKeeperOffsets {
         let is_due = self.are_due(offsets, call);
         let due = offsets.iter().zip(&is_due).filter(|(_, is_due)| **is_due);
         let due = Vec::from_iter(due.map(|(it, _)| it.clone()));
-        let results = match call.session() {
-            Some(session) => self.commit_owned(&due, session),
-            None => self.commit_any(&due),
-        };
+        let results = self.write(&due, call.session);
         self.check_writes(&due, &results, call);
         let mut results = results.into_iter();
         let mut next = || results.next().unwrap_or(Err(Error::Closed));

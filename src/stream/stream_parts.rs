@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::context::Context;
 use crate::error::Error;
 use crate::offsets::{Committer, Offsets};
-use crate::queue::{ChunkQueue, Offers};
+use crate::queue::{ChunkQueue, Offers, PartitionTopicInfo};
 use crate::stream::stream_end::StreamEnd;
 use crate::thread::StopSignal;
 
@@ -46,7 +46,11 @@ impl StreamParts {
     /// Commits the partitions of the stream with this queue and number.
     pub(super) fn commit(&self, queue: &Arc<ChunkQueue>, number: usize) -> Result<Offsets, Error> {
         let attempts = self.context.config.commit_attempts();
-        let commit = || self.committer.commit_stream(queue, attempts, &self.closed);
+        let is_own = |info: &Arc<PartitionTopicInfo>| Arc::ptr_eq(info.queue(), queue);
+        let commit = || {
+            self.committer
+                .commit_consumed(attempts, &self.closed, is_own)
+        };
         let committed = match &self.end {
             _ if self.closed.is_stopped() => Err(Error::Closed),
             Some(end) => end.commit(Some(number), &self.closed, &commit),

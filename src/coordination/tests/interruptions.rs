@@ -231,7 +231,7 @@ fn put(zk: &Zk, path: &str) {
 
 fn claim(zk: &Zk, thread: usize) -> bool {
     let claims = [(partition(), ConsumerThreadId::new("g_m", thread))];
-    group(zk).owners.claim(&claims)[0].is_mine()
+    group(zk).owners.claim(&claims)[0].is_ok()
 }
 
 fn release(zk: &Zk) -> bool {

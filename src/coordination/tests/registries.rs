@@ -13,7 +13,7 @@ use crate::coordination::broker_registry::BrokerRegistry;
 use crate::coordination::consumer_id::ConsumerThreadId;
 use crate::coordination::topic_count::TopicCount;
 use crate::coordination::topic_registry::TopicRegistry;
-use crate::coordination::{Claim, GroupRegistry, OwnedOffset, SeenNode};
+use crate::coordination::{GroupRegistry, OwnedOffset, SeenNode};
 use crate::error::Error;
 use crate::support::ZooKeeperShell;
 use crate::thread::Stopper;
@@ -298,22 +298,14 @@ fn a_repeated_claim_succeeds(kind: ServerKind) {
     let group = fixture.group();
     let claims = [claim_of(0, 0), claim_of(1, 10)];
     let results = group.owners.claim(&claims);
-    assert!(
-        results.iter().all(|claim| matches!(claim, Claim::Created)),
-        "{results:?}"
-    );
+    assert!(results.iter().all(Result::is_ok), "{results:?}");
     assert!(fixture.ours("/consumers/g/owners/t/1"));
     assert_eq!(
         fixture.other.get("/consumers/g/owners/t/1").unwrap(),
         "g_m-10"
     );
     let results = group.owners.claim(&claims);
-    assert!(
-        results
-            .iter()
-            .all(|claim| matches!(claim, Claim::AlreadyMine)),
-        "{results:?}"
-    );
+    assert!(results.iter().all(Result::is_ok), "{results:?}");
 }
 
 /// Otherwise an owner node from an earlier attempt would block the partition for the whole group.
@@ -322,7 +314,7 @@ fn a_claim_replaces_another_thread_of_the_member(kind: ServerKind) {
     let group = fixture.group();
     group.owners.claim(&[claim_of(0, 0)]);
     let results = group.owners.claim(&[claim_of(0, 1), claim_of(1, 1)]);
-    assert!(results.iter().all(Claim::is_mine), "{results:?}");
+    assert!(results.iter().all(Result::is_ok), "{results:?}");
     assert_eq!(
         fixture.other.get("/consumers/g/owners/t/0").unwrap(),
         "g_m-1"
@@ -345,9 +337,9 @@ fn a_claim_conflicts_with_an_equal_node_of_another_session(kind: ServerKind) {
     let results = group
         .owners
         .claim(&[claim_of(0, 0), claim_of(1, 0), claim_of(2, 0)]);
-    assert!(matches!(&results[0], Claim::Conflict { owner } if owner == "g_m-0"));
-    assert!(matches!(&results[1], Claim::Created));
-    assert!(matches!(&results[2], Claim::Conflict { owner } if owner == "g_x-7"));
+    assert!(matches!(&results[0], Err(Error::OwnershipConflict { owner, .. }) if owner == "g_m-0"));
+    assert!(results[1].is_ok());
+    assert!(matches!(&results[2], Err(Error::OwnershipConflict { owner, .. }) if owner == "g_x-7"));
 
     // The first node has the right text but another session, and the last one is missing.
     for (number, thread, is_lost) in [(0, 0, true), (1, 0, false), (1, 1, true), (3, 0, true)] {
@@ -515,7 +507,7 @@ fn a_thousand_partitions_take_few_round_trips(kind: ServerKind) {
     let claims: Vec<_> = (0..1000).map(|n| claim_of(n, 0)).collect();
     let partitions: Vec<_> = (0..1000).map(partition).collect();
     let offsets: Vec<_> = (0..1000).map(|n| (partition(n), i64::from(n))).collect();
-    assert!(group.owners.claim(&claims).iter().all(Claim::is_mine));
+    assert!(group.owners.claim(&claims).iter().all(Result::is_ok));
     assert!(group.offsets.store(&offsets).iter().all(Result::is_ok));
     let read = group.offsets.read(&partitions).unwrap();
     assert!(
