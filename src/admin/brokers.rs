@@ -123,10 +123,8 @@ impl Brokers {
         let response = response.inspect_err(|_| self.report_if_empty())?;
         let mut topology = Topology::default();
         for broker in response.brokers {
-            let options = SimpleConsumerOptions {
-                broker_version: self.directory.version_of(broker.id, &stop)?,
-                ..SimpleConsumerOptions::of(&self.config)
-            };
+            let version = self.directory.version_of(broker.id, &stop)?;
+            let options = SimpleConsumerOptions::of(&self.config).with_version(version);
             let client = SimpleConsumer::new(broker.address, options)?;
             let client = client.within(self.directory.identity());
             topology.clients.insert(broker.id, Arc::new(client));

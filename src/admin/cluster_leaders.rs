@@ -49,10 +49,7 @@ impl ClusterLeaders {
             GroupCoordination::ZooKeeper => Arc::new(LastRegistered::connect(config)?),
         };
         let of_metadata = ClusterMetadataOptions {
-            client_id: checked.client_id,
-            socket_timeout: checked.socket_timeout,
-            address_map: checked.address_map,
-            security: checked.security,
+            connection: checked,
             ..ClusterMetadataOptions::of(config)
         };
         let metadata = ClusterMetadata::new(directory, of_metadata);

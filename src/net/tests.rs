@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::{Broker, TopicPartition};
-use crate::config::BrokerAddressMap;
 use crate::error::{Error, ErrorCode};
 use crate::net::fake_broker::{FakeBroker, Then};
 use crate::net::{
@@ -18,7 +17,6 @@ use crate::protocol::tests::recorded;
 use crate::protocol::{
     FetchRequest, ListOffsetsRequest, MetadataRequest, OffsetTime, Reader, Request, RequestHeader,
 };
-use crate::security::Security;
 use crate::thread::{StopSignal, Stopper};
 
 /// Starts a broker that expects the recorded request, byte for byte, and sends the recorded response.
@@ -123,12 +121,9 @@ fn only_partitions_of_dead_leader_lose_their_leader() {
     let leaders = |name, topics: [&str; 2], partitions: [TopicPartition; 3]| {
         let broker = replaying::<MetadataRequest>(name);
         let options = ClusterMetadataOptions {
-            client_id: String::new(),
-            socket_timeout: Duration::from_secs(20),
+            connection: SimpleConsumerOptions::default().with_timeout(Duration::from_secs(20)),
             backoff: Duration::ZERO,
             max_age: Duration::from_secs(20),
-            address_map: BrokerAddressMap::default(),
-            security: Security::default(),
         };
         let metadata = ClusterMetadata::new(Arc::new(OneBroker(broker.as_broker(0))), options);
         let topics = topics.map(String::from);

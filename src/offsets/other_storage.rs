@@ -110,8 +110,7 @@ fn read_kafka(
     {
         return Ok(found);
     }
-    let mut options = CoordinatorOptions::of(&context.config);
-    options.socket_timeout = options.socket_timeout.min(COORDINATOR_WAIT);
+    let mut options = CoordinatorOptions::of(&context.config).within(COORDINATOR_WAIT);
     options.rounds = 1;
     let channel = OffsetChannel::new(Arc::clone(directory), options);
     for (of, result) in partitions

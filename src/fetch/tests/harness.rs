@@ -111,14 +111,7 @@ impl FetchHarness {
         let config = Arc::clone(&connector.config);
         let metadata = ClusterMetadata::new(
             Arc::new(ScriptedDirectory(Arc::clone(&cluster))),
-            ClusterMetadataOptions {
-                client_id: String::from("test"),
-                socket_timeout: config.socket_timeout(),
-                backoff: config.refresh_leader_backoff(),
-                max_age: config.metadata_max_age(),
-                address_map: config.broker_address_map().clone(),
-                security: config.security().clone(),
-            },
+            ClusterMetadataOptions::of(&config),
         );
         let context = FetchContext {
             pool: BufferPool::new(1_000_000),

@@ -75,11 +75,11 @@ const IN_KAFKA: RangeInclusive<i16> = 1..=3;
 /// | `close` | `close`, which is permanent and interrupts a running request |
 pub struct SimpleConsumer {
     address: BrokerAddress,
-    options: SimpleConsumerOptions,
+    pub(super) options: SimpleConsumerOptions,
     canceller: Canceller,
     silence: SilenceTimer,
     /// Held during a whole request: one connection serves one request at a time.
-    channel: Mutex<RequestChannel>,
+    pub(super) channel: Mutex<RequestChannel>,
 }
 
 /// The reason why a response lacks a requested partition.

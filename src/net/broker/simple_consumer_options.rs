@@ -51,6 +51,20 @@ impl SimpleConsumerOptions {
         }
     }
 
+    pub(crate) fn with_version(&self, broker_version: ProtocolVersion) -> Self {
+        Self {
+            broker_version,
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn with_timeout(&self, socket_timeout: Duration) -> Self {
+        Self {
+            socket_timeout,
+            ..self.clone()
+        }
+    }
+
     /// Rejects characters that are invalid in the name of an old broker's metric, and timeouts out of range.
     pub(crate) fn check(&self) -> Result<(), Error> {
         let is_allowed = |it: char| it.is_ascii_alphanumeric() || matches!(it, '.' | '_' | '-');

@@ -6,17 +6,15 @@ use std::time::Duration;
 use crate::cluster::BrokerAddress;
 use crate::config::BrokerAddressMap;
 use crate::error::Error;
-use crate::net::broker::canceller::Canceller;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::protocol_version::ProtocolVersion;
-use crate::net::broker::request_channel::RequestChannel;
+use crate::net::broker::simple_consumer::SimpleConsumer;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::{
-    Codec, ConversionError, MessageFormat, MetadataRequest, MetadataResponse, ProduceRequest,
-    ProduceResponse, Request, codec_of, convert,
+    Codec, ConversionError, MessageFormat, MetadataResponse, ProduceRequest, ProduceResponse,
+    Request, codec_of, convert,
 };
 use crate::security::Security;
-use crate::sync::Mutex;
 
 /// The first version of Produce that may contain zstd (KIP-110).
 const FIRST_WITH_ZSTD: i16 = 7;
@@ -76,11 +74,7 @@ impl SyncProducerOptions {
 /// After a response with a throttle time, the next request waits for that time in addition to the socket timeout
 /// (KIP-219).
 pub struct SyncProducer {
-    address: BrokerAddress,
-    options: SimpleConsumerOptions,
-    canceller: Canceller,
-    /// Held during a whole request: one connection serves one request at a time.
-    channel: Mutex<RequestChannel>,
+    client: SimpleConsumer,
 }
 
 impl SyncProducer {
@@ -100,16 +94,8 @@ impl SyncProducer {
         address: BrokerAddress,
         options: SyncProducerOptions,
     ) -> Result<Self, Error> {
-        let options = options.checked()?;
-        let canceller = Canceller::new();
-        let mut channel = RequestChannel::new(address.clone(), options.clone(), canceller.clone());
-        channel.dialer.cluster = cluster;
-        Ok(Self {
-            address,
-            options,
-            canceller,
-            channel: Mutex::new(channel),
-        })
+        let client = SimpleConsumer::new(address, options.checked()?)?.within(cluster);
+        Ok(Self { client })
     }
 
     /// Sends `request` and returns the response, or `None` for a request without acknowledgements.
@@ -120,7 +106,7 @@ impl SyncProducer {
     /// headers and the broker is older than 0.11, or zstd and it is older than 2.1. The response contains the errors
     /// of single partitions.
     pub fn send(&self, request: &ProduceRequest) -> Result<Option<ProduceResponse>, Error> {
-        self.send_within(request, self.options.socket_timeout)
+        self.send_within(request, self.client.options.socket_timeout)
     }
 
     /// Like [`send`](Self::send), with another socket timeout for a request that has a response.
@@ -133,12 +119,9 @@ impl SyncProducer {
         request: &ProduceRequest,
         socket_timeout: Duration,
     ) -> Result<Option<ProduceResponse>, Error> {
-        let options = SimpleConsumerOptions {
-            socket_timeout,
-            ..self.options.clone()
-        };
+        let options = self.client.options.with_timeout(socket_timeout);
         options.check()?;
-        let mut channel = self.channel.lock();
+        let mut channel = self.client.channel.lock();
         // The broker can close the connection during the wait.
         channel.await_quota();
         // Unlike Kafka 0.8.2.2, which loses the first request after the broker has closed the connection.
@@ -167,19 +150,7 @@ impl SyncProducer {
     ///
     /// [`Error::Broker`] if the broker cannot be reached, after one retry. The response contains the topic's error.
     pub fn topic_metadata(&self, topic: &str) -> Result<MetadataResponse, Error> {
-        let request = MetadataRequest {
-            topics: Some(vec![topic.to_owned()]),
-            allow_auto_topic_creation: true,
-        };
-        let mut channel = self.channel.lock();
-        let mut attempt = || {
-            let version = channel.common_version::<MetadataRequest>(MetadataRequest::VERSIONS)?;
-            channel.call(&request, version)
-        };
-        match attempt() {
-            Err(Error::Broker { .. } | Error::Response { .. }) => attempt(),
-            result => result,
-        }
+        self.client.topic_metadata(&[topic])
     }
 
     /// Returns the newest message format that the broker accepts. Connects if necessary.
@@ -188,15 +159,14 @@ impl SyncProducer {
     ///
     /// [`Error::Broker`] if the broker cannot be reached.
     pub fn message_format(&self) -> Result<MessageFormat, Error> {
-        let mut channel = self.channel.lock();
+        let mut channel = self.client.channel.lock();
         let version = channel.common_version::<ProduceRequest>(ProduceRequest::VERSIONS)?;
         Ok(format_of(version))
     }
 
     /// Cancels the request in flight and closes the connection. Later calls fail with [`Error::Closed`].
     pub fn close(&self) {
-        self.canceller.cancel();
-        self.channel.lock().disconnect();
+        self.client.close();
     }
 }
 
@@ -235,7 +205,7 @@ impl fmt::Debug for SyncProducer {
     /// Omits the frames, which contain data of the application.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SyncProducer")
-            .field("address", &self.address)
+            .field("address", self.client.address())
             .finish_non_exhaustive()
     }
 }
@@ -257,7 +227,7 @@ mod tests {
     };
     use crate::protocol::{
         ApiVersion, ApiVersionsRequest, ApiVersionsResponse, Codec, MessageSet, MessageSetBuilder,
-        NewMessage, ProducePartition, ProducedPartition, RequiredAcks,
+        MetadataRequest, NewMessage, ProducePartition, ProducedPartition, RequiredAcks,
     };
 
     const LONG: Duration = Duration::from_secs(20);
@@ -446,7 +416,7 @@ mod tests {
         broker.hang_up();
         // The end of the stream arrives a moment after the broker closed it.
         let deadline = Instant::now() + LONG;
-        while !producer.channel.lock().is_stale() {
+        while !producer.client.channel.lock().is_stale() {
             assert!(
                 Instant::now() < deadline,
                 "the connection never becomes stale"

@@ -65,10 +65,7 @@ impl BootstrapDirectory {
                 if rejections.iter().any(|(it, _)| *it == server) {
                     continue;
                 }
-                let options = SimpleConsumerOptions {
-                    socket_timeout: timeout,
-                    ..options.clone()
-                };
+                let options = options.with_timeout(timeout);
                 let mut channel = RequestChannel::new(server.clone(), options, Canceller::new());
                 match request_brokers(&mut channel, needs_group) {
                     Err(error) if error.is_rejection() => rejections.push((server, error)),

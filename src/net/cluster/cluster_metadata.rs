@@ -1,7 +1,6 @@
 //! Caches the metadata of the cluster and refreshes it.
 
 mod elected_leaders;
-mod options;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use std::{mem, slice};
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
-use crate::config::SecurityProtocol;
+use crate::config::{ConsumerConfig, SecurityProtocol};
 use crate::error::{Error, ErrorCode, GRANT_TOPIC};
 use crate::events::ReportedReasons;
 use crate::net::broker::canceller::CallEnd;
@@ -19,6 +18,7 @@ use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection_pool::ConnectionPool;
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_channel::PATIENCE;
+use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::cluster::cluster_metadata::elected_leaders::ElectedLeaders;
@@ -29,11 +29,28 @@ use crate::sync;
 use crate::thread::{StopSignal, Stopper};
 use crate::topics::{Sighting, Sightings};
 
-pub(crate) use options::ClusterMetadataOptions;
-
 /// How long the first request to each broker may take.
 pub(super) const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
 const _: () = assert!(PATIENCE.as_millis() < FIRST_TIMEOUT.as_millis());
+
+#[derive(Clone, Debug)]
+pub(crate) struct ClusterMetadataOptions {
+    pub(crate) connection: SimpleConsumerOptions,
+    /// `refresh.leader.backoff.ms`: the minimum time between the starts of two refreshes.
+    pub(crate) backoff: Duration,
+    /// `metadata.max.age.ms`: the age at which [`view_of`](ClusterMetadata::view_of) refreshes the view.
+    pub(crate) max_age: Duration,
+}
+
+impl ClusterMetadataOptions {
+    pub(crate) fn of(config: &ConsumerConfig) -> Self {
+        Self {
+            connection: SimpleConsumerOptions::of(config),
+            backoff: config.refresh_leader_backoff(),
+            max_age: config.metadata_max_age(),
+        }
+    }
+}
 
 /// Brokers, partitions and leaders, as immutable [`ClusterView`]s with increasing versions.
 ///
@@ -136,19 +153,20 @@ impl ClusterMetadata {
 
     /// Fails if every broker rejects the TLS handshake or the login. Leaves other failures to later requests.
     pub(crate) fn check_security(&self, stop: &StopSignal) -> Result<(), Error> {
-        if self.options.security.protocol() == SecurityProtocol::Plaintext {
+        let options = &self.options.connection;
+        if options.security.protocol() == SecurityProtocol::Plaintext {
             return Ok(());
         }
-        let timeout = FIRST_TIMEOUT.min(self.options.socket_timeout);
+        let timeout = FIRST_TIMEOUT.min(options.socket_timeout);
         let mut result = Ok(());
         let registered = self.directory.brokers(stop)?;
         for broker in &registered.brokers {
             // An old broker must respond to something, because TLS 1.3 reports a rejection only then.
             let version = match registered.versions.get(&broker.id) {
-                Some(_) if !self.options.security.protocol().has_login() => ProtocolVersion::Probe,
+                Some(_) if !options.security.protocol().has_login() => ProtocolVersion::Probe,
                 registration => ProtocolVersion::of_registration(registration.copied()),
             };
-            let options = self.options.for_channel(version, timeout);
+            let options = options.with_version(version).with_timeout(timeout);
             let mut channel = self.connections().lend(broker, options, &CallEnd::at(stop));
             match channel.connect() {
                 Err(error) if error.is_rejection() => result = Err(error),
@@ -525,18 +543,17 @@ impl ClusterMetadata {
         query: MetadataQuery<'_>,
         end: &CallEnd,
     ) -> Result<(RegisteredBrokers, FullMetadata, bool), Error> {
-        let (longest, stop) = (self.options.socket_timeout, &end.stop);
+        let (longest, stop) = (self.options.connection.socket_timeout, &end.stop);
         let mut timeout = FIRST_TIMEOUT.min(longest);
         let mut has_followed = false;
         loop {
             let registered = self.directory.brokers(stop)?;
             let mut round = MetadataRound {
                 directory: &*self.directory,
-                options: &self.options,
+                options: self.options.connection.with_timeout(timeout),
                 end,
                 order: &self.order,
                 query,
-                timeout,
                 has_timed_out: false,
                 is_confirmed: false,
                 foreign: Vec::new(),

@@ -182,10 +182,7 @@ impl<'a> LeaderRequests<'a> {
     }
 
     fn client(&self, view: &ClusterView, leader: &Broker) -> Result<SimpleConsumer, Error> {
-        let options = SimpleConsumerOptions {
-            broker_version: view.broker_version(leader.id),
-            ..self.options.clone()
-        };
+        let options = self.options.with_version(view.broker_version(leader.id));
         options.check()?;
         let (pool, end) = (self.metadata.connections(), CallEnd::at(self.stop));
         Ok(SimpleConsumer::over(pool.lend(leader, options, &end)))

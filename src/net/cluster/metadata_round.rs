@@ -3,7 +3,6 @@
 mod quorum;
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use crate::cluster::Broker;
 use crate::error::Error;
@@ -11,10 +10,10 @@ use crate::net::broker::canceller::CallEnd;
 use crate::net::broker::cluster_identity::ForeignBroker;
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_channel::RequestChannel;
+use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::transport::{is_refused, is_timeout};
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
-use crate::net::cluster::cluster_metadata::ClusterMetadataOptions;
 use crate::net::cluster::metadata_round::quorum::{Opinion, Quorum};
 use crate::protocol::{
     FullMetadata, FullMetadataRequest, MetadataRequest, MetadataResponse, Request,
@@ -66,12 +65,10 @@ impl<'a> MetadataQuery<'a> {
 /// Sends the request to each broker once, in random order, until the responses suffice.
 pub(super) struct MetadataRound<'a> {
     pub(super) directory: &'a dyn BrokerDirectory,
-    pub(super) options: &'a ClusterMetadataOptions,
+    pub(super) options: SimpleConsumerOptions,
     pub(super) end: &'a CallEnd,
     pub(super) order: &'a BrokerOrder,
     pub(super) query: MetadataQuery<'a>,
-    /// For connecting to one broker, and again for its response.
-    pub(super) timeout: Duration,
     /// Whether a broker did not respond in time.
     pub(super) has_timed_out: bool,
     /// Whether the result would also have passed [`Confirmation::Required`].
@@ -195,7 +192,7 @@ impl MetadataRound<'_> {
     }
 
     fn request(&self, broker: &Broker, version: ProtocolVersion) -> Result<FullMetadata, Error> {
-        let options = self.options.for_channel(version, self.timeout);
+        let options = self.options.with_version(version);
         let (query, pool) = (self.query, self.directory.connections());
         pool.call(broker, options, self.end, |channel| {
             let ours = FullMetadataRequest::VERSIONS;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::cluster::Broker;
-use crate::config::{BrokerAddressMap, ConsumerConfig};
+use crate::config::ConsumerConfig;
 use crate::error::{Error, ErrorCode, coordinator_cure};
 use crate::net::broker::canceller::{CallEnd, Canceller};
 use crate::net::broker::cluster_identity::ForeignBroker;
@@ -19,7 +19,6 @@ use crate::net::broker::transport::is_timeout;
 use crate::net::cluster::broker_directory::BrokerDirectory;
 use crate::net::coordinator::coordinator_doubts::CoordinatorDoubts;
 use crate::protocol::{FindCoordinatorRequest, Request};
-use crate::security::Security;
 use crate::sync::{self, Mutex};
 
 /// The options of [`CoordinatorChannel`].
@@ -29,14 +28,7 @@ pub(crate) struct CoordinatorOptions {
     pub(crate) group: String,
     /// The right on the group that the caller needs, for the error after a denial.
     pub(crate) right: &'static str,
-    /// `client.id`.
-    pub(crate) client_id: String,
-    /// `broker.address.map`.
-    pub(crate) address_map: BrokerAddressMap,
-    /// TLS and login.
-    pub(crate) security: Security,
-    /// `offsets.channel.socket.timeout.ms`: for connecting to one broker, and again for its response.
-    pub(crate) socket_timeout: Duration,
+    pub(crate) connection: SimpleConsumerOptions,
     /// `offsets.channel.backoff.ms`: between two rounds of the search for the coordinator.
     pub(crate) backoff: Duration,
     /// The number of rounds of a search, at least 1.
@@ -52,10 +44,8 @@ impl CoordinatorOptions {
         Self {
             group: config.group_id().to_owned(),
             right: "READ",
-            client_id: config.client_id().to_owned(),
-            address_map: config.broker_address_map().clone(),
-            security: config.security().clone(),
-            socket_timeout: config.offsets_channel_socket_timeout(),
+            connection: SimpleConsumerOptions::of(config)
+                .with_timeout(config.offsets_channel_socket_timeout()),
             backoff: config.offsets_channel_backoff(),
             rounds: config.commit_attempts(),
             doubts: Arc::default(),
@@ -63,15 +53,10 @@ impl CoordinatorOptions {
         }
     }
 
-    fn for_channel(&self, broker_version: ProtocolVersion) -> SimpleConsumerOptions {
-        SimpleConsumerOptions {
-            socket_timeout: self.socket_timeout,
-            receive_buffer_bytes: 0,
-            client_id: self.client_id.clone(),
-            broker_version,
-            address_map: self.address_map.clone(),
-            security: self.security.clone(),
-        }
+    /// Shortens the time for connecting to one broker, and for its response.
+    pub(crate) fn within(mut self, timeout: Duration) -> Self {
+        self.connection.socket_timeout = self.connection.socket_timeout.min(timeout);
+        self
     }
 }
 
@@ -171,7 +156,7 @@ impl CoordinatorChannel {
                 channel.check_if_idle()?;
             }
             log::debug!("sending {} v{version} to coordinator {broker}", Q::API);
-            let timeout = timeout.unwrap_or(self.options.socket_timeout);
+            let timeout = timeout.unwrap_or(self.options.connection.socket_timeout);
             channel.call_within(request, version, timeout)
         });
         channel.release();
@@ -205,7 +190,10 @@ impl CoordinatorChannel {
             return Ok(Coordinator { doubts, ..known });
         }
         let version = self.directory.version_of(broker.id, &end.stop)?;
-        let options = self.options.for_channel(version.without_probe());
+        let options = self
+            .options
+            .connection
+            .with_version(version.without_probe());
         let mut channel =
             RequestChannel::new(broker.address.clone(), options, self.canceller.clone());
         channel.share(&self.pool, &broker, self.options.tenure);
@@ -316,7 +304,7 @@ impl CoordinatorChannel {
         request: &Q,
         end: &CallEnd,
     ) -> Result<Q::Response, Error> {
-        let options = self.options.for_channel(version);
+        let options = self.options.connection.with_version(version);
         self.pool.call(broker, options, end, |channel| {
             let version = channel.common_version::<Q>(Q::VERSIONS)?;
             channel.call(request, version)

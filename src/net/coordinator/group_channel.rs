@@ -45,15 +45,11 @@ pub(crate) struct GroupChannel {
 impl GroupChannel {
     pub(crate) fn new(directory: Arc<dyn BrokerDirectory>, context: &Context) -> Self {
         let config = &context.config;
-        let mut options = CoordinatorOptions::of(config);
         // After a silent coordinator, enough of the lease must remain to find the next one.
-        options.socket_timeout = options.socket_timeout.min(config.heartbeat_lease() / 3);
+        let mut options = CoordinatorOptions::of(config).within(config.heartbeat_lease() / 3);
         options.rounds = 1;
-        let of_check = CoordinatorOptions {
-            // After three silent brokers, the fourth can still confirm the coordinator within the lease.
-            socket_timeout: options.socket_timeout.min(config.heartbeat_lease() / 5),
-            ..options.clone()
-        };
+        // After three silent brokers, the fourth can still confirm the coordinator within the lease.
+        let of_check = options.clone().within(config.heartbeat_lease() / 5);
         options.tenure = Tenure::Reserved;
         Self {
             check: CoordinatorCheck::new(Arc::clone(&directory), of_check),

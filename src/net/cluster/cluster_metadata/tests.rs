@@ -9,7 +9,6 @@ use crossbeam_channel::unbounded;
 
 use super::*;
 use crate::cluster::{Broker, BrokerAddress, TopicPartition};
-use crate::config::BrokerAddressMap;
 use crate::net::ProtocolVersion;
 use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Then, await_hang_up, closed_port};
 use crate::protocol::{

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::bounded;
 use parking_lot::Mutex;
 
-use crate::config::BrokerAddressMap;
+use crate::net::SimpleConsumerOptions;
 use crate::net::cluster::broker_directory::RegisteredBrokers;
 use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Then, await_hang_up, closed_port};
 use crate::protocol::{
@@ -16,7 +16,6 @@ use crate::protocol::{
     FullOffsetFetchResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchResponse,
 };
 use crate::runtime::{now, scope, sleep};
-use crate::security::Security;
 use crate::tests::simulation::simulate;
 use crate::thread::{StopSignal, Stopper};
 

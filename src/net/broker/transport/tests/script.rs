@@ -19,7 +19,7 @@ use crate::config::ConsumerConfig;
 use crate::error::ErrorCode;
 use crate::net::broker::canceller::Canceller;
 use crate::net::broker::request_channel::RequestChannel;
-use crate::net::{ClusterMetadataOptions, ProtocolVersion};
+use crate::net::{ProtocolVersion, SimpleConsumerOptions};
 use crate::protocol::sasl::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use crate::protocol::{
     ApiVersion, ApiVersionsResponse, Reader, RequestHeader, Response, response_frame,
@@ -110,8 +110,8 @@ pub(super) fn channel_at(
             .set("sasl.username", "alice")
             .set("sasl.password", "secret");
     }
-    let options = ClusterMetadataOptions::of(&config.build().unwrap());
-    let options = options.for_channel(ProtocolVersion::V0_10, options.socket_timeout);
+    let options = SimpleConsumerOptions::of(&config.build().unwrap());
+    let options = options.with_version(ProtocolVersion::V0_10);
     RequestChannel::new(BrokerAddress::new(host, 1), options, canceller)
 }
 

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::net::ConnectionPool;
-use crate::security::Security;
 
 pub(super) const LONG: Duration = Duration::from_secs(20);
 pub(super) const SHORT: Duration = Duration::from_millis(200);
@@ -82,12 +81,13 @@ impl BrokerDirectory for Directory {
 
 pub(super) fn options() -> ClusterMetadataOptions {
     ClusterMetadataOptions {
-        client_id: String::from("test-client"),
-        socket_timeout: LONG,
+        connection: SimpleConsumerOptions {
+            client_id: String::from("test-client"),
+            socket_timeout: LONG,
+            ..SimpleConsumerOptions::default()
+        },
         backoff: Duration::ZERO,
         max_age: LONG,
-        address_map: BrokerAddressMap::default(),
-        security: Security::default(),
     }
 }
 

@@ -44,10 +44,11 @@ impl ChannelHarness {
         let options = CoordinatorOptions {
             group: "g".into(),
             right: "READ",
-            client_id: "c".into(),
-            address_map: BrokerAddressMap::default(),
-            security: Security::default(),
-            socket_timeout,
+            connection: SimpleConsumerOptions {
+                client_id: "c".into(),
+                socket_timeout,
+                ..SimpleConsumerOptions::default()
+            },
             backoff: Duration::from_millis(10),
             rounds: 3,
             doubts: Arc::default(),
