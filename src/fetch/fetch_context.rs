@@ -54,12 +54,6 @@ impl FetchContext {
         failure
     }
 
-    /// Requests a commit after a reset or a truncation. After a crash, the next owner could skip messages without it.
-    pub(super) fn request_commit(&self) {
-        // A full channel has a message already.
-        let _ = self.positions_found.try_send(());
-    }
-
     /// Creates the unconnected client of a fetcher.
     pub(super) fn consumer(
         &self,
@@ -91,7 +85,8 @@ impl FetchContext {
         infos: impl IntoIterator<Item = &'a Arc<PartitionTopicInfo>>,
     ) {
         report_jumps(infos, &self.connector);
-        self.request_commit();
+        // A full channel has a message already.
+        let _ = self.positions_found.try_send(());
     }
 
     pub(super) fn report(&self, event: Event) {

@@ -22,6 +22,16 @@ pub(crate) struct FetchFailure {
     pub(crate) is_denial: bool,
 }
 
+impl FetchFailure {
+    /// A failure that an election would explain.
+    pub(super) fn of_election(reason: impl Into<String>) -> Self {
+        Self {
+            report_delay: ELECTION_TIME,
+            ..Self::from(reason)
+        }
+    }
+}
+
 /// Leaves the cause with the partition, for the health of its member and the error of its job.
 pub(super) fn record_cause(info: &Arc<PartitionTopicInfo>, reason: &str, is_denial: bool) {
     let cause = if is_denial {

@@ -1,70 +1,59 @@
 //! Checks that a fetcher reads the right log from the right leader.
 
-use std::cell::OnceCell;
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::cluster::{TopicId, TopicPartition, topic_names};
 use crate::config::GroupCoordination;
 use crate::error::Error;
+use crate::fetch::checks::lookups::{Lookups, Wanted};
 use crate::fetch::fetch_context::FetchContext;
-use crate::fetch::fetch_failure::{ELECTION_TIME, Failures, FetchFailure};
-use crate::fetch::leader_connection::LeaderConnection;
+use crate::fetch::fetch_failure::{Failures, FetchFailure};
 use crate::net::Confirmation;
 use crate::net::cluster::cluster_view::ClusterView;
 use crate::partition::LookupTicket;
 use crate::queue::PartitionTopicInfo;
-use crate::thread::StopSignal;
 use crate::topics::{Incarnation, TopicStamp};
 
-type Positions = [(Arc<PartitionTopicInfo>, LookupTicket)];
-
 /// Requests the ids of the topics from their leader. Restarts the partitions of topics that were created again.
-pub(super) fn check_topic_ids(
-    wanted: &Positions,
-    leader: &dyn LeaderConnection,
-    context: &FetchContext,
-    stop: &StopSignal,
-) -> Failures {
-    let has_id =
-        |(info, _): &&(Arc<PartitionTopicInfo>, _)| info.update(|it| it.identity.id().is_some());
-    let wanted: Vec<_> = wanted.iter().filter(has_id).collect();
+pub(super) fn check_topic_ids(wanted: &Wanted<LookupTicket>, lookups: &Lookups<'_>) -> Failures {
+    let mut wanted = wanted.clone();
+    wanted.retain(|(info, _)| info.update(|it| it.identity.id().is_some()));
     if wanted.is_empty() {
         return Failures::new();
     }
-    let ids = leader.topic_ids(topics_of(wanted.iter().map(|(info, _)| info)));
-    let (mut failures, mut restarted) = (Failures::new(), Vec::new());
-    let confirmed = OnceCell::new();
-    let confirm = || {
-        let topics = topics_of(wanted.iter().map(|(info, _)| info));
+    let (context, topics) = (
+        lookups.context,
+        topics_of(wanted.iter().map(|(info, _)| info)),
+    );
+    let ids = match lookups.leader.topic_ids(topics.clone()) {
+        Err(Error::UnsupportedVersion { .. }) => Ok(vec![Some(Ok(None)); wanted.len()]),
+        response => response.map(|ids| {
+            let topics = wanted
+                .iter()
+                .map(|(info, _)| info.topic_partition().topic());
+            topics.map(|topic| ids.get(topic).copied()).collect()
+        }),
+    };
+    let confirmed = LazyCell::new(|| {
         context
             .metadata
-            .confirm(&topics, Confirmation::Required, stop)
-    };
-    for (info, ticket) in &wanted {
-        let id: Result<Option<TopicId>, FetchFailure> = match &ids {
-            Ok(ids) => match ids.get(info.topic_partition().topic()) {
-                Some(id) => {
-                    id.map_err(|code| context.refusal(code, format!("no topic id: {code}")))
-                }
-                None => Err("left out of the response with topic ids".into()),
-            },
-            Err(Error::UnsupportedVersion { .. }) => Ok(None),
-            Err(error) => {
-                context.metadata.request_refresh();
-                Err(error.chain().into())
-            }
-        };
-        let id = id.and_then(|id| confirmed_id(info, id, || confirmed.get_or_init(confirm)));
-        match id.map(|id| info.update(|state| state.on_topic_id(*ticket, id))) {
-            Ok(true) => restarted.push(info),
-            Ok(false) => {}
-            Err(failure) => failures.push((Arc::clone(info), failure)),
+            .confirm(&topics, Confirmation::Required, lookups.stop)
+    });
+    let mut restarted = Vec::new();
+    let failures = lookups.apply(&wanted, ids, |info, ticket, id| {
+        let id = id.ok_or("left out of the response with topic ids")?;
+        let id = id.map_err(|code| context.refusal(code, format!("no topic id: {code}")))?;
+        let id = confirmed_id(info, id, || &confirmed)?;
+        if info.update(|state| state.on_topic_id(ticket, id)) {
+            restarted.push(Arc::clone(info));
         }
-    }
+        Ok(())
+    });
     if !restarted.is_empty() {
         context.metadata.request_refresh();
-        context.on_jumps(restarted);
+        context.on_jumps(&restarted);
     }
     failures
 }
@@ -83,24 +72,20 @@ fn confirmed_id<'a>(
     }
     let topic = info.topic_partition().topic();
     let is_same = |other| TopicStamp::from(other).compare(id.into()) == Incarnation::Same;
-    let mut failure = FetchFailure::from(match confirmed() {
-        Ok(view) if is_same(view.topic(topic).and_then(|it| it.id)) => return Ok(id),
-        Ok(_) => String::from("the leader has an outdated topic id"),
-        Err(error) => error.chain(),
-    });
-    failure.report_delay = ELECTION_TIME;
-    Err(failure)
+    match confirmed() {
+        Ok(view) if is_same(view.topic(topic).and_then(|it| it.id)) => Ok(id),
+        Ok(_) => Err(FetchFailure::of_election(
+            "the leader has an outdated topic id",
+        )),
+        Err(error) => Err(FetchFailure::of_election(error.chain())),
+    }
 }
 
 /// Confirms the leaders with a second broker. Returns the partitions that their fetcher's broker may have lost.
 ///
 /// A leader that is cut off from its cluster has a short log, in which valid offsets are out of range.
-pub(super) fn check_leaders(
-    wanted: &Positions,
-    broker: i32,
-    context: &FetchContext,
-    stop: &StopSignal,
-) -> Failures {
+pub(super) fn check_leaders(wanted: &Wanted<LookupTicket>, lookups: &Lookups<'_>) -> Failures {
+    let (context, broker) = (lookups.context, lookups.broker);
     let infos: Vec<_> = wanted
         .iter()
         .map(|(info, _)| info)
@@ -116,14 +101,15 @@ pub(super) fn check_leaders(
     } else {
         Confirmation::IfReachable
     };
-    let view = context.metadata.confirm(&topics, confirmation, stop);
+    let view = context
+        .metadata
+        .confirm(&topics, confirmation, lookups.stop);
     let failure = |info: &Arc<PartitionTopicInfo>| {
-        let mut failure = FetchFailure::from(match &view {
+        let failure = FetchFailure::of_election(match &view {
             Ok(view) if !has_moved(info, broker, view) => return None,
             Ok(_) => String::from("the partition has a newer leader"),
             Err(error) => error.chain(),
         });
-        failure.report_delay = ELECTION_TIME;
         Some((Arc::clone(info), failure))
     };
     infos.into_iter().filter_map(failure).collect()

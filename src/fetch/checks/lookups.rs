@@ -46,52 +46,34 @@ pub(crate) struct Lookups<'a> {
 impl Lookups<'_> {
     /// Returns the partitions that have failed.
     pub(crate) fn send(&self, lookup: &Lookup) -> Failures {
-        match lookup {
+        let mut failed = match lookup {
             Lookup::Starts(wanted) => self.find_starts(wanted),
             Lookup::Resets(wanted) => self.find_resets(wanted.clone()),
-            Lookup::Ids(wanted) => self.unless_stopped(check_topic_ids(
-                wanted,
-                self.leader,
-                self.context,
-                self.stop,
-            )),
+            Lookup::Ids(wanted) => check_topic_ids(wanted, self),
             Lookup::Verify(wanted) => self.verify(wanted),
-        }
-    }
-
-    fn find_resets(&self, mut wanted: Wanted<LookupTicket>) -> Failures {
-        let mut failed = check_leaders(&wanted, self.broker, self.context, self.stop);
-        let omit = |wanted: &mut Wanted<_>, failed: &Failures| {
-            let failed: HashSet<_> = failed
-                .iter()
-                .map(|(info, _)| info.topic_partition())
-                .collect();
-            wanted.retain(|(info, _)| !failed.contains(info.topic_partition()));
         };
-        omit(&mut wanted, &failed);
-        failed.extend(check_topic_ids(
-            &wanted,
-            self.leader,
-            self.context,
-            self.stop,
-        ));
-        omit(&mut wanted, &failed);
-        failed.extend(self.find_starts(&wanted));
-        self.unless_stopped(failed)
-    }
-
-    /// The stop of a fetcher ends its requests, which is no failure.
-    fn unless_stopped(&self, mut failed: Failures) -> Failures {
+        // The stop of a fetcher ends its requests, which is no failure.
         failed.retain(|_| !self.stop.is_stopped());
         failed
     }
 
+    fn find_resets(&self, mut wanted: Wanted<LookupTicket>) -> Failures {
+        let mut failed = Failures::new();
+        for check in [check_leaders, check_topic_ids] {
+            failed.extend(check(&wanted, self));
+            let omitted: HashSet<_> = failed.iter().map(|(it, _)| it.topic_partition()).collect();
+            wanted.retain(|(info, _)| !omitted.contains(info.topic_partition()));
+        }
+        failed.extend(self.find_starts(&wanted));
+        failed
+    }
+
     /// Passes each result of a response to `apply`, with its partition. Returns the partitions that have failed.
-    fn apply<T: Copy, R>(
+    pub(super) fn apply<T: Copy, R>(
         &self,
         wanted: &Wanted<T>,
         response: Result<Vec<R>, Error>,
-        apply: impl Fn(&Arc<PartitionTopicInfo>, T, R) -> Result<(), FetchFailure>,
+        mut apply: impl FnMut(&Arc<PartitionTopicInfo>, T, R) -> Result<(), FetchFailure>,
     ) -> Failures {
         let results = match response {
             _ if self.stop.is_stopped() => return Vec::new(),
