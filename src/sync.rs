@@ -21,6 +21,12 @@ pub(crate) use std::net::TcpListener;
 #[cfg(not(all(test, feature = "embedded")))]
 pub(crate) use std::net::TcpStream;
 
+/// Returns milliseconds since 1970, the unit of all timestamps in Kafka and ZooKeeper.
+pub(crate) fn unix_millis() -> i64 {
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
+}
+
 /// Identifies a thread. Unlike the id of the standard library, it is cheap enough for each message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ThreadId(pub(crate) usize);

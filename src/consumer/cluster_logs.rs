@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel;
-use crate::consumer::topic_description::TopicDescription;
+use crate::consumer::topics::TopicDescription;
 use crate::consumer::window_ends::WindowEnds;
 use crate::context::Context;
 use crate::coordination::{TopicCount, TopicRegistry, nearest_topic, unknown_topic};

@@ -19,8 +19,7 @@
 //! - `time_warnings`: reports wrong timestamps, and times before a log
 //! - `member_owner`: shuts the member down when the application has dropped its handles
 //! - `rebalance_listener`: the listener that an application implements
-//! - `topics`: the topics of a stream
-//! - `topic_description`: the partitions and the identity of a topic
+//! - `topics`: the topics of a stream, and their description
 
 #[cfg(feature = "async")]
 mod async_stream;
@@ -36,7 +35,6 @@ mod lost_topics;
 mod member_owner;
 mod rebalance_listener;
 mod time_warnings;
-mod topic_description;
 mod topics;
 mod window_ends;
 
@@ -49,5 +47,4 @@ pub use connector::ConsumerConnector;
 pub(crate) use connector::check_seek;
 pub(crate) use group_backend::StoreChoice;
 pub use rebalance_listener::RebalanceListener;
-pub use topic_description::TopicDescription;
-pub use topics::Topics;
+pub use topics::{TopicDescription, Topics};

@@ -2,12 +2,12 @@
 
 use std::cmp::Ordering;
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use gethostname::gethostname;
 use uuid::Uuid;
+
+use crate::sync::unix_millis;
 
 /// Returns the id of a new member: `<group>_<consumer.id>`, or a unique one.
 ///
@@ -19,13 +19,6 @@ pub(crate) fn member_id(group: &str, consumer_id: Option<&str>) -> String {
     }
 }
 
-/// Returns milliseconds since 1970, the unit of all timestamps in ZooKeeper.
-pub(crate) fn unix_millis() -> u128 {
-    SystemTime::now()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .map_or(0, |since| since.as_millis())
-}
-
 /// Compares by UTF-16 code unit, as Java does. All members must use the same order.
 pub(crate) fn utf16_order(left: &str, right: &str) -> Ordering {
     left.encode_utf16().cmp(right.encode_utf16())
@@ -34,7 +27,7 @@ pub(crate) fn utf16_order(left: &str, right: &str) -> Ordering {
 /// The id of one thread, `<member>-<n>`. It is stored in the owner nodes of its partitions.
 ///
 /// Sorted like its text, so `m-10` comes before `m-2`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ConsumerThreadId {
     text: Arc<str>,
     member: Arc<str>,
@@ -74,20 +67,6 @@ impl fmt::Display for ConsumerThreadId {
     }
 }
 
-impl PartialEq for ConsumerThreadId {
-    fn eq(&self, other: &Self) -> bool {
-        self.text == other.text
-    }
-}
-
-impl Eq for ConsumerThreadId {}
-
-impl Hash for ConsumerThreadId {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.text.hash(state);
-    }
-}
-
 impl Ord for ConsumerThreadId {
     fn cmp(&self, other: &Self) -> Ordering {
         utf16_order(&self.text, &other.text)
@@ -101,7 +80,7 @@ impl PartialOrd for ConsumerThreadId {
 }
 
 /// Unlike Kafka 0.8.2.2: always 8 digits. There, a number with leading zeros was an error.
-fn generated(group: &str, host: String, millis: u128, random: Uuid) -> String {
+fn generated(group: &str, host: String, millis: i64, random: Uuid) -> String {
     let (upper, _) = random.as_u64_pair();
     format!("{group}_{host}-{millis}-{:08x}", upper >> 32)
 }

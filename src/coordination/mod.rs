@@ -53,7 +53,7 @@ pub(crate) use assignment::{Assignment, AssignmentContext, PartitionAssignor};
 pub(crate) use broker_registration::ListenerChoice;
 pub(crate) use broker_registry::BrokerRegistry;
 pub use broker_registry::registered_brokers;
-pub(crate) use consumer_id::{ConsumerThreadId, member_id, unix_millis, utf16_order};
+pub(crate) use consumer_id::{ConsumerThreadId, member_id, utf16_order};
 pub(crate) use foreign_client::ForeignClient;
 pub(crate) use group_registry::{GroupRegistry, RegisteredMember};
 pub(crate) use offset_registry::{

@@ -147,7 +147,7 @@ impl TopicCount {
     }
 
     /// Returns the registration, with a timestamp in milliseconds since 1970.
-    pub(crate) fn registration(&self, unix_millis: u128) -> String {
+    pub(crate) fn registration(&self, unix_millis: i64) -> String {
         let subscription = match self {
             Self::Static(_) => JsonObject::from_iter(self.counts()),
             Self::Wildcard { regex, streams, .. } => JsonObject::new().with(regex, *streams),

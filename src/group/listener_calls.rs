@@ -1,12 +1,13 @@
 //! Calls the application's rebalance listener.
 
+use std::any::Any;
 use std::error::Error as StdError;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
 use crate::error::Error;
 use crate::events::{Event, EventSender};
-use crate::group::application_code::guarded;
 use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::offsets::OwnedPartitions;
 use crate::sync::{self, Condvar, Mutex, ThreadId};
@@ -146,5 +147,23 @@ impl ListenerCalls {
             self.events.send(Event::ListenerFailed { call, reason });
         }
         outcome.is_ok()
+    }
+}
+
+/// An error of the application.
+type Failure = Box<dyn StdError + Send + Sync>;
+
+/// Runs `call`, and returns a panic as an error.
+pub(crate) fn guarded<T>(call: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
+    catch_unwind(AssertUnwindSafe(call))
+        .unwrap_or_else(|panic| Err(format!("panicked: {}", panic_text(&*panic)).into()))
+}
+
+/// Returns the message of a panic.
+fn panic_text(panic: &(dyn Any + Send)) -> &str {
+    match (panic.downcast_ref::<&str>(), panic.downcast_ref::<String>()) {
+        (Some(text), _) => text,
+        (None, Some(text)) => text,
+        (None, None) => "without a word",
     }
 }

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
-use crate::coordination::{BrokerRegistry, GroupRegistry, TopicCount, TopicRegistry, unix_millis};
+use crate::coordination::{BrokerRegistry, GroupRegistry, TopicCount, TopicRegistry};
 use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::group::job_release::{JobRelease, unfinished};
 use crate::group::member::group_view::GroupView;
+use crate::sync::unix_millis;
 use crate::topics::{Sighting, TopicHistory};
 use crate::zk::ZkClient;
 
@@ -38,10 +39,8 @@ pub(crate) struct Member {
 /// The result of a successful attempt to rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rebalanced {
-    /// There is a new generation, and fetching has started.
-    Changed,
-    /// The member keeps its partitions, and fetching has not stopped.
-    Unchanged,
+    /// The member owns its partitions, and fetches them.
+    Done,
     /// No broker is registered. The first one that registers triggers the next attempt (KAFKA-969).
     NoBrokers,
 }
@@ -84,9 +83,7 @@ impl Member {
         // Assign. All members get the same result from the same nodes.
         let mine = self.assign()?;
         self.recover(&mine, session)?;
-        let rebalanced = if self.owns_already(&mine, session)? {
-            Rebalanced::Unchanged
-        } else {
+        if !self.owns_already(&mine, session)? {
             // Revoke: stop the fetchers, wait for the messages in flight, call the listener, and commit.
             self.delivery.revoke()?;
 
@@ -96,10 +93,9 @@ impl Member {
 
             // Start: read the stored offsets, call the listener, and start the fetchers.
             self.start_visible(mine, session)?;
-            Rebalanced::Changed
-        };
+        }
         self.delivery.topics.with(TopicHistory::on_assignment);
-        Ok(rebalanced)
+        Ok(Rebalanced::Done)
     }
 
     fn register(&mut self) -> Result<(), Error> {

@@ -16,9 +16,7 @@
 //! - `delivery`: starts and stops the delivery of partitions, and commits
 //! - `pauses`: keeps partitions paused across rebalances
 //! - `listener_calls`: calls the application's listener
-//! - `application_code`: catches panics of the application
 //! - `connector_state`: the state that the application sees
-//! - `idle_threads`: finds streams without partitions
 //! - `job_release`: when a worker of a job releases its topics
 //! - `reported_problems`: reports each problem of an assignment once
 //! - `broker_group`: replaces the first two steps on clusters without ZooKeeper
@@ -36,13 +34,11 @@
 //! link it can repeat the same messages forever, so the second end of a lease logs a warning that names
 //! `socket.receive.buffer.bytes`.
 
-mod application_code;
 mod attempts;
 mod broker_group;
 mod connector_state;
 mod delivery;
 mod fixed_assignment;
-mod idle_threads;
 mod job_release;
 mod listener_calls;
 mod member;
@@ -55,13 +51,12 @@ mod zookeeper_rebalancer;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use application_code::guarded;
 pub(crate) use broker_group::{BrokerRebalancer, BrokerSession};
 pub use connector_state::ConnectorState;
 pub(crate) use delivery::{Delivery, ThreadPartition};
 pub(crate) use fixed_assignment::FixedAssignment;
 pub use listener_calls::ListenerResult;
-pub(crate) use listener_calls::{Listener, ListenerMethod};
+pub(crate) use listener_calls::{Listener, ListenerMethod, guarded};
 pub(crate) use member::Member;
 pub(crate) use rebalancer::Rebalancer;
 pub(crate) use zookeeper_rebalancer::ZooKeeperRebalancer;

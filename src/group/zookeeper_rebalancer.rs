@@ -374,7 +374,7 @@ impl ZooKeeperRebalancer {
                 self.delivery.state.set(ConnectorState::WaitingForBrokers);
                 self.member.view.report_no_brokers();
             }
-            Rebalanced::Changed | Rebalanced::Unchanged => {
+            Rebalanced::Done => {
                 self.delivery.state.set(self.delivery.consuming_state());
                 self.attempts.succeeded();
                 // Sets the watches that spare the checks their requests. The next check reports a lost node.

@@ -1,7 +1,6 @@
 //! Finds where a job ends.
 
 use std::ops::Range;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::cluster::TopicPartition;
 use crate::config::IsolationLevel;
@@ -10,6 +9,7 @@ use crate::error::Error;
 use crate::events::Event;
 use crate::net::{OffsetMap, PartitionResults};
 use crate::protocol::OffsetTime;
+use crate::sync::unix_millis;
 use crate::thread::StopSignal;
 use crate::topics::Sightings;
 
@@ -142,7 +142,7 @@ pub(super) fn find_ends(
             }
         }
     }
-    if time.is_some_and(is_in_future) && wanted.known.is_empty() && !new.is_empty() {
+    if time.is_some_and(|it| it > unix_millis()) && wanted.known.is_empty() && !new.is_empty() {
         log::warn!("the end time of the job is in the future; it ends where the logs end now");
     }
     Ok(ends)
@@ -155,11 +155,6 @@ fn report_transaction(of: &TopicPartition, ends: &LogEnds, context: &Context) {
         offset: ends.limit,
         high_watermark: ends.highest,
     });
-}
-
-fn is_in_future(millis: i64) -> bool {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    now.is_ok_and(|now| u128::try_from(millis).is_ok_and(|it| it > now.as_millis()))
 }
 
 #[cfg(test)]

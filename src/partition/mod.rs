@@ -8,7 +8,6 @@
 //!
 //! - `state`: the offsets, and everything that moves them
 //! - `ticket`: the position at which a request was sent
-//! - `arrived`: how far a slow response has come
 //!
 //! A reset to a later offset keeps the queue, and appends a marker that moves the consumed offset. Damage counts once a
 //! second fetch returns it too. An empty response never moves the position; a job moves over a gap only after a proof.
@@ -37,7 +36,6 @@
 //! Other threads get copies: `fetcher_view`, `stream_view`, `progress` for a job, and `statistics` for the application.
 
 mod acks;
-mod arrived;
 pub(crate) mod bad_messages;
 mod commits;
 mod damage;
@@ -63,7 +61,6 @@ mod ticket;
 mod tests;
 
 pub(crate) use acks::{AckCounts, MessageId};
-pub(crate) use arrived::Arrived;
 pub(crate) use damage::SetStart;
 pub(crate) use fetch_size::{FullSet, SetSize, StreamProgress};
 pub(crate) use fetcher_view::{FetchNeeds, fetcher_view, unfetched_offsets};
@@ -73,7 +70,7 @@ pub(crate) use jump::{Jump, JumpCause};
 pub(crate) use leaders::UnverifiedPosition;
 pub(crate) use offset_ranges::OffsetRanges;
 pub(crate) use progress::Progress;
-pub(crate) use state::{Next, PartitionState};
+pub(crate) use state::{Arrived, Next, PartitionState};
 pub(crate) use statistics::statistics;
 pub(crate) use stop::{REPORT_INTERVAL, StoppedAt};
 pub(crate) use stream_view::{Marker, Ownership, StreamView};

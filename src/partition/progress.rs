@@ -2,9 +2,8 @@
 
 use crate::config::AutoOffsetReset;
 use crate::error::Shortfall;
-use crate::partition::arrived::Arrived;
 use crate::partition::jobs;
-use crate::partition::state::PartitionState;
+use crate::partition::state::{Arrived, PartitionState};
 use crate::partition::stop::StopReason;
 
 /// A copy of what a job needs to know of a partition.

@@ -14,7 +14,6 @@ use crate::cluster::{LogOrigin, TopicId, TopicPartition};
 use crate::config::AutoOffsetReset;
 use crate::error::{Shortfall, StreamError};
 use crate::partition::acks::{MessageId, Unacknowledged};
-use crate::partition::arrived::Arrived;
 use crate::partition::commits::CommitHistory;
 use crate::partition::damage::{Damage, SetStart};
 use crate::partition::end::ReadingEnd;
@@ -543,4 +542,12 @@ impl PartitionState {
         self.end.reopen();
         self.damage.restart_search();
     }
+}
+
+/// How far an incomplete message set has last arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Arrived {
+    /// The fetch offset, and the bytes after it.
+    pub(crate) position: (i64, usize),
+    pub(crate) time: Instant,
 }

@@ -16,8 +16,7 @@
 //! - `room`: the limits of a queue, and which partition of all fetchers is next
 //! - `in_flight`: counts the messages for which a rebalance waits
 //! - `changes`: notifies a fetcher when another thread changes a partition
-//! - `jump_report`: reports the moves that a log has forced
-//! - `skipped_backlog`: reports the messages before a start at the end of a log
+//! - `jump_report`: reports the moves that a log has forced, and the messages before a start at its end
 //! - `buffer_pool`: reuses the buffers of message sets
 //! - `unpack_ahead`: a fetcher without room decompresses for the streams
 
@@ -28,17 +27,15 @@ mod in_flight;
 mod jump_report;
 mod partition_topic_info;
 mod room;
-mod skipped_backlog;
 mod unpack_ahead;
 
 pub(crate) use buffer_pool::{BufferPool, PooledBuffer};
 pub(crate) use changes::Changes;
 pub(crate) use chunk_queue::{Charge, Chunk, ChunkQueue, Halt, NoEntry, QueueEntry, QueueId};
 pub(crate) use in_flight::Gate;
-pub(crate) use jump_report::report_jumps;
+pub(crate) use jump_report::{SkipOccasion, report_jumps, report_skipped};
 pub(crate) use partition_topic_info::PartitionTopicInfo;
 pub(crate) use room::{Full, StreamPace, TURN_RENEWAL};
-pub(crate) use skipped_backlog::{SkipOccasion, report_skipped};
 pub(crate) use unpack_ahead::{Offer, Offers};
 #[cfg(test)]
 pub(crate) use {partition_topic_info::UPDATES, unpack_ahead::HAND_OVERS};

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::config::{AutoOffsetReset, IsolationLevel, OnBadMessage};
 use crate::error::{Error, ErrorCode, StreamError};
@@ -159,15 +158,8 @@ impl Lookups<'_> {
         let Some(duration) = self.context.config().reset_duration() else {
             return OffsetTime::Latest;
         };
-        let now = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
-        OffsetTime::Timestamp(
-            now.saturating_sub(duration)
-                .as_millis()
-                .try_into()
-                .unwrap_or(0),
-        )
+        let millis = i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
+        OffsetTime::Timestamp((sync::unix_millis() - millis).max(0))
     }
 
     /// Continues at the `start` of the log, unless that skips messages of a job.

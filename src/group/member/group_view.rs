@@ -10,8 +10,7 @@ use crate::coordination::{
 };
 use crate::error::Error;
 use crate::events::Event;
-use crate::group::idle_threads::idle_threads;
-use crate::group::reported_problems::ReportedProblems;
+use crate::group::reported_problems::{ReportedProblems, idle_threads};
 use crate::thread::StopSignal;
 use crate::topics::{Sighting, Sightings, partition_lists};
 

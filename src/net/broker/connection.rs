@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use crate::net::broker::node_api_versions::NodeApiVersions;
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_stream::RequestStream;
-use crate::net::broker::throttle::Throttle;
 use crate::sync;
 
 /// A connection that has passed TLS, the login and the check of the cluster. Only `Dialer::open` creates one.
@@ -37,5 +36,44 @@ impl Connection {
     pub(super) fn has_expired(&self, max_idle: Option<Duration>) -> bool {
         self.renewal.is_some_and(|it| it <= sync::now())
             || max_idle.is_some_and(|it| it < self.idle_time())
+    }
+}
+
+/// The throttle time of the last response.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) enum Throttle {
+    #[default]
+    None,
+    /// The broker reads nothing from the connection until this time, as from 2.0 on (KIP-219).
+    Muted(Instant),
+    /// The broker has delayed the response by this time, or its version is unknown. The next one can be as late.
+    Delayed(Duration),
+}
+
+impl Throttle {
+    pub(super) fn new(time: Duration, mutes: bool) -> Self {
+        if time.is_zero() {
+            Self::None
+        } else if mutes {
+            Self::Muted(sync::now() + time)
+        } else {
+            Self::Delayed(time)
+        }
+    }
+
+    /// The time to wait before the next request.
+    pub(super) fn wait(self) -> Duration {
+        match self {
+            Self::Muted(end) => end.saturating_duration_since(sync::now()),
+            Self::None | Self::Delayed(_) => Duration::ZERO,
+        }
+    }
+
+    /// The time to add to the deadline of the next request.
+    pub(super) fn delay(self) -> Duration {
+        match self {
+            Self::Delayed(time) => time,
+            Self::None | Self::Muted(_) => Duration::ZERO,
+        }
     }
 }

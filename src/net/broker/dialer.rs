@@ -15,7 +15,7 @@ use crate::net::broker::address_turns::{AddressTurn, AddressTurns, CONNECTING, i
 use crate::net::broker::canceller::Canceller;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connect::{connect, resolve};
-use crate::net::broker::connection::Connection;
+use crate::net::broker::connection::{Connection, Throttle};
 use crate::net::broker::node_api_versions::NodeApiVersions;
 use crate::net::broker::optional_connections::{OptionalConnection, OptionalConnections};
 use crate::net::broker::probe::probe;
@@ -23,7 +23,6 @@ use crate::net::broker::protocol_version::ProtocolVersion::{self, Probe, V0_10};
 use crate::net::broker::request_stream::{MAX_RESPONSE_BYTES, RequestStream, encode};
 use crate::net::broker::silence_timer::SilenceTimer;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
-use crate::net::broker::throttle::Throttle;
 use crate::net::broker::transport::{DeadlineSocket, Transport, is_closed, is_timeout};
 #[cfg(feature = "security")]
 use crate::net::broker::transport::{log_in, or_tls_failure, probe_login, start_tls};

@@ -19,7 +19,6 @@
 //! - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
 //! - `connect`, `transport`: connecting, the TLS handshake, the login, reading and writing within a time limit
 //! - `distance`: whether a broker is near
-//! - `throttle`: the effect of a quota on the next request
 //! - `address_turns`: tries one address of a host name after the other
 //! - `canceller`, `silence_timer`: end a blocked call, and measure how long a broker has sent nothing
 
@@ -42,5 +41,4 @@ mod silence_timer;
 pub(crate) mod simple_consumer;
 pub(crate) mod simple_consumer_options;
 pub(crate) mod sync_producer;
-mod throttle;
 pub(crate) mod transport;

@@ -1,10 +1,10 @@
 //! The result of a lookup in one log.
 
 use std::collections::BTreeMap;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::cluster::TopicPartition;
 use crate::events::Event;
+use crate::sync::unix_millis;
 
 /// Tolerated difference between the clocks of a producer and this host.
 const CLOCK_SKEW_MS: i64 = 60_000;
@@ -40,7 +40,7 @@ impl FoundOffset {
     /// Returns a warning if the timestamp of the message is probably wrong.
     pub(crate) fn future_timestamp(&self, of: &TopicPartition) -> Option<Event> {
         let timestamp = self.timestamp?;
-        let is_future = timestamp > now_millis().saturating_add(CLOCK_SKEW_MS);
+        let is_future = timestamp > unix_millis().saturating_add(CLOCK_SKEW_MS);
         (is_future || self.precedes_older).then(|| Event::FutureTimestamp {
             topic_partition: of.clone(),
             offset: self.offset,
@@ -55,9 +55,4 @@ impl FoundOffset {
             log_start: self.late_start?,
         })
     }
-}
-
-pub(super) fn now_millis() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    now.map_or(0, |it| i64::try_from(it.as_millis()).unwrap_or(i64::MAX))
 }

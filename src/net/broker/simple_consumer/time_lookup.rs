@@ -15,13 +15,14 @@ use crate::config::IsolationLevel;
 use crate::error::{Error, Truncated};
 use crate::events::POSSIBLE_LOSS;
 use crate::net::broker::simple_consumer::SimpleConsumer;
-use crate::net::broker::simple_consumer::found_offset::{FoundOffset, FoundOffsets, now_millis};
+use crate::net::broker::simple_consumer::found_offset::{FoundOffset, FoundOffsets};
 use crate::net::broker::simple_consumer::message_search::{MessageSearch, SearchedLogs};
 use crate::net::broker::simple_consumer::offset_lookup::{
     OffsetLookup, OffsetMap, Times, no_timestamps,
 };
 use crate::net::broker::simple_consumer::searched_log::SearchedLog;
 use crate::protocol::OffsetTime;
+use crate::sync::unix_millis;
 
 /// Factor by which the search for a preceding message grows after it has found only markers and gaps.
 const WIDENING: i64 = 16;
@@ -225,7 +226,7 @@ fn obstacle((of, log): (&TopicPartition, &SearchedLog)) -> Option<String> {
 
 /// Returns the partitions that were searched by timestamps. No message was written at a future time.
 fn exact_in_past(times: &Times, found: &FoundOffsets) -> Vec<TopicPartition> {
-    let now = now_millis();
+    let now = unix_millis();
     let past = times.iter().filter(|(of, time)| {
         matches!(time, OffsetTime::Timestamp(time) if *time < now)
             && found.get(of).is_some_and(|it| it.is_exact)
