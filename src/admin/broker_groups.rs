@@ -10,14 +10,12 @@ use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
 use crate::error::Error;
 use crate::net::{CallEnd, OffsetChannel};
 use crate::protocol::OffsetFetchRequest;
-use crate::protocol::group::consumer_group_describe::{
-    ConsumerGroupDescribeRequest, DescribedConsumerGroup,
-};
 use crate::protocol::group::consumer_protocol::{decode_assignment, decode_subscription};
-use crate::protocol::group::delete_groups::DeleteGroupsRequest;
-use crate::protocol::group::describe_groups::{DEAD, DescribeGroupsRequest, DescribedGroup};
-use crate::protocol::group::list_groups::{EMPTY, ListGroupsRequest, ListedGroup};
-use crate::protocol::group::offset_delete::OffsetDeleteRequest;
+use crate::protocol::group::{
+    ConsumerGroupDescribeRequest, DEAD, DeleteGroupsRequest, DescribeGroupsRequest,
+    DescribedConsumerGroup, DescribedGroup, EMPTY, ListGroupsRequest, ListedGroup,
+    OffsetDeleteRequest,
+};
 use crate::quoting::encode_name;
 
 /// The groups of all coordinators.
@@ -233,9 +231,9 @@ fn new_member(id: String, client_id: String, host: &str) -> GroupMember {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::group::consumer_group_describe::ConsumerGroupDescribeResponse;
-    use crate::protocol::group::describe_groups::DescribeGroupsResponse;
-    use crate::protocol::group::list_groups::ListGroupsResponse;
+    use crate::protocol::group::{
+        ConsumerGroupDescribeResponse, DescribeGroupsResponse, ListGroupsResponse,
+    };
     use crate::protocol::tests::recorded::frame;
     use crate::protocol::{Reader, Response};
 

@@ -7,7 +7,7 @@ use crate::admin::brokers::{Brokers, Topology};
 use crate::cluster::OFFSETS_TOPIC;
 use crate::error::Error;
 use crate::net::SimpleConsumer;
-use crate::protocol::group::list_groups::ListedGroup;
+use crate::protocol::group::ListedGroup;
 use crate::sync;
 
 /// The groups that the brokers list. An ACL can hide others.

@@ -5,13 +5,9 @@ use std::fmt;
 
 use crate::embedded::access_right::AccessRight;
 use crate::embedded::faults::Api;
-use crate::protocol::group::consumer_group_describe::ConsumerGroupDescribeRequest;
-use crate::protocol::group::delete_groups::DeleteGroupsRequest;
-use crate::protocol::group::describe_groups::DescribeGroupsRequest;
-use crate::protocol::group::list_groups::ListGroupsRequest;
-use crate::protocol::group::offset_delete::OffsetDeleteRequest;
 use crate::protocol::group::{
-    HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
+    ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, HeartbeatRequest,
+    JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, OffsetDeleteRequest, SyncGroupRequest,
 };
 use crate::protocol::init_producer_id::InitProducerIdRequest;
 #[cfg(feature = "security")]
@@ -236,6 +232,36 @@ const V1_1: Behaviour = Behaviour {
     ..V2_3
 };
 
+/// The requests that any version serves, ordered by API key.
+pub(crate) const SERVED: &[(i16, Api)] = &[
+    (ProduceRequest::KEY, Api::Produce),
+    (FetchRequest::KEY, Api::Fetch),
+    (ListOffsetsRequest::KEY, Api::ListOffsets),
+    (MetadataRequest::KEY, Api::Metadata),
+    (OffsetCommitRequest::KEY, Api::OffsetCommit),
+    (OffsetFetchRequest::KEY, Api::OffsetFetch),
+    (FindCoordinatorRequest::KEY, Api::FindCoordinator),
+    (JoinGroupRequest::KEY, Api::JoinGroup),
+    (HeartbeatRequest::KEY, Api::Heartbeat),
+    (LeaveGroupRequest::KEY, Api::LeaveGroup),
+    (SyncGroupRequest::KEY, Api::SyncGroup),
+    (DescribeGroupsRequest::KEY, Api::DescribeGroups),
+    (ListGroupsRequest::KEY, Api::ListGroups),
+    #[cfg(feature = "security")]
+    (SaslHandshakeRequest::KEY, Api::SaslHandshake),
+    (ApiVersionsRequest::KEY, Api::ApiVersions),
+    (InitProducerIdRequest::KEY, Api::InitProducerId),
+    (OffsetForLeaderEpochRequest::KEY, Api::OffsetForLeaderEpoch),
+    #[cfg(feature = "security")]
+    (SaslAuthenticateRequest::KEY, Api::SaslAuthenticate),
+    (DeleteGroupsRequest::KEY, Api::DeleteGroups),
+    (OffsetDeleteRequest::KEY, Api::OffsetDelete),
+    (
+        ConsumerGroupDescribeRequest::KEY,
+        Api::ConsumerGroupDescribe,
+    ),
+];
+
 impl BrokerVersion {
     /// Every version, oldest first. Later releases can add more.
     pub const VARIANTS: &[Self] = &[
@@ -316,35 +342,7 @@ impl Behaviour {
 
     /// Returns the supported requests, ordered by API key.
     pub(crate) fn supported(&self) -> Vec<ApiVersion> {
-        let apis = [
-            (ProduceRequest::KEY, Api::Produce),
-            (FetchRequest::KEY, Api::Fetch),
-            (ListOffsetsRequest::KEY, Api::ListOffsets),
-            (MetadataRequest::KEY, Api::Metadata),
-            (OffsetCommitRequest::KEY, Api::OffsetCommit),
-            (OffsetFetchRequest::KEY, Api::OffsetFetch),
-            (FindCoordinatorRequest::KEY, Api::FindCoordinator),
-            (JoinGroupRequest::KEY, Api::JoinGroup),
-            (HeartbeatRequest::KEY, Api::Heartbeat),
-            (LeaveGroupRequest::KEY, Api::LeaveGroup),
-            (SyncGroupRequest::KEY, Api::SyncGroup),
-            (DescribeGroupsRequest::KEY, Api::DescribeGroups),
-            (ListGroupsRequest::KEY, Api::ListGroups),
-            #[cfg(feature = "security")]
-            (SaslHandshakeRequest::KEY, Api::SaslHandshake),
-            (ApiVersionsRequest::KEY, Api::ApiVersions),
-            (InitProducerIdRequest::KEY, Api::InitProducerId),
-            (OffsetForLeaderEpochRequest::KEY, Api::OffsetForLeaderEpoch),
-            #[cfg(feature = "security")]
-            (SaslAuthenticateRequest::KEY, Api::SaslAuthenticate),
-            (DeleteGroupsRequest::KEY, Api::DeleteGroups),
-            (OffsetDeleteRequest::KEY, Api::OffsetDelete),
-            (
-                ConsumerGroupDescribeRequest::KEY,
-                Api::ConsumerGroupDescribe,
-            ),
-        ];
-        let supported = apis.into_iter().filter_map(|(api_key, api)| {
+        let supported = SERVED.iter().filter_map(|&(api_key, api)| {
             let (min_version, max_version) = match self.versions(api) {
                 Versions::None => return None,
                 Versions::AnyAs(highest) | Versions::UpTo(highest) => (0, highest),

@@ -1,7 +1,6 @@
 //! The ApiVersions request.
 
 use std::io::Read;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::error::ErrorCode;
@@ -9,7 +8,6 @@ use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
 use crate::protocol::field::{Field, fields};
 use crate::protocol::reader::Reader;
-use crate::protocol::request::{Request, Response};
 use crate::protocol::writer::Writer;
 
 /// Requests the API versions that a broker supports. Versions 0 to 2.
@@ -41,18 +39,6 @@ fields! {
         /// The highest version.
         pub max_version: i16,
     }
-}
-
-impl Request for ApiVersionsRequest {
-    const API: &'static str = "ApiVersions";
-    const IS_PROMPT: bool = true;
-    const KEY: i16 = 18;
-    const VERSIONS: RangeInclusive<i16> = 0..=2;
-    type Response = ApiVersionsResponse;
-}
-
-impl Response for ApiVersionsResponse {
-    type Request = ApiVersionsRequest;
 }
 
 impl Field for ApiVersionsRequest {

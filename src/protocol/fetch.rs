@@ -1,7 +1,6 @@
 //! The Fetch request.
 
 use std::io::Read;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
@@ -16,7 +15,7 @@ use crate::protocol::field::{Field, Item, fields, read_groups, write_groups};
 use crate::protocol::message_set::{AbortedTransaction, MessageSet};
 use crate::protocol::reader::Reader;
 use crate::protocol::replica::Replica;
-use crate::protocol::request::{Request, Response, begin_reading};
+use crate::protocol::request::begin_reading;
 use crate::protocol::writer::Writer;
 
 fields! {
@@ -148,17 +147,6 @@ impl FetchRequest {
         });
         self
     }
-}
-
-impl Request for FetchRequest {
-    const API: &'static str = "Fetch";
-    const KEY: i16 = 1;
-    const VERSIONS: RangeInclusive<i16> = 0..=11;
-    type Response = FetchResponse;
-}
-
-impl Response for FetchResponse {
-    type Request = FetchRequest;
 }
 
 /// Not a table, because the struct lacks `last_fetched_epoch`, which only followers set.

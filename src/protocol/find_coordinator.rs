@@ -1,7 +1,6 @@
 //! The FindCoordinator request.
 
 use std::io::Read;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::cluster::Broker;
@@ -10,7 +9,6 @@ use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
 use crate::protocol::field::{Field, fields};
 use crate::protocol::reader::Reader;
-use crate::protocol::request::{Request, Response};
 use crate::protocol::writer::Writer;
 
 /// Requests the coordinator of a group from any broker. Versions 0 to 2.
@@ -38,18 +36,6 @@ fields! {
         /// The coordinator. `None` if its port is invalid, as after an error.
         pub coordinator: Option<Broker>,
     }
-}
-
-impl Request for FindCoordinatorRequest {
-    const API: &'static str = "FindCoordinator";
-    const IS_PROMPT: bool = true;
-    const KEY: i16 = 10;
-    const VERSIONS: RangeInclusive<i16> = 0..=2;
-    type Response = FindCoordinatorResponse;
-}
-
-impl Response for FindCoordinatorResponse {
-    type Request = FindCoordinatorRequest;
 }
 
 impl Field for FindCoordinatorRequest {

@@ -1,7 +1,6 @@
 //! Fetch in all versions, including those whose topic ids the public types cannot hold.
 
 use std::io::Read;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use crate::protocol::decode_error::DecodeError;
@@ -10,7 +9,7 @@ use crate::protocol::fetch::{FetchRequest, FetchResponse};
 use crate::protocol::fetch_stream::{FetchResponseHeader, FetchSink, read_fields};
 use crate::protocol::field::Field;
 use crate::protocol::reader::Reader;
-use crate::protocol::request::{Request, Response, begin_reading};
+use crate::protocol::request::begin_reading;
 use crate::protocol::topic_table::TopicTable;
 use crate::protocol::writer::Writer;
 
@@ -36,18 +35,6 @@ impl<T> FullFetch<T> {
     fn table_in(&self, version: i16) -> Option<Arc<TopicTable>> {
         (version >= FETCH_BY_ID).then(|| Arc::clone(&self.topics))
     }
-}
-
-impl Request for FullFetchRequest {
-    const API: &'static str = FetchRequest::API;
-    const KEY: i16 = FetchRequest::KEY;
-    const VERSIONS: RangeInclusive<i16> = 0..=FETCH_BY_ID;
-    const FIRST_FLEXIBLE: i16 = 12;
-    type Response = FullFetchResponse;
-}
-
-impl Response for FullFetchResponse {
-    type Request = FullFetchRequest;
 }
 
 impl<T: Field + Default> Field for FullFetch<T> {

@@ -1,11 +1,9 @@
 //! The InitProducerId request, which only embedded brokers use.
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::error::ErrorCode;
 use crate::protocol::field::fields;
-use crate::protocol::request::{Request, Response};
 
 fields! {
     /// Requests the id that an idempotent producer writes into its batches (KIP-98).
@@ -22,15 +20,4 @@ fields! {
         pub(crate) producer_id: Option<i64>,
         pub(crate) producer_epoch: i16,
     }
-}
-
-impl Request for InitProducerIdRequest {
-    const API: &'static str = "InitProducerId";
-    const KEY: i16 = 22;
-    const VERSIONS: RangeInclusive<i16> = 0..=1;
-    type Response = InitProducerIdResponse;
-}
-
-impl Response for InitProducerIdResponse {
-    type Request = InitProducerIdRequest;
 }

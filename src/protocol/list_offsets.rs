@@ -12,7 +12,7 @@ use crate::protocol::encode_error::EncodeError;
 use crate::protocol::field::{Field, Item, fields, numbers, read_groups, write_groups};
 use crate::protocol::reader::Reader;
 use crate::protocol::replica::Replica;
-use crate::protocol::request::{Request, Response};
+use crate::protocol::request::Request;
 use crate::protocol::writer::Writer;
 
 fields! {
@@ -108,19 +108,6 @@ impl ListOffsetsRequest {
         });
         self
     }
-}
-
-impl Request for ListOffsetsRequest {
-    const API: &'static str = "ListOffsets";
-    const IS_PROMPT: bool = true;
-    const KEY: i16 = 2;
-    const VERSIONS: RangeInclusive<i16> = 0..=8;
-    const FIRST_FLEXIBLE: i16 = 6;
-    type Response = ListOffsetsResponse;
-}
-
-impl Response for ListOffsetsResponse {
-    type Request = ListOffsetsRequest;
 }
 
 /// Version 0 has an array of offsets. Later versions have one offset with its timestamp, or -1.

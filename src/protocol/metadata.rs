@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::io::Read;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +13,7 @@ use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
 use crate::protocol::field::{Field, fields};
 use crate::protocol::reader::Reader;
-use crate::protocol::request::{Request, Response};
+use crate::protocol::request::Request;
 use crate::protocol::writer::Writer;
 
 /// Requests the metadata of topics and brokers. Versions 0 to 5.
@@ -122,31 +121,6 @@ fields! {
         isr: Vec<i32>,
         offline_replicas: Vec<i32> where version >= 5,
     }
-}
-
-impl Request for FullMetadataRequest {
-    const API: &'static str = MetadataRequest::API;
-    const IS_PROMPT: bool = true;
-    const KEY: i16 = MetadataRequest::KEY;
-    const VERSIONS: RangeInclusive<i16> = 0..=FIRST_WITH_TOPIC_IDS;
-    const FIRST_FLEXIBLE: i16 = 9;
-    type Response = FullMetadata;
-}
-
-impl Response for FullMetadata {
-    type Request = FullMetadataRequest;
-}
-
-impl Request for MetadataRequest {
-    const API: &'static str = "Metadata";
-    const IS_PROMPT: bool = true;
-    const KEY: i16 = 3;
-    const VERSIONS: RangeInclusive<i16> = 0..=5;
-    type Response = MetadataResponse;
-}
-
-impl Response for MetadataResponse {
-    type Request = MetadataRequest;
 }
 
 /// In version 0, an empty list requests all topics.

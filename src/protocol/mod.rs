@@ -37,6 +37,7 @@
 //     |
 //  MessageSet ----> EntryCursor ----> messages, decompressed and checked
 //
+// - `apis`: the table of APIs, with their keys and versions
 // - `field`: the table of fields, from which encoding and decoding follow
 // - `request`: what all requests and responses have in common, and their frames
 // - `known_range`: a part of a buffer whose range does not depend on a peer
@@ -60,6 +61,7 @@ mod reader;
 mod topic_table;
 mod writer;
 
+mod apis;
 mod field;
 mod request;
 
@@ -109,24 +111,22 @@ pub(crate) use fetch_stream::{
     ArrivingSet, FIRST_WITH_ONE_MESSAGE, FetchResponseHeader, FetchSink,
 };
 pub use find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-#[cfg(any(test, feature = "embedded"))]
-pub(crate) use full_fetch::FullFetchResponse;
-pub(crate) use full_fetch::{FETCH_BY_ID, FullFetchRequest, read_fetch_response};
+pub(crate) use full_fetch::{
+    FETCH_BY_ID, FullFetchRequest, FullFetchResponse, read_fetch_response,
+};
 pub use list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, OffsetTime, PartitionOffsets,
 };
 pub(crate) use metadata::{FIRST_WITH_TOPIC_IDS, FullMetadata, FullMetadataRequest};
 pub use metadata::{MetadataRequest, MetadataResponse, PartitionMetadata, TopicMetadata};
-#[cfg(any(test, feature = "embedded"))]
-pub(crate) use offset_commit::FullCommitResponse;
 pub use offset_commit::{
     CommittedOffset, OffsetCommitPartition, OffsetCommitRequest, OffsetCommitResponse,
 };
-pub(crate) use offset_commit::{FullCommitPartition, FullCommitRequest};
-pub(crate) use offset_fetch::FullOffsetFetchRequest;
-pub use offset_fetch::{FetchedOffset, OffsetFetchRequest, OffsetFetchResponse};
+pub(crate) use offset_commit::{FullCommitPartition, FullCommitRequest, FullCommitResponse};
 #[cfg(any(test, feature = "embedded"))]
-pub(crate) use offset_fetch::{FullFetchedOffset, FullOffsetFetchResponse};
+pub(crate) use offset_fetch::FullFetchedOffset;
+pub use offset_fetch::{FetchedOffset, OffsetFetchRequest, OffsetFetchResponse};
+pub(crate) use offset_fetch::{FullOffsetFetchRequest, FullOffsetFetchResponse};
 pub(crate) use offset_for_leader_epoch::{
     EpochEndOffset, EpochOfPartition, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
 };

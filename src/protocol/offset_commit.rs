@@ -1,7 +1,6 @@
 //! The OffsetCommit request.
 
 use std::io::Read;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::error::ErrorCode;
@@ -9,7 +8,6 @@ use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
 use crate::protocol::field::{Field, fields};
 use crate::protocol::reader::Reader;
-use crate::protocol::request::{Request, Response};
 use crate::protocol::writer::Writer;
 
 fields! {
@@ -58,17 +56,6 @@ fields! {
     }
 }
 
-impl Request for OffsetCommitRequest {
-    const API: &'static str = "OffsetCommit";
-    const KEY: i16 = 8;
-    const VERSIONS: RangeInclusive<i16> = 0..=3;
-    type Response = OffsetCommitResponse;
-}
-
-impl Response for OffsetCommitResponse {
-    type Request = OffsetCommitRequest;
-}
-
 fields! {
     /// An [`OffsetCommitRequest`] in versions 0 to 6, with the field that the public types cannot get.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -94,17 +81,6 @@ fields! {
         pub(crate) throttle_time: Option<Duration> where version >= 3,
         pub(crate) partitions: Vec<CommittedOffset>,
     }
-}
-
-impl Request for FullCommitRequest {
-    const API: &'static str = OffsetCommitRequest::API;
-    const KEY: i16 = OffsetCommitRequest::KEY;
-    const VERSIONS: RangeInclusive<i16> = 0..=6;
-    type Response = FullCommitResponse;
-}
-
-impl Response for FullCommitResponse {
-    type Request = FullCommitRequest;
 }
 
 /// How long to keep offsets, in milliseconds. Version 5 has removed it (KIP-211).

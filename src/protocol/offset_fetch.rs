@@ -1,7 +1,6 @@
 //! The OffsetFetch request.
 
 use std::io::Read;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
@@ -10,7 +9,7 @@ use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
 use crate::protocol::field::{Field, Item, fields};
 use crate::protocol::reader::Reader;
-use crate::protocol::request::{Request, Response};
+use crate::protocol::request::Request;
 use crate::protocol::writer::Writer;
 
 /// Requests offsets of a group. Version 0 reads them from ZooKeeper, versions 1 to 3 from Kafka.
@@ -48,18 +47,6 @@ fields! {
         /// The error of the partition.
         pub error: Option<ErrorCode>,
     }
-}
-
-impl Request for OffsetFetchRequest {
-    const API: &'static str = "OffsetFetch";
-    const IS_PROMPT: bool = true;
-    const KEY: i16 = 9;
-    const VERSIONS: RangeInclusive<i16> = 0..=3;
-    type Response = OffsetFetchResponse;
-}
-
-impl Response for OffsetFetchResponse {
-    type Request = OffsetFetchRequest;
 }
 
 impl Field for OffsetFetchRequest {
@@ -114,19 +101,6 @@ fields! {
         pub(crate) metadata: Option<String>,
         pub(crate) error: Option<ErrorCode>,
     }
-}
-
-impl Request for FullOffsetFetchRequest {
-    const API: &'static str = OffsetFetchRequest::API;
-    const IS_PROMPT: bool = true;
-    const KEY: i16 = OffsetFetchRequest::KEY;
-    const VERSIONS: RangeInclusive<i16> = 0..=7;
-    const FIRST_FLEXIBLE: i16 = 6;
-    type Response = FullOffsetFetchResponse;
-}
-
-impl Response for FullOffsetFetchResponse {
-    type Request = FullOffsetFetchRequest;
 }
 
 impl Field for FullOffsetFetchRequest {

@@ -1,7 +1,6 @@
 //! The OffsetForLeaderEpoch request (KIP-101, KIP-279, KIP-320).
 
 use std::io::Read;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
@@ -11,7 +10,6 @@ use crate::protocol::encode_error::EncodeError;
 use crate::protocol::field::{Field, Item, fields};
 use crate::protocol::reader::Reader;
 use crate::protocol::replica::Replica;
-use crate::protocol::request::{Request, Response};
 use crate::protocol::writer::Writer;
 
 fields! {
@@ -50,18 +48,6 @@ pub(crate) struct EpochEndOffset {
     pub(crate) leader_epoch: Option<i32>,
     /// The offset after the last message of that epoch. `None` if unknown.
     pub(crate) end_offset: Option<i64>,
-}
-
-impl Request for OffsetForLeaderEpochRequest {
-    const API: &'static str = "OffsetForLeaderEpoch";
-    const IS_PROMPT: bool = true;
-    const KEY: i16 = 23;
-    const VERSIONS: RangeInclusive<i16> = 0..=3;
-    type Response = OffsetForLeaderEpochResponse;
-}
-
-impl Response for OffsetForLeaderEpochResponse {
-    type Request = OffsetForLeaderEpochRequest;
 }
 
 /// Unlike in other responses, the error code comes before the partition.

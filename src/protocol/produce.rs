@@ -1,7 +1,6 @@
 //! The Produce request.
 
 use std::io::Read;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
@@ -11,7 +10,6 @@ use crate::protocol::encode_error::EncodeError;
 use crate::protocol::field::{Field, Item, fields, numbers, read_groups, write_groups};
 use crate::protocol::message_set::MessageSet;
 use crate::protocol::reader::Reader;
-use crate::protocol::request::{Request, Response};
 use crate::protocol::writer::Writer;
 
 fields! {
@@ -124,19 +122,11 @@ numbers! {
     RequiredAcks as i16: RequiredAcks::to_wire, RequiredAcks::from_wire;
 }
 
-impl Request for ProduceRequest {
-    const API: &'static str = "Produce";
-    const KEY: i16 = 0;
-    const VERSIONS: RangeInclusive<i16> = 0..=7;
-    type Response = ProduceResponse;
-
-    fn has_response(&self) -> bool {
+impl ProduceRequest {
+    /// Whether the broker sends a response.
+    pub(crate) fn has_response(&self) -> bool {
         self.acks != RequiredAcks::None
     }
-}
-
-impl Response for ProduceResponse {
-    type Request = ProduceRequest;
 }
 
 impl RequiredAcks {

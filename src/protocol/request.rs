@@ -28,11 +28,6 @@ pub(crate) trait Request: Field + 'static {
     /// The response to this request.
     type Response: Response;
 
-    /// Whether the broker sends a response.
-    fn has_response(&self) -> bool {
-        true
-    }
-
     /// Reads a body in the layout of `version`.
     #[cfg(any(test, feature = "embedded"))]
     fn decode<R: Read>(version: i16, body: &mut Reader<R>) -> Result<Self, DecodeError> {

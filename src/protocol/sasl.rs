@@ -1,12 +1,9 @@
 //! The SaslHandshake and SaslAuthenticate requests. Types with tokens do not implement `Debug`.
 
-use std::ops::RangeInclusive;
-
 use bytes::Bytes;
 
 use crate::error::ErrorCode;
 use crate::protocol::field::fields;
-use crate::protocol::request::{Request, Response};
 
 /// The largest frame before a login is complete.
 pub(crate) const MAX_LOGIN_FRAME: usize = 64 * 1024;
@@ -34,28 +31,6 @@ fields! {
         /// 0 means no limit (KIP-368).
         pub(crate) session_lifetime_ms: i64 where version >= 1,
     }
-}
-
-impl Request for SaslHandshakeRequest {
-    const API: &'static str = "SaslHandshake";
-    const KEY: i16 = 17;
-    const VERSIONS: RangeInclusive<i16> = 0..=1;
-    type Response = SaslHandshakeResponse;
-}
-
-impl Response for SaslHandshakeResponse {
-    type Request = SaslHandshakeRequest;
-}
-
-impl Request for SaslAuthenticateRequest {
-    const API: &'static str = "SaslAuthenticate";
-    const KEY: i16 = 36;
-    const VERSIONS: RangeInclusive<i16> = 0..=1;
-    type Response = SaslAuthenticateResponse;
-}
-
-impl Response for SaslAuthenticateResponse {
-    type Request = SaslAuthenticateRequest;
 }
 
 /// Encodes a token as a frame without a header.

@@ -16,8 +16,7 @@ use crate::net::broker::fetch_session::{FetchSession, RequestedSizes};
 use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::silence_timer::SilenceTimer;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
-use crate::protocol::group::describe_groups::DescribeGroupsRequest;
-use crate::protocol::group::list_groups::{ListGroupsRequest, ListedGroup};
+use crate::protocol::group::{DescribeGroupsRequest, ListGroupsRequest, ListedGroup};
 use crate::protocol::{
     ArrivingSet, FETCH_BY_ID, FIRST_WITH_ONE_MESSAGE, FIRST_WITH_TOPIC_IDS, FetchRequest,
     FetchResponse, FetchResponseHeader, FetchSink, FindCoordinatorRequest, FindCoordinatorResponse,

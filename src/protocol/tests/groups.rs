@@ -4,10 +4,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
-use crate::protocol::group::consumer_group_describe::ConsumerGroupDescribeRequest;
 use crate::protocol::group::consumer_protocol::*;
-use crate::protocol::group::describe_groups::DescribeGroupsRequest;
-use crate::protocol::group::list_groups::ListGroupsRequest;
 use crate::protocol::group::*;
 use crate::protocol::tests::recorded;
 use crate::protocol::tests::recorded::from_hex;

@@ -5,11 +5,9 @@ use proptest::prelude::any;
 use proptest::{prop_assert, prop_assert_eq, proptest};
 
 use crate::cluster::TopicPartition;
-use crate::protocol::group::consumer_group_describe::ConsumerGroupDescribeRequest;
-use crate::protocol::group::describe_groups::DescribeGroupsRequest;
-use crate::protocol::group::list_groups::ListGroupsRequest;
 use crate::protocol::group::{
-    HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest,
+    LeaveGroupRequest, ListGroupsRequest, SyncGroupRequest,
 };
 use crate::protocol::message_set::OuterEntries;
 use crate::protocol::tests::recorded;

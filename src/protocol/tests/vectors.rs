@@ -1,5 +1,7 @@
 //! Compares every recorded frame with its index, and with its bytes after encoding it again.
 
+use std::any::Any;
+
 use serde_json::{Value, json};
 
 use crate::protocol::tests::indexed_request::Indexed;
@@ -162,8 +164,13 @@ pub(super) fn check_request<Q: Indexed>(
     assert_eq!(header.api_key, Q::KEY);
     let request = Q::decode(version, &mut body).unwrap_or_else(|error| panic!("{name}: {error}"));
     assert_eq!(body.remaining(), 0, "{name}");
-    let is_silent = Q::KEY == ProduceRequest::KEY && vector.entry["outcome"] != "response";
-    assert_eq!(request.has_response(), !is_silent, "{name}");
+    if let Some(produce) = (&request as &dyn Any).downcast_ref::<ProduceRequest>() {
+        assert_eq!(
+            produce.has_response(),
+            vector.entry["outcome"] == "response",
+            "{name}"
+        );
+    }
     let encode = |request: &Q| {
         let client_id = header.client_id.as_deref();
         let buffer = vec![1; 3];

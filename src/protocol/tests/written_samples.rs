@@ -1,10 +1,9 @@
 //! Samples for mutation tests of the decoders that have no recorded frames.
 
 use crate::protocol::group::consumer_protocol::{decode_assignment, decode_subscription};
-use crate::protocol::group::delete_groups::DeleteGroupsResponse;
-use crate::protocol::group::describe_groups::DescribeGroupsResponse;
-use crate::protocol::group::list_groups::ListGroupsResponse;
-use crate::protocol::group::offset_delete::OffsetDeleteResponse;
+use crate::protocol::group::{
+    DeleteGroupsResponse, DescribeGroupsResponse, ListGroupsResponse, OffsetDeleteResponse,
+};
 #[cfg(feature = "security")]
 use crate::protocol::sasl::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use crate::protocol::tests::recorded::from_hex;

@@ -15,8 +15,10 @@ use crate::embedded::broker::control::group_age::GroupActivity;
 use crate::error::ErrorCode;
 use crate::protocol::FullCommitRequest;
 use crate::protocol::group::consumer_protocol::decode_subscription;
-use crate::protocol::group::describe_groups::{DescribedGroup, DescribedMember};
-use crate::protocol::group::{JoinGroupRequest, JoinGroupResponse, JoinedMember, SyncGroupRequest};
+use crate::protocol::group::{
+    DescribedGroup, DescribedMember, JoinGroupRequest, JoinGroupResponse, JoinedMember,
+    SyncGroupRequest,
+};
 
 /// The members of a group and their generation.
 #[derive(Clone, Debug)]

@@ -6,20 +6,13 @@ use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
 use crate::protocol::CommittedOffset;
-use crate::protocol::group::consumer_group_describe::{
-    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedConsumerGroup,
-};
 use crate::protocol::group::consumer_protocol::decode_subscription;
-use crate::protocol::group::delete_groups::{
-    DeleteGroupsRequest, DeleteGroupsResponse, DeletedGroup,
+use crate::protocol::group::{
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DEAD, DeleteGroupsRequest,
+    DeleteGroupsResponse, DeletedGroup, DescribeGroupsRequest, DescribeGroupsResponse,
+    DescribedConsumerGroup, DescribedGroup, EMPTY, ListGroupsRequest, ListGroupsResponse,
+    ListedGroup, OffsetDeleteRequest, OffsetDeleteResponse,
 };
-use crate::protocol::group::describe_groups::{
-    DEAD, DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
-};
-use crate::protocol::group::list_groups::{
-    EMPTY, ListGroupsRequest, ListGroupsResponse, ListedGroup,
-};
-use crate::protocol::group::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
 
 impl RequestHandler {
     pub(crate) fn list_groups(

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::protocol::{
-    FullFetchRequest, FullFetchResponse, MessageSet, ProduceRequest, ProduceResponse, Request,
+    FullFetchRequest, FullFetchResponse, MessageSet, ProduceRequest, ProduceResponse,
 };
 
 /// The longest time that a response can contain.
@@ -18,7 +18,7 @@ impl RequestHandler {
     ) -> FullFetchResponse {
         let mut response = self.fetch(&request.basic, context);
         let sets = response.partitions.iter().map(|it| &it.message_set);
-        response.throttle_time = self.throttle(sets, request, context);
+        response.throttle_time = self.throttle(sets, true, context);
         FullFetchResponse {
             basic: response,
             ..FullFetchResponse::default()
@@ -32,7 +32,7 @@ impl RequestHandler {
     ) -> ProduceResponse {
         let mut response = self.produce(request, context);
         let sets = request.partitions.iter().map(|it| &it.message_set);
-        response.throttle_time = self.throttle(sets, request, context);
+        response.throttle_time = self.throttle(sets, request.has_response(), context);
         response
     }
 
@@ -40,13 +40,13 @@ impl RequestHandler {
     fn throttle<'a>(
         &self,
         sets: impl Iterator<Item = &'a MessageSet>,
-        request: &impl Request,
+        has_response: bool,
         context: &RequestContext<'_>,
     ) -> Option<Duration> {
         let rate = self.faults.quota()?;
         let bytes = u64::try_from(sets.map(MessageSet::len).sum::<usize>()).unwrap_or(u64::MAX);
         let time = (Duration::from_secs(bytes) / rate.get()).min(LONGEST);
-        if self.behaviour().mutes_over_quota && request.has_response() {
+        if self.behaviour().mutes_over_quota && has_response {
             context.muted.set(time);
         } else {
             context.stop.pause(time);

@@ -16,24 +16,14 @@ use crate::embedded::broker::requests::api_name::api_name;
 use crate::embedded::broker::requests::fetch_sessions::FetchSessions;
 use crate::embedded::broker::requests::loaded_offsets::LoadedOffsets;
 use crate::embedded::broker::requests::producer_ids::init_producer_id;
-use crate::embedded::broker_version::{Behaviour, Unreadable};
+use crate::embedded::broker_version::{Behaviour, SERVED, Unreadable};
 use crate::embedded::faults::{Api, BrokerFaults, ResponseFault};
 use crate::error::ErrorCode;
-use crate::protocol::group::consumer_group_describe::ConsumerGroupDescribeRequest;
-use crate::protocol::group::delete_groups::DeleteGroupsRequest;
-use crate::protocol::group::describe_groups::DescribeGroupsRequest;
-use crate::protocol::group::list_groups::ListGroupsRequest;
-use crate::protocol::group::offset_delete::OffsetDeleteRequest;
-use crate::protocol::group::{
-    HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
-};
-use crate::protocol::init_producer_id::InitProducerIdRequest;
 #[cfg(feature = "security")]
 use crate::protocol::sasl::{SaslHandshakeRequest, SaslHandshakeResponse};
 use crate::protocol::{
-    ApiVersionsRequest, ApiVersionsResponse, DecodeError, FetchRequest, FindCoordinatorRequest,
-    ListOffsetsRequest, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
-    OffsetForLeaderEpochRequest, ProduceRequest, Reader, Request, RequestHeader, response_frame,
+    ApiVersionsRequest, ApiVersionsResponse, DecodeError, ProduceRequest, Reader, Request,
+    RequestHeader, response_frame,
 };
 use crate::thread::StopSignal;
 
@@ -121,51 +111,34 @@ impl RequestHandler {
             Ok(header) => header,
             Err(error) => return self.reject(&error),
         };
+        let reject = || self.reject_unsupported(&api_name(header.api_key), &header);
+        let Some(&(_, api)) = SERVED.iter().find(|(key, _)| *key == header.api_key) else {
+            return reject();
+        };
         let request = (&header, body, stop);
-        match header.api_key {
+        match api {
+            Api::Produce => self.handle_produce(request),
+            Api::Fetch => self.respond(api, request, Self::fetch_within_quota),
+            Api::ListOffsets => self.respond(api, request, Self::list_offsets),
+            Api::Metadata => self.respond(api, request, Self::metadata),
+            Api::OffsetCommit => self.respond(api, request, Self::offset_commit),
+            Api::OffsetFetch => self.respond(api, request, Self::offset_fetch),
+            Api::FindCoordinator => self.respond(api, request, Self::find_coordinator),
+            Api::JoinGroup => self.respond(api, request, Self::join_group),
+            Api::SyncGroup => self.respond(api, request, Self::sync_group),
+            Api::Heartbeat => self.respond(api, request, Self::heartbeat),
+            Api::LeaveGroup => self.respond(api, request, Self::leave_group),
+            Api::ListGroups => self.respond(api, request, Self::list_groups),
+            Api::DescribeGroups => self.respond(api, request, Self::describe_groups),
+            Api::ConsumerGroupDescribe => self.respond(api, request, Self::consumer_group_describe),
+            Api::DeleteGroups => self.respond(api, request, Self::delete_groups),
+            Api::OffsetDelete => self.respond(api, request, Self::offset_delete),
+            Api::InitProducerId => self.respond(api, request, init_producer_id),
+            Api::ApiVersions => self.handle_api_versions(request),
+            Api::OffsetForLeaderEpoch => self.respond(api, request, Self::offset_for_leader_epoch),
             #[cfg(feature = "security")]
-            SaslHandshakeRequest::KEY => {
-                self.respond(Api::SaslHandshake, request, reject_handshake)
-            }
-            ProduceRequest::KEY => self.handle_produce(request),
-            FetchRequest::KEY => self.respond(Api::Fetch, request, Self::fetch_within_quota),
-            ListOffsetsRequest::KEY => self.respond(Api::ListOffsets, request, Self::list_offsets),
-            MetadataRequest::KEY => self.respond(Api::Metadata, request, Self::metadata),
-            OffsetCommitRequest::KEY => {
-                self.respond(Api::OffsetCommit, request, Self::offset_commit)
-            }
-            OffsetFetchRequest::KEY => self.respond(Api::OffsetFetch, request, Self::offset_fetch),
-            FindCoordinatorRequest::KEY => {
-                self.respond(Api::FindCoordinator, request, Self::find_coordinator)
-            }
-            JoinGroupRequest::KEY => self.respond(Api::JoinGroup, request, Self::join_group),
-            SyncGroupRequest::KEY => self.respond(Api::SyncGroup, request, Self::sync_group),
-            HeartbeatRequest::KEY => self.respond(Api::Heartbeat, request, Self::heartbeat),
-            LeaveGroupRequest::KEY => self.respond(Api::LeaveGroup, request, Self::leave_group),
-            ListGroupsRequest::KEY => self.respond(Api::ListGroups, request, Self::list_groups),
-            DescribeGroupsRequest::KEY => {
-                self.respond(Api::DescribeGroups, request, Self::describe_groups)
-            }
-            ConsumerGroupDescribeRequest::KEY => self.respond(
-                Api::ConsumerGroupDescribe,
-                request,
-                Self::consumer_group_describe,
-            ),
-            DeleteGroupsRequest::KEY => {
-                self.respond(Api::DeleteGroups, request, Self::delete_groups)
-            }
-            OffsetDeleteRequest::KEY => {
-                self.respond(Api::OffsetDelete, request, Self::offset_delete)
-            }
-            InitProducerIdRequest::KEY => {
-                self.respond(Api::InitProducerId, request, init_producer_id)
-            }
-            ApiVersionsRequest::KEY => self.handle_api_versions(request),
-            OffsetForLeaderEpochRequest::KEY => {
-                let execute = Self::offset_for_leader_epoch;
-                self.respond(Api::OffsetForLeaderEpoch, request, execute)
-            }
-            unknown => self.reject_unsupported(&api_name(unknown), &header),
+            Api::SaslHandshake => self.respond(api, request, reject_handshake),
+            _ => reject(),
         }
     }
 
