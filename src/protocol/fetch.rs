@@ -11,7 +11,7 @@ use crate::protocol::encode_error::EncodeError;
 use crate::protocol::fetch_metadata::FetchMetadata;
 use crate::protocol::fetch_stream;
 use crate::protocol::fetch_stream::{ArrivingSet, FetchResponseHeader, FetchSink};
-use crate::protocol::field::{Field, Item, fields, read_groups, write_groups};
+use crate::protocol::field::{Field, fields};
 use crate::protocol::message_set::{AbortedTransaction, MessageSet};
 use crate::protocol::reader::Reader;
 use crate::protocol::replica::Replica;
@@ -54,40 +54,39 @@ fields! {
         /// The messages, of which the last may be cut. Can be empty before the end of the log.
         pub message_set: MessageSet,
     }
-}
 
-/// One partition of a [`FetchRequest`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FetchPartition {
-    /// The partition.
-    pub topic_partition: TopicPartition,
-    /// The expected epoch of the leader (KIP-320). `None` accepts any. From version 9 on.
-    pub current_leader_epoch: Option<i32>,
-    /// The first offset to fetch. The response may begin before it.
-    pub fetch_offset: i64,
-    /// The start of a follower's own log. `None` for consumers. From version 5 on.
-    pub log_start_offset: Option<i64>,
-    /// The maximum size of the message set. Up to version 2, the broker cuts the last message there.
-    pub max_bytes: i32,
-}
+    /// One partition of a [`FetchRequest`].
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct FetchPartition of TopicPartition {
+        /// The expected epoch of the leader (KIP-320). `None` accepts any. From version 9 on.
+        pub current_leader_epoch: Option<i32> where version >= 9,
+        /// The first offset to fetch. The response may begin before it.
+        pub fetch_offset: i64,
+        @unused last_fetched_epoch: Option<i32> where version >= 12,
+        /// The start of a follower's own log. `None` for consumers. From version 5 on.
+        pub log_start_offset: Option<i64> where version >= 5,
+        /// The maximum size of the message set. Up to version 2, the broker cuts the last message there.
+        pub max_bytes: i32,
+    }
 
-/// The state of a partition in a Fetch response. Fields that the version lacks are `None`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PartitionHeader {
-    /// The error of the partition.
-    pub error: Option<ErrorCode>,
-    /// The offset after the last message that consumers can read. `None` after an error.
-    pub high_watermark: Option<i64>,
-    /// The offset of the first open transaction, or the high watermark if there is none. From version 4 on.
-    pub last_stable_offset: Option<i64>,
-    /// The first offset in the log. From version 5 on.
-    pub log_start_offset: Option<i64>,
-    /// The aborted transactions among the messages. Only with [`ReadCommitted`], from version 4 on.
-    ///
-    /// [`ReadCommitted`]: crate::protocol::IsolationLevel::ReadCommitted
-    pub aborted_transactions: Option<Vec<AbortedTransaction>>,
-    /// The id of a follower to fetch from instead (KIP-392). From version 11 on.
-    pub preferred_read_replica: Option<i32>,
+    /// The state of a partition in a Fetch response. Fields that the version lacks are `None`.
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub struct PartitionHeader in FetchedPartition {
+        /// The error of the partition.
+        pub error: Option<ErrorCode>,
+        /// The offset after the last message that consumers can read. `None` after an error.
+        pub high_watermark: Option<i64>,
+        /// The offset of the first open transaction, or the high watermark if there is none. From version 4 on.
+        pub last_stable_offset: Option<i64> where version >= 4,
+        /// The first offset in the log. From version 5 on.
+        pub log_start_offset: Option<i64> where version >= 5,
+        /// The aborted transactions among the messages. Only with [`ReadCommitted`], from version 4 on.
+        ///
+        /// [`ReadCommitted`]: crate::protocol::IsolationLevel::ReadCommitted
+        pub aborted_transactions: Option<Vec<AbortedTransaction>> where version >= 4,
+        /// The id of a follower to fetch from instead (KIP-392). From version 11 on.
+        pub preferred_read_replica: Option<i32> where version >= 11,
+    }
 }
 
 impl PartitionHeader {
@@ -146,66 +145,6 @@ impl FetchRequest {
             max_bytes,
         });
         self
-    }
-}
-
-/// Not a table, because the struct lacks `last_fetched_epoch`, which only followers set.
-impl Item for FetchPartition {
-    fn write_all(items: &[Self], _: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
-        let write = |item: &Self, body: &mut Writer| {
-            fields!(@write body, item.current_leader_epoch, current_leader_epoch >= 9);
-            fields!(@write body, item.fetch_offset, fetch_offset);
-            fields!(@write body, None::<i32>, last_fetched_epoch >= 12);
-            fields!(@write body, item.log_start_offset, log_start_offset >= 5);
-            fields!(@write body, item.max_bytes, max_bytes);
-            body.tags();
-            Ok(())
-        };
-        write_groups(items, |it| &it.topic_partition, body, write)
-    }
-
-    fn read_all<R: Read>(
-        _: &'static str,
-        body: &mut Reader<R>,
-    ) -> Result<Option<Vec<Self>>, DecodeError> {
-        read_groups(body, |topic_partition, body| {
-            let current_leader_epoch = fields!(@read body, current_leader_epoch >= 9);
-            let fetch_offset = fields!(@read body, fetch_offset);
-            let _: i32 = fields!(@read body, last_fetched_epoch >= 12);
-            let item = Self {
-                topic_partition,
-                current_leader_epoch,
-                fetch_offset,
-                log_start_offset: fields!(@read body, log_start_offset >= 5),
-                max_bytes: fields!(@read body, max_bytes),
-            };
-            body.tags()?;
-            Ok(item)
-        })
-    }
-}
-
-/// Not a table, because the tagged fields follow only after the message set.
-impl Field for PartitionHeader {
-    fn write(&self, _: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
-        fields!(@write body, self.error, error);
-        fields!(@write body, self.high_watermark, high_watermark);
-        fields!(@write body, self.last_stable_offset, last_stable_offset >= 4);
-        fields!(@write body, self.log_start_offset, log_start_offset >= 5);
-        fields!(@write body, self.aborted_transactions, aborted_transactions >= 4);
-        fields!(@write body, self.preferred_read_replica, preferred_read_replica >= 11);
-        Ok(())
-    }
-
-    fn read<R: Read>(_: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            error: fields!(@read body, error),
-            high_watermark: fields!(@read body, high_watermark),
-            last_stable_offset: fields!(@read body, last_stable_offset >= 4),
-            log_start_offset: fields!(@read body, log_start_offset >= 5),
-            aborted_transactions: fields!(@read body, aborted_transactions >= 4),
-            preferred_read_replica: fields!(@read body, preferred_read_replica >= 11),
-        })
     }
 }
 

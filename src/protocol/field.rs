@@ -3,16 +3,17 @@
 //! ```text
 //! fields! {
 //!     struct Name {
-//!         field: Type where version >= 4 else default,
+//!         field: Type where version >= 2 and < 5 else default,
 //!     }
 //! }
 //! ```
 //!
 //! The table lists the fields in wire order. A field that a version lacks has its default, and is not written.
 //! `struct Name of TopicPartition` describes one partition. Requests and responses group them by topic.
+//! There, `@unused` marks a field that only the wire has.
 //!
 //! In the flexible versions of a request, each struct of a table ends with tagged fields. A hand-written [`Field`] or
-//! [`Item`] must call `tags` itself, and a struct whose fields are part of its parent must not.
+//! [`Item`] must call `tags` itself. The fields of `struct Name in Parent` are part of the parent, and have no such end.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -34,10 +35,10 @@ macro_rules! fields {
 
     (
         $(#[$about:meta])*
-        $vis:vis struct $name:ident {$(
+        $vis:vis struct $name:ident $(in $parent:ident)? {$(
             $(#[$field_about:meta])*
             $field_vis:vis $field:ident: $type:ty
-                $(where version $relation:tt $bound:literal $(else $default:expr)?)?,
+                $(where version $($relation:tt $bound:literal)and+ $(else $default:expr)?)?,
         )*}
         $($others:tt)*
     ) => {
@@ -53,8 +54,8 @@ macro_rules! fields {
                 _: &'static str,
                 body: &mut $crate::protocol::writer::Writer,
             ) -> Result<(), $crate::protocol::encode_error::EncodeError> {
-                $(fields!(@write body, self.$field, $field $($relation $bound)?);)*
-                body.tags();
+                $(fields!(@write body, self.$field, $field $([$($relation $bound)+])?);)*
+                fields!(@end body.tags() $(, $parent)?);
                 Ok(())
             }
 
@@ -63,9 +64,9 @@ macro_rules! fields {
                 body: &mut $crate::protocol::reader::Reader<R>,
             ) -> Result<Self, $crate::protocol::decode_error::DecodeError> {
                 let value = Self {
-                    $($field: fields!(@read body, $field $($relation $bound $($default)?)?),)*
+                    $($field: fields!(@read body, $field $([$($relation $bound)+] $($default)?)?),)*
                 };
-                body.tags()?;
+                fields!(@end body.tags()? $(, $parent)?);
                 Ok(value)
             }
         }
@@ -78,7 +79,8 @@ macro_rules! fields {
         $vis:vis struct $name:ident of TopicPartition {$(
             $(#[$field_about:meta])*
             $field_vis:vis $field:ident: $type:ty
-                $(where version $relation:tt $bound:literal $(else $default:expr)?)?,
+                $(where version $($relation:tt $bound:literal)and+ $(else $default:expr)?)?,
+            $(@unused $unused:ident: $unused_type:ty where version >= $first:literal,)?
         )*}
         $($others:tt)*
     ) => {
@@ -96,7 +98,10 @@ macro_rules! fields {
                 body: &mut $crate::protocol::writer::Writer,
             ) -> Result<(), $crate::protocol::encode_error::EncodeError> {
                 $crate::protocol::field::write_groups(items, |it| &it.topic_partition, body, |item, body| {
-                    $(fields!(@write body, item.$field, $field $($relation $bound)?);)*
+                    $(
+                        fields!(@write body, item.$field, $field $([$($relation $bound)+])?);
+                        $(fields!(@write body, <$unused_type>::default(), $unused [>= $first]);)?
+                    )*
                     body.tags();
                     Ok(())
                 })
@@ -107,12 +112,12 @@ macro_rules! fields {
                 body: &mut $crate::protocol::reader::Reader<R>,
             ) -> Result<Option<Vec<Self>>, $crate::protocol::decode_error::DecodeError> {
                 $crate::protocol::field::read_groups(body, |topic_partition, body| {
-                    let item = Self {
-                        topic_partition,
-                        $($field: fields!(@read body, $field $($relation $bound $($default)?)?),)*
-                    };
+                    $(
+                        let $field = fields!(@read body, $field $([$($relation $bound)+] $($default)?)?);
+                        $(let _: $unused_type = fields!(@read body, $unused [>= $first]);)?
+                    )*
                     body.tags()?;
-                    Ok(item)
+                    Ok(Self { topic_partition, $($field,)* })
                 })
             }
         }
@@ -123,8 +128,8 @@ macro_rules! fields {
     (@write $body:ident, $value:expr, $field:ident) => {
         $crate::protocol::field::Field::write(&$value, stringify!($field), $body)?
     };
-    (@write $body:ident, $value:expr, $field:ident $relation:tt $bound:literal) => {
-        if $body.version $relation $bound {
+    (@write $body:ident, $value:expr, $field:ident [$($relation:tt $bound:literal)+]) => {
+        if $($body.version $relation $bound)&&+ {
             fields!(@write $body, $value, $field);
         }
     };
@@ -132,12 +137,15 @@ macro_rules! fields {
     (@read $body:ident, $field:ident) => {
         $crate::protocol::field::Field::read(stringify!($field), $body)?
     };
-    (@read $body:ident, $field:ident $relation:tt $bound:literal) => {
-        fields!(@read $body, $field $relation $bound Default::default())
+    (@read $body:ident, $field:ident $versions:tt) => {
+        fields!(@read $body, $field $versions Default::default())
     };
-    (@read $body:ident, $field:ident $relation:tt $bound:literal $default:expr) => {
-        if $body.version $relation $bound { fields!(@read $body, $field) } else { $default }
+    (@read $body:ident, $field:ident [$($relation:tt $bound:literal)+] $default:expr) => {
+        if $($body.version $relation $bound)&&+ { fields!(@read $body, $field) } else { $default }
     };
+
+    (@end $tags:expr) => { $tags };
+    (@end $tags:expr, $parent:ident) => {};
 }
 
 pub(super) use fields;

@@ -103,6 +103,20 @@ fields! {
         topics: String,
     }
 
+    struct MetadataBody {
+        throttle_time: Option<Duration> where version >= 3,
+        brokers: Vec<BrokerEntry>,
+        cluster_id: Option<String> where version >= 2,
+        controller: Option<i32> where version >= 1,
+        topics: Vec<TopicEntry>,
+        cluster_authorized_operations: i32 where version >= 8,
+    }
+
+    struct BrokerEntry {
+        broker: Option<Broker>,
+        rack: Option<String> where version >= 1,
+    }
+
     struct TopicEntry {
         error: Option<ErrorCode>,
         topic: String,
@@ -202,66 +216,41 @@ impl Field for MetadataResponse {
 }
 
 impl Field for FullMetadata {
-    fn write(&self, _: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
+    fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
         let basic = &self.basic;
-        if body.version >= 3 {
-            basic.throttle_time.write("throttle_time", body)?;
-        }
-        body.array("brokers", &basic.brokers, |body, broker| {
-            Some(broker.clone()).write("broker", body)?;
-            if body.version >= 1 {
-                body.nullable_string("rack", basic.racks.get(&broker.id).map(String::as_str))?;
-            }
-            body.tags();
-            Ok(())
-        })?;
-        if body.version >= 2 {
-            basic.cluster_id.write("cluster_id", body)?;
-        }
-        if body.version >= 1 {
-            basic.controller.write("controller", body)?;
-        }
-        body.array("topics", &basic.topics, |body, it| {
-            self.entry(it).write("topics", body)
-        })?;
-        if body.version >= 8 {
-            body.i32(NO_OPERATIONS);
-        }
-        body.tags();
-        Ok(())
+        let brokers = basic.brokers.iter().map(|broker| BrokerEntry {
+            broker: Some(broker.clone()),
+            rack: basic.racks.get(&broker.id).cloned(),
+        });
+        let fields = MetadataBody {
+            throttle_time: basic.throttle_time,
+            brokers: brokers.collect(),
+            cluster_id: basic.cluster_id.clone(),
+            controller: basic.controller,
+            topics: basic.topics.iter().map(|it| self.entry(it)).collect(),
+            cluster_authorized_operations: NO_OPERATIONS,
+        };
+        fields.write(name, body)
     }
 
-    fn read<R: Read>(_: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
-        let mut basic = MetadataResponse::default();
-        if body.version >= 3 {
-            basic.throttle_time = Field::read("throttle_time", body)?;
-        }
-        for _ in 0..body.length("brokers")? {
-            let broker = Option::<Broker>::read("broker", body)?;
-            let rack = match body.version {
-                0 => None,
-                _ => body.nullable_string("rack")?,
-            };
-            body.tags()?;
-            if let Some(broker) = broker {
-                basic.racks.extend(rack.map(|rack| (broker.id, rack)));
-                basic.brokers.push(broker);
-            }
-        }
-        if body.version >= 2 {
-            basic.cluster_id = Field::read("cluster_id", body)?;
-        }
-        if body.version >= 1 {
-            basic.controller = Field::read("controller", body)?;
+    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+        let fields = MetadataBody::read(name, body)?;
+        let mut basic = MetadataResponse {
+            throttle_time: fields.throttle_time,
+            cluster_id: fields.cluster_id,
+            controller: fields.controller,
+            ..MetadataResponse::default()
+        };
+        for BrokerEntry { broker, rack } in fields.brokers {
+            let Some(broker) = broker else { continue };
+            basic.racks.extend(rack.map(|rack| (broker.id, rack)));
+            basic.brokers.push(broker);
         }
         let mut response = Self::from(basic);
-        for entry in Vec::<TopicEntry>::read("topics", body)? {
+        for entry in fields.topics {
             response.add(entry, body.version >= 9);
         }
-        if body.version >= 8 {
-            body.i32("cluster_authorized_operations")?;
-        }
-        body.tags().map(|()| response)
+        Ok(response)
     }
 }
 

@@ -1,14 +1,9 @@
 //! The OffsetCommit request.
 
-use std::io::Read;
 use std::time::Duration;
 
 use crate::error::ErrorCode;
-use crate::protocol::decode_error::DecodeError;
-use crate::protocol::encode_error::EncodeError;
-use crate::protocol::field::{Field, fields};
-use crate::protocol::reader::Reader;
-use crate::protocol::writer::Writer;
+use crate::protocol::field::fields;
 
 fields! {
     /// Stores offsets of a group. Version 0 stores them in ZooKeeper, versions 1 to 3 in Kafka.
@@ -63,7 +58,8 @@ fields! {
         pub(crate) group: String,
         pub(crate) generation: Option<i32> where version >= 1,
         pub(crate) member: String where version >= 1,
-        pub(crate) retention: Retention where version >= 2,
+        /// In milliseconds. Version 5 has removed it (KIP-211).
+        pub(crate) retention: Option<i64> where version >= 2 and < 5,
         pub(crate) partitions: Vec<FullCommitPartition>,
     }
 
@@ -80,25 +76,5 @@ fields! {
     pub(crate) struct FullCommitResponse {
         pub(crate) throttle_time: Option<Duration> where version >= 3,
         pub(crate) partitions: Vec<CommittedOffset>,
-    }
-}
-
-/// How long to keep offsets, in milliseconds. Version 5 has removed it (KIP-211).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Retention(pub(crate) Option<i64>);
-
-impl Field for Retention {
-    fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
-        match body.version {
-            ..5 => self.0.write(name, body),
-            _ => Ok(()),
-        }
-    }
-
-    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
-        match body.version {
-            ..5 => Field::read(name, body).map(Self),
-            _ => Ok(Self(None)),
-        }
     }
 }

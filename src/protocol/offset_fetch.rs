@@ -77,14 +77,6 @@ impl Field for OffsetFetchRequest {
     }
 }
 
-/// An [`OffsetFetchRequest`] in versions 0 to 7.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FullOffsetFetchRequest {
-    pub(crate) basic: OffsetFetchRequest,
-    /// Whether an offset in an open transaction causes an error (KIP-447). From version 7 on.
-    pub(crate) require_stable: bool,
-}
-
 fields! {
     /// An [`OffsetFetchResponse`] with the field that the public types cannot get.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -101,23 +93,12 @@ fields! {
         pub(crate) metadata: Option<String>,
         pub(crate) error: Option<ErrorCode>,
     }
-}
 
-impl Field for FullOffsetFetchRequest {
-    fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
-        self.basic.write(name, body)?;
-        if body.version >= 7 {
-            self.require_stable.write("require_stable", body)?;
-        }
-        body.tags();
-        Ok(())
-    }
-
-    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
-        let request = Self {
-            basic: Field::read(name, body)?,
-            require_stable: body.version >= 7 && Field::read("require_stable", body)?,
-        };
-        body.tags().map(|()| request)
+    /// An [`OffsetFetchRequest`] in versions 0 to 7.
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    pub(crate) struct FullOffsetFetchRequest {
+        pub(crate) basic: OffsetFetchRequest,
+        /// Whether an offset in an open transaction causes an error (KIP-447). From version 7 on.
+        pub(crate) require_stable: bool where version >= 7,
     }
 }

@@ -1,16 +1,10 @@
 //! The Produce request.
 
-use std::io::Read;
 use std::time::Duration;
 
-use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
-use crate::protocol::decode_error::DecodeError;
-use crate::protocol::encode_error::EncodeError;
-use crate::protocol::field::{Field, Item, fields, numbers, read_groups, write_groups};
+use crate::protocol::field::{fields, numbers};
 use crate::protocol::message_set::MessageSet;
-use crate::protocol::reader::Reader;
-use crate::protocol::writer::Writer;
 
 fields! {
     /// Appends messages to partitions. Versions 0 to 7.
@@ -44,63 +38,19 @@ fields! {
         /// How long a quota delayed the response. `None` in version 0.
         pub throttle_time: Option<Duration> where version >= 1,
     }
-}
 
-/// The result for one partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProducedPartition {
-    /// The partition.
-    pub topic_partition: TopicPartition,
-    /// The error of the partition. After a timeout, the messages may have been appended.
-    pub error: Option<ErrorCode>,
-    /// The offset of the first message. `None` after an error.
-    pub base_offset: Option<i64>,
-    /// When the broker appended the messages, in milliseconds since 1970.
-    ///
-    /// `None` if they keep the producer's timestamps, and before version 2.
-    pub log_append_time: Option<i64>,
-}
-
-/// Written by hand, because the struct omits the `log_start_offset` of version 5.
-impl Item for ProducedPartition {
-    fn write_all(items: &[Self], _: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
-        write_groups(
-            items,
-            |it| &it.topic_partition,
-            body,
-            |item, body| {
-                item.error.write("error", body)?;
-                item.base_offset.write("base_offset", body)?;
-                if body.version >= 2 {
-                    item.log_append_time.write("log_append_time", body)?;
-                }
-                if body.version >= 5 {
-                    None::<i64>.write("log_start_offset", body)?;
-                }
-                Ok(())
-            },
-        )
-    }
-
-    fn read_all<R: Read>(
-        _: &'static str,
-        body: &mut Reader<R>,
-    ) -> Result<Option<Vec<Self>>, DecodeError> {
-        read_groups(body, |topic_partition, body| {
-            let mut item = Self {
-                topic_partition,
-                error: Field::read("error", body)?,
-                base_offset: Field::read("base_offset", body)?,
-                log_append_time: None,
-            };
-            if body.version >= 2 {
-                item.log_append_time = Field::read("log_append_time", body)?;
-            }
-            if body.version >= 5 {
-                body.i64("log_start_offset")?;
-            }
-            Ok(item)
-        })
+    /// The result for one partition.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct ProducedPartition of TopicPartition {
+        /// The error of the partition. After a timeout, the messages may have been appended.
+        pub error: Option<ErrorCode>,
+        /// The offset of the first message. `None` after an error.
+        pub base_offset: Option<i64>,
+        /// When the broker appended the messages, in milliseconds since 1970.
+        ///
+        /// `None` if they keep the producer's timestamps, and before version 2.
+        pub log_append_time: Option<i64> where version >= 2,
+        @unused log_start_offset: Option<i64> where version >= 5,
     }
 }
 

@@ -331,7 +331,7 @@ fn record(
     now: i64,
 ) -> (OffsetKey, OffsetValue) {
     let commit_timestamp = partition.timestamp.unwrap_or(now);
-    let retention = request.retention.0.unwrap_or(RETENTION);
+    let retention = request.retention.unwrap_or(RETENTION);
     let key = OffsetKey {
         group: request.group.clone(),
         topic_partition: partition.topic_partition.clone(),
