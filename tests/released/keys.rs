@@ -2,15 +2,11 @@
 
 use kafka_zk_consumer::{ConsumerConfig, Error};
 
-use crate::listing::{RELEASES, read};
-
 #[test]
 fn released_keys_and_values_are_known() {
-    for release in RELEASES {
-        let keys = read(release, "keys.txt");
-        let unknown: Vec<&str> = keys.lines().filter(|line| !is_known(line)).collect();
-        assert!(unknown.is_empty(), "{release} also knows {unknown:?}");
-    }
+    let keys = include_str!("keys.txt").lines();
+    let unknown: Vec<&str> = keys.filter(|line| !is_known(line)).collect();
+    assert!(unknown.is_empty(), "the releases also know {unknown:?}");
 }
 
 #[test]
