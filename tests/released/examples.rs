@@ -42,13 +42,35 @@ macro_rules! examples {
     };
 }
 
-examples!(fc53fac: batch_job, database, exactly_once, metrics, rebalance_listener, thread_pool, threads, tokio_tasks);
+examples!(fc53fac: batch_job, database, rebalance_listener, thread_pool, threads, tokio_tasks);
 // The other examples of this release are identical to those of fc53fac.
 examples!(f04287a4: batch_job, classic);
 // `threads` only adds a key that the others have too, and a process can set its signal handler only once.
 #[cfg(feature = "async")]
-examples!(e5fa48e2: batch_job, classic, classic_group, database, rebalance_listener, service, thread_pool);
+examples!(e5fa48e2: database, service);
 // The examples of 3955cc92 are identical to those of e5fa48e2.
+
+/// Examples whose code in `docs/examples` is still that of a release, with its checksum. `tests/run.sh` runs them.
+const UNCHANGED: [(&str, &str, u32); 7] = [
+    ("batch_job", "e5fa48e2", 0x8f9a8caf),
+    ("classic", "e5fa48e2", 0xb16d52b1),
+    ("classic_group", "e5fa48e2", 0x7ae62bba),
+    ("exactly_once", "fc53fac", 0xccdd8402),
+    ("metrics", "fc53fac", 0x35beeb53),
+    ("rebalance_listener", "e5fa48e2", 0xc56f6942),
+    ("thread_pool", "e5fa48e2", 0x4ace32d0),
+];
+
+#[test]
+fn a_released_example_is_copied_before_it_changes() {
+    for (name, release, checksum) in UNCHANGED {
+        let path = format!("{}/docs/examples/{name}.rs", env!("CARGO_MANIFEST_DIR"));
+        let text = std::fs::read_to_string(path).unwrap();
+        let code = text.lines().map(str::trim).filter(|it| !it.starts_with("//"));
+        let is_same = crc32fast::hash(String::from_iter(code).as_bytes()) == checksum;
+        assert!(is_same, "copy {name}.rs of {release} to {release}/examples");
+    }
+}
 
 fn run(main: fn() -> ExitCode) {
     let (sender, status) = mpsc::channel();
