@@ -15,7 +15,6 @@ pub(crate) fn build_or_restart(
 ) -> Result<ConsumerConfig, ExitError> {
     builder.build().map_err(|error| match &error {
         // A pipe would be empty at the second start.
-        #[cfg(unix)]
         kafka_zk_consumer::Error::KerberosEnvironment { variables, .. }
             if file.is_none_or(Path::is_file) && !are_set(variables) =>
         {
@@ -26,7 +25,6 @@ pub(crate) fn build_or_restart(
 }
 
 /// A restart that changes nothing would repeat forever.
-#[cfg(unix)]
 fn are_set(variables: &[(&str, String)]) -> bool {
     variables
         .iter()
@@ -34,7 +32,6 @@ fn are_set(variables: &[(&str, String)]) -> bool {
 }
 
 /// Returns only after a failure. The process keeps its id, so supervisors and signals still find it.
-#[cfg(unix)]
 fn restart(variables: &[(&str, String)]) -> std::io::Error {
     use std::env;
     use std::os::unix::process::CommandExt;

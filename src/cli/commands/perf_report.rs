@@ -1,10 +1,10 @@
 //! Counts the messages of `kzc perf`, and formats the results like Kafka 1.1.1 or as JSON.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use jiff::Timestamp;
 use kafka_zk_consumer::json_object::JsonObject;
+use parking_lot::Mutex;
 
 use crate::cli::commands::process_usage::{cpu_time, peak_resident_bytes};
 
@@ -14,9 +14,6 @@ pub(crate) const DETAILED_HEADER: &str =
     "time, threadId, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec";
 
 const BYTES_PER_MEGABYTE: f64 = 1_048_576.0;
-
-/// Value of `first_cpu` before the first message.
-const NEVER: u64 = u64::MAX;
 
 /// Messages and the bytes of their values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,13 +27,17 @@ pub(crate) struct Volume {
 pub(crate) struct PerfCounters {
     start: SystemTime,
     began: Instant,
-    messages: AtomicU64,
-    bytes: AtomicU64,
-    /// Nanoseconds from `began` to the last message.
-    last: AtomicU64,
-    /// CPU time of the process in nanoseconds, at the first and at the last message.
-    first_cpu: AtomicU64,
-    last_cpu: AtomicU64,
+    sums: Mutex<PerfSums>,
+}
+
+#[derive(Debug, Default)]
+struct PerfSums {
+    volume: Volume,
+    /// Time from the start to the last message.
+    elapsed: Duration,
+    /// CPU time of the process at the first message, and from then to the last one.
+    first_cpu: Option<Duration>,
+    cpu_consuming: Duration,
 }
 
 #[derive(Clone, Debug)]
@@ -61,7 +62,7 @@ impl Volume {
     }
 
     fn megabytes(self) -> f64 {
-        real(self.bytes) / BYTES_PER_MEGABYTE
+        self.bytes as f64 / BYTES_PER_MEGABYTE
     }
 }
 
@@ -70,43 +71,31 @@ impl PerfCounters {
         Self {
             start: SystemTime::now(),
             began: Instant::now(),
-            messages: AtomicU64::new(0),
-            bytes: AtomicU64::new(0),
-            last: AtomicU64::new(0),
-            first_cpu: AtomicU64::new(NEVER),
-            last_cpu: AtomicU64::new(0),
+            sums: Mutex::default(),
         }
     }
 
     /// Adds messages that a stream has just read. Returns the number of messages of all streams.
     pub(crate) fn add(&self, volume: Volume) -> u64 {
-        if volume == Volume::default() {
-            return self.messages.load(Ordering::SeqCst);
+        let mut sums = self.sums.lock();
+        if volume != Volume::default() {
+            let cpu = cpu_time().unwrap_or_default();
+            sums.cpu_consuming = cpu.saturating_sub(*sums.first_cpu.get_or_insert(cpu));
+            sums.elapsed = self.began.elapsed();
+            sums.volume.messages += volume.messages;
+            sums.volume.bytes += volume.bytes;
         }
-        let cpu = cpu_time().map_or(0, nanos);
-        self.first_cpu.fetch_min(cpu, Ordering::SeqCst);
-        self.last_cpu.fetch_max(cpu, Ordering::SeqCst);
-        self.last
-            .fetch_max(nanos(self.began.elapsed()), Ordering::SeqCst);
-        self.bytes.fetch_add(volume.bytes, Ordering::SeqCst);
-        let before = self.messages.fetch_add(volume.messages, Ordering::SeqCst);
-        before + volume.messages
+        sums.volume.messages
     }
 
     pub(crate) fn summary(&self) -> PerfSummary {
-        let cpu = cpu_time();
-        let first_cpu = self.first_cpu.load(Ordering::SeqCst);
-        let consuming = self.last_cpu.load(Ordering::SeqCst);
-        let consuming = Duration::from_nanos(consuming.saturating_sub(first_cpu));
+        let (cpu, sums) = (cpu_time(), self.sums.lock());
         PerfSummary {
             start: self.start,
-            elapsed: Duration::from_nanos(self.last.load(Ordering::SeqCst)),
-            volume: Volume {
-                messages: self.messages.load(Ordering::SeqCst),
-                bytes: self.bytes.load(Ordering::SeqCst),
-            },
+            elapsed: sums.elapsed,
+            volume: sums.volume,
             cpu,
-            cpu_consuming: cpu.map(|_| consuming),
+            cpu_consuming: cpu.map(|_| sums.cpu_consuming),
             peak_resident_bytes: peak_resident_bytes(),
         }
     }
@@ -131,7 +120,7 @@ impl PerfSummary {
             .with("messages", self.volume.messages)
             .with(
                 "messages_per_second",
-                per_second(real(self.volume.messages), self.elapsed),
+                per_second(self.volume.messages as f64, self.elapsed),
             )
             .with("cpu_seconds", self.cpu.map(|time| time.as_secs_f64()))
             .with(
@@ -156,7 +145,7 @@ pub(crate) fn row(
         total.megabytes(),
         per_second(recent.megabytes(), elapsed),
         total.messages,
-        per_second(real(recent.messages), elapsed)
+        per_second(recent.messages as f64, elapsed)
     )
 }
 
@@ -172,17 +161,6 @@ fn per_second(amount: f64, time: Duration) -> f64 {
         return 0.0;
     }
     amount / time.as_secs_f64()
-}
-
-fn nanos(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
-}
-
-/// Converts an integer, exactly up to 53 bits.
-fn real(number: u64) -> f64 {
-    let low = u32::try_from(number & u64::from(u32::MAX)).unwrap_or(u32::MAX);
-    let high = u32::try_from(number >> 32).unwrap_or(u32::MAX);
-    f64::from(high) * 4_294_967_296.0 + f64::from(low)
 }
 
 #[cfg(test)]
@@ -240,11 +218,6 @@ mod tests {
         assert_eq!(json.get("cpu_seconds"), 0.75);
         assert!(json.get("cpu_seconds_consuming").is_null());
         assert_eq!(json.get("peak_resident_bytes"), 7);
-    }
-
-    #[test]
-    fn converts_integers_above_32_bits() {
-        assert_eq!(real((1 << 40) + 3), 1_099_511_627_779.0);
     }
 
     #[test]

@@ -2,13 +2,36 @@
 
 use std::path::Path;
 
+use kafka_zk_consumer::json_object::JsonObject;
+
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::result_file::ResultFile;
+use crate::cli::warnings;
 
 /// The results of a run.
 pub(crate) trait JsonSummary {
+    /// Names the cause of the end.
+    fn ended_by(&self) -> &'static str;
+
+    /// Adds the fields that only this command has.
+    fn add_fields(&self, summary: JsonObject) -> JsonObject;
+
     /// Returns one line of JSON. `result` is `None` before the end of the run.
-    fn text(&self, result: Option<&Result<(), ExitError>>) -> String;
+    fn text(&self, result: Option<&Result<(), ExitError>>) -> String {
+        let failure = result.and_then(|it| it.as_ref().err());
+        let status = result.map(|_| failure.map_or(0, ExitError::status));
+        let head = JsonObject::new()
+            .with("status", status)
+            .with("ended_by", result.map(|_| self.ended_by()))
+            .with("error", failure.map(ExitError::text));
+        let warnings = warnings::recorded();
+        let summary = self.add_fields(head).with("warnings", warnings.texts);
+        format!(
+            "{}
+",
+            summary.with("warnings_omitted", warnings.omitted)
+        )
+    }
 }
 
 /// Calls `run`, and writes its summary to `path`, which must not be the file of one of the `other` options.

@@ -41,7 +41,7 @@ pub(crate) struct ConnectionInfo {
     pub(crate) waiting: usize,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Queue {
     /// Each with the time when it may be sent.
     frames: VecDeque<(Instant, Vec<u8>)>,
@@ -49,8 +49,9 @@ struct Queue {
     end: End,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum End {
+    #[default]
     Open,
     Finishing,
     /// The client does not read any more, but its requests are still executed.
@@ -64,11 +65,7 @@ impl Outbox {
             socket,
             peer,
             faults,
-            queue: Mutex::new(Queue {
-                frames: VecDeque::new(),
-                bytes: 0,
-                end: End::Open,
-            }),
+            queue: Mutex::default(),
             changed: Condvar::new(),
             received: AtomicU64::new(0),
             sent: AtomicU64::new(0),

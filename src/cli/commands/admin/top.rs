@@ -23,6 +23,7 @@ use crate::cli::commands::admin::table::table;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::keyboard::Keyboard;
+use crate::cli::printable::counted;
 
 /// The time without an owner that counts as a normal rebalance.
 const OWNER_GRACE: Duration = Duration::from_secs(10);
@@ -270,8 +271,8 @@ fn summary(
         .iter()
         .all(|it| it.partition.log_end.is_some() || it.reason.as_deref() == Some("no-topic"));
     let totals = [
-        (!group.hides_members).then(|| count(group.members.len(), "member")),
-        Some(count(rows.len(), "partition")),
+        (!group.hides_members).then(|| counted(group.members.len() as u64, "member")),
+        Some(counted(rows.len() as u64, "partition")),
         group.lag().map(|it| format!("lag {it}")),
         sum(|it| it.read_rate)
             .filter(|_| knows_reads)
@@ -282,7 +283,7 @@ fn summary(
     ];
     let mut totals = Vec::from_iter(totals.into_iter().flatten());
     let are_ok = hidden.iter().all(|it| it.status == PartitionStatus::Ok);
-    let more = count(hidden.len(), "more row") + if are_ok { ", all OK" } else { "" };
+    let more = counted(hidden.len() as u64, "more row") + if are_ok { ", all OK" } else { "" };
     loop {
         let parts = [
             (!totals.is_empty()).then(|| totals.join(", ")),
@@ -297,10 +298,6 @@ fn summary(
             return line;
         }
     }
-}
-
-fn count(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 fn rate(rate: Option<f64>) -> Option<String> {

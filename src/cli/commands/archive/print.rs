@@ -10,8 +10,9 @@ use crate::cli::commands::archive::folder::{chains, require_topics};
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::reader::{StoredLines, receipts};
 use crate::cli::commands::archive::receipt::{Receipt, ReceiptFile};
-use crate::cli::commands::archive::report::{LostRange, counted};
+use crate::cli::commands::archive::report::LostRange;
 use crate::cli::commands::archive::stray_files::refuse_stray_files;
+use crate::cli::printable::counted;
 
 /// The files of a receipt that are open together. A run limits the total size of the further ones.
 const MERGED_FILES: usize = 32;

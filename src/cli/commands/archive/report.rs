@@ -19,8 +19,8 @@ use crate::cli::commands::archive::receipt::Receipt;
 use crate::cli::commands::archive::stray_files::StrayFiles;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::summary_file::JsonSummary;
-use crate::cli::printable::printable;
-use crate::cli::{standard_output, warnings};
+use crate::cli::printable::{counted, printable};
+use crate::cli::standard_output;
 
 /// Maximum number of errors, and of losses, that a run prints on standard error.
 const LISTED: usize = 20;
@@ -161,8 +161,11 @@ impl RunReport {
 }
 
 impl JsonSummary for RunReport {
-    fn text(&self, result: Option<&Result<(), ExitError>>) -> String {
-        let failure = result.and_then(|it| it.as_ref().err());
+    fn ended_by(&self) -> &'static str {
+        self.ended_by.unwrap_or("error")
+    }
+
+    fn add_fields(&self, summary: JsonObject) -> JsonObject {
         let partitions = self.positions.iter().map(|(of, it)| {
             JsonObject::new()
                 .with("topic", of.topic())
@@ -172,14 +175,7 @@ impl JsonSummary for RunReport {
                 .with("log_end", it.log_end)
                 .with("last_timestamp", it.last_timestamp)
         });
-        let warnings = warnings::recorded();
-        let summary = JsonObject::new()
-            .with(
-                "status",
-                result.map(|_| failure.map_or(0, ExitError::status)),
-            )
-            .with("ended_by", result.map(|_| self.ended_by.unwrap_or("error")))
-            .with("error", failure.map(ExitError::text))
+        summary
             .with("messages", self.totals.messages)
             .with("base64_values", self.totals.base64_values)
             .with("files", self.totals.files)
@@ -189,9 +185,6 @@ impl JsonSummary for RunReport {
             .with("deleted_topics", self.deleted_topics.clone())
             .with("lost", json!(self.lost))
             .with("errors", self.errors.clone())
-            .with("warnings", warnings.texts)
-            .with("warnings_omitted", warnings.omitted);
-        format!("{summary}\n")
     }
 }
 
@@ -298,8 +291,4 @@ fn first_of(all: &[impl ToString]) -> Vec<String> {
     let more = all.len().checked_sub(LISTED).filter(|it| *it > 0);
     let more = more.map(|count| format!("and {count} more, which --json lists"));
     listed.chain(more).collect()
-}
-
-pub(super) fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

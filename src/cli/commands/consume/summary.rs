@@ -6,9 +6,7 @@ use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::{IncompleteReason, StreamError, TopicPartition};
 
 use crate::cli::commands::consume::incomplete_report::partition;
-use crate::cli::exit_error::ExitError;
 use crate::cli::files::summary_file::JsonSummary;
-use crate::cli::warnings;
 
 /// The results of a run. The default is that of a run that has failed before it could read.
 #[derive(Debug, Default)]
@@ -38,8 +36,19 @@ pub(super) enum RunEnd {
 }
 
 impl JsonSummary for RunSummary {
-    fn text(&self, result: Option<&Result<(), ExitError>>) -> String {
-        let failure = result.and_then(|it| it.as_ref().err());
+    fn ended_by(&self) -> &'static str {
+        match self.ended_by {
+            RunEnd::End => "end",
+            RunEnd::Share => "share",
+            RunEnd::Limit => "limit",
+            RunEnd::Timeout => "timeout",
+            RunEnd::Signal => "signal",
+            RunEnd::ClosedOutput => "closed_output",
+            RunEnd::Error => "error",
+        }
+    }
+
+    fn add_fields(&self, summary: JsonObject) -> JsonObject {
         let range = |(of, range): &(TopicPartition, Range<i64>)| {
             JsonObject::new()
                 .with("topic", of.topic())
@@ -49,36 +58,12 @@ impl JsonSummary for RunSummary {
         };
         let mut incomplete = Vec::from_iter(&self.incomplete);
         incomplete.sort_by_key(|error| partition(error));
-        let warnings = warnings::recorded();
-        let summary = JsonObject::new()
-            .with(
-                "status",
-                result.map(|_| failure.map_or(0, ExitError::status)),
-            )
-            .with("ended_by", result.map(|_| self.ended_by.name()))
-            .with("error", failure.map(ExitError::text))
+        summary
             .with("messages", self.messages)
             .with("skipped", self.skipped)
             .with("remaining", self.remaining)
             .with_objects("ranges", self.ranges.iter().map(range))
             .with_objects("incomplete", incomplete.into_iter().filter_map(describe))
-            .with("warnings", warnings.texts)
-            .with("warnings_omitted", warnings.omitted);
-        format!("{summary}\n")
-    }
-}
-
-impl RunEnd {
-    fn name(self) -> &'static str {
-        match self {
-            Self::End => "end",
-            Self::Share => "share",
-            Self::Limit => "limit",
-            Self::Timeout => "timeout",
-            Self::Signal => "signal",
-            Self::ClosedOutput => "closed_output",
-            Self::Error => "error",
-        }
     }
 }
 

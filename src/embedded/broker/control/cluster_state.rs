@@ -27,7 +27,7 @@ const MAX_LOGGED_REQUESTS: usize = 10_000;
 const MAX_UNSUPPORTED_REQUESTS: usize = 20;
 
 /// Brokers, topics, and the logs of all replicas.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ClusterState {
     pub(crate) settings: BrokerSettings,
     pub(crate) brokers: BTreeMap<i32, BrokerState>,
@@ -60,18 +60,6 @@ pub(crate) struct BrokerState {
 }
 
 impl ClusterState {
-    pub(crate) fn new(settings: BrokerSettings) -> Self {
-        Self {
-            settings,
-            brokers: BTreeMap::new(),
-            topics: BTreeMap::new(),
-            groups: BTreeMap::new(),
-            denied: DeniedRights::default(),
-            ages: BTreeMap::new(),
-            isolated: BTreeMap::new(),
-        }
-    }
-
     /// Gives a running broker a copy of the state, which later changes do not reach.
     pub(crate) fn isolate(&mut self, broker: i32) {
         let mut copy = Self {
@@ -80,8 +68,7 @@ impl ClusterState {
             topics: self.topics.clone(),
             groups: self.groups.clone(),
             denied: self.denied.clone(),
-            ages: BTreeMap::new(),
-            isolated: BTreeMap::new(),
+            ..Self::default()
         };
         for other in copy.brokers.values_mut() {
             other.is_replicating = false;
@@ -289,7 +276,7 @@ fn keeps_up(brokers: &BTreeMap<i32, BrokerState>, id: i32) -> bool {
 }
 
 /// The state under a lock, with a condition that is notified of each change.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct SharedState {
     state: Mutex<ClusterState>,
     changed: Condvar,
@@ -299,12 +286,9 @@ pub(crate) struct SharedState {
 
 impl SharedState {
     pub(crate) fn new(settings: BrokerSettings) -> Self {
-        Self {
-            state: Mutex::new(ClusterState::new(settings)),
-            changed: Condvar::new(),
-            requests: Mutex::default(),
-            unsupported: Mutex::default(),
-        }
+        let shared = Self::default();
+        shared.state.lock().settings = settings;
+        shared
     }
 
     pub(crate) fn read<T>(&self, read: impl FnOnce(&ClusterState) -> T) -> T {

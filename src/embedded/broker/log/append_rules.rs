@@ -76,8 +76,7 @@ impl AppendRules {
         let mut plain = Vec::new();
         let mut entries = OuterEntries::new(set.as_bytes());
         for entry in &mut entries {
-            let end = entry.position.saturating_add(entry.size());
-            let bytes = set.as_bytes().get(entry.position..end);
+            let bytes = set.as_bytes().get(entry.position..entry.end());
             let bytes = bytes.unwrap_or_default();
             self.check_size(bytes.len())?;
             let format = MessageFormat::of_magic(entry.magic());
@@ -211,10 +210,9 @@ impl AppendRules {
         let bytes = Bytes::copy_from_slice(rebuilt.as_bytes());
         for entry in OuterEntries::new(&bytes) {
             self.check_size(entry.size())?;
-            let end = entry.position.saturating_add(entry.size());
             assigned.entries.push(StoredEntry {
                 last_offset: entry.last_offset(),
-                bytes: bytes.slice(entry.position..end),
+                bytes: bytes.slice(entry.position..entry.end()),
             });
         }
         Ok(())

@@ -174,10 +174,9 @@ fn whole_entries(bytes: &Bytes, base: i64, is_last: bool) -> Vec<StoredEntry> {
         if entry.offset < next {
             break;
         }
-        let end = entry.position.saturating_add(entry.size());
         let stored = StoredEntry {
             last_offset: entry.last_offset(),
-            bytes: bytes.slice(entry.position..end),
+            bytes: bytes.slice(entry.position..entry.end()),
         };
         next = stored.last_offset.saturating_add(1);
         let is_sound = is_sound(&stored.bytes);

@@ -111,14 +111,13 @@ pub enum CreateMode {
 
 impl CreateMode {
     pub(crate) fn from_flags(flags: i32) -> Option<Self> {
-        use CreateMode::*;
-        let modes = [
-            Persistent,
-            Ephemeral,
-            PersistentSequential,
-            EphemeralSequential,
-        ];
-        modes.into_iter().find(|mode| mode.flags() == flags)
+        match flags {
+            0 => Some(Self::Persistent),
+            1 => Some(Self::Ephemeral),
+            2 => Some(Self::PersistentSequential),
+            3 => Some(Self::EphemeralSequential),
+            _ => None,
+        }
     }
 
     pub(crate) fn flags(self) -> i32 {

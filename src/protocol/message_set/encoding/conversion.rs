@@ -21,8 +21,7 @@ pub(crate) fn down_convert(
 ) -> Result<Vec<u8>, ConversionError> {
     let mut converted = Vec::with_capacity(set.len());
     for entry in OuterEntries::new(set) {
-        let end = entry.position.saturating_add(entry.size());
-        let bytes = set.get(entry.position..end).unwrap_or_default();
+        let bytes = set.get(entry.position..entry.end()).unwrap_or_default();
         if entry.magic() <= format.magic() {
             converted.extend_from_slice(bytes);
             continue;
