@@ -33,7 +33,7 @@ macro_rules! keys {
             fn check_each(properties: &BTreeMap<String, String>) -> Result<Self, Error> {
                 $($(
                     let default = keys!(@default $($default)?);
-                    let $name: $type $(<$of>)? = read(properties, $key, default, |text| {
+                    let $name: $type $(<$of>)? = read(properties, $key, default, &|text| {
                         $(let text = limits::$limit($key, text $(, $bound)?)?;)*
                         Ok(text)
                     })?;
@@ -173,7 +173,7 @@ pub(super) fn read<T: Value>(
     properties: &BTreeMap<String, String>,
     key: &str,
     default: Option<String>,
-    limit: impl FnOnce(String) -> Result<String, Error>,
+    limit: &dyn Fn(String) -> Result<String, Error>,
 ) -> Result<T, Error> {
     let given = properties.get(key).map(|text| trimmed(text).to_owned());
     match given.or(default) {

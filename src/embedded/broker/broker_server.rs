@@ -151,7 +151,7 @@ fn serve(stream: &TcpStream, handler: &RequestHandler, stop: &StopSignal) {
 }
 
 fn serve_listener(
-    stream: &TcpStream,
+    mut stream: &TcpStream,
     handler: &RequestHandler,
     stop: &StopSignal,
 ) -> io::Result<()> {
@@ -161,13 +161,19 @@ fn serve_listener(
         .read(|state| state.settings.security.tls.clone())
     {
         let connection = rustls::ServerConnection::new(config).map_err(io::Error::other)?;
-        return serve_requests(rustls::StreamOwned::new(connection, stream), handler, stop);
+        let mut stream = rustls::StreamOwned::new(connection, stream);
+        return serve_requests(&mut stream, handler, stop);
     }
-    serve_requests(stream, handler, stop)
+    serve_requests(&mut stream, handler, stop)
 }
 
+/// A socket with or without TLS. As a type parameter, it would double the machine code of all handlers.
+trait ClientStream: Read + Write {}
+
+impl<T: Read + Write> ClientStream for T {}
+
 fn serve_requests(
-    stream: impl Read + Write,
+    stream: &mut dyn ClientStream,
     handler: &RequestHandler,
     stop: &StopSignal,
 ) -> io::Result<()> {
