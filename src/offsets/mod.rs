@@ -12,7 +12,6 @@
 //! Even without automatic commits, a rebalance in ZooKeeper stores offset 0 for a topic that was created again.
 //!
 //! - `committer`: commits consumed offsets, one commit at a time
-//! - `commit_hook`: calls the application before each commit
 //! - `auto_commit`: the thread that commits every `auto.commit.interval.ms`
 //! - `owned_partitions`: the partitions of the current generation, as an immutable snapshot
 //! - `group_session`: the session under which they are owned
@@ -31,7 +30,6 @@
 
 mod auto_commit;
 mod built_in_store;
-mod commit_hook;
 mod committer;
 mod dual_offsets;
 mod group_session;

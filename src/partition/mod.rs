@@ -3,7 +3,7 @@
 //! ```text
 //!  fetcher --- Ticket and response --->  PartitionState  <--- stream, application, rebalance
 //!                                             |
-//!          acks, commits, damage, end, fetch_size, first_start, gap, identity, jump, leaders, reset, stop
+//!          acks, commits, damage, end, fetch_size, first_start, gap, identity, jump, leaders, stop
 //! ```
 //!
 //! - `state`: the offsets, and everything that moves them
@@ -25,7 +25,6 @@
 //! - `gap`: the end of the log, and empty responses before it
 //! - `identity`: the id of the topic, which may be created again
 //! - `leaders`: new leaders, which may have lost messages
-//! - `reset`: the rule for a partition without a usable offset
 //! - `stop`: why a partition waits for the application
 //!
 //! Two sets of rules build on the state, and cannot write its offsets:
@@ -50,7 +49,6 @@ mod jump;
 mod leaders;
 mod offset_ranges;
 mod progress;
-mod reset;
 mod state;
 mod statistics;
 mod stop;

@@ -23,7 +23,6 @@ use crate::partition::gap::{EmptyResponse, Finding, Gap, GapStep};
 use crate::partition::identity::TopicIdentity;
 use crate::partition::jump::{Jump, JumpCause, Jumps};
 use crate::partition::leaders::{LeaderHistory, UnverifiedPosition};
-use crate::partition::reset::Reset;
 use crate::partition::stop::{StopReason, Stoppage, StoppedAt};
 use crate::partition::stream_view::{Marker, Ownership, StreamView};
 use crate::partition::ticket::{LookupTicket, Ticket};
@@ -550,4 +549,40 @@ pub(crate) struct Arrived {
     /// The fetch offset, and the bytes after it.
     pub(crate) position: (i64, usize),
     pub(crate) time: Instant,
+}
+
+/// What `auto.offset.reset` must do next, and what it has done.
+#[derive(Debug, Default)]
+pub(crate) struct Reset {
+    /// Replaces `auto.offset.reset` while there is no offset.
+    first_rule: Option<AutoOffsetReset>,
+    /// The offset that the last reset chose.
+    last: Option<i64>,
+    /// Whether the group needs the log from offset 0 on, because that is newer than its offsets.
+    pub(crate) needs_all: bool,
+    /// Whether the group is old, but has no offset that shows how much of the log it has read.
+    pub(crate) may_need_all: bool,
+}
+
+impl Reset {
+    fn new(first_rule: Option<AutoOffsetReset>) -> Self {
+        Self {
+            first_rule,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the rule that replaces `auto.offset.reset` at the fetch offset, if there is one.
+    fn rule_at(&self, fetched: Option<i64>) -> Option<AutoOffsetReset> {
+        self.first_rule.filter(|_| fetched.is_none())
+    }
+
+    /// Whether a reset from the fetch offset to `offset` shows that an earlier reset has not helped.
+    pub(crate) fn is_futile(&self, fetched: Option<i64>, offset: i64) -> bool {
+        fetched.is_some() && [Some(offset), self.last].contains(&fetched)
+    }
+
+    fn record(&mut self, offset: i64) {
+        self.last = Some(offset);
+    }
 }

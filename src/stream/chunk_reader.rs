@@ -14,8 +14,7 @@ use crate::protocol::{
 use crate::queue::{BufferPool, Charge, Chunk, Offer, Offers, PartitionTopicInfo};
 use crate::stream::cheap_clock::CheapClock;
 use crate::stream::held_messages::{HeldBuffers, held_in};
-use crate::stream::later_ranges::LaterRanges;
-use crate::stream::lender::{Lender, Stop};
+use crate::stream::lender::{LaterRanges, Lender, Stop};
 use crate::stream::message::{Message, MessageBuffer};
 
 /// A message that cannot be delivered, its position, and the cause.

@@ -13,7 +13,6 @@
 //! - `queue_reader`: the position of a stream in the queue
 //! - `chunk_reader`: reads the messages of one fetched message set
 //! - `lender`: checks the position and epoch before each message
-//! - `later_ranges`: the next ranges of a job within a message set
 //! - `message`: a message, and the handle that acknowledges it
 //! - `stream_gate`: whether a stream may return messages, and whether a rebalance waits for it
 //! - `cheap_clock`: the times at which unacknowledged messages were returned
@@ -40,7 +39,6 @@ mod drain;
 mod end_state;
 mod handed_out;
 mod held_messages;
-mod later_ranges;
 mod lender;
 mod lent_batch;
 mod message;

@@ -66,7 +66,10 @@ fn a_released_example_is_copied_before_it_changes() {
     for (name, release, checksum) in UNCHANGED {
         let path = format!("{}/docs/examples/{name}.rs", env!("CARGO_MANIFEST_DIR"));
         let text = std::fs::read_to_string(path).unwrap();
-        let code = text.lines().map(str::trim).filter(|it| !it.starts_with("//"));
+        let code = text
+            .lines()
+            .map(str::trim)
+            .filter(|it| !it.starts_with("//"));
         let is_same = crc32fast::hash(String::from_iter(code).as_bytes()) == checksum;
         assert!(is_same, "copy {name}.rs of {release} to {release}/examples");
     }
