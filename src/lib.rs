@@ -147,7 +147,7 @@ pub use config::{
 };
 #[cfg(feature = "async")]
 pub use consumer::AsyncMessageStream;
-pub use consumer::{ConsumerConnector, RebalanceListener, TopicDescription, Topics};
+pub use consumer::{ConsumerConnector, RebalanceListener, Topics};
 pub use coordination::TopicFilter;
 #[doc(hidden)]
 #[allow(deprecated)]
@@ -156,6 +156,7 @@ pub use deprecated::{
     DecoderError, IntegerDecoder, LongDecoder, MessageAndMetadata, MessageRef, OffsetCall,
     OffsetStore, OffsetStoreError, Poller, ShortDecoder, StringDecoder, delete_group,
 };
+pub use job::TopicDescription;
 // Only for `kzc`, which is a separate crate.
 #[doc(hidden)]
 pub use error::ArgumentFault;

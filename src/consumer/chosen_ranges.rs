@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
-use crate::consumer::cluster_logs::ClusterLogs;
 use crate::error::{ArgumentFault, Error};
+use crate::job::ClusterLogs;
 use crate::partition::OffsetRanges;
 use crate::sync;
 use crate::thread::StopSignal;

@@ -11,18 +11,17 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use crate::config::ConsumerConfig;
 use crate::consumer::chosen_partitions::ChosenPartitions;
 use crate::consumer::chosen_ranges::ChosenRanges;
-use crate::consumer::cluster_logs::{ClusterLogs, JobSelection};
 use crate::consumer::group_backend::{GroupBackend, StoreChoice};
 use crate::consumer::lost_topics::report_lost_topics;
-use crate::consumer::time_warnings::TimeWarnings;
-use crate::consumer::window_ends::WindowEnds;
 use crate::context::Context;
 use crate::coordination::{TopicCount, member_id};
 use crate::error::Error;
 use crate::events::{Event, Events, event_channel};
 use crate::fetch::{FetchContext, FetcherManager, LeaderlessPartitions};
 use crate::group::{Delivery, FixedAssignment, Listener, Rebalancer};
-use crate::job::{Job, JobClient, JobStart, Proof};
+use crate::job::{
+    ClusterLogs, Job, JobClient, JobSelection, JobStart, Proof, TimeWarnings, WindowEnds,
+};
 use crate::net::ClusterMetadata;
 use crate::offsets::AutoCommit;
 use crate::queue::{BufferPool, Offers};
@@ -303,7 +302,10 @@ impl ConnectorCore {
             job: Arc::new(job),
             logs: Arc::new(logs),
             committer: Arc::clone(&self.delivery.committer),
-            topics: Arc::clone(&self.delivery.topics),
+            report_topics: self
+                .delivery
+                .topics
+                .for_job(self.config().rebalance_backoff()),
             context: self.delivery.context.clone(),
         }
     }

@@ -13,13 +13,10 @@
 //! - `group_backend`: chooses the implementations for ZooKeeper or for a coordinating broker
 //! - `chosen_partitions`: reads partitions without a group
 //! - `chosen_ranges`: checks ranges of offsets
-//! - `cluster_logs`: the partitions and offsets that a job requests
 //! - `lost_topics`: the deleted topics that the filter of a job has read before
-//! - `window_ends`: finds the ends of a time window, and waits for its transactions
-//! - `time_warnings`: reports wrong timestamps, and times before a log
 //! - `member_owner`: shuts the member down when the application has dropped its handles
 //! - `rebalance_listener`: the listener that an application implements
-//! - `topics`: the topics of a stream, and their description
+//! - `topics`: the topics of a stream
 
 #[cfg(feature = "async")]
 mod async_stream;
@@ -27,16 +24,13 @@ mod async_stream;
 mod background_shutdown;
 mod chosen_partitions;
 mod chosen_ranges;
-mod cluster_logs;
 mod connector;
 mod connector_core;
 mod group_backend;
 mod lost_topics;
 mod member_owner;
 mod rebalance_listener;
-mod time_warnings;
 mod topics;
-mod window_ends;
 
 #[cfg(all(test, feature = "embedded"))]
 mod tests;
@@ -47,4 +41,4 @@ pub use connector::ConsumerConnector;
 pub(crate) use connector::check_seek;
 pub(crate) use group_backend::StoreChoice;
 pub use rebalance_listener::RebalanceListener;
-pub use topics::{TopicDescription, Topics};
+pub use topics::Topics;

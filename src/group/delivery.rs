@@ -18,7 +18,8 @@ use crate::fetch::Fetchers;
 use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::group::listener_calls::ListenerCalls;
 use crate::group::pauses::Pauses;
-use crate::job::{Job, TopicTracker};
+use crate::group::topic_tracker::TopicTracker;
+use crate::job::Job;
 use crate::net::PATIENCE;
 use crate::offsets::offset_store::{OffsetStore, StoredOffsets};
 use crate::offsets::{

@@ -14,6 +14,7 @@
 //! - `rebalance_schedule`: when the next attempt is due, as a plain state; `attempts` reports the results
 //! - `member`: the steps of one attempt
 //! - `delivery`: starts and stops the delivery of partitions, and commits
+//! - `topic_tracker`: applies the changes of topics to the owned partitions, and to the job if there is one
 //! - `pauses`: keeps partitions paused across rebalances
 //! - `listener_calls`: calls the application's listener
 //! - `connector_state`: the state that the application sees
@@ -46,6 +47,7 @@ mod pauses;
 mod rebalance_schedule;
 mod rebalancer;
 mod reported_problems;
+mod topic_tracker;
 mod zookeeper_rebalancer;
 
 #[cfg(test)]

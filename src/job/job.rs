@@ -375,7 +375,7 @@ impl Job {
     }
 
     /// Stops the partitions of deleted `topics`, also in the shares of other members, and notes the denied ones.
-    pub(super) fn on_topics<'a>(
+    pub(crate) fn on_topics<'a>(
         &self,
         topics: impl Iterator<Item = &'a String>,
         history: &TopicHistory,

@@ -10,11 +10,13 @@ use crate::error::Error;
 use crate::job::job::Job;
 use crate::job::log_ends::JobLogs;
 use crate::job::shared_job::OffsetsTicket;
-use crate::job::topic_tracker::TopicTracker;
 use crate::offsets::Committer;
 use crate::sync;
 use crate::thread::StopSignal;
 use crate::topics::{Sightings, TopicStamp};
+
+/// Reports sightings to the member, which applies them to its partitions and to the job.
+pub(crate) type ReportTopics = dyn Fn(&Sightings, &Job) + Send + Sync;
 
 /// A job, with its logs and the offsets of its group.
 #[derive(Clone)]
@@ -22,7 +24,7 @@ pub(crate) struct JobClient {
     pub(crate) job: Arc<Job>,
     pub(crate) logs: Arc<dyn JobLogs>,
     pub(crate) committer: Arc<Committer>,
-    pub(crate) topics: Arc<TopicTracker>,
+    pub(crate) report_topics: Arc<ReportTopics>,
     pub(crate) context: Context,
 }
 
@@ -37,19 +39,13 @@ impl JobClient {
             return Ok(BTreeSet::new());
         }
         let mut found = self.logs.topics(topics, stop)?;
-        self.report(&found);
+        (self.report_topics)(&found, &self.job);
         self.job.update(|job| {
             found.retain(|topic, it| {
                 !it.exists() || TopicStamp::differ(it.stamp(), job.stamp(topic))
             })
         });
         Ok(found.into_keys().collect())
-    }
-
-    /// A starting broker omits topics for a moment, so a deletion needs a second check.
-    pub(super) fn report(&self, found: &Sightings) {
-        let patience = self.context.config.rebalance_backoff();
-        self.topics.report(found, patience, Some(&self.job));
     }
 
     pub(super) fn read_offsets(

@@ -23,7 +23,7 @@ impl JobStart {
         stop: &StopSignal,
     ) -> Result<Self, Error> {
         client.job.omit_denied(topics);
-        client.report(topics);
+        (client.report_topics)(topics, &client.job);
         let mut finder = EndFinder::new(client.clone(), !topics.is_empty());
         finder.attempt(stop)?;
         Ok(Self::new(client, Some(finder).filter(EndFinder::is_needed)))

@@ -16,9 +16,11 @@
 //! - `job_state`: the rules, without a lock or a clock
 //! - `job_partition`: the job's state of one partition
 //! - `fate`: what has become of its log
-//! - `topic_tracker`: applies the changes of topics to the owned partitions, and to the job if there is one
 //! - `job_watcher`: the thread that commits, checks the topics, and polls the offsets
 //! - `log_ends`, `end_finder`: the requests for the goals and limits, and their retries
+//! - `cluster_logs`: the partitions and offsets that a job requests
+//! - `window_ends`: finds the ends of a time window, and waits for its transactions
+//! - `time_warnings`: reports wrong timestamps, and times before a log
 //! - `job_client`: the requests that both threads send
 //! - `poll_schedule`: when to read the offsets of other members
 //! - `shared_job`: copies between the rules and the owned partitions
@@ -33,6 +35,7 @@
 //!
 //! With offsets in Kafka, a job joins its group even if it has nothing to read, so that they do not expire.
 
+mod cluster_logs;
 mod end_finder;
 mod fate;
 mod job;
@@ -44,16 +47,20 @@ mod job_watcher;
 mod log_ends;
 mod poll_schedule;
 mod shared_job;
-mod topic_tracker;
+mod time_warnings;
+mod window_ends;
 
 #[cfg(test)]
 mod tests;
 
+pub use cluster_logs::TopicDescription;
+pub(crate) use cluster_logs::{ClusterLogs, JobSelection};
 pub(crate) use job::{Job, WorkerPartition};
-pub(crate) use job_client::JobClient;
+pub(crate) use job_client::{JobClient, ReportTopics};
 pub(crate) use job_start::JobStart;
 pub(crate) use job_state::Proof;
-pub(crate) use log_ends::JobLogs;
-pub(crate) use topic_tracker::TopicTracker;
+
+pub(crate) use time_warnings::TimeWarnings;
+pub(crate) use window_ends::WindowEnds;
 #[cfg(test)]
-pub(crate) use {end_finder::EndFinder, job_watcher::JobWatcher};
+pub(crate) use {end_finder::EndFinder, job_watcher::JobWatcher, log_ends::JobLogs};

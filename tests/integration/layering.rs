@@ -35,7 +35,10 @@ const LAYERS: [(&str, &str); 15] = [
     ("offsets", "net partition queue zk coordination"),
     ("admin", "protocol net zk coordination offsets"),
     ("stream", "protocol partition queue coordination offsets"),
-    ("job", "protocol net partition queue offsets stream"),
+    (
+        "job",
+        "protocol net partition queue coordination offsets stream",
+    ),
     (
         "group",
         "protocol net partition queue fetch zk coordination offsets stream job",

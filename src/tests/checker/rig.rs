@@ -192,7 +192,7 @@ fn set_streams(
         job: job?,
         logs: Arc::new(logs),
         committer,
-        topics: Arc::clone(&delivery.topics),
+        report_topics: delivery.topics.for_job(context.config.rebalance_backoff()),
         context: context.clone(),
     };
     Some((

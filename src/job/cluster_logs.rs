@@ -8,12 +8,11 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel;
-use crate::consumer::topics::TopicDescription;
-use crate::consumer::window_ends::WindowEnds;
 use crate::context::Context;
 use crate::coordination::{TopicCount, TopicRegistry, nearest_topic, unknown_topic};
 use crate::error::Error;
-use crate::job::JobLogs;
+use crate::job::log_ends::JobLogs;
+use crate::job::window_ends::WindowEnds;
 use crate::net::{
     ClusterMetadata, Confirmation, LeaderRequests, OffsetMap, PartitionResults, TimeLookup,
 };
@@ -26,24 +25,38 @@ use crate::topics::{Sighting, Sightings};
 /// The least time for the response of a leader, however short `stop.wait.ms` is.
 const SHORTEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(super) struct ClusterLogs {
-    pub(super) selection: JobSelection,
-    pub(super) session: Arc<dyn GroupSession>,
-    pub(super) metadata: Arc<ClusterMetadata>,
-    pub(super) context: Context,
-    pub(super) window: WindowEnds,
+pub(crate) struct ClusterLogs {
+    pub(crate) selection: JobSelection,
+    pub(crate) session: Arc<dyn GroupSession>,
+    pub(crate) metadata: Arc<ClusterMetadata>,
+    pub(crate) context: Context,
+    pub(crate) window: WindowEnds,
     /// The start of the job. The ends of the logs must cover all earlier messages.
-    pub(super) began: Instant,
+    pub(crate) began: Instant,
 }
 
 /// What a job reads.
-pub(super) enum JobSelection {
+pub(crate) enum JobSelection {
     Topics {
         topic_count: TopicCount,
         /// Whether a topic that does not exist counts as empty.
         ignores_missing: bool,
     },
     Partitions(Vec<TopicPartition>),
+}
+
+/// A topic, as [`describe_topics`](crate::ConsumerConnector::describe_topics) has found it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct TopicDescription {
+    /// The partitions, sorted.
+    pub partitions: Vec<TopicPartition>,
+    /// The id of the cluster. `None` before Kafka 0.10.1.
+    pub cluster_id: Option<String>,
+    /// The id of the topic, which changes when the topic is created again. `None` before Kafka 2.8.
+    pub id: Option<u128>,
+    /// When ZooKeeper created the topic, in milliseconds since 1970. `None` without ZooKeeper.
+    pub created: Option<i64>,
 }
 
 impl JobLogs for ClusterLogs {
@@ -91,7 +104,7 @@ impl JobLogs for ClusterLogs {
 
 impl ClusterLogs {
     /// A silent leader delays the other partitions, so it gets no more time than a stalled partition.
-    pub(super) fn leaders<'a>(&'a self, stop: &'a StopSignal) -> LeaderRequests<'a> {
+    pub(crate) fn leaders<'a>(&'a self, stop: &'a StopSignal) -> LeaderRequests<'a> {
         let config = &self.context.config;
         let mut requests = LeaderRequests::new(&self.metadata, config, stop);
         let most = config.stop_wait().max(SHORTEST_TIMEOUT);
@@ -109,7 +122,7 @@ impl ClusterLogs {
     }
 
     /// Returns the selected partitions, and their topics unless the application has chosen partitions.
-    pub(super) fn list(
+    pub(crate) fn list(
         &self,
         stop: &StopSignal,
     ) -> Result<(Vec<TopicPartition>, Sightings), Error> {
@@ -139,7 +152,7 @@ impl ClusterLogs {
     }
 
     /// Returns the start and the readable end of the log of each selected partition.
-    pub(super) fn ranges(&self, stop: &StopSignal) -> Result<PartitionResults<Range<i64>>, Error> {
+    pub(crate) fn ranges(&self, stop: &StopSignal) -> Result<PartitionResults<Range<i64>>, Error> {
         let partitions = self.partitions(stop)?;
         self.confirm_leaders(&topic_names(&partitions), stop)?;
         let isolation = self.context.config.isolation_level();
@@ -147,7 +160,7 @@ impl ClusterLogs {
     }
 
     /// Describes the selected topics.
-    pub(super) fn describe(
+    pub(crate) fn describe(
         &self,
         stop: &StopSignal,
     ) -> Result<BTreeMap<String, TopicDescription>, Error> {

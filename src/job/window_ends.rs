@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::config::{ConsumerConfig, IsolationLevel};
-use crate::consumer::time_warnings::TimeWarnings;
 use crate::error::Error;
+use crate::job::time_warnings::TimeWarnings;
 use crate::net::{FoundOffset, LeaderRequests, PartitionResults, SimpleConsumer, TimeLookup};
 use crate::protocol::OffsetTime;
 use crate::sync;
@@ -24,7 +24,7 @@ const SLOW_WAIT: Duration = Duration::from_secs(1);
 type Ends = BTreeMap<TopicPartition, WindowEnd>;
 
 /// The ends of one job's time window.
-pub(super) struct WindowEnds {
+pub(crate) struct WindowEnds {
     config: Arc<ConsumerConfig>,
     warnings: Arc<TimeWarnings>,
     awaits_transactions: bool,
@@ -42,7 +42,7 @@ struct WindowEnd {
 }
 
 impl WindowEnds {
-    pub(super) fn new(
+    pub(crate) fn new(
         config: Arc<ConsumerConfig>,
         warnings: Arc<TimeWarnings>,
         has_group: bool,
@@ -59,7 +59,7 @@ impl WindowEnds {
     /// Returns the first message at or after `time` in each log, or its readable end.
     ///
     /// Waits up to `stop.wait.ms` for transactions within the window, if no later run reads their messages.
-    pub(super) fn find(
+    pub(crate) fn find(
         &self,
         leaders: &LeaderRequests<'_>,
         partitions: &[TopicPartition],

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::job::job::Job;
+use crate::job::{Job, ReportTopics};
 use crate::offsets::Committer;
 use crate::queue::PartitionTopicInfo;
 use crate::sync::{self, Mutex};
@@ -38,6 +38,13 @@ impl TopicTracker {
         if let Some(job) = job {
             job.on_topics(sightings.keys(), &history);
         }
+    }
+
+    /// Returns the call with which the threads of a job report. A starting broker omits topics for a moment, so a
+    /// deletion needs a second check after `patience`.
+    pub(crate) fn for_job(self: &Arc<Self>, patience: Duration) -> Arc<ReportTopics> {
+        let tracker = Arc::clone(self);
+        Arc::new(move |found, job| tracker.report(found, patience, Some(job)))
     }
 
     pub(crate) fn new(committer: Arc<Committer>) -> Self {

@@ -9,7 +9,7 @@ use crate::events::{Event, EventSender};
 use crate::net::{FoundOffset, FoundOffsets};
 
 /// The warnings of a connector about both ends of its time windows.
-pub(super) struct TimeWarnings {
+pub(crate) struct TimeWarnings {
     events: EventSender,
     /// The messages with wrong timestamps that were reported. Both ends of a window can find the same one.
     reported: Mutex<BTreeSet<(TopicPartition, i64)>>,
@@ -18,7 +18,7 @@ pub(super) struct TimeWarnings {
 }
 
 impl TimeWarnings {
-    pub(super) fn new(events: EventSender) -> Self {
+    pub(crate) fn new(events: EventSender) -> Self {
         Self {
             events,
             reported: Mutex::default(),
@@ -27,7 +27,7 @@ impl TimeWarnings {
     }
 
     /// Records the results of a lookup by the application.
-    pub(super) fn on_lookup(&self, found: &FoundOffsets) {
+    pub(crate) fn on_lookup(&self, found: &FoundOffsets) {
         for (of, found) in found {
             self.check_timestamp(of, found);
             let mut late_starts = self.late_starts.lock();
@@ -39,14 +39,14 @@ impl TimeWarnings {
     }
 
     /// Reports a seek to the result for a time before the log, and then returns the start of the log.
-    pub(super) fn on_seek(&self, of: &TopicPartition, offset: i64) -> Option<i64> {
+    pub(crate) fn on_seek(&self, of: &TopicPartition, offset: i64) -> Option<i64> {
         let found = self.late_starts.lock().remove(of);
         let found = found.filter(|it| it.offset == offset)?;
         self.events.send(found.time_before_log(of)?);
         found.late_start
     }
 
-    pub(super) fn check_timestamp(&self, of: &TopicPartition, found: &FoundOffset) {
+    pub(crate) fn check_timestamp(&self, of: &TopicPartition, found: &FoundOffset) {
         let is_new = |_: &Event| self.reported.lock().insert((of.clone(), found.offset));
         if let Some(event) = found.future_timestamp(of).filter(is_new) {
             self.events.send(event);
