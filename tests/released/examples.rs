@@ -51,14 +51,17 @@ examples!(e5fa48e2: database, service);
 // The examples of 3955cc92 are identical to those of e5fa48e2.
 
 /// Examples whose code in `docs/examples` is still that of a release, with its checksum. `tests/run.sh` runs them.
-const UNCHANGED: [(&str, &str, u32); 7] = [
+const UNCHANGED: [(&str, &str, u32); 10] = [
     ("batch_job", "e5fa48e2", 0x8f9a8caf),
     ("classic", "e5fa48e2", 0xb16d52b1),
     ("classic_group", "e5fa48e2", 0x7ae62bba),
+    ("database", "df696757", 0x58e6f46b),
     ("exactly_once", "fc53fac", 0xccdd8402),
     ("metrics", "fc53fac", 0x35beeb53),
     ("rebalance_listener", "e5fa48e2", 0xc56f6942),
+    ("service", "df696757", 0x33d1fcfc),
     ("thread_pool", "e5fa48e2", 0x4ace32d0),
+    ("threads", "df696757", 0x8dc44c7a),
 ];
 
 #[test]

@@ -25,6 +25,14 @@ const OF_E5FA48E2: Fixture = Fixture {
     options: "--topic orders",
 };
 
+const RESTARTED: Fixture = Fixture {
+    path: concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/fixtures/df696757/archive"
+    ),
+    options: "--whitelist .*",
+};
+
 const STAGED: &str = "orders/day=2023-11-17/0-00000000000000000009.jsonl.zst";
 
 /// Has timestamps, and no ids that would differ from the stored ones.
@@ -60,6 +68,16 @@ fn archive_of_e5fa48e2_is_verified_and_continued() {
     let report = run(&OF_E5FA48E2, folder.path(), &cluster, 0);
     assert_eq!(report["messages"], 2 + 11 + 13);
     assert_archived(folder.path(), &[(0, 0..13), (1, 0..13), (2, 0..13)]);
+}
+
+#[test]
+fn a_restarted_topic_keeps_its_earlier_folder() {
+    let (folder, cluster) = open(&RESTARTED, WITHOUT_IDS, "order");
+    assert_archived(folder.path(), &[(0, 0..2)]);
+    let report = run(&RESTARTED, folder.path(), &cluster, 0);
+    assert_eq!(report["messages"], 11 + 13 + 13);
+    assert_archived(folder.path(), &[(0, 0..13), (1, 0..13), (2, 0..13)]);
+    assert_archived(&folder.path().join("_until-20261230T084813"), &[(0, 0..6)]);
 }
 
 #[test]
