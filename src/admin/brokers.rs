@@ -3,11 +3,11 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use crate::admin::group_list::GroupList;
-use crate::admin::outages::Outages;
 use crate::cluster::{LogOrigin, TopicPartition};
 use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::coordination::check_topic;
@@ -21,6 +21,9 @@ use crate::protocol::{FetchedOffset, OffsetTime};
 use crate::sync;
 use crate::thread::Stopper;
 use crate::topics::TopicStamp;
+
+/// How long other groups get no retries after the same failure.
+const OUTAGE_MEMORY: Duration = Duration::from_secs(30);
 
 /// The brokers and the offset range of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -261,5 +264,34 @@ impl Topology {
             clients: self.clients.clone(),
             groups: OnceCell::new(),
         }
+    }
+}
+
+/// The failures that have outlasted all retries, each with its group and time.
+///
+/// Without them, many groups would each wait for the same broker.
+#[derive(Default)]
+struct Outages(BTreeMap<String, (String, Instant)>);
+
+impl Outages {
+    fn record(&mut self, group: &str, error: &Error, now: Instant) {
+        self.0.retain(|_, (_, at)| now < *at + OUTAGE_MEMORY);
+        if let Some(cause) = cause(error) {
+            self.0.entry(cause).or_insert((group.to_owned(), now));
+        }
+    }
+
+    /// Returns whether the retries of another group have just ended with the same failure.
+    fn contains(&self, group: &str, error: &Error, now: Instant) -> bool {
+        let known = cause(error).and_then(|it| self.0.get(&it));
+        known.is_some_and(|(first, at)| first != group && now < *at + OUTAGE_MEMORY)
+    }
+}
+
+fn cause(error: &Error) -> Option<String> {
+    match error {
+        Error::Broker { address, .. } => Some(address.to_string()),
+        Error::Coordinator { code, .. } => Some(format!("{code:?}")),
+        _ => None,
     }
 }

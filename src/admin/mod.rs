@@ -26,10 +26,10 @@
 //
 // - `group_admin`: the application's handle
 // - `zookeeper_groups`, `broker_groups`: read and delete the groups of each kind
-// - `brokers`: requests the ends of logs, and retries requests to coordinators; `outages` limits those retries
+// - `brokers`: requests the ends of logs, and retries requests to coordinators
 // - `group_list`: the groups of all coordinators that respond
 // - `group_logs`: adds the ends of logs to descriptions
-// - `cluster_leaders`: the leaders of a topic, for a producer; `last_registered` keeps its brokers without ZooKeeper
+// - `cluster_leaders`: the leaders of a topic, for a producer
 // - `group_description`: members, owners, offsets and lag at one time
 // - `group_type`: the protocol of a group
 // - `group_monitor`: status and rates, from a series of descriptions
@@ -45,8 +45,6 @@ mod group_list;
 mod group_logs;
 mod group_monitor;
 mod group_type;
-mod last_registered;
-mod outages;
 mod reset_plan;
 mod topic_selection;
 mod zookeeper_groups;

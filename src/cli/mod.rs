@@ -12,12 +12,12 @@
 //! The tool uses only what `lib.rs` exports, including hidden helpers such as `quoting` and `json_object`.
 //! A thread notices the end of the run between its waits, so a full pipe or a silent broker can delay the exit.
 //!
-//! - `run`: starts the log and the command, and returns the exit status
+//! - `run`: adds tips to a rejected command line, starts the log and the command, and returns the exit status
 //! - `arguments`, `consume_arguments`, `produce_arguments`, `embedded_arguments`: the command line
 //! - `headings`: the sections of the help
 //! - `value_parsers`: numbers, times, offsets and properties in options
 //! - `exit_error`, `ending`: why a run ends, with its exit status
-//! - `missing_topics`, `time_tip`: add further topics, and the form of a time, to errors
+//! - `missing_topics`: adds further topics to an error
 //! - `left_out`: the partitions that a job without a group cannot start
 //! - `listed_names`: accepts the names of groups as tables print them
 //! - `settings`, `start_position`: the configuration of `consume` and `perf`
@@ -66,7 +66,6 @@ mod terminal_log;
 #[cfg(test)]
 #[cfg(all(feature = "embedded", feature = "security"))]
 mod tests;
-mod time_tip;
 mod value_parsers;
 mod wait_report;
 mod warnings;

@@ -2,7 +2,7 @@
 //!
 //! - `consume`: prints messages
 //! - `archive`: stores topics in a folder
-//! - `perf`: measures the throughput. `perf_report` counts and formats it, with the data of `process_usage`.
+//! - `perf`: measures the throughput. `perf_report` counts and formats it.
 //! - `produce`: writes lines
 //! - `admin`: shows and changes groups, and lists topics
 //! - `dev_cluster`: runs a cluster until a signal
@@ -20,5 +20,4 @@ pub(crate) mod dev_cluster;
 pub(crate) mod drill;
 pub(crate) mod perf;
 mod perf_report;
-mod process_usage;
 pub(crate) mod produce;

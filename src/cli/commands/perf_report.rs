@@ -1,12 +1,11 @@
 //! Counts the messages of `kzc perf`, and formats the results like Kafka 1.1.1 or as JSON.
 
+use std::fs;
 use std::time::{Duration, Instant, SystemTime};
 
 use jiff::Timestamp;
 use kafka_zk_consumer::json_object::JsonObject;
 use parking_lot::Mutex;
-
-use crate::cli::commands::process_usage::{cpu_time, peak_resident_bytes};
 
 pub(crate) const SUMMARY_HEADER: &str =
     "start.time, end.time, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec";
@@ -163,6 +162,26 @@ fn per_second(amount: f64, time: Duration) -> f64 {
     amount / time.as_secs_f64()
 }
 
+/// Returns the user and system CPU time of all threads. `None` if the system does not provide it.
+fn cpu_time() -> Option<Duration> {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
+    let seconds = u64::try_from(time.tv_sec).ok()?;
+    Some(Duration::new(seconds, u32::try_from(time.tv_nsec).ok()?))
+}
+
+/// Returns the peak resident set size. `None` without `/proc`.
+fn peak_resident_bytes() -> Option<u64> {
+    high_water_mark(&fs::read_to_string("/proc/self/status").ok()?)
+}
+
+fn high_water_mark(status: &str) -> Option<u64> {
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmHWM:"))?;
+    let kibibytes: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
+    kibibytes.checked_mul(1024)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -231,5 +250,20 @@ mod tests {
         assert_eq!(counters.add(Volume::default()), 1_000);
         let summary = counters.summary();
         assert_eq!((summary.elapsed, summary.volume), (elapsed, VOLUME));
+    }
+
+    #[test]
+    fn the_high_water_mark_is_read_in_bytes() {
+        let status = "Name:\tkzc\nVmPeak:\t  9999 kB\nVmHWM:\t    5120 kB\n";
+        assert_eq!(high_water_mark(status), Some(5 * 1024 * 1024));
+        assert_eq!(high_water_mark("Name:\tkzc\n"), None);
+        assert_eq!(high_water_mark("VmHWM:\tmuch kB\n"), None);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn linux_provides_both_values() {
+        assert!(cpu_time().is_some_and(|time| !time.is_zero()));
+        assert!(peak_resident_bytes().is_some_and(|bytes| bytes > 100_000));
     }
 }

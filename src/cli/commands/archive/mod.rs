@@ -23,7 +23,6 @@
 //! - `preparation`: checks each topic before anything is written, and records its start
 //! - `first_run`: finds where new topics start
 //! - `folder`: checks and lists the whole folder
-//! - `leftovers`: frees the staged files of killed runs
 //! - `source`: the requests to the cluster
 //! - `worker`: decides what each partition needs, until all are done
 //! - `wave`: reads some partitions with one connector, without waiting for a silent one
@@ -50,7 +49,6 @@ mod disk;
 mod file_name;
 mod first_run;
 mod folder;
-mod leftovers;
 mod local_disk;
 mod log_mark;
 mod preparation;

@@ -1,10 +1,11 @@
 //! Prepares a run of `kzc consume`, and reports its result.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
-use kafka_zk_consumer::{ConsumerConnector, MessageStream};
+use kafka_zk_consumer::{ConsumerConnector, MessageStream, TopicFilter, TopicPartition};
 
 use crate::cli::commands::consume::checkpoint::Checkpoint;
 use crate::cli::commands::consume::consumption::Consumption;
@@ -12,13 +13,15 @@ use crate::cli::commands::consume::output::Output;
 use crate::cli::commands::consume::output_file::OutputFile;
 use crate::cli::commands::consume::output_format::OutputFormat;
 use crate::cli::commands::consume::ranges_out::RangesOut;
-use crate::cli::commands::consume::selection::subscription;
 use crate::cli::commands::consume::summary::RunSummary;
 use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::files::ranges_file::RangesFile;
 use crate::cli::files::summary_file::with_summary;
 use crate::cli::left_out::LeftOut;
+use crate::cli::printable::printable;
+use crate::cli::session::Subscription;
 use crate::cli::settings::Settings;
 use crate::cli::status_line::print_status;
 use crate::cli::{session, standard_output, start_position};
@@ -129,4 +132,39 @@ fn name_time_option(arguments: &ConsumeArguments, failure: ExitError) -> ExitErr
         (Some(_), ExitError::Runtime(text)) => ExitError::Runtime(named(text)),
         (_, failure) => failure,
     }
+}
+
+/// Returns the topics, partition or ranges to read. Fails if a regular expression or the file is invalid.
+fn subscription(arguments: &ConsumeArguments) -> Result<Subscription, ExitError> {
+    let streams = arguments.common.streams;
+    let topics = &arguments.topics;
+    if let Some(path) = &topics.ranges {
+        return Ok(Subscription::Ranges(RangesFile::read(path)?, streams));
+    }
+    let filter = match (&topics.whitelist, &topics.blacklist) {
+        (Some(regex), _) => TopicFilter::whitelist(regex),
+        (None, Some(regex)) => TopicFilter::blacklist(regex),
+        (None, None) => return of_topics(arguments),
+    };
+    filter
+        .map(|filter| Subscription::Filter(filter, streams))
+        .map_err(|error| ExitError::usage(&error))
+}
+
+fn of_topics(arguments: &ConsumeArguments) -> Result<Subscription, ExitError> {
+    let topics = Vec::from_iter(BTreeSet::from_iter(arguments.topics.topic.iter().cloned()));
+    if let Some(topic) = topics.iter().find(|it| it.contains([',', '|', '*'])) {
+        return Err(ExitError::Usage(format!(
+            "invalid topic name `{}`: --topic takes one name; for several topics, repeat it or pass --include",
+            printable(topic)
+        )));
+    }
+    let streams = arguments.common.streams;
+    Ok(match arguments.partition {
+        Some(number) => {
+            let partitions = topics.into_iter().map(|it| TopicPartition::new(it, number));
+            Subscription::Partitions(partitions.collect(), 1)
+        }
+        None => Subscription::Topics(topics, streams),
+    })
 }

@@ -1,14 +1,12 @@
 //! `kzc consume` prints messages.
 //!
 //! - `command`: prepares a run, and reports its result
-//! - `selection`: the topics, partitions or ranges to read
 //! - `consumption`: reads the streams until the run ends
 //! - `console_options`: the options of `kafka-console-consumer`
 //! - `record`, `output_format`, `deserializer`: turn a message into a line
 //! - `json_lines`, `json_string`, `json_syntax`: the lines of `--json`, which an archive also has
 //! - `output`: writes the lines
 //! - `checkpoint`: stores `output_file` and `ranges_out` before each commit
-//! - `kcat_options`: names the replacements of kcat's options
 //! - `incomplete_report`: lists the partitions that a job has not finished
 //! - `summary`: the content of `--summary-json`
 
@@ -21,13 +19,11 @@ mod incomplete_report;
 pub(crate) mod json_lines;
 mod json_string;
 mod json_syntax;
-pub(crate) mod kcat_options;
 mod output;
 mod output_file;
 pub(crate) mod output_format;
 mod ranges_out;
 pub(crate) mod record;
-mod selection;
 mod summary;
 
 pub(crate) use command::consume;

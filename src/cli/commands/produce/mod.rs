@@ -5,7 +5,7 @@
 //! - `standard_input`: reads ahead, until the end of the input or a signal
 //! - `input_encoding`, `lines`: split the input into lines
 //! - `line_format`, `json_line`, `input_message`: turn a line into a message
-//! - `json_scan`, `value_fields`: limit the size of a JSON line, and find its value
+//! - `json_scan`: limits the size of a JSON line, and extracts its `value_json`
 //! - `line_batch`, `partitioner`: collect and encode the messages of each partition
 //! - `batch_sender`, `send_window`: send a batch in requests of a suitable size, with retries
 //! - `producer`: sends messages to the leaders
@@ -25,6 +25,5 @@ pub(crate) mod producer;
 mod production;
 mod send_window;
 mod standard_input;
-mod value_fields;
 
 pub(crate) use production::produce;
