@@ -7,15 +7,13 @@ use kafka_zk_consumer::SecurityProtocol::{SaslPlaintext, SaslSsl, Ssl};
 use kafka_zk_consumer::embedded::BrokerVersion::{
     V0_8_2, V0_9_0, V0_10_2, V0_11_0, V1_1, V2_3, V4_4,
 };
-use kafka_zk_consumer::embedded::{
-    Api, BrokerVersion, ClusterBuilder, EmbeddedCluster, ResponseFault,
-};
-use kafka_zk_consumer::net::{SyncProducer, SyncProducerOptions};
+use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
 use kafka_zk_consumer::protocol::ProduceRequest;
 use kafka_zk_consumer::{
     ConsumerConfigBuilder, ConsumerConnector, Error, ErrorCode, OffsetsStorage, SecurityProtocol,
 };
 
+use crate::members::secure_cluster::*;
 use crate::members::*;
 use crate::support::*;
 
@@ -160,40 +158,6 @@ fn a_denied_fetch_names_the_user_and_no_secret() {
     assert!(!format!("{connector:?} {cluster:?}").contains("alice-secret"));
 }
 
-fn secure(version: BrokerVersion, protocol: SecurityProtocol) -> ClusterBuilder {
-    quick_cluster()
-        .version(version)
-        .listener(protocol)
-        .user("alice", "alice-secret")
-}
-
-fn start(builder: ClusterBuilder) -> EmbeddedCluster {
-    let cluster = builder
-        .topic(TOPIC, 2, 1)
-        .offsets_topic(1, 1)
-        .start()
-        .unwrap();
-    produce_numbers(&cluster, TOPIC, 2, 0..5);
-    cluster
-}
-
-fn member(cluster: &EmbeddedCluster, version: BrokerVersion) -> ConsumerConfigBuilder {
-    let config = match version {
-        V4_4 => broker_config(&cluster.addresses(), GROUP),
-        _ => config(&cluster.connect_string(), GROUP)
-            .zookeeper_session_timeout(Duration::from_secs(30)),
-    };
-    config.properties(cluster.client_properties())
-}
-
-fn producer(cluster: &EmbeddedCluster, config: ConsumerConfigBuilder) -> SyncProducer {
-    let options = SyncProducerOptions {
-        security: config.build().unwrap().security().clone(),
-        ..SyncProducerOptions::default()
-    };
-    SyncProducer::new(cluster.bootstrap().remove(0), options).unwrap()
-}
-
 fn assert_reads(config: ConsumerConfigBuilder) {
     let connector = connect(
         config
@@ -218,10 +182,4 @@ fn logins(cluster: &EmbeddedCluster) -> usize {
         .iter()
         .filter(|api| **api == Api::SaslHandshake)
         .count()
-}
-
-fn wait_for_text(connector: &ConsumerConnector, text: &str) {
-    wait_for_event(&connector.events(), text, |event| {
-        event.to_string().contains(text)
-    });
 }

@@ -15,6 +15,8 @@ mod events;
 pub(super) mod job_cluster;
 #[path = "../../../tests/support/members/journal.rs"]
 mod journal;
+#[path = "../../../tests/support/members/kafka_offsets.rs"]
+pub(super) mod kafka_offsets;
 #[path = "../../../tests/support/members/member.rs"]
 mod member;
 #[path = "../../../tests/support/members/numbers.rs"]
@@ -27,8 +29,13 @@ mod owners;
 mod producer;
 #[path = "../../../tests/support/members/reader.rs"]
 mod reader;
+#[cfg(feature = "security")]
+#[path = "../../../tests/support/members/secure_cluster.rs"]
+pub(super) mod secure_cluster;
 #[path = "../../../tests/support/members/settings.rs"]
 mod settings;
+#[path = "../../../tests/support/members/two_brokers.rs"]
+pub(super) mod two_brokers;
 #[path = "../../../tests/support/members/watch.rs"]
 mod watch;
 
@@ -49,8 +56,7 @@ pub(super) use self::reader::*;
 pub(super) use self::settings::*;
 pub(super) use self::watch::*;
 pub(super) use super::harness::{millis, seconds};
-use crate::cluster::OFFSETS_TOPIC;
-use crate::embedded::{BrokerVersion, ClusterBuilder};
+use crate::embedded::ClusterBuilder;
 pub(super) use crate::runtime::{now, receive_within, scope, sleep, spawn};
 pub(super) use crate::support::{Cluster, LIMIT, POLL, wait_until};
 pub(super) use crate::tests::simulation::{SimulatedCluster, simulate};
@@ -62,30 +68,6 @@ type Servers = SimulatedCluster;
 
 fn start_servers(builder: ClusterBuilder) -> Servers {
     SimulatedCluster::start(builder)
-}
-
-/// Starts a cluster with the topic `orders`, and writes the numbers below `end` to each partition.
-pub(super) fn with_numbers(builder: ClusterBuilder, partitions: i32, end: i32) -> SimulatedCluster {
-    let cluster = SimulatedCluster::start(builder.topic(TOPIC, partitions, 1));
-    produce_numbers(&cluster, TOPIC, partitions, 0..end);
-    cluster
-}
-
-/// Starts two brokers, of which one coordinates all groups. `orders` has one empty partition on `replicas`.
-pub(super) fn on_replicas(
-    version: BrokerVersion,
-    coordinator: i32,
-    replicas: &[i32],
-) -> SimulatedCluster {
-    let builder = quick_cluster().version(version).offsets_topic(1, 1);
-    let cluster = SimulatedCluster::start(builder.brokers(2));
-    for (topic, replicas) in [
-        (OFFSETS_TOPIC, vec![coordinator]),
-        (TOPIC, replicas.to_vec()),
-    ] {
-        cluster.create_assigned_topic(topic, &[replicas]).unwrap();
-    }
-    cluster
 }
 
 /// Reads a node of ZooKeeper.

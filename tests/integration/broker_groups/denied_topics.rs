@@ -1,9 +1,9 @@
 //! Brokers that deny access to a topic.
 
-use kafka_zk_consumer::embedded::{AccessRight, Api, ResponseFault};
-use kafka_zk_consumer::{ErrorCode, Event};
+use kafka_zk_consumer::Event;
+use kafka_zk_consumer::embedded::{AccessRight, Api};
 
-use super::kafka_4;
+use super::{fault, kafka_4};
 use crate::members::*;
 use crate::support::{LIMIT, wait_until};
 
@@ -67,8 +67,4 @@ fn a_timeout_succeeds_after_the_denial_has_ended() {
         });
         cluster.set_denied(AccessRight::ReadTopic, TOPIC, false);
     });
-}
-
-fn fault(code: i16) -> ResponseFault {
-    ErrorCode::from_wire(code).map_or(ResponseFault::NoResponse, ResponseFault::Error)
 }

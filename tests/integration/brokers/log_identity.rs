@@ -2,53 +2,19 @@
 
 use std::time::Duration;
 
-use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use kafka_zk_consumer::embedded::{Api, BrokerVersion, ResponseFault};
 use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::{
     NewMessage, OffsetCommitPartition, OffsetCommitRequest, OffsetFetchRequest,
 };
 use kafka_zk_consumer::{
-    AutoOffsetReset, ConnectorState, ConsumerConfigBuilder, ConsumerConnector, ErrorCode, Event,
-    GroupAdmin, OffsetsStorage, ResetTarget, TopicFilter,
+    AutoOffsetReset, ConnectorState, ConsumerConnector, ErrorCode, Event, GroupAdmin,
+    OffsetsStorage, ResetTarget, TopicFilter,
 };
 
+use crate::members::two_brokers::*;
 use crate::members::*;
 use crate::support::*;
-
-/// Starts Kafka 4.4 with `orders` on these brokers. Broker 0 coordinates all groups.
-fn cluster_on(replicas: &[i32]) -> EmbeddedCluster {
-    let cluster = quick_cluster()
-        .version(BrokerVersion::V4_4)
-        .brokers(2)
-        .offsets_topic(1, 1);
-    let cluster = cluster.start().unwrap();
-    cluster
-        .create_assigned_topic("__consumer_offsets", &[vec![0]])
-        .unwrap();
-    cluster
-        .create_assigned_topic(TOPIC, &[replicas.to_vec()])
-        .unwrap();
-    cluster
-}
-
-fn settings(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    broker_config(&cluster.servers(), GROUP)
-}
-
-fn write(cluster: &EmbeddedCluster, numbers: std::ops::Range<i32>) {
-    cluster.produce(TOPIC, 0, values(0, numbers)).unwrap();
-}
-
-/// Runs a job. Returns its values and its events.
-fn run_job(config: ConsumerConfigBuilder) -> (Vec<String>, Vec<Event>) {
-    run_job_on(config, TOPIC)
-}
-
-fn recreate(cluster: &EmbeddedCluster, numbers: std::ops::Range<i32>) {
-    cluster.delete_topic(TOPIC).unwrap();
-    cluster.create_assigned_topic(TOPIC, &[vec![0]]).unwrap();
-    write(cluster, numbers);
-}
 
 fn is_recreated(event: &Event) -> bool {
     matches!(event, Event::TopicRecreated { .. })

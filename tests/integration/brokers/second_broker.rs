@@ -1,24 +1,9 @@
 //! Decisions that need a second broker, because the first one can be cut off from its cluster.
 
-use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::embedded::BrokerVersion;
 
+use crate::members::two_brokers::*;
 use crate::members::*;
-
-/// Clients choose the first broker at random.
-const ROUNDS: usize = 6;
-
-/// Starts two brokers. Broker 0 is cut off, and still leads `orders` with 2 of its 5 messages.
-fn split(version: BrokerVersion) -> EmbeddedCluster {
-    let builder = quick_cluster().version(version).offsets_topic(1, 1);
-    let cluster = builder.brokers(2).start().unwrap();
-    for (topic, replicas) in [("__consumer_offsets", vec![1]), (TOPIC, vec![0, 1])] {
-        cluster.create_assigned_topic(topic, &[replicas]).unwrap();
-    }
-    cluster.produce(TOPIC, 0, values(0, 0..2)).unwrap();
-    cluster.set_isolated(0, true).unwrap();
-    cluster.produce(TOPIC, 0, values(0, 2..5)).unwrap();
-    cluster
-}
 
 #[test]
 fn jobs_and_resets_use_the_end_of_the_real_leader() {

@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::{ConsumerConnector, Error, Event, Events, MessageStream, TopicFilter};
+use kafka_zk_consumer::{ConsumerConnector, Error, Event, Events, TopicFilter};
 
 use crate::members::*;
 use crate::support::*;
@@ -304,13 +304,6 @@ fn consumes_and_releases_a_thousand_topics() {
             println!("{event}");
         }
     }
-}
-
-fn by_whitelist(connector: &ConsumerConnector, regex: &str, streams: usize) -> Vec<MessageStream> {
-    let filter = TopicFilter::whitelist(regex).unwrap();
-    connector
-        .create_message_streams_by_filter(&filter, streams)
-        .unwrap()
 }
 
 /// Topics with partitions owned by this member.

@@ -1,7 +1,7 @@
 //! A server goes silent just before a shutdown.
 
+use kafka_zk_consumer::ConsumerConfigBuilder;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::{ConsumedOn, ConsumerConfigBuilder, Event};
 
 use crate::members::*;
 use crate::support::*;
@@ -50,23 +50,4 @@ fn ensemble(cluster: &EmbeddedCluster) -> ([Relay; 3], ConsumerConfigBuilder) {
 
 fn stall_used(servers: &[Relay]) {
     servers.iter().for_each(|it| it.stall(it.open() > 0));
-}
-
-/// Consumes one message during a `fault`, and shuts down. Returns the reason of a failed commit.
-fn shut_down_after(config: ConsumerConfigBuilder, fault: impl FnOnce()) -> Option<String> {
-    let connector = connect(
-        config
-            .consumed_on(ConsumedOn::Ack)
-            .auto_commit_interval(LIMIT),
-    );
-    let mut stream = only_stream(&connector, TOPIC);
-    let message = stream.next().unwrap().unwrap();
-    connector.commit_offsets().unwrap();
-    fault();
-    message.ack();
-    connector.shutdown();
-    events_so_far(&connector).find_map(|event| match event {
-        Event::CommitFailed { reason, .. } => Some(reason),
-        _ => None,
-    })
 }

@@ -1,7 +1,7 @@
 //! Pauses during rebalances.
 
 use kafka_zk_consumer::embedded::{BrokerVersion, CreateMode};
-use kafka_zk_consumer::{ConnectorState, ConsumerConnector, TopicPartition};
+use kafka_zk_consumer::{ConnectorState, ConsumerConnector};
 
 use crate::members::*;
 use crate::support::*;
@@ -60,10 +60,4 @@ fn wait_for_partitions(connector: &ConsumerConnector, count: usize) {
         "a rebalance",
         || matches!(connector.state(), ConnectorState::Consuming { partitions, .. } if partitions == count),
     );
-}
-
-fn paused(connector: &ConsumerConnector) -> Vec<TopicPartition> {
-    let partitions = connector.stats().partitions.into_iter();
-    let paused = partitions.filter(|it| it.paused);
-    paused.map(|it| it.topic_partition).collect()
 }

@@ -203,10 +203,3 @@ fn worker_after_a_reset_backwards(cluster: &JobCluster) -> (ConsumerConnector, M
     wait_until(LIMIT, "the reset", || cluster.committed()[0] == Some(0));
     (connector, stream)
 }
-
-fn commit<const N: usize>(cluster: &JobCluster, offsets: [i64; N]) {
-    let offsets = (0..).map(orders).zip(offsets);
-    connect(cluster.config())
-        .commit_offsets_for(offsets)
-        .unwrap();
-}

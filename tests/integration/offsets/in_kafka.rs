@@ -2,28 +2,13 @@
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread;
-use std::time::Duration;
 
-use kafka_zk_consumer::embedded::{
-    Api, BrokerVersion, ClusterBuilder, EmbeddedCluster, ResponseFault,
-};
-use kafka_zk_consumer::{
-    ConsumerConfigBuilder, ConsumerConnector, Error, ErrorCode, OffsetsStorage,
-};
+use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use kafka_zk_consumer::{ConsumerConfigBuilder, Error, ErrorCode, OffsetsStorage};
 
+use crate::members::kafka_offsets::*;
 use crate::members::*;
 use crate::support::*;
-
-/// Longer than any test.
-const LONG: Duration = Duration::from_secs(3600);
-
-/// These versions differ in the requests to coordinators or in the errors while loading.
-const VERSIONS: [BrokerVersion; 4] = [
-    BrokerVersion::V0_8_2,
-    BrokerVersion::V0_9_0,
-    BrokerVersion::V0_10_2,
-    BrokerVersion::V2_3,
-];
 
 #[test]
 fn reports_an_unusable_broker_once() {
@@ -237,43 +222,9 @@ fn retries_explicit_commits_but_not_those_of_the_timer() {
     assert_eq!(read_some(in_kafka(&cluster), 1), 4);
 }
 
-/// Creates `orders` and the offsets topic with one partition each.
-fn cluster(brokers: i32) -> ClusterBuilder {
-    let replicas = usize::try_from(brokers).unwrap();
-    let cluster = quick_cluster().brokers(brokers);
-    let cluster = cluster.topic("orders", 1, replicas);
-    cluster.offsets_topic(1, replicas)
-}
-
-/// Stores offsets in Kafka only, without auto-commit.
-fn in_kafka(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    dual(cluster).dual_commit_enabled(false)
-}
-
-/// Stores offsets in Kafka and ZooKeeper, without auto-commit.
-fn dual(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    steady_config(cluster, "g")
-        .offsets_storage(OffsetsStorage::Kafka)
-        .offsets_channel_backoff(Duration::from_millis(100))
-        .offsets_commit_max_retries(50)
-        .auto_commit_enable(false)
-}
-
 /// Reads `count` messages, commits and leaves. Returns the first offset.
 fn read_some(config: ConsumerConfigBuilder, count: i64) -> i64 {
     read_some_of(&connect(config), count)
-}
-
-fn read_some_of(connector: &ConsumerConnector, count: i64) -> i64 {
-    let mut stream = only_stream(connector, "orders");
-    let first = next(&mut stream).unwrap().offset();
-    for _ in 1..count {
-        next(&mut stream).unwrap();
-    }
-    consume(&mut stream);
-    let of = orders(0);
-    assert_eq!(connector.commit_offsets().unwrap(), [(of, first + count)]);
-    first
 }
 
 /// Stops the committing threads, even if the test fails.

@@ -2,33 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use kafka_zk_consumer::{BatchLimits, Message, MessageStream, TopicFilter};
+use kafka_zk_consumer::{BatchLimits, TopicFilter};
 
 use crate::members::*;
 use crate::support::*;
-
-/// Values by topic and partition.
-type Values = BTreeMap<(String, i32), Vec<String>>;
-
-/// Returns the next batch, which must contain messages.
-fn next_batch(stream: &mut MessageStream) -> Vec<Message> {
-    let batch = stream.next_batch(LIMIT).unwrap();
-    let batch = batch.expect("the stream continues");
-    assert!(!batch.is_empty(), "no message");
-    batch
-}
-
-/// Reads batches until `count` messages have arrived.
-fn read(stream: &mut MessageStream, count: usize) -> Values {
-    let mut values = Values::new();
-    while values.values().map(Vec::len).sum::<usize>() < count {
-        for message in next_batch(stream) {
-            let of = (message.topic().to_owned(), message.partition());
-            values.entry(of).or_default().push(value(&message));
-        }
-    }
-    values
-}
 
 #[test]
 fn one_stream_reads_the_topics_of_a_filter() {
@@ -39,11 +16,11 @@ fn one_stream_reads_the_topics_of_a_filter() {
     let connector = connect(steady_config(&cluster, "g").drain_timeout(STEADY));
     let filter = TopicFilter::whitelist("orders-.*").unwrap();
     let mut stream = connector.create_message_stream(&filter).unwrap();
-    assert_eq!(read(&mut stream, 20).len(), 2);
+    assert_eq!(read_batches(&mut stream, 20).len(), 2);
     cluster.create_topic("orders-us", 1, 1).unwrap();
     produce_numbers(&cluster, "orders-us", 1, 0..10);
     let later = BTreeMap::from([((String::from("orders-us"), 0), values(0, 0..10))]);
-    assert_eq!(read(&mut stream, 10), later);
+    assert_eq!(read_batches(&mut stream, 10), later);
 }
 
 #[test]

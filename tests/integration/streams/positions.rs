@@ -3,17 +3,9 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kafka_zk_consumer::protocol::OffsetTime;
-use kafka_zk_consumer::{
-    AutoOffsetReset, ConsumerConnector, Error, Event, StreamError, TopicPartition,
-};
+use kafka_zk_consumer::{AutoOffsetReset, Error, Event, StreamError};
 
 use crate::members::*;
-
-fn paused(connector: &ConsumerConnector) -> Vec<TopicPartition> {
-    let partitions = connector.stats().partitions.into_iter();
-    let paused = partitions.filter(|it| it.paused);
-    paused.map(|it| it.topic_partition).collect()
-}
 
 #[test]
 fn pause_survives_a_killed_leader() {

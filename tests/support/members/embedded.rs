@@ -7,7 +7,7 @@ use kafka_zk_consumer::embedded::{
     BrokerVersion, ClusterBuilder, ConnectionFault, EmbeddedCluster, EmbeddedZooKeeperOptions,
 };
 
-use super::{Servers, produce_numbers, start_servers};
+use super::{Servers, TOPIC, produce_numbers, start_servers};
 use crate::support::{Cluster, KafkaVersion, Version};
 
 /// Configures a cluster whose ZooKeeper grants the session timeouts that the real one of the tests grants.
@@ -22,14 +22,32 @@ pub(crate) fn quick_cluster() -> ClusterBuilder {
 
 /// Starts a broker with the topic `orders`, and writes the numbers below `end` to each partition.
 pub(crate) fn cluster_with_orders(partitions: i32, end: i32) -> Servers {
-    let cluster = start_servers(quick_cluster().topic(super::TOPIC, partitions, 1));
-    produce_numbers(&cluster, super::TOPIC, partitions, 0..end);
+    with_numbers(quick_cluster(), partitions, end)
+}
+
+/// Starts a cluster with the topic `orders`, and writes the numbers below `end` to each partition.
+pub(crate) fn with_numbers(builder: ClusterBuilder, partitions: i32, end: i32) -> Servers {
+    let cluster = start_servers(builder.topic(TOPIC, partitions, 1));
+    produce_numbers(&cluster, TOPIC, partitions, 0..end);
+    cluster
+}
+
+/// Starts two brokers, of which one coordinates all groups. `orders` has one empty partition on `replicas`.
+pub(crate) fn on_replicas(version: BrokerVersion, coordinator: i32, replicas: &[i32]) -> Servers {
+    let builder = quick_cluster().version(version).offsets_topic(1, 1);
+    let cluster = start_servers(builder.brokers(2));
+    for (topic, replicas) in [
+        ("__consumer_offsets", vec![coordinator]),
+        (TOPIC, replicas.to_vec()),
+    ] {
+        cluster.create_assigned_topic(topic, &[replicas]).unwrap();
+    }
     cluster
 }
 
 /// A partition of the topic `orders`.
 pub(crate) fn orders(partition: i32) -> TopicPartition {
-    TopicPartition::new(super::TOPIC, partition)
+    TopicPartition::new(TOPIC, partition)
 }
 
 /// The version of embedded brokers that behaves like these real ones.

@@ -46,3 +46,9 @@ pub(crate) fn wait_for_failed_attempt(events: &Events) {
         matches!(event, Event::RebalanceAttemptFailed { .. })
     });
 }
+
+pub(crate) fn wait_for_text(connector: &ConsumerConnector, text: &str) {
+    wait_for_event(&connector.events(), text, |event| {
+        event.to_string().contains(text)
+    });
+}

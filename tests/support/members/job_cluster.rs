@@ -93,3 +93,10 @@ pub(crate) fn incomplete(reader: &Reader) -> Vec<(i32, IncompleteReason)> {
     };
     reader.errors().into_iter().filter_map(of_error).collect()
 }
+
+pub(crate) fn commit<const N: usize>(cluster: &JobCluster, offsets: [i64; N]) {
+    let offsets = (0..).map(orders).zip(offsets);
+    connect(cluster.config())
+        .commit_offsets_for(offsets)
+        .unwrap();
+}

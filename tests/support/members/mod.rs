@@ -9,6 +9,9 @@
 //!   owners, watch          owner nodes and stored offsets in ZooKeeper
 //!   broker_group           a group without ZooKeeper, and the clusters for it
 //!   one_coordinator        an embedded cluster for such a group, and its requests
+//!   two_brokers            one partition whose log is replaced or whose leader is cut off
+//!   kafka_offsets          clusters and members that store offsets in Kafka
+//!   secure_cluster         clusters with TLS or logins, and their clients
 //!   blocking_listener      a rebalance listener that waits for the test
 //!   job_cluster            batch jobs in both kinds of groups
 //!   transactional          transactions and the expiry of offsets on these clusters
@@ -28,6 +31,7 @@ mod embedded;
 mod events;
 pub(crate) mod job_cluster;
 mod journal;
+pub(crate) mod kafka_offsets;
 mod member;
 mod numbers;
 pub(crate) mod one_coordinator;
@@ -37,8 +41,11 @@ mod pair;
 mod process;
 mod producer;
 mod reader;
+#[cfg(feature = "security")]
+pub(crate) mod secure_cluster;
 mod settings;
 mod transactional;
+pub(crate) mod two_brokers;
 mod watch;
 
 #[cfg(feature = "zstd")]

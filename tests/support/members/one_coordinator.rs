@@ -1,6 +1,9 @@
 //! An embedded cluster with one coordinator, and the requests that it receives.
 
-use kafka_zk_consumer::embedded::{Api, BrokerVersion, ClusterBuilder, EmbeddedCluster};
+use kafka_zk_consumer::ErrorCode;
+use kafka_zk_consumer::embedded::{
+    Api, BrokerVersion, ClusterBuilder, EmbeddedCluster, ResponseFault,
+};
 
 use super::quick_cluster;
 use crate::support::{LIMIT, wait_until};
@@ -27,4 +30,8 @@ pub(crate) fn wait_for_requests(cluster: &EmbeddedCluster, client: &str, api: Ap
         seen += requests(cluster, client, &[api]).len();
         seen >= count
     });
+}
+
+pub(crate) fn fault(code: i16) -> ResponseFault {
+    ErrorCode::from_wire(code).map_or(ResponseFault::NoResponse, ResponseFault::Error)
 }

@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use kafka_zk_consumer::{
-    BatchLimits, ConsumerConfigBuilder, ConsumerConnector, Event, Message, MessageStream,
-    StreamError, TopicPartition,
+    BatchLimits, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Event, Message,
+    MessageStream, StreamError, TopicFilter, TopicPartition,
 };
 
-use super::{Numbers, connect, numbers, value, values};
+use super::{Numbers, TOPIC, connect, events_so_far, numbers, value, values};
 use crate::runtime::{JoinHandle, now, sleep, spawn};
 use crate::support::{LIMIT, POLL};
 
@@ -83,6 +83,68 @@ pub(crate) fn shut_down(connector: &ConsumerConnector) {
     let ((), took) = timed(|| connector.shutdown());
     println!("shut down in {took:?}");
     assert!(took < SHUTDOWN_LIMIT, "the shutdown took {took:?}");
+}
+
+pub(crate) fn paused(connector: &ConsumerConnector) -> Vec<TopicPartition> {
+    let partitions = connector.stats().partitions.into_iter();
+    let paused = partitions.filter(|it| it.paused);
+    paused.map(|it| it.topic_partition).collect()
+}
+
+pub(crate) fn by_whitelist(
+    connector: &ConsumerConnector,
+    regex: &str,
+    streams: usize,
+) -> Vec<MessageStream> {
+    let filter = TopicFilter::whitelist(regex).unwrap();
+    connector
+        .create_message_streams_by_filter(&filter, streams)
+        .unwrap()
+}
+
+/// Values by topic and partition.
+pub(crate) type Values = BTreeMap<(String, i32), Vec<String>>;
+
+/// Returns the next batch, which must contain messages.
+pub(crate) fn next_batch(stream: &mut MessageStream) -> Vec<Message> {
+    let batch = stream.next_batch(LIMIT).unwrap();
+    let batch = batch.expect("the stream continues");
+    assert!(!batch.is_empty(), "no message");
+    batch
+}
+
+/// Reads batches until `count` messages have arrived.
+pub(crate) fn read_batches(stream: &mut MessageStream, count: usize) -> Values {
+    let mut values = Values::new();
+    while values.values().map(Vec::len).sum::<usize>() < count {
+        for message in next_batch(stream) {
+            let of = (message.topic().to_owned(), message.partition());
+            values.entry(of).or_default().push(value(&message));
+        }
+    }
+    values
+}
+
+/// Consumes one message during a `fault`, and shuts down. Returns the reason of a failed commit.
+pub(crate) fn shut_down_after(
+    config: ConsumerConfigBuilder,
+    fault: impl FnOnce(),
+) -> Option<String> {
+    let connector = connect(
+        config
+            .consumed_on(ConsumedOn::Ack)
+            .auto_commit_interval(LIMIT),
+    );
+    let mut stream = only_stream(&connector, TOPIC);
+    let message = stream.next().unwrap().unwrap();
+    connector.commit_offsets().unwrap();
+    fault();
+    message.ack();
+    connector.shutdown();
+    events_so_far(&connector).find_map(|event| match event {
+        Event::CommitFailed { reason, .. } => Some(reason),
+        _ => None,
+    })
 }
 
 /// Collects the messages of streams in order, until their connector shuts down or the reader is dropped.

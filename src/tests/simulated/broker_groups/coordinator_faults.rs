@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use crate::embedded::{Api, ConnectionFault, ResponseFault};
+use crate::Event;
+use crate::embedded::{Api, ConnectionFault};
 use crate::tests::simulated::members::one_coordinator::*;
 use crate::tests::simulated::members::*;
 use crate::tests::simulation::{FOREVER, NetworkFault, Route, network};
-use crate::{ErrorCode, Event};
 
 const SESSION: Duration = seconds(10);
 
@@ -155,10 +155,6 @@ fn for_each_fault(test: fn(i16)) {
         println!("code {code}");
         simulate(move || test(code));
     }
-}
-
-fn fault(code: i16) -> ResponseFault {
-    ErrorCode::from_wire(code).map_or(ResponseFault::NoResponse, ResponseFault::Error)
 }
 
 fn recover(api: Api, code: i16, rejoins: bool, drops_id: bool) {

@@ -1,32 +1,7 @@
 //! Logs that are replaced while a member gets no error.
 
-use crate::embedded::{BrokerVersion, EmbeddedCluster};
+use crate::tests::simulated::members::two_brokers::*;
 use crate::tests::simulated::members::*;
-use crate::{ConsumerConfigBuilder, Event};
-
-/// Starts Kafka 4.4 with `orders` on these brokers. Broker 0 coordinates all groups.
-fn cluster_on(replicas: &[i32]) -> SimulatedCluster {
-    on_replicas(BrokerVersion::V4_4, 0, replicas)
-}
-
-fn settings(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    broker_config(&cluster.servers(), GROUP)
-}
-
-fn write(cluster: &EmbeddedCluster, numbers: std::ops::Range<i32>) {
-    cluster.produce(TOPIC, 0, values(0, numbers)).unwrap();
-}
-
-/// Runs a job. Returns its values and its events.
-fn run_job(config: ConsumerConfigBuilder) -> (Vec<String>, Vec<Event>) {
-    run_job_on(config, TOPIC)
-}
-
-fn recreate(cluster: &EmbeddedCluster, numbers: std::ops::Range<i32>) {
-    cluster.delete_topic(TOPIC).unwrap();
-    cluster.create_assigned_topic(TOPIC, &[vec![0]]).unwrap();
-    write(cluster, numbers);
-}
 
 #[test]
 fn a_partition_that_was_not_fetched_notices_a_new_topic() {

@@ -2,20 +2,9 @@
 
 use crate::embedded::{BrokerVersion, ConnectionFault, EmbeddedCluster};
 use crate::protocol::OffsetTime;
+use crate::tests::simulated::members::two_brokers::*;
 use crate::tests::simulated::members::*;
 use crate::{ConsumerConnector, Event};
-
-/// Clients choose the first broker at random.
-const ROUNDS: usize = 6;
-
-/// Starts two brokers. Broker 0 is cut off, and still leads `orders` with 2 of its 5 messages.
-fn split(version: BrokerVersion) -> SimulatedCluster {
-    let cluster = on_replicas(version, 1, &[0, 1]);
-    cluster.produce(TOPIC, 0, values(0, 0..2)).unwrap();
-    cluster.set_isolated(0, true).unwrap();
-    cluster.produce(TOPIC, 0, values(0, 2..5)).unwrap();
-    cluster
-}
 
 /// Returns the end of the log for a client that starts at broker 0.
 fn end(cluster: &EmbeddedCluster, timeout: Duration) -> Result<i64, crate::Error> {

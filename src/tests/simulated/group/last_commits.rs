@@ -2,7 +2,6 @@
 
 use crate::embedded::{BrokerVersion, ConnectionFault};
 use crate::tests::simulated::members::*;
-use crate::{ConsumedOn, ConsumerConfigBuilder, Event};
 
 #[test]
 fn failed_last_commit_names_the_coordinator() {
@@ -26,23 +25,4 @@ fn failed_last_commit_names_the_coordinator() {
             );
         }
     });
-}
-
-/// Consumes one message during a `fault`, and shuts down. Returns the reason of a failed commit.
-fn shut_down_after(config: ConsumerConfigBuilder, fault: impl FnOnce()) -> Option<String> {
-    let connector = connect(
-        config
-            .consumed_on(ConsumedOn::Ack)
-            .auto_commit_interval(LIMIT),
-    );
-    let mut stream = only_stream(&connector, TOPIC);
-    let message = stream.next().unwrap().unwrap();
-    connector.commit_offsets().unwrap();
-    fault();
-    message.ack();
-    connector.shutdown();
-    events_so_far(&connector).find_map(|event| match event {
-        Event::CommitFailed { reason, .. } => Some(reason),
-        _ => None,
-    })
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::embedded::CreateMode;
 use crate::tests::simulated::members::*;
-use crate::{ConnectorState, ConsumerConnector, Error, MessageStream, TopicFilter};
+use crate::{ConnectorState, Error, TopicFilter};
 
 #[test]
 fn failed_start_returns_and_can_be_retried() {
@@ -81,11 +81,4 @@ fn consumes_while_topics_are_created_continuously() {
         assert!(consuming > all / 2, "{consuming} of {all} times");
         cluster.sessions.with(|it| it.round_trip = Duration::ZERO);
     });
-}
-
-fn by_whitelist(connector: &ConsumerConnector, regex: &str, streams: usize) -> Vec<MessageStream> {
-    let filter = TopicFilter::whitelist(regex).unwrap();
-    connector
-        .create_message_streams_by_filter(&filter, streams)
-        .unwrap()
 }

@@ -236,13 +236,6 @@ fn an_emptied_log_of_another_member_needs_its_commit() {
     });
 }
 
-fn commit(cluster: &JobCluster, offsets: [i64; 2]) {
-    let offsets = (0..).map(orders).zip(offsets);
-    connect(cluster.config())
-        .commit_offsets_for(offsets)
-        .unwrap();
-}
-
 /// Reads the streams of a worker that must give up soon after [`SHORT_WAIT`].
 #[track_caller]
 fn read_until_the_limit(streams: impl IntoIterator<Item = MessageStream>) -> Reader {

@@ -2,25 +2,10 @@
 
 use std::time::Duration;
 
-use crate::embedded::{
-    Api, BrokerVersion, ClusterBuilder, ConnectionFault, EmbeddedCluster, ResponseFault,
-};
+use crate::embedded::{Api, ConnectionFault, EmbeddedCluster, ResponseFault};
+use crate::tests::simulated::members::kafka_offsets::*;
 use crate::tests::simulated::members::*;
-use crate::{
-    ConsumerConfigBuilder, ConsumerConnector, Error, ErrorCode, Event, MessageStream,
-    OffsetsStorage,
-};
-
-/// Longer than any test.
-const LONG: Duration = seconds(3600);
-
-/// These versions differ in the requests to coordinators or in the errors while loading.
-const VERSIONS: [BrokerVersion; 4] = [
-    BrokerVersion::V0_8_2,
-    BrokerVersion::V0_9_0,
-    BrokerVersion::V0_10_2,
-    BrokerVersion::V2_3,
-];
+use crate::{ConsumerConnector, Error, ErrorCode, Event, MessageStream};
 
 #[test]
 fn loading_coordinator_causes_no_reset() {
@@ -119,28 +104,6 @@ fn commit_waits_no_longer_than_the_ownership_lease() {
     });
 }
 
-/// Creates `orders` and the offsets topic with one partition each.
-fn cluster(brokers: i32) -> ClusterBuilder {
-    let replicas = usize::try_from(brokers).unwrap();
-    let cluster = quick_cluster().brokers(brokers);
-    let cluster = cluster.topic("orders", 1, replicas);
-    cluster.offsets_topic(1, replicas)
-}
-
-/// Stores offsets in Kafka only, without auto-commit.
-fn in_kafka(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    dual(cluster).dual_commit_enabled(false)
-}
-
-/// Stores offsets in Kafka and ZooKeeper, without auto-commit.
-fn dual(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    steady_config(cluster, "g")
-        .offsets_storage(OffsetsStorage::Kafka)
-        .offsets_channel_backoff(millis(100))
-        .offsets_commit_max_retries(50)
-        .auto_commit_enable(false)
-}
-
 fn coordinator(cluster: &EmbeddedCluster) -> i32 {
     let description = cluster.describe();
     let offsets = description.partition("__consumer_offsets", 0);
@@ -153,18 +116,6 @@ fn consume_first(connector: &ConsumerConnector) -> MessageStream {
     next(&mut stream).unwrap();
     consume(&mut stream);
     stream
-}
-
-fn read_some_of(connector: &ConsumerConnector, count: i64) -> i64 {
-    let mut stream = only_stream(connector, "orders");
-    let first = next(&mut stream).unwrap().offset();
-    for _ in 1..count {
-        next(&mut stream).unwrap();
-    }
-    consume(&mut stream);
-    let of = orders(0);
-    assert_eq!(connector.commit_offsets().unwrap(), [(of, first + count)]);
-    first
 }
 
 #[test]

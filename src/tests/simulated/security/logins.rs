@@ -2,12 +2,11 @@
 
 use crate::SecurityProtocol::{SaslPlaintext, SaslSsl};
 use crate::embedded::BrokerVersion::{V2_3, V4_4};
-use crate::embedded::{Api, BrokerVersion, ClusterBuilder, EmbeddedCluster};
-use crate::net::{SyncProducer, SyncProducerOptions};
+use crate::embedded::{Api, EmbeddedCluster};
 use crate::protocol::ProduceRequest;
 use crate::tests::simulated::harness::requests;
+use crate::tests::simulated::members::secure_cluster::*;
 use crate::tests::simulated::members::*;
-use crate::{ConsumerConfigBuilder, ConsumerConnector, SecurityProtocol};
 
 /// The producer never retries, so it fails unless it reconnects before the request.
 #[test]
@@ -74,39 +73,6 @@ fn a_member_keeps_its_lease_after_a_change_of_its_password() {
     });
 }
 
-fn secure(version: BrokerVersion, protocol: SecurityProtocol) -> ClusterBuilder {
-    quick_cluster()
-        .version(version)
-        .listener(protocol)
-        .user("alice", "alice-secret")
-}
-
-fn start(builder: ClusterBuilder) -> SimulatedCluster {
-    with_numbers(builder.offsets_topic(1, 1), 2, 5)
-}
-
-fn member(cluster: &EmbeddedCluster, version: BrokerVersion) -> ConsumerConfigBuilder {
-    let config = match version {
-        V4_4 => broker_config(&cluster.addresses(), GROUP),
-        _ => config(&cluster.connect_string(), GROUP).zookeeper_session_timeout(seconds(30)),
-    };
-    config.properties(cluster.client_properties())
-}
-
-fn producer(cluster: &EmbeddedCluster, config: ConsumerConfigBuilder) -> SyncProducer {
-    let options = SyncProducerOptions {
-        security: config.build().unwrap().security().clone(),
-        ..SyncProducerOptions::default()
-    };
-    SyncProducer::new(cluster.bootstrap().remove(0), options).unwrap()
-}
-
 fn logins(cluster: &EmbeddedCluster) -> usize {
     requests(cluster, Api::SaslHandshake)
-}
-
-fn wait_for_text(connector: &ConsumerConnector, text: &str) {
-    wait_for_event(&connector.events(), text, |event| {
-        event.to_string().contains(text)
-    });
 }

@@ -2,31 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::BatchLimits;
 use crate::tests::simulated::members::*;
-use crate::{BatchLimits, Message, MessageStream};
-
-/// Values by topic and partition.
-type Values = BTreeMap<(String, i32), Vec<String>>;
-
-/// Returns the next batch, which must contain messages.
-fn next_batch(stream: &mut MessageStream) -> Vec<Message> {
-    let batch = stream.next_batch(LIMIT).unwrap();
-    let batch = batch.expect("the stream continues");
-    assert!(!batch.is_empty(), "no message");
-    batch
-}
-
-/// Reads batches until `count` messages have arrived.
-fn read(stream: &mut MessageStream, count: usize) -> Values {
-    let mut values = Values::new();
-    while values.values().map(Vec::len).sum::<usize>() < count {
-        for message in next_batch(stream) {
-            let of = (message.topic().to_owned(), message.partition());
-            values.entry(of).or_default().push(value(&message));
-        }
-    }
-    values
-}
 
 #[test]
 fn one_stream_reads_several_topics_in_order() {
@@ -42,7 +19,7 @@ fn one_stream_reads_several_topics_in_order() {
         let connector = connect(steady_config(&cluster, "g"));
         let topics = vec!["orders", "payments"];
         let mut stream = connector.create_message_stream(topics).unwrap();
-        let seen = read(&mut stream, 500);
+        let seen = read_batches(&mut stream, 500);
         assert_eq!(seen.len(), 5);
         for ((_, partition), seen) in seen {
             assert_eq!(seen, values(partition, 0..100));
@@ -67,11 +44,11 @@ fn seeks_and_pauses_apply_to_the_next_batch() {
         connector.pause(&[orders(0)]).unwrap();
         let of = |topic: &str| (topic.to_owned(), 0);
         let expected = BTreeMap::from([(of("payments"), values(0, 0..20))]);
-        assert_eq!(read(&mut stream, 20), expected);
+        assert_eq!(read_batches(&mut stream, 20), expected);
         assert_silent(&mut stream);
         // A seek and a resume must wake a waiting batch.
         scope(|scope| {
-            let reading = scope.spawn(|| read(&mut stream, 8));
+            let reading = scope.spawn(|| read_batches(&mut stream, 8));
             connector.seek(&orders(0), 12).unwrap();
             connector.resume(&[orders(0)]).unwrap();
             let expected = BTreeMap::from([(of("orders"), values(0, 12..20))]);
@@ -79,12 +56,15 @@ fn seeks_and_pauses_apply_to_the_next_batch() {
         });
         // Seek to a fetched message.
         connector.seek(&orders(0), 0).unwrap();
-        assert_eq!(read(&mut stream, 5)[&of("orders")], values(0, 0..5));
+        assert_eq!(read_batches(&mut stream, 5)[&of("orders")], values(0, 0..5));
         connector.pause(&[orders(0)]).unwrap();
         assert_silent(&mut stream);
         assert_eq!(connector.stats().partitions[0].consumed, Some(5));
         connector.resume(&[orders(0)]).unwrap();
-        assert_eq!(read(&mut stream, 15)[&of("orders")], values(0, 5..20));
+        assert_eq!(
+            read_batches(&mut stream, 15)[&of("orders")],
+            values(0, 5..20)
+        );
     });
 }
 

@@ -3,13 +3,7 @@
 use std::time::Duration;
 
 use crate::tests::simulated::members::*;
-use crate::{AutoOffsetReset, ConsumerConnector, Event, StreamError, TopicPartition};
-
-fn paused(connector: &ConsumerConnector) -> Vec<TopicPartition> {
-    let partitions = connector.stats().partitions.into_iter();
-    let paused = partitions.filter(|it| it.paused);
-    paused.map(|it| it.topic_partition).collect()
-}
+use crate::{AutoOffsetReset, Event, StreamError};
 
 #[test]
 fn paused_partition_delivers_nothing_even_if_queued() {
