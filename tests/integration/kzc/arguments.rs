@@ -4,10 +4,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
-#[cfg(feature = "embedded")]
-use kafka_zk_consumer::embedded::ConnectionFault;
-#[cfg(feature = "embedded")]
-use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::embedded::{ConnectionFault, EmbeddedCluster};
 
 const CONSUME: [&str; 5] = ["consume", "--zookeeper", "localhost:1", "--topic", "orders"];
 const PERF: [&str; 5] = ["perf", "--zookeeper", "localhost:1", "--topic", "orders"];
@@ -43,7 +40,6 @@ fn errors_encode_a_line_break_in_a_path_or_value() {
 fn errors_encode_a_line_break_in_a_key_or_topic() {
     for words in [
         "consume --topic t --property bootstrap.server\ns=a",
-        #[cfg(feature = "embedded")]
         "dev-cluster --topic a\ns:1:3",
     ] {
         let stderr = refused(&Vec::from_iter(words.split(' ')), &[]);
@@ -278,7 +274,6 @@ fn invalid_address_exits_with_a_usage_error() {
 }
 
 /// Each of five attempts per second was logged in addition to the event.
-#[cfg(feature = "embedded")]
 #[test]
 fn reports_an_unreachable_broker_only_periodically() {
     let cluster = EmbeddedCluster::builder()
