@@ -31,7 +31,7 @@
 //! - `terminal_log`, `warnings`: print the log, and keep its warnings
 //! - `held_lines`: holds all these lines back for `--quiet`
 //! - `keyboard`, `key_decoder`: read keys, and restore the terminal
-//! - `printable`: encodes control characters for the terminal
+//! - `printable`: encodes control characters for the terminal, and writes plurals
 //! - `files`: the files that options name
 //! - `commands`: what each command does
 

@@ -1,4 +1,4 @@
-//! Makes text from a cluster safe to print.
+//! Makes text from a cluster safe to print, and writes plurals.
 
 use kafka_zk_consumer::quoting::{controls_display, percent_encode};
 

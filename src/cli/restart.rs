@@ -1,6 +1,9 @@
 //! Restarts the tool with the environment that Kerberos needs.
 
+use std::env;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
+use std::process::Command;
 
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConfigBuilder};
 
@@ -28,15 +31,11 @@ pub(crate) fn build_or_restart(
 fn are_set(variables: &[(&str, String)]) -> bool {
     variables
         .iter()
-        .all(|(name, value)| std::env::var(name).is_ok_and(|it| it == *value))
+        .all(|(name, value)| env::var(name).is_ok_and(|it| it == *value))
 }
 
 /// Returns only after a failure. The process keeps its id, so supervisors and signals still find it.
 fn restart(variables: &[(&str, String)]) -> std::io::Error {
-    use std::env;
-    use std::os::unix::process::CommandExt;
-    use std::process::Command;
-
     let mut words = env::args_os();
     env::current_exe().map_or_else(
         |error| error,

@@ -162,7 +162,7 @@ fn per_second(amount: f64, time: Duration) -> f64 {
     amount / time.as_secs_f64()
 }
 
-/// Returns the user and system CPU time of all threads. `None` if the system does not provide it.
+/// Returns the user and system CPU time of all threads. `None` if the system reports a negative time.
 fn cpu_time() -> Option<Duration> {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     let seconds = u64::try_from(time.tv_sec).ok()?;

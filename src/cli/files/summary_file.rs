@@ -26,11 +26,7 @@ pub(crate) trait JsonSummary {
             .with("error", failure.map(ExitError::text));
         let warnings = warnings::recorded();
         let summary = self.add_fields(head).with("warnings", warnings.texts);
-        format!(
-            "{}
-",
-            summary.with("warnings_omitted", warnings.omitted)
-        )
+        format!("{}\n", summary.with("warnings_omitted", warnings.omitted))
     }
 }
 
