@@ -60,6 +60,7 @@
 
 // Marks the items that need a feature; docs.rs sets the condition.
 #![cfg_attr(docsrs, feature(doc_cfg))]
+#![cfg_attr(not(test), warn(clippy::too_many_lines))]
 
 pub mod admin;
 mod cluster;

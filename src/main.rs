@@ -1,5 +1,7 @@
 //! The command-line tool `kzc`.
 
+#![cfg_attr(not(test), warn(clippy::too_many_lines))]
+
 mod cli;
 
 use std::process::ExitCode;

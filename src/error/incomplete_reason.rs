@@ -132,6 +132,7 @@ impl Shortfall {
 }
 
 impl fmt::Display for Shortfall {
+    #[allow(clippy::too_many_lines, reason = "a table")]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::ShutDown => f.write_str(SHUT_DOWN),

@@ -1,13 +1,10 @@
-//! Rules for the files of the source tree: names, sizes, and threads.
+//! Rules for the files of the source tree: names, contents, and threads.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use crate::source_tree::{assert_none, sources, without_visibility};
-
-/// Maximum lines per function, without tests and tables.
-const LONGEST_FUNCTION: usize = 60;
+use crate::source_tree::{assert_none, sources};
 
 #[test]
 fn no_two_types_have_the_same_name() {
@@ -109,16 +106,12 @@ fn every_thread_has_an_owner_and_every_wait_a_limit() {
 }
 
 #[test]
-fn sources_are_ascii_with_short_functions() {
+fn sources_are_ascii_and_named_after_their_content() {
     let mut violations = Vec::new();
     for source in sources() {
         let path = source.path.display();
         if let Some(line) = source.text.lines().position(|line| !line.is_ascii()) {
             violations.push(format!("{path}, line {}: not ASCII", line + 1));
-        }
-        if !source.is_test() {
-            let long_functions = long_functions(&source.code);
-            violations.extend(long_functions.map(|line| format!("{path}: `{line}` is too long")));
         }
         let name = source
             .path
@@ -186,29 +179,4 @@ fn every_scenario_is_on_a_list() {
     }
     assert!(count > 30, "only {count} scenarios found");
     assert_none(&violations);
-}
-
-/// Counts lines, except for the rows of tables: documentation and `match` arms of one line.
-fn length<'a>(lines: impl Iterator<Item = &'a str>) -> usize {
-    let is_row =
-        |line: &str| line.starts_with("///") || (line.contains(" => ") && line.ends_with(','));
-    lines.filter(|line| !is_row(line.trim())).count()
-}
-
-/// First lines of functions that are too long. Finds the end by the indentation of the closing brace.
-fn long_functions(text: &str) -> impl Iterator<Item = &str> {
-    let lines: Vec<&str> = text.lines().collect();
-    let first_lines = text.lines().enumerate().filter(|(_, line)| {
-        let line = without_visibility(line);
-        ["fn ", "const fn ", "async fn "]
-            .iter()
-            .any(|it| line.starts_with(it))
-    });
-    first_lines.filter_map(move |(number, line)| {
-        let indent = &line[..line.len() - line.trim_start().len()];
-        let end = format!("{indent}}}");
-        let last = lines[number..].iter().position(|line| *line == end)?;
-        let body = lines[number..number + last].iter().copied();
-        (length(body) >= LONGEST_FUNCTION).then(|| line.trim())
-    })
 }
