@@ -1,6 +1,5 @@
 //! The ApiVersions request.
 
-use std::io::Read;
 use std::time::Duration;
 
 use crate::error::ErrorCode;
@@ -46,7 +45,7 @@ impl Field for ApiVersionsRequest {
         Ok(())
     }
 
-    fn read<R: Read>(_: &'static str, _: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(_: &'static str, _: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self)
     }
 }

@@ -1,6 +1,5 @@
 //! The Fetch request.
 
-use std::io::Read;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
@@ -162,19 +161,19 @@ impl Field for FetchResponse {
         Ok(())
     }
 
-    fn read<R: Read>(_: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(_: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Self::collect(|sink| fetch_stream::read_fields(usize::MAX, body, sink))
     }
 }
 
 impl FetchResponse {
     /// Decodes a response. Each message set may have `most` bytes, except one with a single message.
-    pub(crate) fn decode_within<R: Read>(
+    pub(crate) fn decode_within(
         version: i16,
         most: usize,
-        body: &mut Reader<R>,
+        body: &mut Reader<'_>,
     ) -> Result<Self, DecodeError> {
-        begin_reading::<FetchRequest, R>(version, body)?;
+        begin_reading::<FetchRequest>(version, body)?;
         Self::collect(|sink| fetch_stream::read_fields(most, body, sink))
     }
 

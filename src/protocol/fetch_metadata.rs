@@ -1,7 +1,5 @@
 //! The fetch session of a request.
 
-use std::io::Read;
-
 use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
 use crate::protocol::field::Field;
@@ -69,7 +67,7 @@ impl Field for FetchMetadata {
         Ok(())
     }
 
-    fn read<R: Read>(_: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(_: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let session_id = body.i32("session_id")?;
         let closing = (session_id != 0).then_some(session_id);
         Ok(match body.i32("session_epoch")? {

@@ -1,6 +1,5 @@
 //! Decodes a Fetch response while it arrives.
 
-use std::io::Read;
 use std::mem;
 use std::ops::Range;
 use std::time::Duration;
@@ -96,9 +95,9 @@ impl ArrivingSet {
     }
 
     /// Reads and checks the next `size` bytes, or fewer once a part `is_due`. Returns their number.
-    fn read<R: Read>(
+    fn read(
         &mut self,
-        body: &mut Reader<R>,
+        body: &mut Reader<'_>,
         size: usize,
         mut is_due: impl FnMut() -> bool,
     ) -> Result<usize, DecodeError> {
@@ -131,9 +130,9 @@ pub(crate) struct FetchResponseHeader {
 ///
 /// No message set may have more than `most` bytes, except one with a single message. After an error, the partitions
 /// that the sink has received are valid.
-pub(super) fn read_fields<R: Read>(
+pub(super) fn read_fields(
     most: usize,
-    body: &mut Reader<R>,
+    body: &mut Reader<'_>,
     sink: &mut dyn FetchSink,
 ) -> Result<FetchResponseHeader, DecodeError> {
     let version = body.version;
@@ -185,10 +184,10 @@ impl SetLimit {
     }
 }
 
-fn read_partition<R: Read>(
+fn read_partition(
     topic: &str,
     limit: &mut SetLimit,
-    body: &mut Reader<R>,
+    body: &mut Reader<'_>,
     sink: &mut dyn FetchSink,
 ) -> Result<(), DecodeError> {
     let partition = body.i32("partition")?;

@@ -15,7 +15,6 @@
 //! In the flexible versions of a request, each struct of a table ends with tagged fields. A hand-written [`Field`] or
 //! [`Item`] must call `tags` itself. The fields of `struct Name in Parent` are part of the parent, and have no such end.
 
-use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,9 +58,9 @@ macro_rules! fields {
                 Ok(())
             }
 
-            fn read<R: std::io::Read>(
+            fn read(
                 _: &'static str,
-                body: &mut $crate::protocol::reader::Reader<R>,
+                body: &mut $crate::protocol::reader::Reader<'_>,
             ) -> Result<Self, $crate::protocol::decode_error::DecodeError> {
                 let value = Self {
                     $($field: fields!(@read body, $field $([$($relation $bound)+] $($default)?)?),)*
@@ -107,9 +106,9 @@ macro_rules! fields {
                 })
             }
 
-            fn read_all<R: std::io::Read>(
+            fn read_all(
                 _: &'static str,
-                body: &mut $crate::protocol::reader::Reader<R>,
+                body: &mut $crate::protocol::reader::Reader<'_>,
             ) -> Result<Option<Vec<Self>>, $crate::protocol::decode_error::DecodeError> {
                 $crate::protocol::field::read_groups(body, |topic_partition, body| {
                     $(
@@ -164,9 +163,9 @@ macro_rules! numbers {
                 Ok(())
             }
 
-            fn read<R: std::io::Read>(
+            fn read(
                 name: &'static str,
-                body: &mut $crate::protocol::reader::Reader<R>,
+                body: &mut $crate::protocol::reader::Reader<'_>,
             ) -> Result<Self, $crate::protocol::decode_error::DecodeError> {
                 body.$number(name).map($decode)
             }
@@ -200,7 +199,7 @@ macro_rules! values {
                 body.$method(name, $encode)
             }
 
-            fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+            fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
                 body.$method(name).map($decode)
             }
         }
@@ -219,7 +218,7 @@ values! {
 pub(crate) trait Field: Sized {
     fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError>;
 
-    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError>;
+    fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError>;
 }
 
 /// A type of which requests and responses contain arrays.
@@ -227,9 +226,9 @@ pub(crate) trait Item: Sized {
     fn write_all(items: &[Self], name: &'static str, body: &mut Writer) -> Result<(), EncodeError>;
 
     /// Returns `None` for null.
-    fn read_all<R: Read>(
+    fn read_all(
         name: &'static str,
-        body: &mut Reader<R>,
+        body: &mut Reader<'_>,
     ) -> Result<Option<Vec<Self>>, DecodeError>;
 }
 
@@ -241,7 +240,7 @@ impl Field for Uuid {
         Ok(())
     }
 
-    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (high, low) = (body.i64(name)?, body.i64(name)?);
         Ok(Self::from_u64_pair(
             high.cast_unsigned(),
@@ -260,7 +259,7 @@ impl Field for Option<Broker> {
         Ok(())
     }
 
-    fn read<R: Read>(_: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(_: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let id = body.i32("node_id")?;
         let host = body.string("host")?;
         let port = u16::try_from(body.i32("port")?).ok();
@@ -283,7 +282,7 @@ impl<T: Item> Field for Option<Vec<T>> {
         }
     }
 
-    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         T::read_all(name, body)
     }
 }
@@ -294,7 +293,7 @@ impl<T: Item> Field for Vec<T> {
         T::write_all(self, name, body)
     }
 
-    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(T::read_all(name, body)?.unwrap_or_default())
     }
 }
@@ -304,9 +303,9 @@ impl<T: Field> Item for T {
         body.array(name, items, |body, item| item.write(name, body))
     }
 
-    fn read_all<R: Read>(
+    fn read_all(
         name: &'static str,
-        body: &mut Reader<R>,
+        body: &mut Reader<'_>,
     ) -> Result<Option<Vec<Self>>, DecodeError> {
         body.array(name, |body| Self::read(name, body))
     }
@@ -317,10 +316,7 @@ impl Item for TopicPartition {
         write_groups(items, |it| it, body, |_, _| Ok(()))
     }
 
-    fn read_all<R: Read>(
-        _: &'static str,
-        body: &mut Reader<R>,
-    ) -> Result<Option<Vec<Self>>, DecodeError> {
+    fn read_all(_: &'static str, body: &mut Reader<'_>) -> Result<Option<Vec<Self>>, DecodeError> {
         read_groups(body, |topic_partition, _| Ok(topic_partition))
     }
 }
@@ -356,9 +352,9 @@ pub(super) fn write_groups<T>(
 }
 
 /// Reads the partitions of all topics in their order. Returns `None` for null.
-pub(super) fn read_groups<R: Read, T>(
-    body: &mut Reader<R>,
-    read: impl Fn(TopicPartition, &mut Reader<R>) -> Result<T, DecodeError>,
+pub(super) fn read_groups<T>(
+    body: &mut Reader<'_>,
+    read: impl Fn(TopicPartition, &mut Reader<'_>) -> Result<T, DecodeError>,
 ) -> Result<Option<Vec<T>>, DecodeError> {
     let mut items = Vec::new();
     let groups = body.array("topics", |body| {
@@ -376,7 +372,7 @@ pub(super) fn read_groups<R: Read, T>(
 }
 
 /// Reads the name or the id before the partitions of a topic, and returns the name.
-pub(super) fn read_topic<R: Read>(body: &mut Reader<R>) -> Result<Arc<str>, DecodeError> {
+pub(super) fn read_topic(body: &mut Reader<'_>) -> Result<Arc<str>, DecodeError> {
     Ok(match body.topics.clone() {
         Some(table) => table.name(Field::read("topic_id", body)?),
         None => body.string("topic")?.into(),

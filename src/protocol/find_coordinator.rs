@@ -1,6 +1,5 @@
 //! The FindCoordinator request.
 
-use std::io::Read;
 use std::time::Duration;
 
 use crate::cluster::Broker;
@@ -47,7 +46,7 @@ impl Field for FindCoordinatorRequest {
         Ok(())
     }
 
-    fn read<R: Read>(_: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(_: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (field, group) = ("key_type", body.string("group")?);
         match if body.version >= 1 {
             body.i8(field)?

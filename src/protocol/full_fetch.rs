@@ -1,6 +1,5 @@
 //! Fetch in all versions, including those whose topic ids the public types cannot hold.
 
-use std::io::Read;
 use std::sync::Arc;
 
 use crate::protocol::decode_error::DecodeError;
@@ -28,7 +27,7 @@ pub(crate) type FullFetchResponse = FullFetch<FetchResponse>;
 
 impl<T> FullFetch<T> {
     /// Makes `body` translate the ids of these topics, if `version` has ids.
-    pub(crate) fn name_topics<R>(&self, version: i16, body: &mut Reader<R>) {
+    pub(crate) fn name_topics(&self, version: i16, body: &mut Reader<'_>) {
         body.topics = self.table_in(version);
     }
 
@@ -44,7 +43,7 @@ impl<T: Field + Default> Field for FullFetch<T> {
     }
 
     /// The table is empty, so each id becomes an alias.
-    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let mut full = Self::default();
         full.name_topics(body.version, body);
         full.basic = T::read(name, body)?;
@@ -53,12 +52,12 @@ impl<T: Field + Default> Field for FullFetch<T> {
 }
 
 /// Decodes a response in the layout of `version`, as [`read_fields`] describes.
-pub(crate) fn read_fetch_response<R: Read>(
+pub(crate) fn read_fetch_response(
     version: i16,
     most: usize,
-    body: &mut Reader<R>,
+    body: &mut Reader<'_>,
     sink: &mut dyn FetchSink,
 ) -> Result<FetchResponseHeader, DecodeError> {
-    begin_reading::<FullFetchRequest, R>(version, body)?;
+    begin_reading::<FullFetchRequest>(version, body)?;
     read_fields(most, body, sink)
 }

@@ -1,6 +1,5 @@
 //! The ListOffsets request.
 
-use std::io::Read;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -133,10 +132,7 @@ impl Item for PartitionOffsets {
         )
     }
 
-    fn read_all<R: Read>(
-        _: &'static str,
-        body: &mut Reader<R>,
-    ) -> Result<Option<Vec<Self>>, DecodeError> {
+    fn read_all(_: &'static str, body: &mut Reader<'_>) -> Result<Option<Vec<Self>>, DecodeError> {
         read_groups(body, |topic_partition, body| {
             let mut partition = Self {
                 topic_partition,

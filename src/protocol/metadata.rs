@@ -1,7 +1,6 @@
 //! The Metadata request.
 
 use std::collections::BTreeMap;
-use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -172,7 +171,7 @@ impl Field for MetadataRequest {
         Ok(())
     }
 
-    fn read<R: Read>(_: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(_: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let topics: Option<Vec<RequestedTopic>> = Field::read("topics", body)?;
         if body.version == 0 && topics.is_none() {
             return Err(DecodeError::Length {
@@ -200,7 +199,7 @@ impl Field for FullMetadataRequest {
         self.0.write(name, body)
     }
 
-    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Field::read(name, body).map(Self)
     }
 }
@@ -210,7 +209,7 @@ impl Field for MetadataResponse {
         FullMetadata::from(self.clone()).write(name, body)
     }
 
-    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         FullMetadata::read(name, body).map(|it| it.basic)
     }
 }
@@ -233,7 +232,7 @@ impl Field for FullMetadata {
         fields.write(name, body)
     }
 
-    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let fields = MetadataBody::read(name, body)?;
         let mut basic = MetadataResponse {
             throttle_time: fields.throttle_time,
@@ -324,7 +323,7 @@ impl Field for Option<TopicId> {
         Uuid::from_u128(self.map_or(0, TopicId::number)).write(name, body)
     }
 
-    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Uuid::read(name, body).map(|it| TopicId::new(it.as_u128()))
     }
 }

@@ -1,6 +1,5 @@
 //! The OffsetFetch request.
 
-use std::io::Read;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
@@ -66,7 +65,7 @@ impl Field for OffsetFetchRequest {
         }
     }
 
-    fn read<R: Read>(_: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(_: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let group = body.string("group")?;
         let partitions = TopicPartition::read_all("partitions", body)?;
         Ok(Self {

@@ -1,6 +1,5 @@
 //! The OffsetForLeaderEpoch request (KIP-101, KIP-279, KIP-320).
 
-use std::io::Read;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
@@ -66,10 +65,7 @@ impl Item for EpochEndOffset {
         })
     }
 
-    fn read_all<R: Read>(
-        _: &'static str,
-        body: &mut Reader<R>,
-    ) -> Result<Option<Vec<Self>>, DecodeError> {
+    fn read_all(_: &'static str, body: &mut Reader<'_>) -> Result<Option<Vec<Self>>, DecodeError> {
         let mut items = Vec::new();
         for _ in 0..body.length("topics")? {
             let topic = body.string("topic")?;

@@ -28,8 +28,8 @@ pub(super) const THROTTLE_TIME: &str = "throttle_time";
 ///
 /// A count or length must fit into the rest of the frame, and buffers grow only while bytes arrive, so a peer cannot
 /// cause large allocations with false lengths.
-pub(crate) struct Reader<R> {
-    stream: R,
+pub(crate) struct Reader<'a> {
+    stream: Box<dyn Read + 'a>,
     remaining: usize,
     /// The version of the API, on which the layout depends.
     pub(super) version: i16,
@@ -41,18 +41,16 @@ pub(crate) struct Reader<R> {
     throttle_time: Duration,
 }
 
-impl<'a> Reader<&'a [u8]> {
+impl<'a> Reader<'a> {
     /// Reads a frame in memory.
     pub(crate) fn new(frame: &'a [u8]) -> Self {
         Self::of_frame(frame, frame.len())
     }
-}
 
-impl<R: Read> Reader<R> {
     /// Reads the last `remaining` bytes of a frame from a stream, and nothing after them.
-    pub(crate) fn of_frame(stream: R, remaining: usize) -> Self {
+    pub(crate) fn of_frame(stream: impl Read + 'a, remaining: usize) -> Self {
         Self {
-            stream,
+            stream: Box::new(stream),
             remaining,
             version: 0,
             is_flexible: false,
@@ -63,7 +61,7 @@ impl<R: Read> Reader<R> {
 
     /// Starts the next frame of a stream. Its size must be from `least` to `most`.
     pub(crate) fn next_frame(
-        mut stream: R,
+        mut stream: impl Read + 'a,
         least: usize,
         most: usize,
     ) -> Result<Self, DecodeError> {
@@ -105,19 +103,19 @@ impl<R: Read> Reader<R> {
     }
 
     pub(crate) fn i8(&mut self, field: &'static str) -> Result<i8, DecodeError> {
-        self.fixed(field, R::read_i8)
+        self.fixed(field, |it| it.read_i8())
     }
 
     pub(crate) fn i16(&mut self, field: &'static str) -> Result<i16, DecodeError> {
-        self.fixed(field, R::read_i16::<BigEndian>)
+        self.fixed(field, |it| it.read_i16::<BigEndian>())
     }
 
     pub(crate) fn i32(&mut self, field: &'static str) -> Result<i32, DecodeError> {
-        self.fixed(field, R::read_i32::<BigEndian>)
+        self.fixed(field, |it| it.read_i32::<BigEndian>())
     }
 
     pub(crate) fn i64(&mut self, field: &'static str) -> Result<i64, DecodeError> {
-        self.fixed(field, R::read_i64::<BigEndian>)
+        self.fixed(field, |it| it.read_i64::<BigEndian>())
     }
 
     /// Reads an `i32` of milliseconds. A negative number means zero.
@@ -292,7 +290,7 @@ impl<R: Read> Reader<R> {
     fn varint(&mut self, field: &'static str) -> Result<i64, DecodeError> {
         let mut value = 0;
         for index in 0..5 {
-            let byte = self.fixed(field, R::read_u8)?;
+            let byte = self.fixed(field, |it| it.read_u8())?;
             value |= i64::from(byte & 0x7f) << (7 * index);
             if byte < 0x80 {
                 return Ok(value);
@@ -314,10 +312,10 @@ impl<R: Read> Reader<R> {
     fn fixed<T>(
         &mut self,
         field: &'static str,
-        read: impl FnOnce(&mut R) -> io::Result<T>,
+        read: impl FnOnce(&mut dyn Read) -> io::Result<T>,
     ) -> Result<T, DecodeError> {
         self.claim(field, size_of::<T>())?;
-        read(&mut self.stream).map_err(|source| DecodeError::Io { field, source })
+        read(&mut *self.stream).map_err(|source| DecodeError::Io { field, source })
     }
 
     fn claim(&mut self, field: &'static str, needed: usize) -> Result<(), DecodeError> {
@@ -418,7 +416,7 @@ mod tests {
         assert_eq!(error.unwrap_err().to_string(), text);
     }
 
-    fn flexible(frame: &[u8]) -> Reader<&[u8]> {
+    fn flexible(frame: &[u8]) -> Reader<'_> {
         let mut body = Reader::new(frame);
         body.is_flexible = true;
         body
@@ -480,6 +478,7 @@ mod tests {
             DecodeError::Truncated { left: 2, .. }
         ));
         body.skip_rest().unwrap();
+        drop(body);
         assert_eq!(rest, [0, 0, 0, 9]);
     }
 

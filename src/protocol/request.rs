@@ -1,6 +1,5 @@
 //! The traits of requests and responses, and their frames.
 
-use std::io::Read;
 use std::ops::RangeInclusive;
 
 use crate::protocol::decode_error::DecodeError;
@@ -30,8 +29,8 @@ pub(crate) trait Request: Field + 'static {
 
     /// Reads a body in the layout of `version`.
     #[cfg(any(test, feature = "embedded"))]
-    fn decode<R: Read>(version: i16, body: &mut Reader<R>) -> Result<Self, DecodeError> {
-        begin_reading::<Self, R>(version, body)?;
+    fn decode(version: i16, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        begin_reading::<Self>(version, body)?;
         Self::read(Self::API, body)
     }
 }
@@ -41,16 +40,16 @@ pub(crate) trait Response: Field + 'static {
     type Request: Request;
 
     /// Reads a body in the layout of `version`. Ignores bytes after it.
-    fn decode<R: Read>(version: i16, body: &mut Reader<R>) -> Result<Self, DecodeError> {
-        begin_reading::<Self::Request, R>(version, body)?;
+    fn decode(version: i16, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        begin_reading::<Self::Request>(version, body)?;
         Self::read(Self::Request::API, body)
     }
 }
 
 /// Selects the layout of `version`, and skips the tagged fields that end a flexible header.
-pub(super) fn begin_reading<Q: Request, R: Read>(
+pub(super) fn begin_reading<Q: Request>(
     version: i16,
-    body: &mut Reader<R>,
+    body: &mut Reader<'_>,
 ) -> Result<(), DecodeError> {
     check_decoded::<Q>(version)?;
     (body.version, body.is_flexible) = (version, version >= Q::FIRST_FLEXIBLE);
@@ -131,7 +130,7 @@ fields! {
 #[cfg(any(test, feature = "embedded"))]
 impl RequestHeader {
     /// Reads the header. The body follows in the same reader.
-    pub(crate) fn decode<R: Read>(frame: &mut Reader<R>) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(frame: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Self::read("header", frame)
     }
 }

@@ -151,7 +151,7 @@ fn serve(stream: &TcpStream, handler: &RequestHandler, stop: &StopSignal) {
 }
 
 fn serve_listener(
-    mut stream: &TcpStream,
+    stream: &TcpStream,
     handler: &RequestHandler,
     stop: &StopSignal,
 ) -> io::Result<()> {
@@ -161,19 +161,13 @@ fn serve_listener(
         .read(|state| state.settings.security.tls.clone())
     {
         let connection = rustls::ServerConnection::new(config).map_err(io::Error::other)?;
-        let mut stream = rustls::StreamOwned::new(connection, stream);
-        return serve_requests(&mut stream, handler, stop);
+        return serve_requests(rustls::StreamOwned::new(connection, stream), handler, stop);
     }
-    serve_requests(&mut stream, handler, stop)
+    serve_requests(stream, handler, stop)
 }
 
-/// A socket with or without TLS. As a type parameter, it would double the machine code of all handlers.
-trait ClientStream: Read + Write {}
-
-impl<T: Read + Write> ClientStream for T {}
-
 fn serve_requests(
-    stream: &mut dyn ClientStream,
+    stream: impl Read + Write,
     handler: &RequestHandler,
     stop: &StopSignal,
 ) -> io::Result<()> {
@@ -191,6 +185,7 @@ fn serve_requests(
         if frame.skip_rest().is_err() || reaction == Reaction::Close {
             return Ok(());
         }
+        drop(frame);
         if reaction != Reaction::Ignore && !handler.faults.wait_to_respond(stop) {
             return Ok(());
         }

@@ -21,11 +21,11 @@ use crate::net::broker::dialer::Dialer;
 use crate::net::broker::node_api_versions::NodeApiVersions;
 use crate::net::broker::optional_connections::OptionalConnections;
 use crate::net::broker::protocol_version::ProtocolVersion;
-use crate::net::broker::request_stream::{MAX_RESPONSE_BYTES, ResponseBody, encode};
+use crate::net::broker::request_stream::{MAX_RESPONSE_BYTES, encode};
 use crate::net::broker::silence_timer::SilenceTimer;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::transport::is_timeout;
-use crate::protocol::{ApiVersionsRequest, DecodeError, Request, Response};
+use crate::protocol::{ApiVersionsRequest, DecodeError, Reader, Request, Response};
 use crate::sync;
 
 /// How often a wait for a quota checks whether the broker has closed the connection.
@@ -195,7 +195,7 @@ impl RequestChannel {
         request: &Q,
         version: i16,
     ) -> Result<Q::Response, Error> {
-        let decode = |body: &mut ResponseBody<'_>| Q::Response::decode(version, body);
+        let decode = |body: &mut Reader<'_>| Q::Response::decode(version, body);
         self.exchange(request, version, MAX_RESPONSE_BYTES, decode)
     }
 
@@ -218,7 +218,7 @@ impl RequestChannel {
         request: &Q,
         version: i16,
         max_response_bytes: usize,
-        decode: impl FnOnce(&mut ResponseBody<'_>) -> Result<T, DecodeError>,
+        decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
     ) -> Result<T, Error> {
         let mut deadline = self.send(request, version)?;
         let mut sent = sync::now();
@@ -233,7 +233,7 @@ impl RequestChannel {
             );
             socket.set_deadline(deadline);
             socket.extend_after_each(LEAST_PROGRESS, timeout + self.throttle.delay(), None);
-            let decode = |body: &mut ResponseBody<'_>| Ok((decode(body)?, body.throttle_time()));
+            let decode = |body: &mut Reader<'_>| Ok((decode(body)?, body.throttle_time()));
             connection
                 .stream
                 .receive::<Q, _>(max_response_bytes, decode)

@@ -29,9 +29,6 @@ pub(super) const RECEIVING: &str = "waiting for the response";
 const MAY_REQUIRE_LOGIN: &str = "connection closed without a response; if this listener requires a login, \
                                  set security.protocol to SASL_PLAINTEXT or SASL_SSL";
 
-/// The body of one response, after the correlation id.
-pub(crate) type ResponseBody<'a> = Reader<&'a mut BufReader<Transport>>;
-
 /// The requests of one socket. After a failure it is unusable, because the start of the next response is unknown.
 pub(super) struct RequestStream {
     address: BrokerAddress,
@@ -107,7 +104,7 @@ impl RequestStream {
     pub(super) fn receive<Q: Request, T>(
         &mut self,
         max_bytes: usize,
-        decode: impl FnOnce(&mut ResponseBody<'_>) -> Result<T, DecodeError>,
+        decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
     ) -> Result<T, Error> {
         // Other requests can make the broker delay the response.
         let is_greeting = matches!(Q::API, MetadataRequest::API | ApiVersionsRequest::API);
@@ -124,7 +121,7 @@ impl RequestStream {
                 WARN_AFTER.as_secs()
             );
         }
-        let decode = |body: &mut ResponseBody<'_>| {
+        let decode = |body: &mut Reader<'_>| {
             self.distance.response = self.distance.response.min(sync::now() - self.sent);
             decode(body)
         };

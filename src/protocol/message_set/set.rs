@@ -1,7 +1,5 @@
 //! The bytes of a message set.
 
-use std::io::Read;
-
 use bytes::Bytes;
 
 use crate::protocol::decode_error::DecodeError;
@@ -75,7 +73,7 @@ impl Field for MessageSet {
         self.bytes.write(name, body)
     }
 
-    fn read<R: Read>(name: &'static str, body: &mut Reader<R>) -> Result<Self, DecodeError> {
+    fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Bytes::read(name, body).map(Self::from)
     }
 }

@@ -414,13 +414,13 @@ fn decode_request(key: i16, frame: &[u8]) -> Result<(), DecodeError> {
     }
 }
 
-fn request<Q: Request>(version: i16, body: &mut Reader<&[u8]>) -> Result<(), DecodeError> {
+fn request<Q: Request>(version: i16, body: &mut Reader<'_>) -> Result<(), DecodeError> {
     let request = Q::decode(version, body)?;
     request_frame(&request, version, 1, None, Vec::new()).unwrap();
     Ok(())
 }
 
-fn decode_response(key: i16, version: i16, body: &mut Reader<&[u8]>) -> Result<(), DecodeError> {
+fn decode_response(key: i16, version: i16, body: &mut Reader<'_>) -> Result<(), DecodeError> {
     body.i32("correlation_id")?;
     match key {
         0 => response::<ProduceResponse>(version, body),
@@ -445,7 +445,7 @@ fn decode_response(key: i16, version: i16, body: &mut Reader<&[u8]>) -> Result<(
     }
 }
 
-fn response<P: Response>(version: i16, body: &mut Reader<&[u8]>) -> Result<(), DecodeError> {
+fn response<P: Response>(version: i16, body: &mut Reader<'_>) -> Result<(), DecodeError> {
     let response = P::decode(version, body)?;
     response_frame(&response, version, 1, Vec::new()).unwrap();
     Ok(())

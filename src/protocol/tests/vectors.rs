@@ -155,7 +155,7 @@ fn basic_vectors() -> impl Iterator<Item = &'static Vector> {
 pub(super) fn check_request<Q: Indexed>(
     vector: &Vector,
     header: &RequestHeader,
-    mut body: Reader<&[u8]>,
+    mut body: Reader<'_>,
     frame: &[u8],
     index: &Value,
 ) {

@@ -1,6 +1,5 @@
 //! The broker's side of a login with PLAIN or SCRAM.
 
-use std::io::Read;
 use std::mem;
 use std::time::{Duration, Instant};
 
@@ -63,7 +62,7 @@ impl<'a> Authenticator<'a> {
         }
     }
 
-    pub(crate) fn handle<R: Read>(&mut self, frame: &mut Reader<R>, stop: &StopSignal) -> Reaction {
+    pub(crate) fn handle(&mut self, frame: &mut Reader<'_>, stop: &StopSignal) -> Reaction {
         let reaction = match self.stage {
             LoginStage::LoggedIn(time)
                 if self
@@ -86,7 +85,7 @@ impl<'a> Authenticator<'a> {
         }
     }
 
-    fn handle_raw<R: Read>(&mut self, frame: &mut Reader<R>) -> Option<Reaction> {
+    fn handle_raw(&mut self, frame: &mut Reader<'_>) -> Option<Reaction> {
         let mut token = Vec::new();
         frame.fill("token", frame.remaining(), &mut token).ok()?;
         Some(Reaction::Respond(token_frame(
@@ -94,11 +93,7 @@ impl<'a> Authenticator<'a> {
         )))
     }
 
-    fn handle_request<R: Read>(
-        &mut self,
-        frame: &mut Reader<R>,
-        stop: &StopSignal,
-    ) -> Option<Reaction> {
+    fn handle_request(&mut self, frame: &mut Reader<'_>, stop: &StopSignal) -> Option<Reaction> {
         let header = RequestHeader::decode(frame).ok()?;
         let (handler, request) = (self.handler, (&header, frame, stop));
         Some(match (header.api_key, &self.stage) {

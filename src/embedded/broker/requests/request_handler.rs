@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,7 +26,7 @@ use crate::protocol::{
 };
 use crate::thread::StopSignal;
 
-type Encoded<'a, R> = (&'a RequestHeader, &'a mut Reader<R>, &'a StopSignal);
+type Encoded<'a, 'b> = (&'a RequestHeader, &'a mut Reader<'b>, &'a StopSignal);
 
 /// Handles the requests to one broker. The threads of all its connections share it.
 #[derive(Debug)]
@@ -106,7 +105,7 @@ impl RequestHandler {
             .read(|state| state.denied.check(right, name, hides_topics))
     }
 
-    pub(crate) fn handle<R: Read>(&self, body: &mut Reader<R>, stop: &StopSignal) -> Reaction {
+    pub(crate) fn handle(&self, body: &mut Reader<'_>, stop: &StopSignal) -> Reaction {
         let header = match RequestHeader::decode(body) {
             Ok(header) => header,
             Err(error) => return self.reject(&error),
@@ -143,7 +142,7 @@ impl RequestHandler {
     }
 
     /// Handles a produce request. With `acks=0` there is no response, and a failure closes the connection.
-    fn handle_produce<R: Read>(&self, request: Encoded<'_, R>) -> Reaction {
+    fn handle_produce(&self, request: Encoded<'_, '_>) -> Reaction {
         let mut has_response = true;
         let mut has_failed = false;
         let produce = |_: &Self, request: &ProduceRequest, context: &RequestContext<'_>| {
@@ -162,7 +161,7 @@ impl RequestHandler {
     /// Lists the supported requests.
     ///
     /// As in Kafka 0.10: the response to an unsupported version is an error in version 0.
-    pub(super) fn handle_api_versions<R: Read>(&self, request: Encoded<'_, R>) -> Reaction {
+    pub(super) fn handle_api_versions(&self, request: Encoded<'_, '_>) -> Reaction {
         let behaviour = self.behaviour();
         let is_supported = |version| behaviour.layout(Api::ApiVersions, version).is_some();
         let header = request.0;
@@ -189,10 +188,10 @@ impl RequestHandler {
     }
 
     /// Decodes the body, calls `execute`, and encodes the response, with a fault if one is due.
-    pub(super) fn respond<R: Read, Q: Request>(
+    pub(super) fn respond<Q: Request>(
         &self,
         api: Api,
-        (header, body, stop): Encoded<'_, R>,
+        (header, body, stop): Encoded<'_, '_>,
         execute: impl FnOnce(&Self, &Q, &RequestContext<'_>) -> Q::Response,
     ) -> Reaction {
         let Some(version) = self.behaviour().layout(api, header.api_version) else {

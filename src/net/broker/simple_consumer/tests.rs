@@ -731,6 +731,7 @@ fn reads_large_sets_without_the_read_buffer() {
     let mut set = Vec::with_capacity(SIZE);
     let mut body = crate::protocol::Reader::of_frame(&mut source, SIZE);
     body.fill("message_set", SIZE, &mut set).unwrap();
+    drop(body);
     assert_eq!(set, bytes);
     let reads = &source.get_ref().1;
     assert!(reads.len() < 20, "{reads:?}");

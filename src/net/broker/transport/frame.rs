@@ -39,11 +39,11 @@ impl From<DecodeError> for ReceiveError {
 /// Returns the decoded response, and whether part of its frame is still unread.
 ///
 /// Unlike Kafka 0.8.2.2, which does not check the correlation id, and can accept the response to an earlier request.
-pub(in crate::net) fn read_frame<R: Read, T>(
-    connection: R,
+pub(in crate::net) fn read_frame<T>(
+    connection: impl Read,
     correlation_id: i32,
     max_response_bytes: usize,
-    decode: impl FnOnce(&mut Reader<R>) -> Result<T, DecodeError>,
+    decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
 ) -> Result<(T, bool), ReceiveError> {
     let mut body = Reader::next_frame(connection, LEAST_FRAME, max_response_bytes)?;
     let id = body.i32("correlation_id")?;
