@@ -91,6 +91,7 @@ mod queue;
 // Only for `kzc`, which is a separate crate.
 #[doc(hidden)]
 pub mod quoting;
+#[cfg_attr(not(feature = "security"), path = "security/disabled.rs")]
 mod security;
 mod stats;
 mod stream;

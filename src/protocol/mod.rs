@@ -97,11 +97,9 @@ pub(crate) use topic_table::TopicTable;
 #[cfg(feature = "embedded")]
 pub(crate) use writer::Writer;
 
-#[cfg(any(test, feature = "embedded"))]
-pub(crate) use request::RequestHeader;
-#[cfg(any(test, feature = "embedded"))]
-pub(crate) use request::response_frame;
 pub(crate) use request::{Request, Response, request_frame};
+#[cfg(any(test, feature = "embedded"))]
+pub(crate) use request::{RequestHeader, response_frame};
 
 pub use crate::config::IsolationLevel;
 pub use api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
@@ -136,12 +134,6 @@ pub use produce::{
 pub use replica::Replica;
 
 pub(crate) use message_set::Outline;
-#[cfg(feature = "embedded")]
-pub(crate) use message_set::down_convert;
-#[cfg(feature = "embedded")]
-pub(crate) use message_set::rebuild;
-#[cfg(feature = "embedded")]
-pub(crate) use message_set::set_log_append_time;
 pub use message_set::{
     AbortedTransaction, Codec, CorruptMessage, CorruptReason, Header, Headers, MessageAndOffset,
     MessageFormat, MessageSet, MessageSetBuilder, Messages, NewMessage, Timestamp, TimestampType,
@@ -150,3 +142,5 @@ pub(crate) use message_set::{
     AbortedTransactions, Arrival, Checked, ConversionError, Entry, EntryCursor, EntryHead, Hints,
     OuterEntries, RawMessage, RawWrapper, SetEnd, Visitor, codec_of, convert,
 };
+#[cfg(feature = "embedded")]
+pub(crate) use message_set::{down_convert, rebuild, set_log_append_time};

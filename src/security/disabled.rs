@@ -1,10 +1,11 @@
 //! Rejects all settings for TLS and logins in a build without them.
 
+pub(crate) mod keys;
+
 use std::collections::BTreeMap;
 
 use crate::config::{SecurityProtocol, invalid};
 use crate::error::Error;
-use crate::security::keys;
 
 /// Settings for TLS and logins. Always clear text, because the feature `security` is off.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -9,7 +9,7 @@
 //!
 //! - `keys`, `properties`: the names of the keys, and their values
 //! - `handle`, `login_pauses`: the state that all connections of a client share
-//! - `disabled`: the replacement for `handle` without the feature `security`
+//! - `disabled`: replaces this file without the feature `security`
 //! - `credentials`, `zookeeper_credentials`: the checked settings, with the contents of their files
 //! - `tls_settings`, `crypto_provider`, `certificate_verifier`: the configuration of rustls
 //! - `tls_failure`: the causes of its errors
@@ -36,47 +36,24 @@
 //!
 //! With ZooKeeper, `connect` waits only 3 s for a broker's rejection.
 
-#[cfg(feature = "security")]
 mod certificate_verifier;
-#[cfg(feature = "security")]
 mod credentials;
-#[cfg(feature = "security")]
 mod crypto_provider;
-#[cfg(not(feature = "security"))]
-mod disabled;
-#[cfg(feature = "security")]
 mod handle;
-#[cfg(feature = "security")]
 pub(crate) mod jaas;
-#[cfg(feature = "security")]
 mod kerberos;
-#[cfg(feature = "security")]
 mod key_store;
 pub(crate) mod keys;
-#[cfg(feature = "security")]
 mod login;
-#[cfg(feature = "security")]
 mod login_pauses;
-#[cfg(feature = "security")]
 pub(crate) mod oauth;
-#[cfg(feature = "security")]
 mod properties;
-#[cfg(feature = "security")]
 pub(crate) mod scram;
-#[cfg(feature = "security")]
 mod secret;
-#[cfg(feature = "security")]
 mod tls_failure;
-#[cfg(feature = "security")]
 mod tls_settings;
-#[cfg(feature = "security")]
 mod zookeeper_credentials;
 
-#[cfg(not(feature = "security"))]
-pub use disabled::Security;
-#[cfg(not(feature = "security"))]
-pub(crate) use disabled::TokenCallback;
-#[cfg(feature = "security")]
 pub(crate) use {
     crypto_provider::provider,
     kerberos::{KerberosLogin, TicketRequest},
@@ -89,13 +66,10 @@ pub(crate) use {
     tls_settings::{TlsSettings, server_name},
     zookeeper_credentials::ZooKeeperCredentials,
 };
-#[cfg(feature = "security")]
 pub use {handle::Security, oauth::OauthToken};
 
 #[cfg(test)]
-#[cfg(feature = "security")]
 pub(crate) use key_store::tests::samples;
 
 #[cfg(test)]
-#[cfg(feature = "security")]
 mod tests;
