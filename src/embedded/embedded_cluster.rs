@@ -24,7 +24,6 @@ use crate::embedded::broker::requests::offset_record::OffsetKey;
 use crate::embedded::broker::requests::request_handler::RequestHandler;
 use crate::embedded::broker_settings::BrokerSettings;
 use crate::embedded::broker_version::BrokerVersion;
-use crate::embedded::clock::milliseconds_now;
 use crate::embedded::cluster_builder::ClusterBuilder;
 use crate::embedded::cluster_description::ClusterDescription;
 use crate::embedded::faults::{Api, ConnectionFault, ResponseFault};
@@ -33,7 +32,7 @@ use crate::embedded::transactions::{TransactionId, Transactions};
 use crate::embedded::zookeeper::EmbeddedZooKeeper;
 use crate::error::Error;
 use crate::protocol::{MessageSet, MessageSetBuilder, NewMessage, RequiredAcks};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, unix_millis};
 use crate::thread::ShutdownableThread;
 
 /// Interval of the controller's periodic tasks.
@@ -208,7 +207,7 @@ impl EmbeddedCluster {
         partition: i32,
         values: impl IntoIterator<Item = V>,
     ) -> Result<i64, Error> {
-        let now = Some(milliseconds_now());
+        let now = Some(unix_millis());
         let values: Vec<V> = values.into_iter().collect();
         let messages = values.iter().map(|value| NewMessage {
             value: Some(value.as_ref()),

@@ -61,14 +61,12 @@
 // - `faults`, `access_right`: the faults that a broker can cause, and the rights that it can deny
 // - `acceptor`, `reserved_port`: listen for connections
 // - `listener_security`: the certificate and the users of the brokers
-// - `clock`: the time in Kafka's unit
 
 mod acceptor;
 mod access_right;
 mod broker;
 mod broker_settings;
 mod broker_version;
-mod clock;
 mod cluster_builder;
 mod cluster_description;
 mod embedded_cluster;

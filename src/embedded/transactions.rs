@@ -16,10 +16,10 @@ use crate::embedded::broker::log::transaction_batch::{
 };
 use crate::embedded::broker::requests::offset_record::{OffsetKey, OffsetValue, record_set};
 use crate::embedded::broker_version::BrokerVersion;
-use crate::embedded::clock::milliseconds_now;
 use crate::embedded::local_producer::LocalProducer;
 use crate::error::Error;
 use crate::protocol::{MessageFormat, MessageSet, NewMessage, RequiredAcks};
+use crate::sync::unix_millis;
 
 /// Identifies a transaction of an embedded cluster.
 ///
@@ -41,7 +41,7 @@ pub(crate) struct Transactions {
 impl Transactions {
     pub(crate) fn new(producer: LocalProducer) -> Self {
         // The time keeps the ids apart from those of an earlier cluster on the same data folder.
-        let first = FIRST_PRODUCER_ID.saturating_add(milliseconds_now().saturating_mul(1_000_000));
+        let first = FIRST_PRODUCER_ID.saturating_add(unix_millis().saturating_mul(1_000_000));
         Self {
             producer,
             next_producer_id: AtomicI64::new(first),
@@ -80,7 +80,7 @@ impl Transactions {
             offset,
             leader_epoch: None,
             metadata: None,
-            commit_timestamp: milliseconds_now(),
+            commit_timestamp: unix_millis(),
             expire_timestamp: i64::MAX,
         };
         let appended = self.append(id, |state| {
@@ -107,7 +107,7 @@ impl Transactions {
             if first != marker {
                 return Err(ended(first));
             }
-            let set = marker.encode(id.producer_id, milliseconds_now())?;
+            let set = marker.encode(id.producer_id, unix_millis())?;
             let is_open = |log: &ReplicaLog| log.transactions().is_open(id.producer_id);
             let partitions = state.partitions();
             let open = partitions.filter(|(_, it)| it.leading_log().is_some_and(is_open));

@@ -8,9 +8,8 @@
 //!
 //! - `fetch_round`: chooses the partitions of a request, and records their results
 //! - `place`: where a partition can be in a round
-//! - `slots`: moves the partitions between these places
-//! - `lines`: the partitions of this fetcher that wait for room
-//! - `idle_partitions`: the partitions at the end of their logs, until a response or `queue::Changes` ends that
+//! - `slots`: moves the partitions between these places. Partitions wait for room in `Lines`. At the end of their
+//!   logs they stay in `IdlePartitions`, until a response or `queue::Changes` ends that
 //! - `request_builder`: reserves the room, and chooses the wait
 //! - `failed_lookups`: when a lookup is repeated
 //! - `id_timer`: when topic ids need a check
@@ -31,8 +30,6 @@
 mod failed_lookups;
 mod fetch_round;
 mod id_timer;
-mod idle_partitions;
-mod lines;
 mod place;
 mod request_builder;
 mod slots;

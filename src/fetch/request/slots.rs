@@ -1,5 +1,6 @@
 //! The partitions of a fetcher, each in one [`Place`].
 
+use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::mem;
 use std::sync::Arc;
@@ -9,12 +10,10 @@ use indexmap::{Equivalent, IndexMap, IndexSet};
 use crate::cluster::TopicPartition;
 use crate::fetch::fetch_failure::Failures;
 use crate::fetch::request::id_timer::LastSeen;
-use crate::fetch::request::idle_partitions::IdlePartitions;
-use crate::fetch::request::lines::Lines;
 use crate::fetch::request::place::{PartitionResult, Place};
 use crate::fetch::request::request_builder::RequestedPartition;
 use crate::net::FetchSession;
-use crate::queue::PartitionTopicInfo;
+use crate::queue::{PartitionTopicInfo, QueueId};
 
 /// One slot for each partition of a fetcher.
 ///
@@ -232,5 +231,83 @@ impl Slot {
             _ => return false,
         }
         true
+    }
+}
+
+/// The lines of a fetcher, each sorted by rank. None of them is empty.
+#[derive(Default)]
+pub(super) struct Lines(IndexMap<QueueId, BTreeMap<u64, TopicPartition>>);
+
+impl Lines {
+    fn join(&mut self, info: &PartitionTopicInfo, rank: u64) {
+        let line = self.0.entry(info.queue().id()).or_default();
+        let other = line.insert(rank, info.topic_partition().clone());
+        debug_assert_eq!(other, None, "two partitions have the same rank");
+    }
+
+    fn leave(&mut self, info: &PartitionTopicInfo, rank: u64) {
+        let queue = info.queue().id();
+        let left = self.0.get_mut(&queue).and_then(|line| line.remove(&rank));
+        debug_assert_eq!(left.as_ref(), Some(info.topic_partition()));
+        if self.length(queue) == 0 {
+            self.0.swap_remove(&queue);
+        }
+    }
+
+    /// Returns the queues for which partitions wait.
+    pub(super) fn queues(&self) -> Vec<QueueId> {
+        self.0.keys().copied().collect()
+    }
+
+    /// Returns the first partition of a line whose rank is at least `rank`, with its rank.
+    pub(super) fn first_from(&self, queue: QueueId, rank: u64) -> Option<(u64, TopicPartition)> {
+        let (rank, partition) = self.0.get(&queue)?.range(rank..).next()?;
+        Some((*rank, partition.clone()))
+    }
+
+    pub(super) fn length(&self, queue: QueueId) -> usize {
+        self.0.get(&queue).map_or(0, BTreeMap::len)
+    }
+}
+
+/// The partitions that are part of each request, through the [`FetchSession`], without any work for them.
+#[derive(Default)]
+pub(super) struct IdlePartitions {
+    partitions: IndexSet<TopicPartition>,
+    counts: HashMap<QueueId, usize>,
+    /// The partitions that are not idle any more, but are still kept by the session.
+    removed: Vec<TopicPartition>,
+}
+
+impl IdlePartitions {
+    fn add(&mut self, info: &PartitionTopicInfo) {
+        self.partitions.insert(info.topic_partition().clone());
+        *self.counts.entry(info.queue().id()).or_default() += 1;
+    }
+
+    fn remove(&mut self, info: &PartitionTopicInfo) {
+        let removed = self.partitions.swap_take(info.topic_partition());
+        debug_assert!(removed.is_some(), "the partition is not idle");
+        self.counts
+            .entry(info.queue().id())
+            .and_modify(|it| *it -= 1);
+        self.removed.extend(removed);
+    }
+
+    /// Passes the removals on to `session`, which other threads cannot use.
+    fn release_removed(&mut self, session: &mut FetchSession) {
+        self.removed.drain(..).for_each(|it| session.release(it));
+    }
+
+    fn names(&self) -> impl Iterator<Item = &TopicPartition> {
+        self.partitions.iter()
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.partitions.len()
+    }
+
+    pub(super) fn count_of(&self, queue: QueueId) -> usize {
+        self.counts.get(&queue).copied().unwrap_or(0)
     }
 }

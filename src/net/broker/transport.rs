@@ -1,7 +1,6 @@
-//! The bytes of one connection, in clear text or over TLS.
+//! The bytes of one connection, in clear text or over TLS, and the frame of a response.
 
 mod deadline_socket;
-mod frame;
 #[cfg(feature = "security")]
 mod handshake;
 #[cfg(feature = "security")]
@@ -17,9 +16,9 @@ use std::io;
 use std::io::{ErrorKind, Read, Write};
 
 use crate::error::Error;
+use crate::protocol::{DecodeError, Reader};
 
 pub(super) use deadline_socket::DeadlineSocket;
-pub(super) use frame::{REQUIRES_TLS, ReceiveError, read_frame};
 #[cfg(feature = "security")]
 pub(super) use {
     handshake::{or_tls_failure, start_tls},
@@ -86,6 +85,57 @@ pub(crate) fn is_timeout(error: &Error) -> bool {
 /// Whether no broker of the cluster listens at the address, so that it cannot lead or coordinate.
 pub(crate) fn is_refused(error: &Error) -> bool {
     matches!(error, Error::Broker { source, .. } if source.kind() == ErrorKind::ConnectionRefused)
+}
+
+pub(in crate::net) const REQUIRES_TLS: &str =
+    "this listener requires TLS; set security.protocol to SSL or SASL_SSL";
+
+/// The most bytes to skip after a decoded response. With more left, reconnecting is cheaper.
+const MAX_SKIPPED: usize = 64 * 1024;
+
+/// The smallest valid frame: a correlation id and at least one more byte.
+const LEAST_FRAME: usize = 5;
+
+/// Why a call has no response.
+pub(in crate::net) enum ReceiveError {
+    /// It did not arrive completely.
+    Socket(io::Error),
+    /// The size is the header of a TLS alert.
+    TlsAlert,
+    Invalid(Box<dyn std::error::Error + Send + Sync>),
+}
+
+impl From<DecodeError> for ReceiveError {
+    fn from(error: DecodeError) -> Self {
+        match error {
+            DecodeError::Io { source, .. } => Self::Socket(source),
+            DecodeError::FrameSize {
+                size: 0x1503_0000..=0x1503_0400,
+                ..
+            } => Self::TlsAlert,
+            malformed => Self::Invalid(Box::new(malformed)),
+        }
+    }
+}
+
+/// Returns the decoded response, and whether part of its frame is still unread.
+///
+/// Unlike Kafka 0.8.2.2, which does not check the correlation id, and can accept the response to an earlier request.
+pub(in crate::net) fn read_frame<T>(
+    connection: impl Read,
+    correlation_id: i32,
+    max_response_bytes: usize,
+    decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
+) -> Result<(T, bool), ReceiveError> {
+    let mut body = Reader::next_frame(connection, LEAST_FRAME, max_response_bytes)?;
+    let id = body.i32("correlation_id")?;
+    if id != correlation_id {
+        let wrong = format!("correlation id is {id}, expected {correlation_id}");
+        return Err(ReceiveError::Invalid(wrong.into()));
+    }
+    let response = decode(&mut body)?;
+    let is_read = body.remaining() <= MAX_SKIPPED && body.skip_rest().is_ok();
+    Ok((response, !is_read))
 }
 
 #[cfg(test)]

@@ -1,12 +1,8 @@
 //! A message of any format, as positions in its buffer.
 
-mod span;
-
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use crate::protocol::message_set::timestamp::Timestamp;
-
-pub(super) use span::Span;
 
 /// A valid message of any format, as positions in its buffer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,4 +30,56 @@ pub(crate) trait Visitor {
     type Break;
 
     fn visit(&mut self, message: RawMessage) -> ControlFlow<Self::Break>;
+}
+
+/// The position of a key, a value or the headers of a message.
+///
+/// A null field starts after its end. Unlike an `Option`, this adds no branch to the bounds check.
+#[derive(Clone, Copy, Debug, Default, Eq)]
+pub(crate) struct Span {
+    pub(crate) start: u32,
+    pub(crate) end: u32,
+}
+
+impl Span {
+    /// The maximum size of a buffer, which is also that of a response.
+    pub(crate) const MAX_BUFFER: usize = i32::MAX as usize;
+
+    pub(crate) const NULL: Self = Self {
+        start: u32::MAX,
+        end: 0,
+    };
+
+    #[inline]
+    #[expect(clippy::cast_possible_truncation, reason = "see `MAX_BUFFER`")]
+    pub(crate) fn new(range: Range<usize>) -> Self {
+        Self {
+            start: range.start as u32,
+            end: range.end as u32,
+        }
+    }
+
+    /// The positions. `None` if the field is null.
+    #[inline]
+    pub(crate) fn range(self) -> Option<Range<usize>> {
+        (self.start <= self.end).then_some(self.start as usize..self.end as usize)
+    }
+
+    /// Returns the field from its buffer. `None` if it is null.
+    #[inline]
+    pub(crate) fn of(self, buffer: &[u8]) -> Option<&[u8]> {
+        buffer.get(self.range()?)
+    }
+
+    /// The size of the field. 0 if it is null.
+    #[inline]
+    pub(crate) fn len(self) -> usize {
+        self.end.saturating_sub(self.start) as usize
+    }
+}
+
+impl PartialEq for Span {
+    fn eq(&self, other: &Self) -> bool {
+        self.range() == other.range()
+    }
 }

@@ -6,8 +6,8 @@
 //!             connections)                  +-> UnsignedClaims
 //! ```
 //!
-//! - `settings`: reads Java's keys, and selects the source
-//! - `source`, `failure`: where tokens come from, and why there is none
+//! - `settings`: reads Java's keys, and requests tokens from the source that they select
+//! - `failure`: why there is no token
 //! - `token`, `jwt`: a token with its expiry and extensions
 //! - `shared_token`, `schedule`: the current token, and when to replace it
 //! - `client_credentials`: the request to a token endpoint, and its response
@@ -28,7 +28,6 @@ mod jwt;
 mod schedule;
 mod settings;
 mod shared_token;
-mod source;
 mod token;
 mod unsigned_claims;
 

@@ -1,21 +1,23 @@
-//! Reads Java's settings for OAUTHBEARER.
+//! Reads Java's settings for OAUTHBEARER, and requests tokens from the source that they select.
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::config::{invalid, mode_warning};
+use zeroize::Zeroizing;
+
+use crate::config::{invalid, mode_warning, read_bounded};
 use crate::error::Error;
 use crate::security::jaas::JaasLogin;
 use crate::security::keys::{LOGIN_HANDLER, OAUTH_EXTENSIONS, TOKEN_URL};
 #[cfg(feature = "oauth")]
 use crate::security::oauth::client_credentials::ClientCredentials;
 use crate::security::oauth::failure::TokenFailure;
-use crate::security::oauth::source::TokenSource;
-use crate::security::oauth::token::{Extensions, OauthToken, check_extensions};
+use crate::security::oauth::token::{Extensions, OauthToken, TokenCallback, check_extensions};
 use crate::security::oauth::unsigned_claims::UnsignedClaims;
 use crate::security::properties::Properties;
 use crate::security::secret::Secret;
+use crate::security::tls_failure::printable;
 
 const PACKAGE: &str = "org.apache.kafka.common.security.";
 const UNSIGNED_HANDLER: &str =
@@ -201,4 +203,51 @@ fn endpoint(_: &str, _: &Properties, _: Option<&JaasLogin>) -> Result<TokenSourc
         TOKEN_URL,
         "a token endpoint needs the Cargo feature `oauth`; enable it, or use file:PATH",
     ))
+}
+
+/// Provides a token on request.
+enum TokenSource {
+    File(PathBuf),
+    Callback(TokenCallback),
+    #[cfg(feature = "oauth")]
+    Endpoint(Box<ClientCredentials>),
+    Unsigned(UnsignedClaims),
+}
+
+impl TokenSource {
+    /// Returns a checked token. Can block for a long time.
+    fn request(&self) -> Result<OauthToken, TokenFailure> {
+        let name = self.name();
+        let token = match self {
+            Self::File(path) => {
+                let bytes = read_bounded(path).map(Zeroizing::new).map_err(|error| {
+                    TokenFailure::Permanent(format!(
+                        "cannot read {name}: {error}; check sasl.oauthbearer.token.endpoint.url"
+                    ))
+                })?;
+                OauthToken::new(String::from_utf8_lossy(&bytes))
+            }
+            Self::Callback(callback) => callback.call().map_err(|error| {
+                TokenFailure::Temporary(format!("{name} failed: {}", printable(&error.to_string())))
+            })?,
+            #[cfg(feature = "oauth")]
+            Self::Endpoint(credentials) => credentials.request()?,
+            Self::Unsigned(claims) => claims.token(),
+        };
+        token.check().map_err(|reason| {
+            TokenFailure::Permanent(format!("{name} provided no usable token: {reason}"))
+        })?;
+        Ok(token)
+    }
+
+    /// Returns the name for errors.
+    fn name(&self) -> String {
+        match self {
+            Self::File(path) => format!("the token file `{}`", path.display()),
+            Self::Callback(_) => "the token callback".into(),
+            #[cfg(feature = "oauth")]
+            Self::Endpoint(credentials) => credentials.endpoint.to_string(),
+            Self::Unsigned(_) => "the JAAS login".into(),
+        }
+    }
 }

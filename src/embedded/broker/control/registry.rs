@@ -10,9 +10,9 @@ use crate::cluster::TopicPartition;
 use crate::config::SecurityProtocol;
 use crate::embedded::broker::control::cluster_state::BrokerState;
 use crate::embedded::broker::log::partition::Partition;
-use crate::embedded::clock::milliseconds_now;
 use crate::embedded::zookeeper::{CreateMode, EmbeddedZooKeeper, LocalSession, NodeError};
 use crate::json_object::JsonObject;
+use crate::sync::unix_millis;
 
 /// Nodes that a broker of 0.8.2 creates when it starts.
 const LAYOUT: [&str; 7] = [
@@ -96,7 +96,7 @@ impl Registry {
         let data = JsonObject::new()
             .with("version", 1)
             .with("brokerid", id)
-            .with("timestamp", milliseconds_now().to_string())
+            .with("timestamp", unix_millis().to_string())
             .to_string();
         self.write_ephemeral(id, "/controller", data.as_bytes())?;
         self.write("/controller_epoch", epoch.to_string().as_bytes())
@@ -232,7 +232,7 @@ fn broker_json(broker: &BrokerState, protocol: SecurityProtocol) -> JsonObject {
     let address = &broker.advertised;
     let mut registration = JsonObject::new()
         .with("jmx_port", -1)
-        .with("timestamp", milliseconds_now().to_string())
+        .with("timestamp", unix_millis().to_string())
         .with("host", address.host.as_str())
         .with("version", version)
         .with("port", address.port);

@@ -9,7 +9,6 @@ use crate::embedded::broker::control::cluster_state::{ClusterState, partition_of
 use crate::embedded::broker::requests::loaded_offsets::LoadedOffsets;
 use crate::embedded::broker::requests::offset_record::{OffsetKey, OffsetValue, record_set};
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
-use crate::embedded::clock::milliseconds_now;
 use crate::error::ErrorCode;
 use crate::protocol::{
     CommittedOffset, FindCoordinatorRequest, FindCoordinatorResponse, FullCommitPartition,
@@ -169,7 +168,7 @@ impl RequestHandler {
         context: &RequestContext<'_>,
     ) -> FullCommitResponse {
         let behaviour = self.behaviour();
-        let now = milliseconds_now();
+        let now = sync::unix_millis();
         let admitted = if behaviour.checks_generations {
             self.admit_commit(request)
         } else {

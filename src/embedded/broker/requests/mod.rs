@@ -1,7 +1,6 @@
 //! Handles the requests of clients. One file for each API.
 //!
 //! - `request_handler`: decodes a request, calls the method of its API, and encodes the response
-//! - `api_name`: names the requests without a handler
 //! - `authenticator`: handles the requests before a login
 //! - `produce`, `fetch`, `list_offsets`, `leader_epochs`: read and write the logs
 //! - `producer_ids`: gives ids to idempotent producers
@@ -15,7 +14,6 @@
 //! - `loaded_offsets`: the committed and pending offsets that a coordinator has read from the topic
 //! - `offset_expiry`: finds the expired ones
 
-mod api_name;
 #[cfg(feature = "security")]
 pub(crate) mod authenticator;
 mod fetch;

@@ -8,12 +8,12 @@ use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::append_rules::AppendOrigin;
 use crate::embedded::broker::log::partition::Appended;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
-use crate::embedded::clock::milliseconds_now;
 use crate::error::ErrorCode;
 use crate::protocol::{
     MessageFormat, MessageSet, OuterEntries, ProducePartition, ProduceRequest, ProduceResponse,
     ProducedPartition, RequiredAcks,
 };
+use crate::sync::unix_millis;
 use crate::thread::StopSignal;
 
 impl RequestHandler {
@@ -126,7 +126,7 @@ pub(crate) fn append_set(
     origin: AppendOrigin,
 ) -> Result<Appended, ErrorCode> {
     check(state, tp, set, acks)?;
-    let rules = state.append_rules(broker, origin, milliseconds_now());
+    let rules = state.append_rules(broker, origin, unix_millis());
     let appended = state.change_partition(tp, |partition, keeps_up| {
         partition.append(broker, set, &rules, keeps_up)
     });

@@ -11,7 +11,6 @@ use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::broker_view::BrokerView;
 use crate::embedded::broker::control::cluster_state::SharedState;
 use crate::embedded::broker::control::controller::Controller;
-use crate::embedded::broker::requests::api_name::api_name;
 use crate::embedded::broker::requests::fetch_sessions::FetchSessions;
 use crate::embedded::broker::requests::loaded_offsets::LoadedOffsets;
 use crate::embedded::broker::requests::producer_ids::init_producer_id;
@@ -295,4 +294,26 @@ fn reject_handshake(
         error: Some(ErrorCode::IllegalSaslState),
         mechanisms: Vec::new(),
     }
+}
+
+/// Returns the name of a request that applications commonly send, or else its key.
+fn api_name(key: i16) -> String {
+    String::from(match key {
+        19 => "CreateTopics",
+        20 => "DeleteTopics",
+        21 => "DeleteRecords",
+        24 => "AddPartitionsToTxn",
+        25 => "AddOffsetsToTxn",
+        26 => "EndTxn",
+        28 => "TxnOffsetCommit",
+        32 => "DescribeConfigs",
+        36 => "SaslAuthenticate",
+        37 => "CreatePartitions",
+        60 => "DescribeCluster",
+        68 => "ConsumerGroupHeartbeat",
+        71 => "GetTelemetrySubscriptions",
+        75 => "DescribeTopicPartitions",
+        76 => "ShareGroupHeartbeat",
+        _ => return format!("API key {key}"),
+    })
 }

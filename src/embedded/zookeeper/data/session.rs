@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::embedded::clock::milliseconds_now;
 use crate::embedded::zookeeper::data::local_event::LocalEvents;
 use crate::embedded::zookeeper::data::watch_manager::WatcherId;
 use crate::embedded::zookeeper::outbox::Outbox;
+use crate::sync::unix_millis;
 
 /// A session of an [`EmbeddedZooKeeper`](crate::embedded::EmbeddedZooKeeper).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl OpenSession {
 
 /// Returns the first session id. As in ZooKeeper 3.4.6, it consists of the server id, here 1, and the time.
 pub(crate) fn first_id() -> i64 {
-    let id = (1 << 56) | ((milliseconds_now().cast_unsigned() << 24) >> 8);
+    let id = (1 << 56) | ((unix_millis().cast_unsigned() << 24) >> 8);
     id.cast_signed()
 }
 

@@ -1,7 +1,7 @@
 //! Write operations, their results and their effects.
 
-use crate::embedded::clock::milliseconds_now;
 use crate::embedded::zookeeper::data::node::{ChildCounters, DataVersion, Node, Stat};
+use crate::sync::unix_millis;
 
 /// An entry of an access list. The server stores it, but does not enforce it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ impl Moment {
     pub(crate) fn now(zxid: i64) -> Self {
         Self {
             zxid,
-            time: milliseconds_now(),
+            time: unix_millis(),
         }
     }
 }
