@@ -21,6 +21,12 @@ pub(crate) struct Stopper {
     signal: StopSignal,
 }
 
+impl Default for Stopper {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Stopper {
     pub(crate) fn new() -> Self {
         let (sender, receiver) = bounded(0);

@@ -116,7 +116,7 @@ impl ArrivingSet {
 }
 
 /// The fields of a Fetch response before its partitions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FetchResponseHeader {
     /// `None` in version 0.
     pub(crate) throttle_time: Option<Duration>,
@@ -136,11 +136,7 @@ pub(super) fn read_fields(
     sink: &mut dyn FetchSink,
 ) -> Result<FetchResponseHeader, DecodeError> {
     let version = body.version;
-    let mut header = FetchResponseHeader {
-        throttle_time: None,
-        error: None,
-        session_id: None,
-    };
+    let mut header = FetchResponseHeader::default();
     if version >= 1 {
         header.throttle_time = Some(body.milliseconds(THROTTLE_TIME)?);
     }

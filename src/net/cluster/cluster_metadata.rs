@@ -65,6 +65,7 @@ pub(crate) struct ClusterMetadata {
     hidden: Mutex<ReportedReasons>,
 }
 
+#[derive(Default)]
 struct RefreshState {
     view: Arc<ClusterView>,
     /// The topics of the last successful refresh, including missing ones.
@@ -129,24 +130,12 @@ impl ClusterMetadata {
         directory: Arc<dyn BrokerDirectory>,
         options: ClusterMetadataOptions,
     ) -> Self {
-        let state = RefreshState {
-            view: Arc::default(),
-            refreshed: BTreeSet::new(),
-            kept: None,
-            least_epochs: BTreeMap::new(),
-            is_stale: false,
-            last_try: None,
-            last_success: None,
-            first_confirmed: None,
-            in_flight: false,
-            finished: Stopper::new(),
-        };
         Self {
             order: directory.connections().order,
             directory,
             options,
             elected: ElectedLeaders::default(),
-            state: Mutex::new(state),
+            state: Mutex::default(),
             hidden: Mutex::default(),
         }
     }
@@ -611,7 +600,7 @@ impl Drop for Refresh<'_> {
         let mut state = self.metadata.state.lock();
         state.in_flight = false;
         state.is_stale |= !self.has_succeeded;
-        mem::replace(&mut state.finished, Stopper::new()).stop();
+        mem::take(&mut state.finished).stop();
     }
 }
 
