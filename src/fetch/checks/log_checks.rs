@@ -23,10 +23,8 @@ pub(super) fn check_topic_ids(wanted: &Wanted<LookupTicket>, lookups: &Lookups<'
     if wanted.is_empty() {
         return Failures::new();
     }
-    let (context, topics) = (
-        lookups.context,
-        topics_of(wanted.iter().map(|(info, _)| info)),
-    );
+    let context = lookups.context;
+    let topics = topics_of(wanted.iter().map(|(info, _)| info));
     let ids = match lookups.leader.topic_ids(topics.clone()) {
         Err(Error::UnsupportedVersion { .. }) => Ok(vec![Some(Ok(None)); wanted.len()]),
         response => response.map(|ids| {

@@ -11,7 +11,7 @@
 //! - `simple_consumer_options`: the timeout, client id and security of a connection
 //! - `sync_producer`: produces messages, without retries
 //! - `request_channel`: sends requests, and replaces a connection that has failed or is silent
-//! - `dialer`, `connection`: the handshake, and its result
+//! - `dialer`, `connection`: the handshake, its result, and the effect of a quota on the next request
 //! - `request_stream`: the numbered requests of one socket
 //! - `connection_pool`: keeps connections open between calls
 //! - `optional_connections`: the connections that yield to necessary ones

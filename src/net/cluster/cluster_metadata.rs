@@ -33,6 +33,7 @@ use crate::topics::{Sighting, Sightings};
 pub(super) const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
 const _: () = assert!(PATIENCE.as_millis() < FIRST_TIMEOUT.as_millis());
 
+/// The options of [`ClusterMetadata`].
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterMetadataOptions {
     pub(crate) connection: SimpleConsumerOptions,
