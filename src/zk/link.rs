@@ -1,7 +1,6 @@
-mod window;
-
 use std::mem;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use parking_lot::Mutex;
@@ -9,7 +8,9 @@ use parking_lot::Mutex;
 use crate::thread::Never;
 use crate::zk::request::{Outcome, ZkRequest};
 
-pub(super) use window::Window;
+const SMALLEST_WINDOW: usize = 16;
+const FIRST_WINDOW: usize = 64;
+const LARGEST_WINDOW: usize = 512;
 
 /// One connection to a server, as the calls use it. A new link replaces a broken one.
 pub(super) trait Link: Send + Sync {
@@ -76,5 +77,52 @@ impl PendingOutcomes {
     /// Returns the outcome of each request. `None` if no response has arrived.
     pub(super) fn take(self) -> Vec<Option<Outcome>> {
         mem::take(&mut *self.outcomes.lock())
+    }
+}
+
+/// How many requests to send before waiting for their responses.
+///
+/// A server handles the requests of a connection in order, so the `sync` that renews the lease waits for all of them.
+/// The window follows the speed of the server, to keep that wait near an eighth of the session timeout.
+pub(super) struct Window {
+    size: usize,
+}
+
+impl Window {
+    pub(super) fn new() -> Self {
+        Self { size: FIRST_WINDOW }
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.size
+    }
+
+    /// Adapts the size to the `time` that the last responses took.
+    pub(super) fn adapt(&mut self, time: Duration, session_timeout: Duration) {
+        if time > session_timeout / 8 {
+            self.size = (self.size / 2).max(SMALLEST_WINDOW);
+        } else if time < session_timeout / 16 {
+            self.size = (self.size * 2).min(LARGEST_WINDOW);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the size after 10 windows on a server that handles `rate` requests a second.
+    fn settled(rate: f64) -> usize {
+        let mut window = Window::new();
+        for _ in 0..10 {
+            let time = Duration::from_secs_f64(window.size() as f64 / rate);
+            window.adapt(time, Duration::from_secs(6));
+        }
+        window.size()
+    }
+
+    #[test]
+    fn the_window_follows_the_speed_of_the_server() {
+        assert_eq!([1e5, 500.0, 50.0, 1.0].map(settled), [512, 256, 32, 16]);
     }
 }

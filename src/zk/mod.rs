@@ -21,8 +21,7 @@
 //! - `addresses`, `diagnosis`: the addresses of a server's name, and why no connection could be opened
 //! - `login`, `access`: TLS and logins, the ACLs of new nodes, and the causes of denied requests
 //! - `watches`, `watch_request`: the watches of a session, over any number of links
-//! - `watched_nodes`: the nodes that need no request, because their watches have not fired
-//! - `event`, `event_queue`: changes of nodes and sessions, and their delivery without blocking
+//! - `event`, `event_queue`: changes of nodes and sessions, their delivery, and the watched nodes that need no request
 //! - `bell`: wakes the supervisor
 //! - `error`: why a call, a request or a connection failed
 //!
@@ -58,7 +57,6 @@ mod shutdown_limit;
 mod socket_link;
 mod supervisor;
 mod watch_request;
-mod watched_nodes;
 mod watches;
 mod znode;
 

@@ -3,21 +3,24 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crossbeam_channel::select;
+
 use crate::context::Context;
-use crate::coordination::TopicCount;
+use crate::coordination::{GroupRegistry, TopicCount};
 use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::group::attempts::Attempts;
 use crate::group::broker_group::broker_member::{BrokerMember, TopicCheck};
 use crate::group::broker_group::broker_session::BrokerSession;
 use crate::group::broker_group::membership::{MemberStatus, Membership, code_of};
-use crate::group::broker_group::migration_guard::await_zookeeper_members;
 use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::Delivery;
 use crate::group::job_release::STREAMS_ENDED;
 use crate::group::rebalance_schedule::{Retry, SHORTEST_BACKOFF};
 use crate::group::rebalancer::Rebalancer;
 use crate::sync;
+use crate::thread::StopSignal;
+use crate::zk::{ZkClient, ZkConfig};
 
 /// Turns the results of heartbeats and changes of topics into rebalances.
 pub(crate) struct BrokerRebalancer {
@@ -173,6 +176,40 @@ impl BrokerRebalancer {
         } else {
             ConnectorState::Disconnected
         });
+    }
+}
+
+/// Waits until the group has no members in ZooKeeper. Returns at once without `zookeeper.connect`.
+///
+/// Otherwise the group would consume through ZooKeeper and a broker at the same time.
+fn await_zookeeper_members(context: &Context, stop: &StopSignal) -> Result<(), Error> {
+    let config = &context.config;
+    if config.zookeeper_connect().is_none() {
+        return Ok(());
+    }
+    let (zk, changes) = ZkClient::connect(ZkConfig::of(config))?;
+    let group = GroupRegistry::new(zk.observing(stop), config.group_id());
+    let mut reported = Vec::new();
+    loop {
+        match group.watch_members() {
+            Ok(members) if members.is_empty() => return Ok(()),
+            Ok(members) if members == reported => {}
+            Ok(members) => {
+                reported.clone_from(&members);
+                context
+                    .events
+                    .send(Event::WaitingForZooKeeperMembers { members });
+            }
+            Err(error) if error.is_retriable() => {
+                log::warn!("cannot read the members, retrying: {}", error.chain());
+            }
+            Err(error) => return Err(error),
+        }
+        select! {
+            recv(changes) -> _ => {}
+            recv(stop.receiver()) -> _ => return Err(Error::Closed),
+            default(config.rebalance_backoff()) => {}
+        }
     }
 }
 

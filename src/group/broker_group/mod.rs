@@ -18,13 +18,12 @@
 //! | another coordinator | both connections search again, which also ends a wait in JoinGroup |
 //! | no other broker responds | the lease ends, and the member does not join until one responds |
 //!
-//! - `broker_rebalancer`: decides when to rebalance, and retries
+//! - `broker_rebalancer`: waits until the group has no members in ZooKeeper, decides when to rebalance, and retries
 //! - `broker_member`: the steps of one attempt, and the checks for changed topics
 //! - `subscriptions`: the leader's assignment for all members
 //! - `membership`: member id, generation and lease, and how responses change them
 //! - `lease`: combines heartbeats and confirmations of the coordinator
 //! - `broker_session`: sends heartbeats and confirms the coordinator until the shutdown
-//! - `migration_guard`: waits until the group has no members in ZooKeeper
 //!
 //! When the response to a heartbeat announces a rebalance, the member revokes and commits, and sends JoinGroup. That
 //! request waits for all members, so other requests use a second connection during that time. The group's leader
@@ -41,7 +40,6 @@ mod broker_rebalancer;
 mod broker_session;
 mod lease;
 mod membership;
-mod migration_guard;
 mod subscriptions;
 
 pub(crate) use broker_rebalancer::BrokerRebalancer;
