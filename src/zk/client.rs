@@ -164,7 +164,7 @@ impl ZkClient {
         self.call(path, ZkRequest::Get, ZkResponse::node)
     }
 
-    #[cfg(all(test, any(feature = "embedded", feature = "real-brokers")))]
+    #[cfg(all(test, feature = "embedded"))]
     pub(crate) fn exists(&self, path: &str) -> Result<bool, ZkError> {
         Ok(self.get(path)?.is_some())
     }

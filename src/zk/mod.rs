@@ -72,5 +72,5 @@ pub(crate) use znode::{CreateOutcome, NodeLifetime, Znode};
 pub(crate) use login::sasl::tests::samples as login_samples;
 
 #[cfg(test)]
-#[cfg(any(feature = "embedded", feature = "real-brokers"))]
+#[cfg(feature = "embedded")]
 pub(crate) mod tests;

@@ -1,13 +1,11 @@
 //! Tests of the layer with the embedded server and with the oldest and newest supported real ones.
 
-#[cfg(feature = "embedded")]
 mod addresses;
 mod calls;
 mod closing;
 pub(crate) mod in_memory;
 pub(crate) mod servers;
 mod sessions;
-#[cfg(feature = "embedded")]
 mod slow_server;
 mod watching;
 

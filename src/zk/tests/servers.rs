@@ -30,7 +30,6 @@ pub(crate) trait TestZooKeeper: Send + Sync {
 /// A kind of ZooKeeper server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ServerKind {
-    #[cfg(feature = "embedded")]
     Embedded,
     #[cfg(feature = "real-brokers")]
     Real(support::ZooKeeperVersion),
@@ -39,7 +38,6 @@ pub(crate) enum ServerKind {
 impl ServerKind {
     pub(crate) fn start(self) -> Box<dyn TestZooKeeper> {
         match self {
-            #[cfg(feature = "embedded")]
             Self::Embedded => Box::new(start_embedded()),
             #[cfg(feature = "real-brokers")]
             Self::Real(version) => Box::new(support::ZooKeeper::start_version(version)),
@@ -47,7 +45,6 @@ impl ServerKind {
     }
 }
 
-#[cfg(feature = "embedded")]
 fn start_embedded() -> crate::embedded::EmbeddedZooKeeper {
     use std::time::Duration;
 
@@ -66,7 +63,6 @@ fn start_embedded() -> crate::embedded::EmbeddedZooKeeper {
 /// Those after `[timed]` test a short timeout, and run again if a stall of the machine fails them.
 macro_rules! scenarios {
     ($($scenarios:tt)*) => {
-        #[cfg(feature = "embedded")]
         crate::zk::tests::servers::on_server! { on_embedded, false, Embedded; $($scenarios)* }
         #[cfg(feature = "real-brokers")]
         crate::zk::tests::servers::on_server! {
@@ -107,7 +103,6 @@ macro_rules! on_server {
 }
 pub(crate) use on_server;
 
-#[cfg(feature = "embedded")]
 impl TestZooKeeper for crate::embedded::EmbeddedZooKeeper {
     fn module(&self) -> &'static str {
         "on_embedded"

@@ -158,7 +158,6 @@ fn lease_ends_a_quarter_of_the_timeout_early(mut server: Box<dyn TestZooKeeper>)
     assert!(client.lease_ends() > Instant::now() + timeout / 2);
 }
 
-#[cfg(feature = "embedded")]
 #[test]
 fn reads_do_not_renew_the_lease() {
     // A server that is cut off from its ensemble responds to reads, but not to heartbeats.
