@@ -1,40 +1,24 @@
-use std::future::poll_fn;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Poll, Waker};
+use async_channel::{Receiver, Sender, bounded};
 
-use parking_lot::Mutex;
+use crate::thread::Never;
 
-/// A signal that any thread sends once, for one waiting task.
-#[derive(Default)]
-pub(super) struct Bell {
-    rung: AtomicBool,
-    listener: Mutex<Option<Waker>>,
+/// A signal that any thread sends once, for waiting tasks.
+pub(super) struct Bell(Sender<Never>, Receiver<Never>);
+
+impl Default for Bell {
+    fn default() -> Self {
+        let (sender, receiver) = bounded(1);
+        Self(sender, receiver)
+    }
 }
 
 impl Bell {
     pub(super) fn ring(&self) {
-        self.rung.store(true, Ordering::SeqCst);
-        let listener = self.listener.lock().take();
-        if let Some(waker) = listener {
-            waker.wake();
-        }
-    }
-
-    pub(super) fn has_rung(&self) -> bool {
-        self.rung.load(Ordering::SeqCst)
+        self.0.close();
     }
 
     /// Waits for the ring. Returns at once if the bell has already rung.
     pub(super) async fn listen(&self) {
-        poll_fn(|context| {
-            *self.listener.lock() = Some(context.waker().clone());
-            // Check after storing the waker, or a ring in between would be missed.
-            if self.has_rung() {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        })
-        .await;
+        let _ = self.1.recv().await;
     }
 }

@@ -22,7 +22,7 @@
 //! - `login`, `access`: TLS and logins, the ACLs of new nodes, and the causes of denied requests
 //! - `watches`, `watch_request`: the watches of a session, over any number of links
 //! - `event`, `event_queue`: changes of nodes and sessions, their delivery, and the watched nodes that need no request
-//! - `bell`: wakes the supervisor
+//! - `bell`: wakes the tasks of the supervisor
 //! - `error`: why a call, a request or a connection failed
 //!
 //! An idle client sends a `sync` every eighth of the session timeout, and connects to the next server after two fifths
