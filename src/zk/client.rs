@@ -1,8 +1,6 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use async_executor::Task;
-use async_io::Timer;
 use crossbeam_channel::{Receiver, bounded};
 use parking_lot::Mutex;
 
@@ -32,8 +30,6 @@ pub(crate) struct ZkClient {
     caller: Caller,
     /// `None` once closed, and in a handle that only [observes](Self::observing).
     thread: Mutex<Option<ShutdownableThread>>,
-    /// The timer of [`cancel_at`](Self::cancel_at).
-    cancelling: Mutex<Option<Task<()>>>,
 }
 
 impl ZkClient {
@@ -72,7 +68,6 @@ impl ZkClient {
             caller,
             session,
             thread: Mutex::new(thread),
-            cancelling: Mutex::default(),
         })
     }
 
@@ -401,22 +396,6 @@ impl ZkClient {
     /// Until then, the client leaves a silent server early.
     pub(crate) fn cancel_at(&self, when: Instant) {
         self.session.shutdown_limit.set(Some(when));
-        let session = Arc::downgrade(&self.session);
-        let cancelling = self.session.executor.spawn(async move {
-            while let Some(when) = session
-                .upgrade()
-                .and_then(|it| it.shutdown_limit.deadline())
-            {
-                Timer::at(when).await;
-                if let Some(session) = session
-                    .upgrade()
-                    .filter(|it| it.shutdown_limit.has_passed())
-                {
-                    return session.cancel();
-                }
-            }
-        });
-        *self.cancelling.lock() = Some(cancelling);
     }
 
     /// Postpones a [`cancel_at`](Self::cancel_at) to [`SHUTDOWN_GRACE`](super::SHUTDOWN_GRACE) from now.
@@ -427,7 +406,6 @@ impl ZkClient {
     /// Revokes a pending [`cancel_at`](Self::cancel_at).
     pub(crate) fn cancel_later(&self) {
         self.session.shutdown_limit.set(None);
-        drop(self.cancelling.lock().take());
     }
 
     /// Returns a signal that stops when all calls are cancelled.
@@ -441,7 +419,6 @@ impl ZkClient {
     pub(crate) fn close(&self) {
         let thread = self.thread.lock().take();
         if let Some(mut thread) = thread {
-            drop(self.cancelling.lock().take());
             self.cancel();
             self.session.closing.ring();
             thread.stop();
@@ -485,7 +462,6 @@ impl ZkClient {
             session: Arc::clone(&self.session),
             caller,
             thread: Mutex::new(None),
-            cancelling: Mutex::default(),
         })
     }
 }

@@ -73,7 +73,7 @@ impl ShutdownLimit {
     }
 
     /// Returns when all calls are cancelled, unless there is more progress. `None` without a limit.
-    pub(super) fn deadline(&self) -> Option<Instant> {
+    fn deadline(&self) -> Option<Instant> {
         let moved = self.last_progress.lock().map(|it| it + SHUTDOWN_GRACE);
         let deadline = *self.deadline.lock();
         deadline.and(deadline.max(moved))
@@ -81,6 +81,16 @@ impl ShutdownLimit {
 
     pub(super) fn has_passed(&self) -> bool {
         self.deadline().is_some_and(|it| it <= sync::now())
+    }
+
+    /// Waits until the limit has passed.
+    pub(super) async fn end(&self) {
+        while !self.has_passed() {
+            match self.deadline() {
+                Some(deadline) => _ = Timer::at(deadline).await,
+                None => self.when(|| true).await,
+            }
+        }
     }
 
     /// Waits until the `deadline` of an attempt to connect, or for a shorter time under the limit.

@@ -34,7 +34,13 @@ const DRAIN_LIMIT: Duration = Duration::from_millis(500);
 pub(super) fn run(session: Arc<ZkSession>, report: Sender<Result<(), Error>>) {
     let executor = Arc::clone(&session.executor);
     async_io::block_on(async {
+        let limited = Arc::clone(&session);
+        let limit = executor.spawn(async move {
+            limited.shutdown_limit.end().await;
+            limited.cancel();
+        });
         executor.run(supervise(Arc::clone(&session), report)).await;
+        drop(limit);
         session.events.close();
         // Tasks hold the session, the session holds the executor, and the executor holds the tasks.
         let drain = async {
