@@ -10,6 +10,7 @@ use crate::zk::znode::Znode;
 /// Sends events to the consumer without blocking `zk-session` or losing one.
 ///
 /// The channel needs no limit: a watch fires once, and only the thread that reads the events sets it again.
+/// Only the few events of each reconnect accumulate while no thread reads them.
 pub(super) struct EventQueue {
     /// `None` after [`close`](Self::close), which ends the receiver.
     sender: Mutex<Option<Sender<ZkEvent>>>,
