@@ -98,21 +98,11 @@ impl StartingPositions<'_> {
             state.on_recreated(start.and_then(StartOffset::number));
         }
         if start.is_none() && !stored.added.contains(partition) {
-            let config = &self.context.config;
-            // With manual commits, a group can lack offsets forever.
-            state.reset.may_need_all = config.auto_offset_reset() == AutoOffsetReset::Smallest
-                && config.auto_commit_enable()
-                && self.is_old(partition.topic(), with_offsets);
             let report = self.skip_report(partition.topic(), with_offsets);
             let first = state.first_start.insert(earlier.first.unwrap_or_default());
             first.report = report.filter(|_| rule == Some(AutoOffsetReset::Largest));
         }
         state
-    }
-
-    /// Whether the group has run before, although it has no offset for a partition of `topic`.
-    fn is_old(&self, topic: &str, with_offsets: &BTreeSet<&str>) -> bool {
-        self.topics.formerly_owned.contains(topic) || (self.is_job && !with_offsets.is_empty())
     }
 
     /// Returns whether a kept partition continues at its `earlier` position instead of the stored `start`.
@@ -136,8 +126,9 @@ impl StartingPositions<'_> {
             return Some(SkipReport::AtEnd);
         }
         // Without ZooKeeper, a group whose offsets have expired looks like a new one.
-        let may_be_old = self.is_job && config.group_coordination() == GroupCoordination::Kafka;
-        if may_be_old || self.is_old(topic, with_offsets) {
+        let may_be_old =
+            config.group_coordination() == GroupCoordination::Kafka || !with_offsets.is_empty();
+        if (self.is_job && may_be_old) || self.topics.formerly_owned.contains(topic) {
             return Some(SkipReport::AsLoss);
         }
         let has_begun = match &self.topics.begun {

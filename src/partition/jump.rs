@@ -31,8 +31,6 @@ pub(crate) enum JumpCause {
     /// A new leader has other messages before the position.
     Truncated,
     Recreated,
-    /// The log begins after offset 0, and an old group has no offset in it.
-    Unrecorded,
 }
 
 /// The jumps of a partition that still need a report.
@@ -54,17 +52,13 @@ impl Jump {
             {
                 Some(Shortfall::Restarted(span.start..self.to))
             }
-            JumpCause::PastEnd { .. }
-            | JumpCause::Truncated
-            | JumpCause::Recreated
-            | JumpCause::Unrecorded => None,
+            JumpCause::PastEnd { .. } | JumpCause::Truncated | JumpCause::Recreated => None,
         }
     }
 
-    /// `None` if no event fits, because programs take [`Event::OffsetReset`] for a known loss.
-    pub(crate) fn event(self, topic_partition: TopicPartition) -> Option<Event> {
+    pub(crate) fn event(self, topic_partition: TopicPartition) -> Event {
         let Self { from, to, cause } = self;
-        Some(match cause {
+        match cause {
             JumpCause::Expired | JumpCause::PastEnd { .. } => Event::OffsetReset {
                 topic_partition,
                 from,
@@ -78,8 +72,7 @@ impl Jump {
             JumpCause::Recreated => Event::TopicRecreated {
                 partitions: vec![topic_partition],
             },
-            JumpCause::Unrecorded => return None,
-        })
+        }
     }
 }
 

@@ -265,8 +265,6 @@ impl PartitionState {
         } else {
             if let Some(from) = from.filter(|it| *it < offset) {
                 self.record_jump(from, offset, JumpCause::Expired);
-            } else if from.is_none() && self.reset.may_need_all && offset > 0 {
-                self.record_jump(0, offset, JumpCause::Unrecorded);
             }
             self.end.pass(self.committable(), self.fetched, offset);
             self.jump_to(offset);
@@ -560,8 +558,6 @@ pub(crate) struct Reset {
     last: Option<i64>,
     /// Whether the group needs the log from offset 0 on, because that is newer than its offsets.
     pub(crate) needs_all: bool,
-    /// Whether the group is old, but has no offset that shows how much of the log it has read.
-    pub(crate) may_need_all: bool,
 }
 
 impl Reset {

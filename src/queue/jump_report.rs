@@ -5,8 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::config::AutoOffsetReset;
 use crate::context::Context;
-use crate::error::Truncated;
-use crate::events::{Event, POSSIBLE_LOSS};
+use crate::events::Event;
 use crate::partition::SkipReport;
 use crate::queue::partition_topic_info::PartitionTopicInfo;
 
@@ -15,23 +14,14 @@ pub(crate) fn report_jumps<'a>(
     infos: impl IntoIterator<Item = &'a Arc<PartitionTopicInfo>>,
     context: &Context,
 ) {
-    let (mut partitions, mut others, mut unrecorded) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut partitions, mut others) = (Vec::new(), Vec::new());
     for info in infos {
         for jump in info.update(|state| state.jumps.take_unreported()) {
             match jump.event(info.topic_partition().clone()) {
-                Some(Event::TopicRecreated { partitions: more }) => partitions.extend(more),
-                Some(event) => others.push(event),
-                None => unrecorded.push(info.topic_partition()),
+                Event::TopicRecreated { partitions: more } => partitions.extend(more),
+                event => others.push(event),
             }
         }
-    }
-    if !unrecorded.is_empty() {
-        log::warn!(
-            target: POSSIBLE_LOSS,
-            "the group has run before, but has no offset for {}, so deleted messages may be unread; \
-             its offsets may have expired, or the topic is new to it",
-            Truncated(&unrecorded)
-        );
     }
     partitions.sort();
     let recreated = (!partitions.is_empty()).then_some(Event::TopicRecreated { partitions });

@@ -396,20 +396,22 @@ fn a_quiet_job_warns_if_its_offsets_in_kafka_may_have_expired() {
 }
 
 #[test]
-fn a_job_from_the_beginning_warns_of_expired_offsets() {
+fn a_shortened_log_alone_causes_no_warning() {
     let cluster = three_days(BrokerVersion::V2_3);
-    let job = "--topic orders --exit-at-end --from-beginning --fail-on-data-loss --quiet \
-               --property dual.commit.enabled=false --property offsets.storage=kafka --group";
-    // After a run without commits, the group looks as if its offsets had expired.
-    let warnings = |group| {
-        let (status, _, text) = run_words(&cluster, &format!("{job} {group}"));
-        assert_eq!(status, 0, "{text}");
-        text.matches("may have expired").count()
-    };
-    assert_eq!(["whole --no-commit", "whole"].map(warnings), [0, 0]);
     cluster.set_log_start(TOPIC, 0, 1).unwrap();
-    let groups = ["new", "old --no-commit", "old --no-commit", "old", "old"];
-    assert_eq!(groups.map(warnings), [0, 0, 0, 1, 0]);
+    cluster.create_topic("other", 1, 1).unwrap();
+    cluster.produce("other", 0, ["a"]).unwrap();
+    let job = "--exit-at-end --from-beginning --fail-on-data-loss --quiet \
+               --property dual.commit.enabled=false --property offsets.storage=kafka";
+    for words in [
+        "--group dry --topic orders --no-commit",
+        "--group dry --topic orders",
+        "--group grown --topic other",
+        "--group grown --topic other --topic orders",
+    ] {
+        let (status, _, text) = run_words(&cluster, &format!("{job} {words}"));
+        assert_eq!((status, text.as_str()), (0, ""), "{words}");
+    }
 }
 
 #[test]
