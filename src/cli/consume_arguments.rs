@@ -133,8 +133,9 @@ pub(crate) struct TopicArguments {
 
     /// Read all topics whose name matches
     ///
-    /// A Java regular expression for the whole name; a comma separates alternatives. Topics that are created later are
-    /// read as well.
+    /// A Java regular expression for the whole name; a comma separates alternatives. A member reads a topic that is
+    /// created while it runs from the first message. Without --from-beginning, a member that starts after the topic
+    /// can begin at its end, and then warns.
     #[arg(long, alias = "include", value_name = "REGEX", help_heading = headings::SELECTION)]
     pub(crate) whitelist: Option<String>,
 

@@ -185,6 +185,9 @@ impl ConsumerConnector {
     /// New topics that pass the filter are read as soon as they are known, and deleted ones are released. With
     /// `exclude.internal.topics`, Kafka's own topics do not pass. A connector creates streams only once.
     ///
+    /// A topic that is newer than the member starts at its first message. For an older one without offsets,
+    /// `auto.offset.reset` applies, and [`BacklogSkipped`](crate::Event::BacklogSkipped) reports a skip in an old group.
+    ///
     /// # Errors
     /// As [`create_message_streams`](Self::create_message_streams). [`Error::InvalidArgument`] also without streams,
     /// for a filter that needs too many steps to match a topic, and if there would be more than a million threads.

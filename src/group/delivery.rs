@@ -243,14 +243,21 @@ impl Delivery {
     /// Finds the topics in which the group has offsets, before the first join. `list` returns the member's topics.
     ///
     /// After a failure, each call tries again until the first assignment, whose starts would count as offsets.
-    pub(super) fn find_begun_topics(&self, list: impl FnOnce() -> Result<Sightings, Error>) {
+    pub(super) fn find_begun_topics(
+        &self,
+        has_filter: bool,
+        list: impl FnOnce() -> Result<Sightings, Error>,
+    ) {
         let is_largest = self.context.config.auto_offset_reset() == AutoOffsetReset::Largest;
         let is_settled = self.topics.with(|it| it.begun.is_some()) || self.owned().generation > 0;
         if !is_largest || is_settled || self.job().is_some() {
             return;
         }
         match list().and_then(|topics| self.committer.begun_topics(&topics, &self.stop)) {
-            Ok(found) => self.topics.with(|it| it.begun = Some(found)),
+            Ok(found) => self.topics.with(|it| {
+                it.has_begun_filter = has_filter && !found.is_empty();
+                it.begun = Some(found);
+            }),
             Err(error) => log::debug!("offsets not read: {}", error.chain()),
         }
     }

@@ -219,7 +219,7 @@ impl Member {
                 .topics
                 .with(|it| it.formerly_owned.extend(old));
         }
-        self.delivery.find_begun_topics(|| {
+        self.delivery.find_begun_topics(self.view.has_filter(), || {
             // The search for a coordinator would delay the report that there is no broker.
             if is_in_kafka && self.brokers.is_empty()? {
                 return Err(Error::GroupChanged);

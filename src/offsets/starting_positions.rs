@@ -132,7 +132,7 @@ impl StartingPositions<'_> {
             return Some(SkipReport::AsLoss);
         }
         let has_begun = match &self.topics.begun {
-            Some(begun) if begun.contains(topic) => true,
+            Some(begun) if begun.contains(topic) || self.topics.has_begun_filter => true,
             // In a new group, one member stores its starts before another has found its own.
             Some(_) if stores_starts => false,
             _ => with_offsets.contains(topic),

@@ -21,6 +21,8 @@ pub(crate) struct TopicHistory {
     read: BTreeMap<String, TopicStamp>,
     /// The topics that the group had begun to read before the member joined. `None` if they are unknown.
     pub(crate) begun: Option<BTreeSet<String>>,
+    /// Whether one of those has passed the member's filter. The group then expects all messages of a new topic.
+    pub(crate) has_begun_filter: bool,
     /// The topics that earlier members have owned. If one has no offsets in Kafka, they have probably expired.
     pub(crate) formerly_owned: BTreeSet<String>,
 }

@@ -119,8 +119,9 @@ impl BrokerMember {
         let topics: Vec<String> = self.subscribed.topics().map(str::to_owned).collect();
         self.record_first_topics(&topics, &end)?;
         membership.prepare_join(&end.stop)?;
+        let has_filter = self.topic_count.regex().is_some();
         self.delivery
-            .find_begun_topics(|| self.sightings(&topics, &end));
+            .find_begun_topics(has_filter, || self.sightings(&topics, &end));
         let timer = self.start_join_timer();
         let joined = membership.join(&topics, &end.stop)?;
         if mem::replace(&mut self.joined_as, joined.member.clone()) != joined.member {

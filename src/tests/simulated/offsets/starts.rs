@@ -6,6 +6,7 @@ use crate::tests::simulated::harness::*;
 use crate::tests::simulation::spawn;
 use crate::{
     AutoOffsetReset, GroupCoordination, ListenerResult, OffsetsStorage, RebalanceListener,
+    TopicFilter, Topics,
 };
 
 #[test]
@@ -190,6 +191,39 @@ fn members_of_a_new_group_do_not_warn() {
             connector.shutdown();
             assert_no_warning(connector);
         }
+    });
+}
+
+#[test]
+fn a_filter_warns_if_its_group_skips_a_new_topic() {
+    with_and_without_zookeeper(|cluster| {
+        network(|it| it.round_trip = millis(20));
+        let run = |members: usize, topics: Topics| {
+            let joins = (0..members).map(|_| {
+                let (connector, topics) = (connect(largest(cluster)), topics.clone());
+                spawn(move || (connector.create_message_stream(topics).unwrap(), connector))
+            });
+            let members = Vec::from_iter(
+                Vec::from_iter(joins)
+                    .into_iter()
+                    .map(|it| it.join().unwrap()),
+            );
+            sleep(seconds(10));
+            members.iter().for_each(|(_, it)| it.shutdown());
+            Vec::from_iter(members.iter().flat_map(|(_, it)| warnings(it)))
+        };
+        let create = |topic| {
+            cluster.create_topic(topic, 3, 1).unwrap();
+            cluster.produce(topic, 0, ["a"]).unwrap();
+        };
+        let filter = Topics::from(TopicFilter::whitelist("o.*").unwrap());
+        create("old");
+        assert_eq!(run(3, filter.clone()), []);
+        create("other");
+        let counts = vec![(TopicPartition::new("other", 0), 1)];
+        assert_eq!(run(1, filter), [Event::BacklogSkipped { counts }]);
+        create("named");
+        assert_eq!(run(1, ["old", "named"].into()), []);
     });
 }
 
