@@ -53,7 +53,11 @@ impl HandedOut {
     /// Consumes the earlier ones there.
     pub(crate) fn rewind(&mut self, rest: &[Message], present: Option<&ChunkReader>) {
         present.into_iter().for_each(|chunk| self.leave(chunk));
-        for message in mem::take(&mut self.unprocessed).iter().chain(rest) {
+        let unprocessed = mem::take(&mut self.unprocessed);
+        let mut all = Vec::from_iter(unprocessed.iter().chain(rest));
+        // The first message of a partition decides, and threads report their failures in any order.
+        all.sort_by_key(|it| it.offset());
+        for message in all {
             let (info, epoch) = message.origin();
             if self.forget(info, epoch) {
                 // A message of an earlier batch must not move the consumed offset back.

@@ -216,8 +216,9 @@ impl MessageStream {
 
     /// Consumes the last batch except for `rest`, whose messages are delivered again.
     ///
-    /// `rest` is the end of the batch, in its order. Unlike a [`seek`](crate::ConsumerConnector::seek), the call cannot
-    /// move a partition that a rebalance has assigned again, or whose log was replaced, since the batch was returned.
+    /// `rest` can have any order: each partition continues at its lowest offset there. Unlike a
+    /// [`seek`](crate::ConsumerConnector::seek), the call cannot move a partition that a rebalance has assigned again, or
+    /// whose log was replaced, since the batch was returned.
     ///
     /// Has an effect only with `consumed.on=next`, the default. Logs a warning if `rest` is consumed already, as after
     /// another call of the stream, or with `consumed.on=return`.
@@ -238,6 +239,10 @@ impl MessageStream {
         warn_if_consumed(rest);
         self.reader.rewind(rest);
         self.reader.mark_consumed();
+        // A rebalance must wait only for a manual commit.
+        if self.reader.parts.commits_automatically {
+            self.reader.gate.close();
+        }
     }
 
     /// As [`next_batch`](Self::next_batch), but lends the messages to `visit` one by one and returns their number.

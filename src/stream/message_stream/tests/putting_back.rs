@@ -25,6 +25,27 @@ fn the_rest_is_not_consumed_and_is_delivered_again() {
 }
 
 #[test]
+fn the_lowest_offset_decides() {
+    let mut harness = StreamHarness::new(0);
+    let batch = batch_of_six(&mut harness);
+    harness
+        .stream
+        .put_back(&[4, 1, 5].map(|it| batch[it].clone()));
+    assert_eq!(harness.info.consumed(), Some(1));
+    assert_eq!(harness.position().offset, 1);
+}
+
+#[test]
+fn a_rebalance_waits_only_for_a_manual_commit() {
+    for (commits, waits) in [("true", false), ("false", true)] {
+        let mut harness = StreamHarness::with(0, &[("auto.commit.enable", commits)]);
+        let batch = batch_of_six(&mut harness);
+        harness.stream.put_back(&batch[2..]);
+        assert_eq!(harness.info.queue().in_flight().is_any(&[]), waits);
+    }
+}
+
+#[test]
 fn an_empty_rest_consumes_the_batch() {
     let mut harness = StreamHarness::new(0);
     batch_of_six(&mut harness);
