@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use crate::cluster::TopicPartition;
 use crate::error::{Shortfall, StreamError};
+use crate::job::duty::Assignee;
 use crate::job::fate::Fate;
 use crate::job::log_ends::LogEnds;
 use crate::partition::{OffsetRanges, Progress};
@@ -66,6 +67,15 @@ impl JobPartition {
     /// Whether the stored offset is after the known end of the log. The log has grown, or the offset is wrong.
     pub(super) fn is_doubtful(&self) -> bool {
         self.open().is_some_and(|it| self.stored > Some(it.highest))
+    }
+
+    /// Returns its reader, as seen from `stream`.
+    pub(super) fn assignee(&self, stream: usize) -> Assignee {
+        match self.stream {
+            Some(own) if own == stream => Assignee::ThisStream,
+            Some(_) => Assignee::OtherStream,
+            None => Assignee::OtherMember,
+        }
     }
 
     /// Records the stream that reads the partition in a new assignment.

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::{TopicPartition, topic_names};
 use crate::error::{Error, Shortfall, StreamError};
+use crate::job::duty::{Duty, EndFacts, Standing};
 use crate::job::fate::Fate;
 use crate::job::job_partition::JobPartition;
 use crate::job::log_ends::LogEnds;
@@ -297,22 +298,26 @@ impl JobState {
     /// Ends a stream. Returns an error for each short partition that no other stream reports.
     pub(super) fn end(&mut self, stream: usize, cause: EndCause) -> Vec<StreamError> {
         let is_last = self.is_last(stream);
-        // Without an assignment, the worker cannot know which partitions are its own.
-        let is_unassigned = self.phase == JobPhase::Joining
-            || (self.phase == JobPhase::Released && cause == EndCause::Timer);
-        let owns = self.phase == JobPhase::Assigned || cause == EndCause::Shutdown;
-        let is_short = |it: &JobPartition| match it.stream {
+        let standing = match (self.phase, cause) {
+            (JobPhase::Joining, _) => Standing::Joining,
+            (JobPhase::Assigned, _) | (_, EndCause::Shutdown) => Standing::Assigned,
+            (JobPhase::Released, EndCause::Timer) => Standing::Stalled,
+            (JobPhase::Released | JobPhase::Idle, _) => Standing::Outside,
+        };
+        let is_shared = self.is_shared();
+        let facts = EndFacts {
+            is_shared,
+            is_last,
+            standing,
+        };
+        let is_short = |it: &JobPartition| match facts
+            .duty(it.assignee(stream), it.fate.is_deleted() || it.is_denied())
+        {
             _ if it.is_reported => false,
-            Some(own) if own == stream && owns => !self.is_finished(it),
-            _ if !is_last => false,
-            _ if self.is_shared() => !it.has_reached_goal() || self.phase == JobPhase::Joining,
-            _ => {
-                (is_unassigned
-                    || it.fate.is_deleted()
-                    || it.is_denied()
-                    || (owns && it.stream.is_some()))
-                    && !self.is_finished(it)
-            }
+            Duty::None => false,
+            Duty::Finished => !self.is_finished(it),
+            Duty::GoalReached => !it.has_reached_goal(),
+            Duty::Unprovable => true,
         };
         let short = self.of_stream(stream).filter(|(_, it)| is_short(it));
         let (names, mut errors): (Vec<_>, Vec<_>) = short

@@ -14,6 +14,7 @@
 //! - `job_start`: the steps before the first assignment
 //! - `job`: shares the state of a worker between threads
 //! - `job_state`: the rules, without a lock or a clock
+//! - `duty`: what must hold for each partition when a stream ends
 //! - `job_partition`: the job's state of one partition
 //! - `fate`: what has become of its log
 //! - `job_watcher`: the thread that commits, checks the topics, and polls the offsets
@@ -36,6 +37,7 @@
 //! With offsets in Kafka, a job joins its group even if it has nothing to read, so that they do not expire.
 
 mod cluster_logs;
+mod duty;
 mod end_finder;
 mod fate;
 mod job;
