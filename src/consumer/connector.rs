@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::ops::Range;
+use std::slice;
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
@@ -20,7 +21,7 @@ use crate::events::Events;
 use crate::group::{ConnectorState, ListenerResult, guarded};
 use crate::job::{JobSelection, TopicDescription};
 use crate::net::{LeaderRequests, PartitionResults};
-use crate::offsets::Offsets;
+use crate::offsets::{Offsets, OwnedPartitions};
 use crate::protocol::OffsetTime;
 use crate::stats::{PartitionStats, StatsSnapshot};
 use crate::stream::{MessageStream, StreamEnd, StreamParts, StreamQueues};
@@ -286,6 +287,9 @@ impl ConsumerConnector {
     /// `auto.commit.enable`, it waits for the rebalance, and fails with [`Error::PartitionLost`] for each partition that
     /// the worker has lost with uncommitted messages.
     ///
+    /// If the member has lost a partition, and the commit fails or returns without it, its uncommitted messages come
+    /// again. A failed commit rewinds no partition that the member keeps.
+    ///
     /// # Errors
     /// [`Error::CommitFailed`] with a result for each partition, such as [`Error::OffsetFenced`] if another member owns
     /// it now. [`Error::SessionExpired`] if other members may own the partitions. [`Error::Coordinator`],
@@ -346,7 +350,7 @@ impl ConsumerConnector {
     ///
     /// # Errors
     /// [`Error::InvalidArgument`] if this member does not own one of the partitions, or a rebalance has revoked it.
-    /// Then none is paused.
+    /// Then none is paused, and the messages of each revoked one come again as after a refused [`seek`](Self::seek).
     pub fn pause(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
         self.core.join_if_skipped()?;
         self.core.delivery.pause(partitions)
@@ -372,22 +376,16 @@ impl ConsumerConnector {
     /// partition is revoked, the last commit stores `offset`.
     ///
     /// # Errors
-    /// [`Error::InvalidArgument`] if this member does not own the partition or is releasing it, and for a negative
-    /// `offset`. Then nothing changes.
+    /// [`Error::InvalidArgument`] for a negative `offset`, and if this member does not own the partition or is
+    /// releasing it. In the latter case no later request consumes its messages, so they come again from its last commit.
     pub fn seek(&self, topic_partition: &TopicPartition, offset: i64) -> Result<(), Error> {
         check_seek(topic_partition, offset)?;
         self.core.join_if_skipped()?;
-        let owned = self.core.delivery.owned();
-        if !owned
-            .info(topic_partition)
-            .is_some_and(|info| info.seek(offset))
-        {
-            owned.on_refusal(topic_partition);
-            return Err(Error::InvalidArgument {
-                name: "seek",
-                reason: format!("{topic_partition} is not owned by this consumer"),
-            });
-        }
+        let seek = |owned: &OwnedPartitions| owned.seek(topic_partition, offset);
+        self.core
+            .delivery
+            .committer
+            .steer(slice::from_ref(topic_partition), seek)?;
         if let Some(log_start) = self.core.time_warnings.on_seek(topic_partition, offset)
             && self.core.config().fail_on_data_loss()
             && let Some(job) = self.core.delivery.job()
@@ -541,7 +539,7 @@ impl ConsumerConnector {
         stats.last_metadata_success = self.core.metadata.last_success();
         let owned = self.core.delivery.owned();
         // After the shutdown, the partitions that were owned last.
-        let former = owned.former.iter();
+        let former = owned.former.values();
         let former = former.filter(|_| self.core.delivery.stop.is_stopped());
         stats.partitions = former
             .chain(owned.infos())
@@ -576,7 +574,12 @@ impl ConsumerConnector {
 
     pub(crate) fn commit_consumed(&self, attempts: u32) -> Result<Offsets, Error> {
         let stop = self.core.delivery.stop_of_caller()?;
-        let commit = || self.core.delivery.committer.commit_owned(attempts, &stop);
+        let commit = || {
+            self.core
+                .delivery
+                .committer
+                .commit_manually(attempts, &stop, |_| true)
+        };
         match self.core.delivery.job() {
             Some(job) => job.commit(None, &stop, &commit),
             None => commit(),

@@ -71,11 +71,17 @@ impl MessageStream {
     #[deprecated = "use `ConsumerConnector::seek`"]
     pub fn seek(&mut self, topic_partition: &TopicPartition, offset: i64) -> Result<(), Error> {
         check_seek(topic_partition, offset)?;
-        let info = self.own_partition(topic_partition);
-        let has_moved = info.is_some_and(|it| it.seek(offset));
-        has_moved
-            .then_some(())
-            .ok_or_else(|| not_owned(topic_partition))
+        let (queue, parts) = self.queue_and_parts();
+        parts
+            .committer
+            .steer(std::slice::from_ref(topic_partition), |owned| {
+                let info = owned.info(topic_partition);
+                let has_moved =
+                    info.is_some_and(|it| Arc::ptr_eq(it.queue(), queue) && it.seek(offset));
+                has_moved
+                    .then_some(())
+                    .ok_or_else(|| not_owned(topic_partition))
+            })
     }
 
     pub(super) fn own_partition(&mut self, of: &TopicPartition) -> Option<Arc<PartitionTopicInfo>> {

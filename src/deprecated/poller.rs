@@ -98,8 +98,11 @@ impl Poller {
     }
 
     pub fn seek(&mut self, topic_partition: &TopicPartition, offset: i64) -> Result<(), Error> {
-        let stream = self.stream_of(topic_partition);
-        stream
+        let owns = |it: &mut MessageStream| it.own_partition(topic_partition).is_some();
+        // Without an owner, any stream records the refusal.
+        let index = self.streams.iter_mut().position(owns).unwrap_or(0);
+        self.streams
+            .get_mut(index)
             .ok_or_else(|| not_owned(topic_partition))?
             .seek(topic_partition, offset)
     }

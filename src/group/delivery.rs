@@ -23,7 +23,7 @@ use crate::job::Job;
 use crate::net::PATIENCE;
 use crate::offsets::offset_store::{OffsetStore, StoredOffsets};
 use crate::offsets::{
-    Committer, GroupSession, OwnedPartitions, Share, StartingPositions, UnstoredStarts,
+    Committer, GroupSession, Keeping, OwnedPartitions, Share, StartingPositions, report_unstored,
 };
 use crate::queue::{PartitionTopicInfo, SkipOccasion, report_skipped};
 use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
@@ -163,7 +163,7 @@ impl Delivery {
         }
         // Outside the group, a partition has no next owner.
         if self.topics.with(|it| it.has_joined()) {
-            UnstoredStarts::of(&self.owned(), &self.context).report(&self.context);
+            report_unstored(self.owned().former.values(), &self.context);
         }
         self.close();
     }
@@ -292,7 +292,8 @@ impl Delivery {
     }
 
     pub(crate) fn pause(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
-        self.pauses.pause(partitions, &self.committer)
+        self.committer
+            .steer(partitions, |owned| self.pauses.pause(partitions, owned))
     }
 
     pub(crate) fn resume(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
@@ -328,7 +329,7 @@ impl Delivery {
     /// Calls `on_lost` for partitions that were released without a commit.
     pub(super) fn call_on_lost(&self, lost: &OwnedPartitions) {
         if self.listener.is_set() && !lost.partitions.is_empty() {
-            self.with_job(Job::repeat_uncommitted);
+            discard_uncommitted(lost);
         }
         self.listener.lose(lost, &self.stop);
     }
@@ -358,11 +359,14 @@ impl Delivery {
         if session.is_some() && stored_offsets.stamps.iter().any(is_replaced) {
             return Err(Error::GroupChanged);
         }
-        let owned = &self.create_partitions(shares, &stored_offsets, session, is_recovered);
-        self.with_job(|job| job.prepare(owned));
         *self.lost.lock() = None;
         // From here on, commits cover the partitions, and the application can seek in them.
-        self.committer.publish(Arc::clone(owned));
+        let owned = &self.committer.publish(|before| {
+            let owned =
+                self.create_partitions(before, shares, &stored_offsets, session, is_recovered);
+            self.with_job(|job| job.prepare(&owned));
+            owned
+        });
         self.call_on_assign(owned)
             .and_then(|()| self.fetchers.start(owned.infos().cloned().collect()))
             .inspect_err(|_| self.abandon())?;
@@ -389,25 +393,31 @@ impl Delivery {
     /// Returns the next assignment, with the pauses of the last one.
     fn create_partitions(
         &self,
+        before: &OwnedPartitions,
         shares: Vec<Share>,
         stored: &StoredOffsets,
         session: Option<i64>,
         is_recovered: bool,
     ) -> Arc<OwnedPartitions> {
-        let (before, is_job) = (self.owned(), self.job().is_some());
+        let of_job = self.job().map(|job| job.begin_assignment());
+        let keeping = match of_job {
+            None | Some(Keeping::SeekBack) if is_recovered => Keeping::All,
+            Some(keeping) => keeping,
+            None if self.listener.is_set() => Keeping::Nothing,
+            None => Keeping::BeforeFirstCommit,
+        };
         self.topics.with(|topics| {
-            for info in &before.former {
+            for info in before.former.values() {
                 let stamp = info.update(|state| state.identity.stamp());
                 topics.on_release(info.topic_partition().topic(), stamp);
             }
             let positions = StartingPositions {
                 context: &self.context,
-                before: &before,
+                before,
                 session,
                 topics,
-                is_job,
-                has_listener: self.listener.is_set(),
-                is_recovered,
+                is_job: of_job.is_some(),
+                keeping,
             };
             let owned = positions.create_partitions(shares, stored);
             self.pauses.restore(&owned, topics);
@@ -504,6 +514,9 @@ impl Delivery {
         let stop = self.session.cancel_signal();
         let is_ready = self.listener.revoke(&owned, &stop);
         before_commit();
+        if !is_ready {
+            discard_uncommitted(&owned);
+        }
         if is_ready && self.commits_automatically() {
             let attempts = self.context.config.commit_attempts();
             self.committer
@@ -512,16 +525,17 @@ impl Delivery {
         } else {
             self.withdraw(&owned);
         }
-        if !is_ready {
-            self.with_job(Job::repeat_uncommitted);
-        }
         Ok(())
     }
 
     /// Releases all partitions without a commit, and calls `on_lost`.
     fn abandon(&self) {
-        self.stop_fetching(PartitionTopicInfo::revoke);
         let lost = self.owned();
+        // All stop before the first is revoked, so that a refused pause applies to each partition that it names.
+        lost.infos().for_each(PartitionTopicInfo::stop_delivery);
+        self.stop_fetching(PartitionTopicInfo::revoke);
+        lost.with_released()
+            .for_each(|info| info.update(|state| state.commits.was_lost = true));
         self.withdraw(&lost);
         self.call_on_lost(&lost);
         *self.lost.lock() = Some(lost);
@@ -568,4 +582,11 @@ impl Delivery {
         // The listener may hold a clone of the connector, and neither would ever be freed.
         self.listener.clear();
     }
+}
+
+/// Makes the uncommitted messages come again, after a listener may have discarded their results.
+fn discard_uncommitted(owned: &OwnedPartitions) {
+    owned
+        .with_released()
+        .for_each(|info| info.update(|state| state.commits.discard()));
 }

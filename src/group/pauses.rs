@@ -26,10 +26,9 @@ impl Pauses {
     pub(super) fn pause(
         &self,
         partitions: &[TopicPartition],
-        committer: &Committer,
+        owned: &OwnedPartitions,
     ) -> Result<(), Error> {
         let mut paused = self.paused.lock();
-        let owned = committer.owned();
         let infos = partitions.iter().map(|it| owned.unrevoked(it, "pause"));
         for info in infos.collect::<Result<Vec<_>, _>>()? {
             info.pause();

@@ -23,7 +23,7 @@ impl TopicTracker {
         let owned = self.committer.owned();
         let is_sighted =
             |it: &&Arc<PartitionTopicInfo>| sightings.contains_key(it.topic_partition().topic());
-        for info in owned.with_former().filter(is_sighted) {
+        for info in owned.with_released().filter(is_sighted) {
             let topic = info.topic_partition().topic();
             info.update(
                 |state| match history.change_since(topic, state.identity.stamp()) {

@@ -15,7 +15,7 @@ use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{EndCause, JobPhase, JobState, Proof, StallTimer};
 use crate::job::log_ends::LogEnds;
 use crate::job::shared_job::SharedJob;
-use crate::offsets::{Offsets, OwnedPartitions};
+use crate::offsets::{Keeping, Offsets, OwnedPartitions};
 use crate::partition::{OffsetRanges, Progress, jobs};
 use crate::queue::{ChunkQueue, PartitionTopicInfo, SkipOccasion, report_skipped};
 use crate::stream::{StreamEnd, StreamQueues, Verdict};
@@ -143,10 +143,7 @@ impl StreamEnd for Job {
                 // The worker leaves the group then, so no assignment follows.
                 && !shared.is_over()
                 && sync::now() < began + state.wait()
-                && state
-                    .partitions
-                    .values()
-                    .any(|it| is_meant(it) && it.may_return());
+                && shared.may_return(is_meant);
             drop(shared);
             if may_return && stop.pause(COMMIT_PAUSE) {
                 continue;
@@ -154,7 +151,7 @@ impl StreamEnd for Job {
             let committed = commit()?;
             let mut shared = self.shared.lock();
             if shared.changes == changes {
-                return shared.state.check_commit(committed, is_meant);
+                return shared.check_commit(committed, is_meant);
             }
         }
     }
@@ -304,7 +301,18 @@ impl Job {
             .with(of, |it| it.on_loss(Shortfall::LateStart(log_start)));
     }
 
-    /// Sets the start and the end of each partition of a new assignment.
+    /// Returns the positions that the next assignment keeps. A commit that is under way then runs again.
+    pub(crate) fn begin_assignment(&self) -> Keeping {
+        let mut shared = self.shared.lock();
+        shared.changes += 1;
+        if shared.state.keeps_uncommitted() {
+            Keeping::Uncommitted
+        } else {
+            Keeping::SeekBack
+        }
+    }
+
+    /// Sets the ranges and the end of each partition of a new assignment.
     pub(crate) fn prepare(&self, owned: &Arc<OwnedPartitions>) {
         let mut shared = self.shared.lock();
         debug_assert!(shared.starting.is_none(), "two assignments start at once");
@@ -312,11 +320,8 @@ impl Job {
         for info in owned.infos() {
             let of = info.topic_partition();
             let ranges = self.ranges.as_ref().and_then(|all| all.get(of));
-            let partition = shared.state.partitions.get_mut(of);
-            info.update(|state| {
-                let resume = partition.and_then(|it| it.take_resume(state.commits.stored()));
-                jobs::begin(state, ranges.cloned().unwrap_or_default(), resume);
-            });
+            shared.with(of, JobPartition::on_start);
+            info.update(|state| jobs::begin(state, ranges.cloned().unwrap_or_default()));
         }
         shared.set_limits(owned);
     }
@@ -352,8 +357,7 @@ impl Job {
         // Before the progress is copied, because the application can finish these messages at any moment.
         let in_flight: BTreeMap<_, _> = owned.infos().filter_map(in_flight_until).collect();
         self.adopt(&mut shared, owned);
-        // A bounded job continues at the stored offset, as if it had committed, and so repeats uncommitted messages.
-        let commits = shared.state.proof() != Proof::OwnConsumed || shared.state.is_bounded;
+        let commits = !shared.state.keeps_uncommitted();
         for info in owned.infos() {
             if let Some(partition) = shared.state.partitions.get_mut(info.topic_partition()) {
                 let read = info.update(|state| jobs::ranges_read(state));
@@ -365,13 +369,6 @@ impl Job {
             }
         }
         self.wake_streams();
-    }
-
-    /// Delivers the uncommitted messages of released partitions again, after a listener may have discarded them.
-    pub(crate) fn repeat_uncommitted(&self) {
-        let mut shared = self.shared.lock();
-        let partitions = shared.state.partitions.values_mut();
-        partitions.for_each(JobPartition::repeat_uncommitted);
     }
 
     /// Stops the partitions of deleted `topics`, also in the shares of other members, and notes the denied ones.

@@ -34,8 +34,8 @@ pub(super) struct JobPartition {
     searched: Option<i64>,
     /// Whether a failed commit may have lowered the group's offset since it was last known.
     is_in_doubt: bool,
-    /// The offset where this worker continues if it gets the partition back.
-    resume: Option<i64>,
+    /// Whether the worker has released it after a seek back without a commit.
+    goes_back: bool,
     /// Whether an assignment that has not started yet follows a seek back without a commit.
     is_rewinding: bool,
     /// The highest offset so far, up to the limit. Only a higher one restarts the timer.
@@ -50,7 +50,11 @@ impl JobPartition {
         let Some(ends) = self.fate.ends() else {
             return false;
         };
-        let offset = self.resume.filter(|_| self.is_rewound()).or(self.stored);
+        let offset = self
+            .progress
+            .position
+            .filter(|_| self.is_rewound())
+            .or(self.stored);
         let offset = offset.filter(|_| !self.is_rewinding && !self.is_in_doubt);
         // An earlier offset in an empty log shows a loss, which its owner reports before it commits.
         (ends.start >= ends.goal && self.stored.is_none_or(|it| it >= ends.goal))
@@ -161,8 +165,7 @@ impl JobPartition {
         let is_lost = !commits && (has_consumed || is_processing);
         // An assignment that has failed to start keeps the loss of the one before.
         self.lost_by = self.stream.filter(|_| is_lost).or(self.lost_by);
-        let is_ahead = !commits && position >= stored;
-        self.resume = position.filter(|_| is_open && (is_ahead || self.progress.goes_back));
+        self.goes_back = is_open && self.progress.goes_back;
     }
 
     /// Records the first loss of each kind.
@@ -183,22 +186,14 @@ impl JobPartition {
         losses.iter().map(|it| self.incomplete(name, it)).collect()
     }
 
-    /// Returns where to continue instead of the `stored` offset, in a new assignment.
-    pub(super) fn take_resume(&mut self, stored: Option<i64>) -> Option<i64> {
-        self.is_rewinding = self.is_rewound();
-        let is_unchanged = stored == self.progress.stored;
-        let resume = self.resume.take().filter(|_| !self.fate.is_deleted());
-        resume.filter(|it| is_unchanged || Some(*it) > stored)
+    /// Records that a new assignment has the partition.
+    pub(super) fn on_start(&mut self) {
+        (self.is_rewinding, self.goes_back) = (self.is_rewound(), false);
     }
 
     /// Whether the next commit covers the lost messages if the next assignment has this partition.
     pub(super) fn may_return(&self) -> bool {
-        self.lost_by.is_some() && self.resume.is_some()
-    }
-
-    /// Delivers the uncommitted messages again, because the application may have discarded their results.
-    pub(super) fn repeat_uncommitted(&mut self) {
-        self.resume = self.resume.filter(|_| self.is_rewound());
+        self.lost_by.is_some() && !self.progress.is_committed && !self.fate.is_deleted()
     }
 
     /// Returns the error that the job has not finished this partition.
@@ -237,7 +232,7 @@ impl JobPartition {
 
     /// Whether a seek went back, and no commit has followed. The stored offset then proves nothing.
     fn is_rewound(&self) -> bool {
-        self.resume.is_some() && self.resume < self.stored && self.stored == self.progress.stored
+        self.goes_back && self.stored == self.progress.stored
     }
 
     fn reach(&mut self, offset: Option<i64>) -> bool {

@@ -5,12 +5,11 @@ use std::mem;
 use std::time::{Duration, Instant};
 
 use crate::cluster::{TopicPartition, topic_names};
-use crate::error::{Error, Shortfall, StreamError};
+use crate::error::{Shortfall, StreamError};
 use crate::job::duty::{Duty, EndFacts, Standing};
 use crate::job::fate::Fate;
 use crate::job::job_partition::JobPartition;
 use crate::job::log_ends::LogEnds;
-use crate::offsets::Offsets;
 use crate::partition::Progress;
 use crate::stream::Verdict;
 
@@ -490,25 +489,9 @@ impl JobState {
         self.phase == JobPhase::Assigned && self.partitions.values().any(is_due)
     }
 
-    /// Fails a commit of the application that lacks lost partitions, once for each of them.
-    pub(super) fn check_commit(
-        &mut self,
-        committed: Offsets,
-        is_meant: impl Fn(&JobPartition) -> bool,
-    ) -> Result<Offsets, Error> {
-        let covered: BTreeSet<_> = committed.iter().map(|(of, _)| of).collect();
-        let mut failed = Vec::new();
-        for (of, partition) in &mut self.partitions {
-            if is_meant(partition) && partition.lost_by.take().is_some() && !covered.contains(of) {
-                partition.repeat_uncommitted();
-                let topic_partition = of.clone();
-                failed.push((of.clone(), Error::PartitionLost { topic_partition }));
-            }
-        }
-        if failed.is_empty() {
-            return Ok(committed);
-        }
-        Err(Error::CommitFailed { committed, failed })
+    /// Whether a partition that returns continues at its position. A bounded job acts as if it had committed.
+    pub(super) fn keeps_uncommitted(&self) -> bool {
+        self.proof == Proof::OwnConsumed && !self.is_bounded
     }
 
     pub(super) fn wait(&self) -> Duration {

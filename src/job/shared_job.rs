@@ -1,6 +1,6 @@
 //! Keeps the rules of a job in step with the partitions that its worker owns.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -10,7 +10,7 @@ use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{JobPhase, JobState, Proof};
 use crate::job::log_ends::WantedEnds;
 use crate::net::OffsetMap;
-use crate::offsets::OwnedPartitions;
+use crate::offsets::{Offsets, OwnedPartitions};
 use crate::partition::{Progress, jobs};
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
 use crate::sync;
@@ -143,6 +143,38 @@ impl SharedJob {
         for (of, end) in ends {
             self.with(of, |it| it.fate.on_log_end(*end));
         }
+    }
+
+    /// Whether a commit after the next assignment can still cover consumed messages of a released partition.
+    pub(super) fn may_return(&self, is_meant: impl Fn(&JobPartition) -> bool) -> bool {
+        let must_repeat = |it: &Arc<PartitionTopicInfo>| it.update(|it| it.commits.must_repeat());
+        self.state.partitions.iter().any(|(of, it)| {
+            is_meant(it) && it.may_return() && !self.owned.info(of).is_some_and(must_repeat)
+        })
+    }
+
+    /// Fails a commit of the application that lacks lost partitions, once for each. Their messages come again.
+    pub(super) fn check_commit(
+        &mut self,
+        committed: Offsets,
+        is_meant: impl Fn(&JobPartition) -> bool,
+    ) -> Result<Offsets, Error> {
+        let covered: BTreeSet<_> = committed.iter().map(|(of, _)| of).collect();
+        let mut failed = Vec::new();
+        for (of, partition) in &mut self.state.partitions {
+            if is_meant(partition) && partition.lost_by.take().is_some() && !covered.contains(of) {
+                // For a partition of an earlier assignment, the commit has recorded that itself.
+                if let Some(info) = self.owned.info(of) {
+                    info.update(|state| state.commits.discard());
+                }
+                let topic_partition = of.clone();
+                failed.push((of.clone(), Error::PartitionLost { topic_partition }));
+            }
+        }
+        if failed.is_empty() {
+            return Ok(committed);
+        }
+        Err(Error::CommitFailed { committed, failed })
     }
 
     /// Changes a partition, if the job has it.

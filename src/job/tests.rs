@@ -87,7 +87,7 @@ fn a_seek_back_without_a_commit_voids_the_stored_offset() {
     let (mut state, began) = job_after_seek_back();
     assert_eq!(reasons(state.decide(0, true, began)), None);
     assert_eq!(state.partitions_to_poll(), [orders()]);
-    assert_eq!(partition(&mut state).take_resume(Some(10)), Some(3));
+    partition(&mut state).on_start();
     assert_eq!(reasons(state.decide(0, true, began)), None);
 }
 
@@ -101,24 +101,9 @@ fn a_seek_back_outlasts_its_failed_commit() {
     };
     state.on_progress(&orders(), doubted, began);
     partition(&mut state).on_release(&OffsetRanges::default(), None, true);
-    partition(&mut state).repeat_uncommitted();
     state.enter(JobPhase::Released);
     state.on_stored(&orders(), Some(10), began);
     assert_eq!(reasons(state.decide(0, true, began)), None);
-    assert_eq!(partition(&mut state).take_resume(Some(10)), Some(3));
-}
-
-#[test]
-fn a_failed_commit_ahead_of_the_position_is_no_seek_back() {
-    for commits in [false, true] {
-        let mut partition = JobPartition::default();
-        partition.on_progress(Progress {
-            goes_back: false,
-            ..at(0, 2)
-        });
-        partition.on_release(&OffsetRanges::default(), None, commits);
-        assert_eq!(partition.take_resume(Some(2)), None);
-    }
 }
 
 #[test]
@@ -178,7 +163,6 @@ fn a_commit_of_another_member_replaces_a_seek_back() {
     partition(&mut state).fate.on_log_end(12);
     state.on_stored(&orders(), Some(12), began);
     assert_eq!(reasons(state.decide(0, true, began)), Some(vec![]));
-    assert_eq!(partition(&mut state).take_resume(Some(12)), None);
 }
 
 #[test]

@@ -38,6 +38,8 @@ pub(crate) struct Committer {
     owned: Mutex<Arc<OwnedPartitions>>,
     /// Held while writing to the store. Taken before the lock of `owned`.
     writing: Mutex<()>,
+    /// Held during a seek or a pause, or the next assignment could miss its refusal. Unlike `writing`, it is brief.
+    steering: Mutex<()>,
 }
 
 impl Committer {
@@ -55,6 +57,7 @@ impl Committer {
             has_committed: AtomicBool::new(false),
             owned: Mutex::default(),
             writing: Mutex::default(),
+            steering: Mutex::default(),
         }
     }
 
@@ -126,22 +129,29 @@ impl Committer {
         self.commit_consumed(attempts, stop, |_| true)
     }
 
-    /// Commits the consumed offset of each owned partition that `is_selected`. Each attempt reads them again.
-    ///
-    /// If a rebalance comes between two attempts, the result is the failure before it: the caller meant other
-    /// partitions.
+    /// Commits the consumed offset of each owned partition that `is_selected`.
     pub(crate) fn commit_consumed(
         &self,
         attempts: u32,
         stop: &StopSignal,
         is_selected: impl Fn(&Arc<PartitionTopicInfo>) -> bool,
     ) -> Result<Offsets, Error> {
-        self.begin_commit();
-        let mut meant = None;
-        self.attempts(attempts, stop, |writing| {
-            let owned = self.owned();
-            let meant = meant.get_or_insert_with(|| Arc::clone(&owned));
-            Arc::ptr_eq(meant, &owned).then(|| self.write_owned(writing, stop, &is_selected))
+        self.in_one_assignment(attempts, stop, |writing| {
+            self.write_owned(writing, stop, &is_selected)
+        })
+    }
+
+    /// As [`commit_consumed`](Self::commit_consumed), for the application, which may discard what the result lacks.
+    pub(crate) fn commit_manually(
+        &self,
+        attempts: u32,
+        stop: &StopSignal,
+        is_selected: impl Fn(&Arc<PartitionTopicInfo>) -> bool,
+    ) -> Result<Offsets, Error> {
+        self.in_one_assignment(attempts, stop, |writing| {
+            let outcome = self.write_owned(writing, stop, &is_selected);
+            self.owned().on_commit(&outcome, &is_selected);
+            outcome
         })
     }
 
@@ -155,9 +165,24 @@ impl Committer {
         stop: &StopSignal,
     ) -> Result<Offsets, Error> {
         self.begin_commit();
+        let named = BTreeSet::from_iter(offsets.iter().map(|(of, _)| of));
         self.attempts(attempts, stop, |writing| {
-            Some(self.write_given(writing, offsets, metadata, stop))
+            let outcome = self.write_given(writing, offsets, metadata, stop);
+            self.owned()
+                .on_commit(&outcome, |it| named.contains(it.topic_partition()));
+            Some(outcome)
         })
+    }
+
+    /// Runs a seek or a pause of `partitions`. If it fails, each released one repeats its messages.
+    pub(crate) fn steer(
+        &self,
+        partitions: &[TopicPartition],
+        call: impl FnOnce(&OwnedPartitions) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let _steering = self.steering.lock();
+        let owned = self.owned();
+        call(&owned).inspect_err(|_| partitions.iter().for_each(|it| owned.on_refusal(it)))
     }
 
     /// Returns the partitions that the member owns now.
@@ -165,15 +190,15 @@ impl Committer {
         Arc::clone(&self.owned.lock())
     }
 
-    /// Publishes the partitions that a rebalance has assigned.
-    pub(crate) fn publish(&self, owned: impl Into<Arc<OwnedPartitions>>) {
-        let _writing = self.writing.lock();
-        let owned = owned.into();
-        debug_assert!(
-            owned.former.is_empty(),
-            "an assignment has released partitions"
-        );
-        *self.owned.lock() = owned;
+    /// Publishes the assignment that `create` makes of the released one. No commit, seek or pause comes in between.
+    pub(crate) fn publish(
+        &self,
+        create: impl FnOnce(&OwnedPartitions) -> Arc<OwnedPartitions>,
+    ) -> Arc<OwnedPartitions> {
+        let (_writing, _steering) = (self.writing.lock(), self.steering.lock());
+        let owned = create(&self.owned());
+        *self.owned.lock() = Arc::clone(&owned);
+        owned
     }
 
     /// Stores offset 0 for owned partitions whose topic was created again.
@@ -258,9 +283,13 @@ impl Committer {
 
     fn withdraw_from(&self, _writing: &MutexGuard<'_, ()>) {
         let owned = self.owned();
+        let last = owned.former.values().chain(owned.infos());
         *self.owned.lock() = Arc::new(OwnedPartitions {
             generation: owned.generation,
-            former: owned.with_former().cloned().collect(),
+            former: last
+                .map(|it| (it.topic_partition().clone(), Arc::clone(it)))
+                .collect(),
+            away: owned.away.clone(),
             ..OwnedPartitions::default()
         });
         owned
@@ -275,6 +304,23 @@ impl Committer {
         if let Some(write) = deferred {
             write();
         }
+    }
+
+    /// Repeats a commit. If a rebalance comes between two attempts, the result is the failure before it: the caller
+    /// meant other partitions.
+    fn in_one_assignment(
+        &self,
+        attempts: u32,
+        stop: &StopSignal,
+        attempt: impl Fn(&MutexGuard<'_, ()>) -> Result<Offsets, Error>,
+    ) -> Result<Offsets, Error> {
+        self.begin_commit();
+        let mut meant = None;
+        self.attempts(attempts, stop, |writing| {
+            let owned = self.owned();
+            let meant = meant.get_or_insert_with(|| Arc::clone(&owned));
+            Arc::ptr_eq(meant, &owned).then(|| attempt(writing))
+        })
     }
 
     /// Repeats `attempt` until it succeeds, fails for good, or returns `None`, which keeps the previous outcome.

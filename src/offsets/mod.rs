@@ -15,9 +15,9 @@
 //! - `auto_commit`: the thread that commits every `auto.commit.interval.ms`
 //! - `owned_partitions`: the partitions of the current generation, as an immutable snapshot
 //! - `group_session`: the session under which they are owned
-//! - `starting_positions`: where newly assigned partitions start
+//! - `start`: where a newly assigned partition starts, as a plain function
+//! - `starting_positions`: collects the facts for it, and creates the partitions
 //! - `stored_offsets`: what a store knows of them
-//! - `unstored_starts`: where they have started and stopped before, if no commit has stored that
 //! - `unchecked_writes`: undoes commits to ZooKeeper that would apply to a recreated topic
 //! - `offset_store`: the trait of the stores, and `built_in_store`, which chooses one
 //! - `zookeeper_offsets`, `kafka_offsets`, `dual_offsets`, `memory_offsets`: the stores
@@ -38,10 +38,10 @@ mod memory_offsets;
 pub(crate) mod offset_store;
 mod other_storage;
 pub(crate) mod owned_partitions;
+mod start;
 mod starting_positions;
 mod stored_offsets;
 mod unchecked_writes;
-mod unstored_starts;
 mod zookeeper_directory;
 mod zookeeper_offsets;
 
@@ -56,8 +56,8 @@ pub(crate) use kafka_offsets::start_offsets;
 pub(crate) use memory_offsets::MemoryOffsets;
 pub(crate) use other_storage::OtherStorage;
 pub(crate) use owned_partitions::OwnedPartitions;
-pub(crate) use starting_positions::{Share, StartingPositions};
-pub(crate) use unstored_starts::UnstoredStarts;
+pub(crate) use start::Keeping;
+pub(crate) use starting_positions::{Share, StartingPositions, report_unstored};
 pub(crate) use zookeeper_directory::ZooKeeperDirectory;
 #[cfg(all(test, feature = "embedded"))]
 pub(crate) use zookeeper_offsets::ZooKeeperOffsets;

@@ -1,6 +1,6 @@
 //! Immutable snapshots of the owned partitions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
@@ -17,7 +17,9 @@ pub(crate) struct OwnedPartitions {
     pub(crate) session: Option<i64>,
     pub(crate) partitions: BTreeMap<TopicPartition, OwnedPartition>,
     /// The partitions of the last generation, after their release.
-    pub(crate) former: Vec<Arc<PartitionTopicInfo>>,
+    pub(crate) former: BTreeMap<TopicPartition, Arc<PartitionTopicInfo>>,
+    /// The partitions of earlier generations that a job may get back, and then continues at their positions.
+    pub(crate) away: BTreeMap<TopicPartition, Arc<PartitionTopicInfo>>,
 }
 
 #[derive(Debug)]
@@ -61,17 +63,44 @@ impl OwnedPartitions {
         call: &'static str,
     ) -> Result<&Arc<PartitionTopicInfo>, Error> {
         let info = self.info(topic_partition).filter(|it| !it.is_revoked());
-        info.ok_or_else(|| Error::InvalidArgument {
-            name: call,
-            reason: format!("{topic_partition} is not owned by this consumer"),
-        })
+        info.ok_or_else(|| not_owned(topic_partition, call))
     }
 
-    /// Records that a call was refused for a partition. If the member gets it back, it must not keep its position.
-    pub(crate) fn on_refusal(&self, of: &TopicPartition) {
-        let former = self.former.iter().filter(|it| it.topic_partition() == of);
-        for info in former.chain(self.info(of).filter(|it| it.is_revoked())) {
-            info.update(|state| state.commits.must_repeat = true);
+    /// Moves an owned partition to `offset`.
+    pub(crate) fn seek(&self, of: &TopicPartition, offset: i64) -> Result<(), Error> {
+        let has_moved = self.info(of).is_some_and(|info| info.seek(offset));
+        has_moved.then_some(()).ok_or_else(|| not_owned(of, "seek"))
+    }
+
+    /// Returns a partition as the member owns it, or has last owned it.
+    pub(super) fn last(&self, of: &TopicPartition) -> Option<&Arc<PartitionTopicInfo>> {
+        self.info(of)
+            .or_else(|| self.former.get(of))
+            .or_else(|| self.away.get(of))
+    }
+
+    /// See [`PartitionState::on_refusal`](crate::partition::PartitionState::on_refusal).
+    pub(super) fn on_refusal(&self, of: &TopicPartition) {
+        if let Some(info) = self.last(of) {
+            info.update(|state| state.on_refusal());
+        }
+    }
+
+    /// Records for each partition that a commit of the application `is_meant` for whether its `outcome` lacks it.
+    pub(super) fn on_commit(
+        &self,
+        outcome: &Result<Vec<(TopicPartition, i64)>, Error>,
+        is_meant: impl Fn(&Arc<PartitionTopicInfo>) -> bool,
+    ) {
+        let stored = match outcome {
+            Ok(committed) | Err(Error::CommitFailed { committed, .. }) => committed.as_slice(),
+            Err(_) => &[],
+        };
+        let stored = BTreeSet::from_iter(stored.iter().map(|(of, _)| of));
+        for info in self.with_released().filter(|it| is_meant(it)) {
+            info.update(|state| {
+                state.commits.is_omitted = !stored.contains(info.topic_partition())
+            });
         }
     }
 
@@ -79,9 +108,14 @@ impl OwnedPartitions {
         self.partitions.values().map(|owned| &owned.info)
     }
 
-    /// As [`infos`](Self::infos), preceded by the former partitions.
-    pub(crate) fn with_former(&self) -> impl Iterator<Item = &Arc<PartitionTopicInfo>> {
-        self.former.iter().chain(self.infos())
+    /// Returns the partitions that the member has released, and whose positions it still knows.
+    pub(super) fn released(&self) -> impl Iterator<Item = &Arc<PartitionTopicInfo>> {
+        self.away.values().chain(self.former.values())
+    }
+
+    /// As [`infos`](Self::infos), preceded by the released partitions.
+    pub(crate) fn with_released(&self) -> impl Iterator<Item = &Arc<PartitionTopicInfo>> {
+        self.released().chain(self.infos())
     }
 
     /// Returns the partitions of one stream.
@@ -98,7 +132,9 @@ impl OwnedPartitions {
         &self,
         queue: &Arc<ChunkQueue>,
     ) -> impl Iterator<Item = &Arc<PartitionTopicInfo>> {
-        self.with_former()
+        self.former
+            .values()
+            .chain(self.infos())
             .filter(move |info| Arc::ptr_eq(info.queue(), queue))
     }
 
@@ -124,18 +160,21 @@ impl OwnedPartitions {
         if self.generation == 0 {
             return Ok(());
         }
-        let allowed = match self.partitions.get(topic_partition) {
-            None => {
-                self.on_refusal(topic_partition);
-                Err(format!("{topic_partition} is not owned by this consumer"))
-            }
-            Some(owned) => owned
-                .info
-                .update(|it| it.allow_commit(topic_partition, offset)),
+        let Some(info) = self.info(topic_partition) else {
+            self.on_refusal(topic_partition);
+            return Err(not_owned(topic_partition, "offset"));
         };
+        let allowed = info.update(|it| it.allow_commit(topic_partition, offset));
         allowed.map_err(|reason| Error::InvalidArgument {
             name: "offset",
             reason,
         })
+    }
+}
+
+fn not_owned(of: &TopicPartition, call: &'static str) -> Error {
+    Error::InvalidArgument {
+        name: call,
+        reason: format!("{of} is not owned by this consumer"),
     }
 }

@@ -1,16 +1,18 @@
-//! Finds where newly assigned partitions start.
+//! Creates the partitions of an assignment at their starts.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::cluster::TopicPartition;
-use crate::config::{AutoOffsetReset, GroupCoordination};
+use crate::cluster::{LogOrigin, TopicPartition};
+use crate::config::AutoOffsetReset::{self, Largest, Smallest};
+use crate::config::GroupCoordination;
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
+use crate::events::Event;
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
+use crate::offsets::start::{Keeping, KeptPosition, Start, StartFacts};
 use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
-use crate::offsets::unstored_starts::{Unstored, UnstoredStarts};
-use crate::partition::{PartitionState, SkipReport};
+use crate::partition::{FirstStart, PartitionState, SkipReport};
 use crate::queue::{ChunkQueue, PartitionTopicInfo, report_jumps};
 use crate::topics::{TopicHistory, TopicStamp};
 
@@ -26,9 +28,7 @@ pub(crate) struct StartingPositions<'a> {
     pub(crate) session: Option<i64>,
     pub(crate) topics: &'a TopicHistory,
     pub(crate) is_job: bool,
-    pub(crate) has_listener: bool,
-    /// Whether this is the previous assignment again, whose partitions no other member has owned in between.
-    pub(crate) is_recovered: bool,
+    pub(crate) keeping: Keeping,
 }
 
 impl StartingPositions<'_> {
@@ -43,76 +43,92 @@ impl StartingPositions<'_> {
             session: self.session,
             ..OwnedPartitions::default()
         };
-        let mut unstored = UnstoredStarts::of(self.before, self.context);
         let with_offsets = BTreeSet::from_iter(stored.offsets.keys().map(TopicPartition::topic));
         for (partition, thread, queue) in shares {
-            let state = self.state_of(&partition, unstored.take(&partition), stored, &with_offsets);
+            let state = self.state_of(&partition, stored, &with_offsets);
             let info = PartitionTopicInfo::new(partition.clone(), queue, state);
             owned
                 .partitions
                 .insert(partition, OwnedPartition { info, thread });
         }
-        unstored.report(self.context);
+        let is_left = |it: &&Arc<PartitionTopicInfo>| owned.info(it.topic_partition()).is_none();
+        report_unstored(self.before.former.values().filter(is_left), self.context);
+        let left = Vec::from_iter(self.before.released().filter(is_left));
+        for info in left.into_iter().filter(|_| self.is_job) {
+            info.update(|state| state.commits.was_lost = true);
+            owned
+                .away
+                .insert(info.topic_partition().clone(), Arc::clone(info));
+        }
         report_jumps(owned.infos(), self.context);
         owned
     }
 
-    /// `earlier` is the last assignment of a kept partition. `with_offsets` are the topics of the stored offsets.
+    /// Creates the state of a partition at its [`Start`]. `with_offsets` are the topics of the stored offsets.
     fn state_of(
         &self,
-        partition: &TopicPartition,
-        earlier: Option<Unstored>,
+        of: &TopicPartition,
         stored: &StoredOffsets,
         with_offsets: &BTreeSet<&str>,
     ) -> PartitionState {
-        let stamp = self.topics.stamp(partition.topic());
+        let (stamp, is_added) = (self.topics.stamp(of.topic()), stored.added.contains(of));
+        let earlier = self
+            .before
+            .last(of)
+            .and_then(|it| Unstored::of(it, self.keeping));
         // The fetchers of other partitions can have followed the topic already.
-        let is_behind = earlier
-            .as_ref()
-            .is_some_and(|it| TopicStamp::differ(it.stamp, stamp));
-        // With a current offset, another member has already read a part of the new topic.
-        let is_recreated = (is_behind || self.topics.is_recreated(partition.topic()))
-            && !stored.current.contains(partition);
-        let start = stored.offsets.get(partition).copied();
-        let chosen = is_recreated.then_some(StartOffset::First).or(start);
-        let (offset, rule) = match chosen {
-            Some(StartOffset::At(offset)) => (Some(offset), None),
-            Some(StartOffset::First) => (None, Some(AutoOffsetReset::Smallest)),
-            Some(StartOffset::Unusable) => (None, Some(AutoOffsetReset::None)),
-            None => (None, self.rule_without_offset(partition, stored)),
+        let is_behind = earlier.is_some_and(|it| TopicStamp::differ(it.stamp, stamp));
+        let earlier = earlier.filter(|_| !is_behind).unwrap_or_default();
+        let facts = StartFacts {
+            stored: stored.offsets.get(of).copied(),
+            kept: earlier.kept,
+            keeping: self.keeping,
+            // With a current offset, another member has already read a part of the new topic.
+            is_recreated: (is_behind || self.topics.is_recreated(of.topic()))
+                && !stored.current.contains(of),
+            is_added: is_added || self.topics.is_new(of),
         };
-        let earlier = earlier.filter(|_| !is_recreated && !is_behind);
-        let earlier = earlier.unwrap_or_default();
-        let mut origin = stored.origins.get(partition).copied().unwrap_or_default();
-        let mut state = PartitionState::new(offset);
-        if self.continues(&earlier, start) {
-            (state, origin.leader_epoch) = (state.at(earlier.position), earlier.leader_epoch);
-        }
-        let mut state = state.with_origin(origin, rule);
+        let (start, offset) = (facts.start(), facts.stored.and_then(StartOffset::number));
+        let origin = stored.origins.get(of).copied().unwrap_or_default();
+        let at = |offset, rule| PartitionState::new(offset).with_origin(origin, rule);
+        // The partition must know these rules, because `largest` applies even during a pause.
+        let is_largest = self.context.config.auto_offset_reset() == Largest;
+        let mut state = match start {
+            Start::Stored(offset) => at(Some(offset), None),
+            Start::Kept(position) => {
+                let leader_epoch = earlier.leader_epoch;
+                let origin = LogOrigin {
+                    leader_epoch,
+                    ..origin
+                };
+                PartitionState::new(offset)
+                    .at(Some(position))
+                    .with_origin(origin, None)
+            }
+            Start::NewTopic => {
+                let mut state = at(None, Some(Smallest));
+                state.on_recreated(offset);
+                state
+            }
+            Start::AddedPartition => {
+                let mut state = at(None, is_largest.then_some(Smallest));
+                state.reset.needs_all = is_added;
+                state
+            }
+            Start::Reset => at(None, is_largest.then_some(Largest)),
+            Start::Unusable => at(None, Some(AutoOffsetReset::None)),
+        };
         // Outside a job, only the store knows whether an id is still current.
         if self.is_job || stamp.id().is_none() {
             state.identity.expect(stamp);
         }
-        state.reset.needs_all = stored.added.contains(partition);
-        if chosen == Some(StartOffset::First) {
-            state.on_recreated(start.and_then(StartOffset::number));
-        }
-        if start.is_none() && !stored.added.contains(partition) {
-            let report = self.skip_report(partition.topic(), with_offsets);
-            let first = state.first_start.insert(earlier.first.unwrap_or_default());
-            first.report = report.filter(|_| rule == Some(AutoOffsetReset::Largest));
+        if facts.stored.is_none() && !is_added {
+            let first = earlier.first.filter(|_| start != Start::NewTopic);
+            let report = self.skip_report(of.topic(), with_offsets);
+            state.first_start.insert(first.unwrap_or_default()).report =
+                report.filter(|_| is_largest && start == Start::Reset);
         }
         state
-    }
-
-    /// Returns whether a kept partition continues at its `earlier` position instead of the stored `start`.
-    fn continues(&self, earlier: &Unstored, start: Option<StartOffset>) -> bool {
-        let is_unstored = start.is_none() && !earlier.has_offset;
-        // A job has its own rule, and a listener can have discarded the results of uncommitted messages.
-        let is_kept = is_unstored && !self.is_job && !self.has_listener;
-        // After `First`, the position may belong to a deleted topic.
-        earlier.position.is_some()
-            && (is_kept || (self.is_recovered && start != Some(StartOffset::First)))
     }
 
     /// Returns when to report a start at the end of a log. `with_offsets` are the topics of the stored offsets.
@@ -139,20 +155,51 @@ impl StartingPositions<'_> {
         };
         (self.is_job || has_begun).then_some(SkipReport::Soon)
     }
+}
 
-    /// `largest` is for a group that is new to a topic. It must not skip the first messages of a new partition.
-    fn rule_without_offset(
-        &self,
-        of: &TopicPartition,
-        stored: &StoredOffsets,
-    ) -> Option<AutoOffsetReset> {
-        if self.context.config.auto_offset_reset() != AutoOffsetReset::Largest {
-            return None;
-        }
-        if stored.added.contains(of) || self.topics.is_new(of) {
-            return Some(AutoOffsetReset::Smallest);
-        }
-        // The partition must know this rule, because it applies even during a pause.
-        Some(AutoOffsetReset::Largest)
+/// Reports the first starts of `released` partitions that the member gives up, if their next owner would skip messages.
+pub(crate) fn report_unstored<'a>(
+    released: impl Iterator<Item = &'a Arc<PartitionTopicInfo>>,
+    context: &Context,
+) {
+    let offsets = Vec::from_iter(released.filter_map(|info| {
+        let first = Unstored::of(info, Keeping::Nothing)?.first?;
+        Some((info.topic_partition().clone(), first.unstored()?))
+    }));
+    if context.config.auto_offset_reset() == Largest && !offsets.is_empty() {
+        context.events.send(Event::StartNotStored { offsets });
+    }
+}
+
+/// What a released partition knows beyond the stored offset.
+#[derive(Clone, Copy, Default)]
+struct Unstored {
+    stamp: TopicStamp,
+    /// `None` once an offset is stored.
+    first: Option<FirstStart>,
+    kept: Option<KeptPosition>,
+    /// The leader epoch of the message before that position.
+    leader_epoch: Option<i32>,
+}
+
+impl Unstored {
+    /// Returns `None` if the position is stored, or the topic was deleted.
+    fn of(released: &Arc<PartitionTopicInfo>, keeping: Keeping) -> Option<Self> {
+        released.update(|state| {
+            let position = match keeping {
+                // The commits of a job treat the messages in flight at the release as lost.
+                Keeping::SeekBack | Keeping::Uncommitted => state.released_at,
+                _ => state.committable(),
+            };
+            let commits = &state.commits;
+            let has_offset = commits.stored().is_some();
+            let is_stored = has_offset && commits.covers(position);
+            (!is_stored && !commits.is_deleted()).then(|| Self {
+                stamp: state.identity.stamp(),
+                first: state.first_start.filter(|_| !has_offset),
+                kept: position.and_then(|it| KeptPosition::of(commits, it)),
+                leader_epoch: position.and_then(|it| state.origin(it).leader_epoch),
+            })
+        })
     }
 }

@@ -12,8 +12,12 @@ pub(crate) struct CommitHistory {
     stored: Option<i64>,
     /// Whether a commit of a lower offset may have replaced `stored`.
     is_in_doubt: bool,
-    /// Whether the application expects the uncommitted messages again, because a seek or a commit was refused.
-    pub(crate) must_repeat: bool,
+    /// Whether a seek, a pause or a commit was refused. The application then expects the uncommitted messages again.
+    pub(super) is_refused: bool,
+    /// Whether the application's last commit has failed or omitted the partition.
+    pub(crate) is_omitted: bool,
+    /// Whether the member has lost its lease, or has had an assignment without the partition.
+    pub(crate) was_lost: bool,
     /// The highest offset from which a reset or a truncation has gone back.
     replaced_until: Option<i64>,
     /// Set once the topic is deleted. A stored offset would apply to the next topic of the same name.
@@ -25,10 +29,7 @@ impl CommitHistory {
         Self {
             last: stored.map(|offset| (offset, stored)),
             stored,
-            is_in_doubt: false,
-            must_repeat: false,
-            replaced_until: None,
-            ending: None,
+            ..Self::default()
         }
     }
 
@@ -95,6 +96,16 @@ impl CommitHistory {
         }
     }
 
+    /// Records that the application was notified of the loss of its uncommitted messages.
+    pub(crate) fn discard(&mut self) {
+        (self.is_omitted, self.was_lost) = (true, true);
+    }
+
+    /// Whether the application may have discarded the results of its uncommitted messages.
+    pub(crate) fn must_repeat(&self) -> bool {
+        self.is_refused || (self.is_omitted && self.was_lost)
+    }
+
     pub(crate) fn is_deleted(&self) -> bool {
         self.ending.is_some()
     }
@@ -110,7 +121,7 @@ impl CommitHistory {
     }
 
     /// Whether a commit for `consumed` would lower the stored offset.
-    pub(super) fn goes_back(&self, consumed: Option<i64>) -> bool {
+    pub(crate) fn goes_back(&self, consumed: Option<i64>) -> bool {
         consumed.max(self.least(consumed)) < self.stored
     }
 

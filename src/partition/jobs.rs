@@ -10,12 +10,12 @@ use crate::partition::state::PartitionState;
 use crate::partition::stop::StopReason;
 use crate::partition::ticket::LookupTicket;
 
-/// Begins a job, which reads only `ranges` if there are any. `resume` replaces the stored offset.
-pub(crate) fn begin(state: &mut PartitionState, ranges: OffsetRanges, resume: Option<i64>) {
-    if let Some(start) = resume.or(ranges.span().map(|it| it.start)) {
+/// Begins a job, which reads only `ranges` if there are any.
+pub(crate) fn begin(state: &mut PartitionState, ranges: OffsetRanges) {
+    if let (None, Some(span)) = (state.committable(), ranges.span()) {
         // This seek is no choice of the application.
         let first_start = state.first_start.take();
-        state.seek(start);
+        state.seek(span.start);
         state.first_start = first_start;
     }
     state.end = ReadingEnd::new(ranges, state.stream_view().consumed);

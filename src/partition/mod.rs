@@ -59,6 +59,7 @@ mod ticket;
 mod tests;
 
 pub(crate) use acks::{AckCounts, MessageId};
+pub(crate) use commits::CommitHistory;
 pub(crate) use damage::SetStart;
 pub(crate) use fetch_size::{FullSet, SetSize, StreamProgress};
 pub(crate) use fetcher_view::{FetchNeeds, fetcher_view, unfetched_offsets};

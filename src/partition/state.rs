@@ -48,6 +48,8 @@ pub(crate) struct PartitionState {
     marker: Option<Marker>,
     /// The epoch that the last seek began.
     seek_epoch: u64,
+    /// The consumed offset at the release. The application can finish its messages in flight afterwards.
+    pub(crate) released_at: Option<i64>,
 
     /// Why the last request has failed, or there is no leader. `None` after a response without an error.
     pub(crate) failure: Option<Box<Shortfall>>,
@@ -350,7 +352,10 @@ impl PartitionState {
     #[inline]
     pub(crate) fn on_marks(&mut self, returned: Option<i64>, consumed: Option<i64>) {
         self.returned = returned.or(self.returned);
-        self.consumed = consumed.or(self.consumed);
+        // After a refusal, the application requests more although it has not finished its last message.
+        if !self.commits.is_refused {
+            self.consumed = consumed.or(self.consumed);
+        }
     }
 
     /// Records that the stream returns a message, with `consumed.on=ack`. Returns `false` if it must not.
@@ -391,6 +396,11 @@ impl PartitionState {
         true
     }
 
+    /// Records that a seek, a pause or a commit was refused. Has no effect while the partition is delivered.
+    pub(crate) fn on_refusal(&mut self) {
+        self.commits.is_refused |= self.ownership != Ownership::Owned;
+    }
+
     /// Continues after the bad message. Returns `None` if the stream has not reported one, and after the revocation.
     pub(crate) fn skip(&mut self) -> Option<StoppedAt> {
         let at = self.stop.reported_bad_message();
@@ -414,6 +424,7 @@ impl PartitionState {
             self.epoch += 1;
         }
         self.acks = Unacknowledged::default();
+        self.released_at = self.consumed;
     }
 
     /// Ends fetching and commits, because the topic was deleted. The stream still returns the queued messages.

@@ -14,7 +14,7 @@ impl PartitionState {
     /// Makes this a partition of a job that ends at `limit`, if there is one.
     pub(crate) fn with_limit(mut self, limit: Option<i64>) -> Self {
         if limit.is_some() {
-            jobs::begin(&mut self, OffsetRanges::default(), None);
+            jobs::begin(&mut self, OffsetRanges::default());
             jobs::set_span(&mut self, limit.map(|it| 0..it));
         }
         self
@@ -439,7 +439,7 @@ fn a_late_commit_keeps_the_id_of_the_deleted_topic() {
 #[test]
 fn a_log_that_is_newer_than_its_job_delivers_nothing() {
     let mut state = PartitionState::new(Some(5));
-    jobs::begin(&mut state, OffsetRanges::default(), None);
+    jobs::begin(&mut state, OffsetRanges::default());
     jobs::set_span(&mut state, None);
     assert!(state.seek(3));
     assert_eq!((state.next(), state.next_commit()), (Next::AtEnd, Some(3)));

@@ -49,7 +49,7 @@ impl StreamParts {
         let is_own = |info: &Arc<PartitionTopicInfo>| Arc::ptr_eq(info.queue(), queue);
         let commit = || {
             self.committer
-                .commit_consumed(attempts, &self.closed, is_own)
+                .commit_manually(attempts, &self.closed, is_own)
         };
         let committed = match &self.end {
             _ if self.closed.is_stopped() => Err(Error::Closed),

@@ -82,6 +82,10 @@ impl Cluster {
                 let mut state = it.state.lock();
                 (state.credit, state.work) = (state.credit + 1, millis(time));
             }),
+            Step::Hold(member, reaction) => self.disturb(member, |it| {
+                let mut state = it.state.lock();
+                (state.credit, state.reaction) = (state.credit + 1, Some(reaction));
+            }),
             Step::Arm(member, trap) => self.disturb(member, |it| {
                 self.in_zookeeper(|server| server.arm(it.process, trap));
             }),

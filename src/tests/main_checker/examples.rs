@@ -3,7 +3,9 @@
 use crate::embedded::{AccessRight, Api};
 use crate::tests::main_checker::cluster::run;
 use crate::tests::main_checker::history::Step::{self, *};
-use crate::tests::main_checker::history::{BrokerFault, History, Outage, Streams};
+use crate::tests::main_checker::history::{
+    BrokerFault, History, Outage, Reaction, Streams, end_lease,
+};
 use crate::tests::main_checker::layout::Layout;
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 
@@ -26,6 +28,37 @@ fn job_reads_the_share_of_a_crashed_member() {
     for steps in [before, during] {
         expect_in_both_modes(History::new(2, &steps), &[]);
     }
+}
+
+#[test]
+fn a_postponed_message_comes_again_after_a_lost_lease() {
+    expect(lost_during_a_message(Reaction::Postpone), &[]);
+}
+
+#[test]
+fn a_batch_that_a_commit_omits_comes_again() {
+    let history = History {
+        is_job: false,
+        auto_commits: false,
+        ..lost_during_a_message(Reaction::Commit)
+    };
+    expect(history, &[]);
+}
+
+#[test]
+fn a_job_reads_a_lost_partition_again() {
+    let history = History {
+        auto_commits: false,
+        ..lost_during_a_message(Reaction::Commit)
+    };
+    expect(history, &[("", "read again")]);
+}
+
+/// Returns a history in which a lease ends during the second message, and the session survives.
+fn lost_during_a_message(reaction: Reaction) -> History {
+    let first = [Join(0), Consume(0, 1), Wait(400), Commit(0), Wait(20)];
+    let second = [Hold(0, reaction), Wait(20), end_lease(0), Wait(900)];
+    History::new(1, &[&first[..], &second].concat())
 }
 
 #[test]

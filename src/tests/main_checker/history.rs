@@ -68,6 +68,8 @@ pub(super) enum Step {
     Consume(usize, usize),
     /// The worker processes one further message, and needs this time for it.
     Process(usize, u64),
+    /// The worker holds its next message until it has lost that partition, and then reacts.
+    Hold(usize, Reaction),
     /// A worker without automatic commits commits after its next message, or at once if it does not read.
     Commit(usize),
     /// A later request of the worker to ZooKeeper fails.
@@ -112,6 +114,15 @@ pub(super) enum Step {
     /// Waits until the backlogs on healthy leaders are read, and checks that each gets its share.
     Watch,
     Wait(u64),
+}
+
+/// What an application does with a message whose partition it has lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reaction {
+    /// It calls `postpone` of the guide, and leaves the message unprocessed.
+    Postpone,
+    /// It processes the message, and commits.
+    Commit,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -367,7 +378,11 @@ impl History {
         };
         let (trap, time) = (self.trap(member, random), pick(random, &[150, 900, 2500]));
         let consume = Step::Consume(member, 99);
-        self.steps.extend(match random.below(16) {
+        let hold = Step::Hold(
+            member,
+            pick(random, &[Reaction::Postpone, Reaction::Commit]),
+        );
+        self.steps.extend(match random.below(20) {
             0 => Vec::from_iter((0..MEMBERS).map(Step::Crash).chain([Step::Wait(1), join])),
             1..3 => vec![Step::Crash(member)],
             3 => vec![Step::FailLookups(1 + random.below(4)), join],
@@ -385,7 +400,19 @@ impl History {
             // A fault needs requests to happen to.
             9..12 => vec![trap, join],
             12..15 => vec![trap, consume, Step::Commit(member)],
-            _ => vec![trap],
+            15 => vec![trap],
+            _ => vec![
+                Step::Consume(member, random.below(2)),
+                Step::Wait(400),
+                Step::Commit(member),
+                hold,
+                Step::Wait(20),
+                pick(
+                    random,
+                    &[join, disconnect, end_lease(member), end_lease(member)],
+                ),
+                Step::Wait(900),
+            ],
         });
     }
 
@@ -460,6 +487,15 @@ impl History {
             _ => None,
         });
         pick(random, &joined.collect::<Vec<_>>())
+    }
+}
+
+/// Returns an outage that ends the lease in ZooKeeper, but not the session.
+pub(super) fn end_lease(member: usize) -> Step {
+    Step::Disconnect {
+        member,
+        silence: 0,
+        outage: 460,
     }
 }
 

@@ -21,6 +21,7 @@
 //! | expiry | a job that runs every four days keeps its offsets on a broker |
 //! | end | every stream and every shutdown ends |
 //!
+//! A message that the application postpones, or rolls back after a commit without its partition, is not processed.
 //! Messages that had expired before the start of a worker count as read. With `fail.on.data.loss`, it must report them.
 //!
 //! ```text

@@ -177,6 +177,11 @@ impl Ledger {
         let log = &mut self.topics.0[index].logs[partition];
         log.served = Some(now());
         let is_new = log.processed.insert(offset);
+        if is_new {
+            log.only_by.insert(offset, process);
+        } else if log.only_by.get(&offset) != Some(&process) {
+            log.only_by.remove(&offset);
+        }
         let is_exact = self.history.auto_commits && !self.is_disturbed;
         let first = self.workers[process].first.log_at(index, partition);
         let is_stored = first.is_some_and(|it| it.stored > Some(offset));
@@ -252,6 +257,19 @@ impl Ledger {
                 self.errors.push(error.chain());
             }
             Err(_) => {}
+        }
+    }
+
+    /// Records that a worker discards its uncommitted results of each partition that `is_lost`.
+    pub(super) fn roll_back(&mut self, process: usize, is_lost: impl Fn(&TopicPartition) -> bool) {
+        for topic in &mut self.topics.0 {
+            for (partition, log) in (0..).zip(&mut topic.logs) {
+                if is_lost(&TopicPartition::new(topic.name, partition)) {
+                    let open = log.only_by.range(log.stored.unwrap_or(0)..);
+                    let own = open.filter(|(_, by)| **by == process);
+                    own.for_each(|(offset, _)| _ = log.processed.remove(offset));
+                }
+            }
         }
     }
 

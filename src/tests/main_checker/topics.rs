@@ -33,6 +33,8 @@ pub(super) struct Log {
     /// Whether it was added after the group had stored an offset of its topic.
     pub(super) is_added: bool,
     pub(super) processed: BTreeSet<i64>,
+    /// The worker of each processed message that no other one has received.
+    pub(super) only_by: BTreeMap<i64, usize>,
     /// When a worker has last received one of its messages.
     pub(super) served: Option<Instant>,
     /// The deleted messages that a commit has passed unread, with the worker of that commit.

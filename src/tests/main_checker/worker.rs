@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
 use crate::consumer::ConsumerConnector;
 use crate::coordination::TopicFilter;
 use crate::error::Error;
 use crate::events::Event;
-use crate::stream::{BatchLimits, MessageStream};
-use crate::tests::main_checker::history::{History, Streams};
+use crate::group::ConnectorState;
+use crate::offsets::Offsets;
+use crate::stream::{BatchLimits, Message, MessageStream};
+use crate::tests::main_checker::history::{History, Reaction, Streams};
 use crate::tests::main_checker::load::FETCH;
 use crate::tests::main_checker::rules::Ledger;
 use crate::tests::main_checker::servers::Servers;
@@ -38,6 +41,8 @@ pub(super) struct WorkerState {
     pub(super) credit: usize,
     /// The time that it needs for the next one, unless the faults end earlier.
     pub(super) work: Duration,
+    /// Applies to the next message.
+    pub(super) reaction: Option<Reaction>,
     pub(super) wants_commit: bool,
     pub(super) is_leaving: bool,
     /// Whether its streams have ended, or its start has failed.
@@ -188,7 +193,7 @@ impl Worker {
                 Ok(None) => return,
                 Ok(Some(batch)) => {
                     let may_repeat = self.note_assignments();
-                    for message in &batch {
+                    for message in batch.iter().filter(|it| self.accepts(it)) {
                         self.record(|ledger, _| ledger.deliver(self.process, message, may_repeat));
                     }
                     self.work();
@@ -196,6 +201,31 @@ impl Worker {
                 Err(error) => self.record(|ledger, _| ledger.on_error(self.process, error)),
             }
         }
+    }
+
+    /// Runs a pending [`Reaction`] once the partition is lost. Returns `false` if that has postponed the message.
+    fn accepts(&self, message: &Message) -> bool {
+        let Some(reaction) = self.state.lock().reaction.take() else {
+            return true;
+        };
+        let (connector, of) = (self.connector(), message.topic_partition());
+        let owns = || connector.core.delivery.owned().info(of).is_some();
+        let end = now() + self.history.layout.time(2500);
+        self.state.lock().was_slow = true;
+        while owns() && now() < end && self.ledger.lock().calm_since.is_none() {
+            sleep(self.history.layout.time(10));
+        }
+        // A seek that succeeds could move the group back.
+        if reaction == Reaction::Commit || owns() {
+            self.state.lock().wants_commit = true;
+            return true;
+        }
+        let partitions = [of.clone()];
+        if connector.pause(&partitions).is_ok() {
+            let _ = connector.seek(of, message.offset());
+            let _ = connector.resume(&partitions);
+        }
+        false
     }
 
     fn work(self: &Arc<Self>) {
@@ -231,6 +261,27 @@ impl Worker {
                 .for_each(|of| ledger.rewind(self.process, of));
         }
         self.record(|ledger, _| ledger.check_commit(self.process, &outcome));
+        self.roll_back(&outcome);
+    }
+
+    /// Discards the results of the partitions that a commit lacks because the worker has lost them.
+    fn roll_back(&self, outcome: &Result<Offsets, Error>) {
+        let (connector, is_job) = (self.connector(), self.history.is_job);
+        if outcome.is_err() {
+            // A commit can fail just before the member notices the end of its lease.
+            sleep(Duration::from_millis(1));
+        }
+        let owned = connector.core.delivery.owned();
+        // A job continues after a rebalance, unless the error names the partition.
+        let restarts = !is_job || connector.state() == ConnectorState::SessionLost;
+        let is_lost = |of: &TopicPartition| match outcome {
+            Ok(offsets) => !is_job && offsets.iter().all(|it| it.0 != *of),
+            Err(Error::CommitFailed { failed, .. }) => failed
+                .iter()
+                .any(|(it, error)| it == of && matches!(error, Error::PartitionLost { .. })),
+            Err(_) => restarts && owned.info(of).is_none(),
+        };
+        self.record(|ledger, _| ledger.roll_back(self.process, is_lost));
     }
 
     /// Returns whether the worker has a reason to receive messages again. Records the partitions for which it does.

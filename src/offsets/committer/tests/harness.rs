@@ -76,7 +76,7 @@ impl CommitHarness {
     }
 
     pub(super) fn own_in(&self, session: Option<i64>) -> Arc<PartitionTopicInfo> {
-        self.committer.publish(owning(session, 5));
+        self.committer.publish(|_| owning(session, 5).into());
         Arc::clone(self.committer.owned().info(&partition(0)).unwrap())
     }
 
@@ -124,6 +124,6 @@ pub(super) fn owning(session: Option<i64>, offset: i64) -> OwnedPartitions {
         generation: 1,
         session,
         partitions: BTreeMap::from([(partition(0), owned)]),
-        former: Vec::new(),
+        ..OwnedPartitions::default()
     }
 }

@@ -77,12 +77,13 @@ impl StreamHarness {
         let store = Arc::new(Store::default());
         let of_committer: Arc<dyn OffsetStore> = store.clone();
         let committer = Committer::new(context.clone(), of_committer, Box::new(|| Some(1)));
-        committer.publish(OwnedPartitions {
+        let owned = Arc::new(OwnedPartitions {
             generation: 1,
             session: Some(1),
             partitions: BTreeMap::from([(partition, owned)]),
-            former: Vec::new(),
+            ..OwnedPartitions::default()
         });
+        committer.publish(|_| owned);
         job.iter().for_each(|job| job.on_assign(&committer.owned()));
         let (closing, closed) = (Stopper::new(), Stopper::new());
         let parts = StreamParts {

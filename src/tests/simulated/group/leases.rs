@@ -112,6 +112,51 @@ fn a_refused_seek_or_commit_returns_to_the_stored_offset() {
 }
 
 #[test]
+fn a_refused_pause_repeats_each_named_partition() {
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V2_3), 2);
+        let (connector, mut stream) = join(config(&cluster).auto_commit_enable(false));
+        assert_eq!(take(&mut stream, 4).len(), 4);
+        end_lease(&cluster, &connector);
+        connector.pause(&[orders(0), orders(1)]).unwrap_err();
+        assert_eq!(take(&mut stream, 4).len(), 4);
+    });
+}
+
+#[test]
+fn a_refused_resume_or_a_query_keeps_the_position() {
+    simulate(|| {
+        let cluster = cluster();
+        let (connector, mut stream) = read_two(connect(acking(&cluster)));
+        end_lease(&cluster, &connector);
+        connector.resume(&[orders(0)]).unwrap_err();
+        connector.skip_bad_message(&orders(0)).unwrap_err();
+        assert_eq!(connector.stats().partitions, []);
+        assert_eq!(consume(&mut stream), "2");
+    });
+}
+
+#[test]
+fn a_commit_that_fails_with_the_lease_repeats_its_batch() {
+    for (is_job, has_offset) in [(false, false), (false, true), (true, false), (true, true)] {
+        simulate(move || {
+            let cluster = cluster();
+            let manual = config(&cluster).auto_commit_enable(false);
+            let (_connector, mut stream) = join(manual.stop_at_end(is_job));
+            if has_offset {
+                take(&mut stream, 1);
+                stream.commit().unwrap();
+            }
+            let batch = take(&mut stream, 2);
+            cluster.sessions.with(|it| it.disconnect(0, 0, 5000));
+            stream.commit().unwrap_err();
+            sleep(seconds(1));
+            assert_eq!(take(&mut stream, 2), batch);
+        });
+    }
+}
+
+#[test]
 fn a_topic_that_is_replaced_in_the_outage_is_read_whole() {
     simulate(|| {
         let cluster = cluster();

@@ -7,6 +7,7 @@
 //! - `leases`: leases that end while their sessions survive
 //! - `listeners`: rebalance listeners during a slow shutdown
 //! - `other_members`: members that delay or disturb their group
+//! - `refusals`: seeks and commits that fail
 //! - `zookeeper_groups`: members that wait for ZooKeeper or for an owner
 
 mod in_flight;
@@ -16,4 +17,5 @@ mod last_commits;
 mod leases;
 mod listeners;
 mod other_members;
+mod refusals;
 mod zookeeper_groups;

@@ -1,0 +1,217 @@
+//! Decides where a newly assigned partition starts.
+
+use crate::offsets::stored_offsets::StartOffset;
+use crate::partition::CommitHistory;
+
+/// Where a partition starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Start {
+    /// At the group's offset.
+    Stored(i64),
+    /// At the position that this member has reached in an earlier assignment.
+    Kept(i64),
+    /// At the first message, because all offsets belong to a deleted topic of the same name.
+    NewTopic,
+    /// As `Reset`, but never at the end of the log, because the group expects all its messages.
+    AddedPartition,
+    /// Where `auto.offset.reset` says, but not after the member's first start.
+    Reset,
+    /// Nowhere until a seek, because the stored value is not an offset.
+    Unusable,
+}
+
+/// What the start of a partition depends on.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct StartFacts {
+    pub(super) stored: Option<StartOffset>,
+    pub(super) kept: Option<KeptPosition>,
+    pub(super) keeping: Keeping,
+    /// Whether the topic was created again since the stored offset or the kept position.
+    pub(super) is_recreated: bool,
+    /// Whether the partition is newer than the group's offsets of its topic, or than the member.
+    pub(super) is_added: bool,
+}
+
+/// The position in a released partition, if no commit has stored it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KeptPosition {
+    offset: i64,
+    /// The group's offset at the release.
+    stored: Option<i64>,
+    /// Whether a seek has moved it before that offset.
+    goes_back: bool,
+    /// Whether the application's last commit has failed or omitted the partition.
+    is_omitted: bool,
+    /// Whether the application expects the uncommitted messages again.
+    must_repeat: bool,
+}
+
+/// The positions that an assignment takes over from earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Keeping {
+    /// A listener can have discarded the results of uncommitted messages.
+    Nothing,
+    /// Those of partitions without a stored offset, so that a tail without commits repeats nothing.
+    BeforeFirstCommit,
+    /// A job with automatic commits keeps a seek back whose commit has failed.
+    SeekBack,
+    /// A job with manual commits keeps those at the release, unless another member has replaced them by a commit.
+    Uncommitted,
+    /// The session has outlasted its lease, so no other member has owned the partitions.
+    All,
+}
+
+impl StartFacts {
+    pub(super) fn start(self) -> Start {
+        let kept = self.kept.filter(|it| self.continues(it));
+        match (self.stored, kept) {
+            _ if self.is_recreated => Start::NewTopic,
+            (Some(StartOffset::First), _) => Start::NewTopic,
+            (_, Some(kept)) => Start::Kept(kept.offset),
+            (Some(StartOffset::At(offset)), None) => Start::Stored(offset),
+            (Some(StartOffset::Unusable), None) => Start::Unusable,
+            (None, None) if self.is_added => Start::AddedPartition,
+            (None, None) => Start::Reset,
+        }
+    }
+
+    fn continues(self, kept: &KeptPosition) -> bool {
+        let stored = self.stored.and_then(StartOffset::number);
+        let is_replaced = stored != kept.stored && stored >= Some(kept.offset);
+        match self.keeping {
+            // After a seek back, the stored offset would repeat less than the position does.
+            _ if kept.must_repeat && !kept.goes_back => false,
+            Keeping::Nothing => false,
+            Keeping::BeforeFirstCommit => {
+                self.stored.is_none() && kept.stored.is_none() && !kept.is_omitted
+            }
+            Keeping::SeekBack => kept.goes_back && !is_replaced,
+            Keeping::Uncommitted => !is_replaced,
+            Keeping::All => true,
+        }
+    }
+}
+
+impl KeptPosition {
+    /// Returns `None` if the next commit would not store `offset`.
+    pub(super) fn of(commits: &CommitHistory, offset: i64) -> Option<Self> {
+        let goes_back = commits.goes_back(Some(offset));
+        // The application can commit ahead of its position.
+        (goes_back || Some(offset) >= commits.stored()).then(|| Self {
+            offset,
+            stored: commits.stored(),
+            goes_back,
+            is_omitted: commits.is_omitted,
+            must_repeat: commits.must_repeat(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Keeping::*;
+    use super::Start::*;
+    use super::StartOffset::{At, First};
+    use super::*;
+
+    /// Offset 5 is stored, and the application has consumed two more messages.
+    const AHEAD: KeptPosition = KeptPosition {
+        offset: 7,
+        stored: Some(5),
+        goes_back: false,
+        is_omitted: false,
+        must_repeat: false,
+    };
+    const BACK: KeptPosition = KeptPosition {
+        offset: 3,
+        goes_back: true,
+        ..AHEAD
+    };
+    const UNSTORED: KeptPosition = KeptPosition {
+        stored: None,
+        ..AHEAD
+    };
+
+    fn facts(
+        stored: Option<StartOffset>,
+        kept: Option<KeptPosition>,
+        keeping: Keeping,
+    ) -> StartFacts {
+        StartFacts {
+            stored,
+            kept,
+            keeping,
+            is_recreated: false,
+            is_added: false,
+        }
+    }
+
+    #[test]
+    fn each_situation_has_its_start() {
+        let omitted = |kept| {
+            Some(KeptPosition {
+                is_omitted: true,
+                ..kept
+            })
+        };
+        let refused = |kept| {
+            Some(KeptPosition {
+                must_repeat: true,
+                ..kept
+            })
+        };
+        for (stored, kept, keeping, expected) in [
+            (Some(At(5)), None, All, Stored(5)),
+            (None, None, All, Reset),
+            (Some(StartOffset::Unusable), None, All, Unusable),
+            (Some(First), Some(AHEAD), All, NewTopic),
+            (None, Some(UNSTORED), Nothing, Reset),
+            (None, Some(UNSTORED), BeforeFirstCommit, Kept(7)),
+            (None, omitted(UNSTORED), BeforeFirstCommit, Reset),
+            (None, Some(AHEAD), BeforeFirstCommit, Reset),
+            (Some(At(5)), Some(UNSTORED), BeforeFirstCommit, Stored(5)),
+            (Some(At(5)), Some(AHEAD), SeekBack, Stored(5)),
+            (Some(At(5)), Some(BACK), SeekBack, Kept(3)),
+            (Some(At(5)), refused(BACK), SeekBack, Kept(3)),
+            (Some(At(6)), Some(BACK), SeekBack, Stored(6)),
+            (Some(At(5)), Some(AHEAD), Uncommitted, Kept(7)),
+            (Some(At(6)), Some(AHEAD), Uncommitted, Kept(7)),
+            (Some(At(9)), Some(AHEAD), Uncommitted, Stored(9)),
+            (Some(At(5)), omitted(AHEAD), Uncommitted, Kept(7)),
+            (Some(At(5)), refused(AHEAD), Uncommitted, Stored(5)),
+            (Some(At(5)), Some(AHEAD), All, Kept(7)),
+            (Some(At(5)), refused(AHEAD), All, Stored(5)),
+            (None, refused(UNSTORED), All, Reset),
+        ] {
+            let facts = facts(stored, kept, keeping);
+            assert_eq!(facts.start(), expected, "{facts:?}");
+            let added = StartFacts {
+                is_added: true,
+                ..facts
+            };
+            assert_eq!(
+                added.start(),
+                if expected == Reset {
+                    AddedPartition
+                } else {
+                    expected
+                }
+            );
+            let recreated = StartFacts {
+                is_recreated: true,
+                ..facts
+            };
+            assert_eq!(recreated.start(), NewTopic);
+        }
+    }
+
+    #[test]
+    fn a_failed_commit_ahead_of_the_position_is_no_seek_back() {
+        let mut state = crate::partition::PartitionState::new(Some(0));
+        let of = crate::cluster::TopicPartition::new("orders", 0);
+        state.allow_commit(&of, 2).unwrap();
+        state.commits.set_stored(2);
+        state.allow_commit(&of, 4).unwrap();
+        assert!(KeptPosition::of(&state.commits, 0).is_none());
+    }
+}
