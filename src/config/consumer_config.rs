@@ -93,6 +93,13 @@ impl ConsumerConfig {
         (left * 4 / 5).max(self.drain_timeout())
     }
 
+    /// Returns how long a shutdown waits for a running handler of `process_batch`.
+    pub(crate) fn handler_timeout(&self) -> Duration {
+        // Kubernetes kills a process 30 s after its SIGTERM.
+        let default = self.drain_timeout().max(Duration::from_secs(20));
+        self.fixed_drain_timeout().unwrap_or(default)
+    }
+
     /// Returns the maximum number of attempts for an explicit commit.
     pub(crate) fn commit_attempts(&self) -> u32 {
         self.offsets_commit_max_retries().saturating_add(1)

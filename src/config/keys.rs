@@ -217,9 +217,10 @@ keys! {
         /// pauses of `rebalance.backoff.ms`, so a long time needs more retries there.
         ///
         /// Unless this key is set, a rebalance without ZooKeeper waits for four fifths of `rebalance.timeout.ms` minus
-        /// `heartbeat.interval.ms`.
+        /// `heartbeat.interval.ms`, and a shutdown waits at least 20 seconds for a running handler of `process_batch`.
         drain_timeout("drain.timeout.ms", fixed_drain_timeout): Duration
-            = (rebalance_backoff, "not set: `rebalance.backoff.ms`; in a rebalance without ZooKeeper, most of `rebalance.timeout.ms`");
+            = (rebalance_backoff, "not set: `rebalance.backoff.ms`; in a rebalance without ZooKeeper, most of `rebalance.timeout.ms`; \
+                at a shutdown, at least 20000 for a handler of `process_batch`");
 
         /// Action after a corrupt or too large message: wait for the application, or continue.
         on_bad_message("on.bad.message"): OnBadMessage = "fail";

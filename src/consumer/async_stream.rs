@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::future::poll_fn;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
@@ -45,7 +45,7 @@ use crate::sync;
 ///
 /// Dropping the last stream shuts the member down in another thread, and so does a panic that drops any stream. The
 /// drop does not wait for that, but the end of the dropping thread does, for at most 10 seconds more than
-/// `drain.timeout.ms`. So the member leaves before the process exits if the exiting thread has dropped the stream or
+/// the shutdown waits for messages. So the member leaves before the process exits if the exiting thread has dropped the stream or
 /// has joined that thread, as the end of `#[tokio::main]` does. In other cases, on Windows and with musl, call
 /// [`shutdown`](Self::shutdown).
 ///
@@ -112,7 +112,8 @@ impl AsyncMessageStream {
     /// Passes a batch to `handler`, and consumes it only if that returns `Ok`.
     ///
     /// The rules of [`MessageStream::process_batch`] apply. A call that is cancelled during `handler` counts as a
-    /// failure, so its batch is delivered again.
+    /// failure, so its batch is delivered again, and no shutdown waits for it. A shutdown does wait for a handler that
+    /// awaits that shutdown in another thread, so call [`shutdown`](Self::shutdown) after the handler has returned.
     ///
     /// `handler` is an async function or an async closure, which can borrow its state: write `async |rows| ..`, and
     /// not `|rows| async { .. }`.
@@ -146,7 +147,15 @@ impl AsyncMessageStream {
         let Some(lent) = self.stream.as_mut().and_then(|it| it.lend(batch)) else {
             return Ok(Some(0));
         };
-        handler(lent.messages()).await?;
+        {
+            let (follow_thread, mut handling) = (lent.follower(), pin!(handler(lent.messages())));
+            // Each poll can run in another thread.
+            let poll = |context: &mut Context<'_>| {
+                follow_thread();
+                handling.as_mut().poll(context)
+            };
+            poll_fn(poll).await?;
+        }
         Ok(Some(lent.consume()))
     }
 

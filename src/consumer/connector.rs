@@ -558,6 +558,10 @@ impl ConsumerConnector {
     /// commits if `auto.commit.enable`, and closes the session, which releases the member's partitions. The
     /// next owner repeats messages that were not consumed in time.
     ///
+    /// Unless `drain.timeout.ms` is set, it waits up to 20 seconds for a running handler of
+    /// [`process_batch`](MessageStream::process_batch). Automatic commits store the finished batches after the usual
+    /// wait, so a kill during a hung handler repeats only its batch.
+    ///
     /// With `consumed.on=next`, it does not wait for messages of a reading thread that itself calls `shutdown`. If the
     /// reading thread passes its messages to the thread that calls `shutdown`, it must first commit or drop the stream.
     /// Otherwise the call waits the whole `drain.timeout.ms`.

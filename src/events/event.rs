@@ -583,8 +583,7 @@ events! {
     /// A rebalance or the shutdown stopped waiting for messages in flight after `drain.timeout.ms`.
     ///
     /// With `consumed.on=next`, the last message of a stream stays in flight until the next call of that stream.
-    DrainTimedOut = Warn, "messages in flight were not consumed in time and may be delivered again; \
-        call MessageStream::commit or acknowledge them when you stop reading, or raise drain.timeout.ms for a slow handler";
+    DrainTimedOut = Warn, "{}; call MessageStream::commit or acknowledge them when you stop reading", crate::events::LATE_MESSAGES;
 
     /// A commit by the timer, a rebalance or the shutdown failed.
     CommitFailed {

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::{TopicPartition, topic_names};
-use crate::config::AutoOffsetReset;
+use crate::config::{AutoOffsetReset, ConsumedOn};
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::error::{Error, Shortfall};
-use crate::events::Event;
+use crate::events::{Event, LATE_MESSAGES};
 use crate::fetch::Fetchers;
 use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::group::listener_calls::ListenerCalls;
@@ -28,7 +28,7 @@ use crate::offsets::{
 use crate::queue::{PartitionTopicInfo, SkipOccasion, report_skipped};
 use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
 use crate::sync::{self, Mutex};
-use crate::thread::{StopSignal, Stopper};
+use crate::thread::{ShutdownableThread, StopSignal, Stopper};
 use crate::topics::{Incarnation, Sightings, TopicStamp};
 use crate::zk::SHUTDOWN_GRACE;
 
@@ -147,7 +147,7 @@ impl Delivery {
         self.stop_fetching(PartitionTopicInfo::stop_delivery);
         // The application may commit during the wait.
         self.session.cancel_later();
-        self.drain(&self.owned(), self.context.config.drain_timeout(), || false);
+        self.drain_for_shutdown(&self.owned());
         self.closed.stop();
         self.limit_requests();
         let cancelled = self.session.cancel_signal();
@@ -481,20 +481,69 @@ impl Delivery {
     /// Fails at a shutdown, which waits for the messages itself.
     fn drain_for_rebalance(&self, owned: &OwnedPartitions) -> Result<(), Error> {
         let timeout = self.context.config.rebalance_drain_timeout();
-        self.drain(owned, timeout, || self.stop.is_stopped());
+        if self.drain(owned, timeout, || self.stop.is_stopped()) {
+            self.report_late_messages();
+        }
         if self.stop.is_stopped() {
             return Err(Error::Closed);
         }
         Ok(())
     }
 
-    /// Waits until no message is in flight, `is_over`, or the session of `owned` is lost.
-    fn drain(&self, owned: &OwnedPartitions, timeout: Duration, is_over: impl Fn() -> bool) {
+    /// Waits for the messages in flight, and longer for a running handler of `process_batch`.
+    fn drain_for_shutdown(&self, owned: &OwnedPartitions) {
+        let timeout = self.context.config.drain_timeout();
+        let rest = self
+            .context
+            .config
+            .handler_timeout()
+            .saturating_sub(timeout);
+        let has_handler = || self.drain.has_handler(self.queues().all());
+        let had_handler = has_handler();
+        let mut is_late = self.drain(owned, timeout, || false);
+        if !rest.is_zero() && (had_handler || has_handler()) {
+            // The process can be killed during the long wait. The last commit follows even if this one cannot start.
+            let _committing = (self.commits_automatically() && has_handler()).then(|| {
+                let (committer, attempts) = (
+                    Arc::clone(&self.committer),
+                    self.context.config.commit_attempts(),
+                );
+                ShutdownableThread::start("auto-commit", move |stop| {
+                    let _ = committer.commit_changed(attempts, &stop, |_| true);
+                })
+            });
+            // A manual commit can follow the handler.
+            is_late = self.drain(owned, rest, || !has_handler())
+                || self.drain(owned, timeout.min(rest), || false);
+        }
+        if is_late {
+            self.report_late_messages();
+        }
+    }
+
+    /// Waits until no message is in flight, `is_over`, or the session of `owned` is lost. Returns whether it timed out.
+    fn drain(
+        &self,
+        owned: &OwnedPartitions,
+        timeout: Duration,
+        is_over: impl Fn() -> bool,
+    ) -> bool {
         // No commit can cover the messages of partitions that are released already.
         let is_over = || is_over() || owned.partitions.is_empty() || !self.is_leased(owned);
-        if self.drain.wait(self.queues().all(), timeout, is_over) {
-            self.context.events.send(Event::DrainTimedOut);
-        }
+        self.drain.wait(self.queues().all(), timeout, is_over)
+    }
+
+    /// Sends [`Event::DrainTimedOut`], and logs only the cures that the program can use.
+    fn report_late_messages(&self) {
+        // A program that sets `consumed.on=next`, such as `kzc`, knows when its messages are consumed.
+        let cure = match self.context.config.chosen_consumed_on() {
+            _ if self.drain.has_handler(self.queues().all()) => "",
+            None => "; call MessageStream::commit when you stop reading",
+            Some(ConsumedOn::Ack) => "; acknowledge each message when it is finished",
+            Some(ConsumedOn::Next | ConsumedOn::Return) => "",
+        };
+        log::warn!(target: "kafka_zk_consumer::events", "{LATE_MESSAGES}{cure}");
+        self.context.events.send_unlogged(Event::DrainTimedOut);
     }
 
     /// Calls `on_revoke`, commits, and releases the partitions, in a rebalance and at the shutdown.

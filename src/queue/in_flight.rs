@@ -6,7 +6,7 @@ use crossbeam_channel::Sender;
 
 use crate::events::{Event, EventSender};
 use crate::partition::AckCounts;
-use crate::sync::{AtomicBool, AtomicUsize, Mutex, ThreadId};
+use crate::sync::{self, AtomicBool, AtomicUsize, Mutex, ThreadId};
 use crate::thread::StopSignal;
 
 /// The messages of one stream for which a rebalance or a shutdown waits.
@@ -31,6 +31,8 @@ pub(crate) struct InFlight {
 struct InFlightState {
     /// The thread that has a message, or may be about to receive one. `None` once all of them are consumed.
     reader: Option<ThreadId>,
+    /// Whether that thread runs the handler of `process_batch`.
+    is_handling: bool,
     /// Receives a token when less is in flight.
     waiter: Option<Sender<()>>,
     /// The application acknowledged a message, but `consumed.on` is not `ack`.
@@ -98,9 +100,22 @@ impl InFlight {
     /// Closes the gate. The reader has consumed all messages, except for unacknowledged ones.
     pub(crate) fn leave(&self) {
         let mut state = self.state.lock();
-        state.reader = None;
+        (state.reader, state.is_handling) = (None, false);
         self.is_gated.store(true, Ordering::Relaxed);
         state.notify();
+    }
+
+    /// Records whether this thread runs a handler of `process_batch`, while the gate is open.
+    pub(crate) fn set_handling(&self, is_handling: bool) {
+        let thread = sync::thread_id();
+        let mut state = self.state.lock();
+        (state.reader, state.is_handling) = (Some(thread), is_handling);
+    }
+
+    /// Whether a handler of `process_batch` runs, except in `ignored` threads.
+    pub(crate) fn has_handler(&self, ignored: &[ThreadId]) -> bool {
+        let state = self.state.lock();
+        state.is_handling && state.reader.is_some_and(|it| !ignored.contains(&it))
     }
 
     /// Sends `waiter` a token whenever less is in flight.

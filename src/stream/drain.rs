@@ -35,6 +35,15 @@ impl Drain {
         let _ = self.bell.try_send(());
     }
 
+    /// Whether one of these streams runs a handler of `process_batch`, which has not called the shutdown itself.
+    pub(crate) fn has_handler<'a>(
+        &self,
+        mut queues: impl Iterator<Item = &'a Arc<ChunkQueue>>,
+    ) -> bool {
+        let ignored = self.ignored.lock().clone();
+        queues.any(|it| it.in_flight().has_handler(&ignored))
+    }
+
     /// Waits until no message of these streams is in flight, until `is_over`, or for `timeout`.
     ///
     /// The delivery must have stopped. Called by one thread at a time. Returns whether the wait timed out.

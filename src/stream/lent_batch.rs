@@ -20,12 +20,20 @@ impl<'a> LentBatch<'a> {
         }
         reader.handed_out.withhold(batch, reader.current.as_ref());
         reader.gate.on_return();
+        reader.queue.in_flight().set_handling(true);
         let gate = reader.gate.guard();
         Some(Self { reader, gate })
     }
 
     pub(crate) fn messages(&self) -> &[Message] {
         &self.reader.handed_out.unprocessed
+    }
+
+    /// Returns a call that makes the calling thread the handler's. A shutdown must not wait for its own caller.
+    #[cfg(feature = "async")]
+    pub(crate) fn follower(&self) -> impl Fn() + Send + Sync + use<> {
+        let queue = std::sync::Arc::clone(&self.reader.queue);
+        move || queue.in_flight().set_handling(true)
     }
 
     /// Consumes the batch, and returns its size.
@@ -35,6 +43,7 @@ impl<'a> LentBatch<'a> {
         reader.mark_consumed();
         // A rebalance must wait for the manual commit that follows, or the next owner would repeat the batch.
         if reader.handover == Handover::Next && !reader.parts.commits_automatically {
+            reader.queue.in_flight().set_handling(false);
             self.gate.keep_open();
         }
         count

@@ -189,8 +189,8 @@ impl MessageStream {
     /// After a seek past a failed batch, [`ranges_read`](crate::ConsumerConnector::ranges_read) lists that batch.
     ///
     /// No value of `consumed.on` weakens this guarantee, and [`Message::ack`] is not needed. So `handler` must finish all
-    /// its work before it returns. A rebalance or a shutdown waits up to `drain.timeout.ms` for it, and after that the
-    /// next owner repeats the batch.
+    /// its work before it returns. A rebalance waits up to `drain.timeout.ms` for it, and a shutdown 20 seconds unless
+    /// that key is set. After that, the next owner repeats the batch.
     ///
     /// # Errors
     /// The error of `handler`, or one of [`next_batch`](Self::next_batch).

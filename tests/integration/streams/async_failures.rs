@@ -1,11 +1,14 @@
 //! Async programs whose own code fails: none hangs, and none looks healthy.
 
 use std::process::{self, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{env, thread};
 
+use futures_lite::future::{block_on, poll_once, yield_now};
 use kafka_zk_consumer::{
-    AsyncMessageStream, ConsumedOn, ConsumerConfigBuilder, Event, IncompleteReason, prometheus_text,
+    AsyncMessageStream, BatchLimits, ConsumedOn, ConsumerConfigBuilder, Event, IncompleteReason,
+    Message, StreamError, prometheus_text,
 };
 
 use crate::members::*;
@@ -74,6 +77,51 @@ async fn failing_main(zookeeper: &str) -> Result<(), Box<dyn std::error::Error>>
     });
     value(&receive(&mut stream).await).parse::<u32>()?;
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shutdown_waits_for_a_handler_in_a_task() {
+    let cluster = cluster_with_orders(1, 3);
+    // The usual wait is over at once.
+    let config = steady_config(&cluster, GROUP).rebalance_backoff(Duration::from_millis(1));
+    let mut stream = join(config).await;
+    let connector = stream.connector().clone();
+    let task = tokio::spawn(async move {
+        let limits = BatchLimits {
+            messages: Some(3),
+            fill: true,
+            ..LIMIT.into()
+        };
+        let mut shutdown = None;
+        let handler = async |_: &[Message]| {
+            shutdown = Some(thread::spawn(move || connector.shutdown()));
+            tokio::time::sleep(Duration::from_millis(300)).await;
+            Ok::<_, StreamError>(())
+        };
+        stream.process_batch(limits, handler).await.unwrap();
+        shutdown.unwrap()
+    });
+    task.await.unwrap().join().unwrap();
+    assert_eq!(stored(&cluster, 0), Some(3));
+}
+
+#[test]
+fn a_handler_that_has_changed_its_thread_can_shut_down() {
+    let cluster = cluster_with_orders(1, 1);
+    let mut stream = block_on(join(settings(&cluster)));
+    let (connector, has_begun) = (stream.connector().clone(), AtomicBool::new(false));
+    let mut call = Box::pin(stream.process_batch(LIMIT, async |_: &[Message]| {
+        has_begun.store(true, Ordering::SeqCst);
+        yield_now().await;
+        connector.shutdown();
+        Ok::<_, StreamError>(())
+    }));
+    wait_until(LIMIT, "the handler", || {
+        assert!(block_on(poll_once(&mut call)).is_none());
+        has_begun.load(Ordering::SeqCst)
+    });
+    thread::scope(|scope| _ = scope.spawn(|| block_on(call).unwrap()));
+    assert!(!events_so_far(&connector).any(|it| it == Event::DrainTimedOut));
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@
 //! - `listeners`: rebalance listeners during a slow shutdown
 //! - `other_members`: members that delay or disturb their group
 //! - `refusals`: seeks and commits that fail
+//! - `slow_handlers`: a shutdown while `process_batch` runs
 //! - `zookeeper_groups`: members that wait for ZooKeeper or for an owner
 
 mod in_flight;
@@ -18,4 +19,5 @@ mod leases;
 mod listeners;
 mod other_members;
 mod refusals;
+mod slow_handlers;
 mod zookeeper_groups;

@@ -1,0 +1,125 @@
+//! A shutdown while a handler of `process_batch` runs.
+
+use crate::tests::logged_warnings::warnings_of;
+use crate::tests::simulated::harness::*;
+use crate::tests::simulated::members::stored;
+use crate::tests::simulation::{JoinHandle, spawn};
+use crate::{BatchLimits, Error};
+
+#[test]
+fn a_shutdown_keeps_a_batch_that_ends_within_20_seconds() {
+    for (commits, key, work, waited, offset) in [
+        (true, None, 5, 4, 2),
+        (false, None, 5, 4, 2),
+        (true, None, 30, 20, 1),
+        (true, Some(2), 5, 2, 1),
+    ] {
+        simulate(move || {
+            let cluster = old_cluster();
+            let mut config = config(&cluster).auto_commit_enable(commits);
+            if let Some(key) = key {
+                config = config.drain_timeout(seconds(key));
+            }
+            let (connector, reader) = in_second_batch(config, seconds(work));
+            let ((), took) = timed(|| connector.shutdown());
+            assert!(took.abs_diff(seconds(waited)) < millis(300), "{took:?}");
+            assert_eq!(stored(&cluster, 0), Some(offset));
+            let is_late = warnings(&connector).contains(&Event::DrainTimedOut);
+            assert_eq!(is_late, offset == 1);
+            reader.join().unwrap();
+        });
+    }
+}
+
+#[test]
+fn finished_batches_are_committed_before_the_long_wait() {
+    simulate(|| {
+        let cluster = old_cluster();
+        let (connector, reader) = in_second_batch(config(&cluster), seconds(30));
+        let shutdown = spawn(move || connector.shutdown());
+        sleep(millis(1900));
+        assert_eq!(stored(&cluster, 0), Some(0));
+        sleep(millis(300));
+        assert_eq!(stored(&cluster, 0), Some(1));
+        shutdown.join().unwrap();
+        reader.join().unwrap();
+    });
+}
+
+#[test]
+fn a_shutdown_does_not_wait_for_its_own_handler() {
+    simulate(|| {
+        let cluster = old_cluster();
+        let (connector, mut stream) = join(config(&cluster));
+        let handled = stream.process_batch(seconds(1), |_| {
+            assert!(timed(|| connector.shutdown()).1 < millis(300));
+            Ok::<_, Error>(())
+        });
+        assert_eq!(handled.unwrap(), Some(2));
+    });
+}
+
+#[test]
+fn only_a_loop_without_a_handler_is_advised_to_commit() {
+    for (key, has_handler, is_advised) in [
+        (None, false, true),
+        (None, true, false),
+        (Some(crate::ConsumedOn::Next), false, false),
+    ] {
+        let warnings = warnings_of(|| {
+            simulate(move || {
+                let cluster = old_cluster();
+                let config = key
+                    .into_iter()
+                    .fold(config(&cluster), |it, key| it.consumed_on(key));
+                let (connector, mut stream) = join(config);
+                let rebalance = || {
+                    cluster.add_partitions(TOPIC, 2).unwrap();
+                    sleep(seconds(3));
+                    Ok::<_, Error>(())
+                };
+                if has_handler {
+                    stream.process_batch(seconds(1), |_| rebalance()).unwrap();
+                } else {
+                    take(&mut stream, 1);
+                    rebalance().unwrap();
+                }
+                connector.shutdown();
+            });
+        });
+        assert!(warnings.contains("4 ms for each of 500"), "{warnings}");
+        assert_eq!(warnings.contains("MessageStream::commit"), is_advised);
+    }
+}
+
+fn old_cluster() -> SimulatedCluster {
+    start(modern().version(BrokerVersion::V2_3), 1)
+}
+
+/// Returns a second after the start of a second batch, whose handler needs `work`. Each batch has one message.
+fn in_second_batch(
+    config: ConsumerConfigBuilder,
+    work: Duration,
+) -> (ConsumerConnector, JoinHandle<()>) {
+    let commits = config.clone().build().unwrap().auto_commit_enable();
+    let (connector, mut stream) = join(config);
+    sleep(seconds(1));
+    let reader = spawn(move || {
+        for time in [Duration::ZERO, work] {
+            let limits = BatchLimits {
+                messages: Some(1),
+                ..seconds(1).into()
+            };
+            let handler = |_: &[_]| {
+                sleep(time);
+                Ok::<_, Error>(())
+            };
+            assert_eq!(stream.process_batch(limits, handler).unwrap(), Some(1));
+            if !commits {
+                stream.commit().unwrap();
+            }
+        }
+    });
+    sleep(seconds(1));
+    (connector, reader)
+}
