@@ -272,7 +272,8 @@ events! {
 
     /// The request for partition leaders failed. It is retried after `refresh.leader.backoff.ms`.
     ///
-    /// Reported once for each reason.
+    /// Reported once for each reason. Known leaders are requested again after each `metadata.max.age.ms`, which is
+    /// reported only if it has failed at least twice in a row, and for 10 s.
     LeaderLookupFailed {
         /// Cause of the failure.
         reason: String,

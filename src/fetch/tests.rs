@@ -34,6 +34,7 @@ use crate::support::wait_until;
 use crate::tests::simulation::simulate;
 use crate::thread::{StopSignal, Stopper};
 
+mod confirmations;
 mod ends;
 mod hand_overs;
 mod harness;

@@ -90,6 +90,7 @@ const OF_PARTITION: [Metric<PartitionStats, Option<i64>>; 10] = [
 /// | alert | expression |
 /// |---|---|
 /// | a member does not consume | `max_over_time(kzc_consuming[5m]) == 0` |
+/// | lookups of leaders keep failing, as after a move to KRaft | `min_over_time(increase(kzc_leader_lookup_failures_total[10m])[20m:1m]) > 0` |
 /// | commits fail | `increase(kzc_commit_failures_total[10m]) > 0` |
 /// | lag does not fall | `min_over_time(kzc_lag[15m]) > 0 and deriv(kzc_lag[15m]) >= 0` |
 /// | a partition waits for the application | `kzc_stopped == 1` |

@@ -32,6 +32,9 @@ const PAUSE_PER_PARTITION: Duration = Duration::from_millis(5);
 /// More partitions do not lengthen that pause.
 const MOST_COUNTED_PARTITIONS: u32 = 1000;
 
+/// How long confirmations must have failed before a report. A broker whose session has expired registers again sooner.
+const UNCONFIRMED_TIME: Duration = Duration::from_secs(10);
+
 /// The fetcher of a partition: broker id, and number among the broker's fetchers.
 type FetcherKey = (i32, usize);
 
@@ -48,6 +51,8 @@ pub(crate) struct LeaderFinder {
     silent_brokers: SilentBrokers,
     /// When the leaders were last confirmed.
     confirmed: Instant,
+    /// The first failed confirmation after the last successful one.
+    unconfirmed: Option<Instant>,
     next_reminders: Instant,
     reported: ReportedReasons,
 }
@@ -181,6 +186,7 @@ impl LeaderFinder {
             places: HashMap::new(),
             silent_brokers: SilentBrokers::new(),
             confirmed: sync::now(),
+            unconfirmed: None,
             next_reminders: sync::now(),
             reported: ReportedReasons::default(),
         }
@@ -255,8 +261,18 @@ impl LeaderFinder {
                     place.is_some_and(|(broker, _)| has_moved(it, *broker, &view))
                 });
                 self.context.leaderless.add(infos);
+                if self.unconfirmed.take().is_some() {
+                    self.report(Ok(()), stop);
+                }
             }
-            Err(error) => log::debug!("leaders not confirmed: {}", error.chain()),
+            Err(error) => {
+                log::debug!("leaders not confirmed: {}", error.chain());
+                // After a move to KRaft, the fetches still succeed, so only this failure reveals it.
+                let first = *self.unconfirmed.get_or_insert(self.confirmed);
+                if self.confirmed - first >= UNCONFIRMED_TIME {
+                    self.report(Err(error), stop);
+                }
+            }
         }
     }
 
