@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::admin::group_list::GroupList;
-use crate::cluster::{LogOrigin, TopicPartition};
+use crate::cluster::{LogOrigin, TopicId, TopicPartition};
 use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::coordination::check_topic;
 use crate::error::Error;
@@ -103,11 +103,19 @@ impl Brokers {
 
     /// Whether the note of a `stored` offset names another topic id than the last topology.
     pub(super) fn is_outdated(&self, stored: &FetchedOffset) -> bool {
-        let (text, cluster) = (stored.metadata.as_deref(), self.directory.identity().id());
+        let (text, cluster) = (stored.metadata.as_deref(), self.cluster_id());
         let origin = LogOrigin::of_commit(None, text.unwrap_or_default(), cluster.as_deref());
-        let view = self.metadata.view();
-        let topic = view.topic(stored.topic_partition.topic());
-        TopicStamp::differ(origin.topic_id, topic.and_then(|it| it.id))
+        let id = self.topic_id(stored.topic_partition.topic());
+        TopicStamp::differ(origin.topic_id, id)
+    }
+
+    pub(super) fn cluster_id(&self) -> Option<String> {
+        self.directory.identity().id()
+    }
+
+    /// Returns the id of `topic` in the last topology.
+    pub(super) fn topic_id(&self, topic: &str) -> Option<TopicId> {
+        self.metadata.view().topic(topic)?.id
     }
 
     pub(super) fn topology(&self) -> Result<Topology, Error> {

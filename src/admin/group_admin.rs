@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::admin::broker_groups::BrokerGroups;
 use crate::admin::brokers::{Brokers, PartitionLog, Topology};
+use crate::admin::former_offsets::FormerOffsets;
 use crate::admin::group_description::GroupDescription;
 use crate::admin::group_list::GroupList;
 use crate::admin::group_logs::add_logs;
@@ -20,7 +21,6 @@ use crate::coordination::{check_topic, unknown_topic};
 use crate::error::Error;
 use crate::net::BootstrapDirectory;
 use crate::offsets::ZooKeeperDirectory;
-use crate::zk::{ZkClient, ZkConfig};
 
 /// How long the plans of several groups use the same metadata. Leaders can move during a long import.
 const TOPOLOGY_AGE: Duration = Duration::from_secs(5);
@@ -262,29 +262,33 @@ impl GroupAdmin {
         known: &mut Option<(Topology, Instant)>,
     ) -> Result<ResetPlan, Error> {
         self.check_version()?;
-        let is_copy = matches!(target, ResetTarget::Stored(_));
-        if is_copy && self.zookeeper.is_none() {
-            return Err(invalid("a group without ZooKeeper has only one storage"));
-        }
+        let source = self.source_of_copy(group, target)?;
         let (topology, _) = &*match known.take().filter(|(_, at)| at.elapsed() < TOPOLOGY_AGE) {
             Some(young) => known.insert(young),
             None => known.insert((self.brokers.confirmed_topology()?, Instant::now())),
         };
         let mut selected =
             select(topics, target, topology).map_err(|it| self.brokers.or_denied(it))?;
-        let group = self.read_for_reset(group, &selected, target, topology)?;
+        let may_create = source.is_some() || matches!(target, ResetTarget::Offsets(_));
+        let mut group = self.read_for_reset(group, &selected, may_create, topology)?;
+        let former = match &source {
+            Some(it) => FormerOffsets::read(it, &mut group, topics, &self.brokers, topology)?,
+            None => FormerOffsets::default(),
+        };
         if topics.is_empty() && !matches!(target, ResetTarget::Offsets(_)) {
             self.brokers
                 .check_visible(&topology.absent(group.topics()))?;
             selected.extend(select_all(&group, target, topology));
         }
+        selected.retain(|it| former.recreated.iter().all(|topic| topic != it.topic()));
         let mut stored = group.partitions.values();
         let is_in_kafka = self.zookeeper.is_none() || stored.any(|it| it.kafka_offset.is_some());
         // Members with dual commit would ignore a rewind in only one storage.
-        let writes_to_kafka = is_copy
+        let writes_to_kafka = matches!(target, ResetTarget::Stored(_))
             || is_in_kafka
             || self.brokers.config.offsets_storage() == OffsetsStorage::Kafka;
         let mut plan = ResetPlan::new(&group, writes_to_kafka, force);
+        plan.recreated_topics = former.recreated;
         match self.zookeeper {
             Some(_) => plan.check_stopped(&group, selected.iter())?,
             None => group.check_stopped(None)?,
@@ -296,20 +300,43 @@ impl GroupAdmin {
         let whole = Vec::from_iter(names.iter().flat_map(|it| topology.partitions(it)));
         plan.counts = partition_counts(whole.iter());
         let mut topology = topology.only(&selected);
-        let at_time = match *target {
+        let found = match *target {
             ResetTarget::Time(time) => self.find_time(time, &topology, &mut plan.notes)?,
-            _ => BTreeMap::new(),
+            _ => former.offsets,
         };
         self.brokers
             .set_ends(&mut topology)
             .pop()
             .map_or(Ok(()), |(_, error)| Err(error))?;
-        plan.add_changes(&group, &topology, target, &at_time)?;
+        plan.add_changes(&group, &topology, target, &found)?;
         // For another group, the search for its coordinator could create the offsets topic in a dry run.
         if is_in_kafka {
             plan.note_pending_offsets(&self.brokers);
         }
         Ok(plan)
+    }
+
+    /// Connects to ZooKeeper if `target` copies its offsets to a group of the brokers.
+    fn source_of_copy(
+        &self,
+        group: &str,
+        target: &ResetTarget,
+    ) -> Result<Option<ZooKeeperGroups>, Error> {
+        let (ResetTarget::Stored(storage), None) = (target, &self.zookeeper) else {
+            return Ok(None);
+        };
+        let config = &self.brokers.config;
+        if *storage == OffsetsStorage::Kafka || config.zookeeper_connect().is_none() {
+            return Err(invalid(
+                "a group without ZooKeeper has only one storage; \
+                 to copy its former offsets, pass --from-storage zookeeper, and set zookeeper.connect",
+            ));
+        }
+        let source = ZooKeeperGroups::connect(config)?;
+        if !source.exists(group)? {
+            return Err(unknown_among(group, source.names()));
+        }
+        Ok(Some(source))
     }
 
     /// Returns the offsets at `time`, and adds the doubts about them to `notes`.
@@ -369,10 +396,9 @@ impl GroupAdmin {
         &self,
         name: &str,
         selected: &BTreeSet<TopicPartition>,
-        target: &ResetTarget,
+        may_create: bool,
         topology: &Topology,
     ) -> Result<GroupDescription, Error> {
-        let may_create = matches!(target, ResetTarget::Offsets(_));
         let group = match &self.zookeeper {
             Some(zookeeper) if !may_create && !zookeeper.exists(name)? => None,
             Some(zookeeper) => {
@@ -406,11 +432,7 @@ impl GroupAdmin {
         if self.zookeeper.is_some() || config.zookeeper_connect().is_none() || !fits_znode {
             return Ok(());
         }
-        let (zk, _events) = ZkClient::connect(ZkConfig::of(config))?;
-        let groups = ZooKeeperGroups {
-            zk,
-            exclude_internal: config.exclude_internal_topics(),
-        };
+        let groups = ZooKeeperGroups::connect(config)?;
         groups.members(group)?.check_stopped(None)
     }
 
@@ -420,12 +442,8 @@ impl GroupAdmin {
             None => BrokerGroups(&self.brokers)
                 .list(topology)
                 .map(|it| it.groups.keys().cloned().collect()),
-        }
-        .unwrap_or_default();
-        Error::UnknownGroup {
-            group: group.to_owned(),
-            nearest: nearest(group, names.iter().map(String::as_str)).map(str::to_owned),
-        }
+        };
+        unknown_among(group, names)
     }
 
     fn read(&self, name: &str, topology: &Topology) -> Result<Option<GroupDescription>, Error> {
@@ -442,5 +460,12 @@ impl GroupAdmin {
 impl fmt::Debug for GroupAdmin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("GroupAdmin").finish_non_exhaustive()
+    }
+}
+
+fn unknown_among(group: &str, names: Result<Vec<String>, Error>) -> Error {
+    Error::UnknownGroup {
+        group: group.to_owned(),
+        nearest: nearest(group, names.iter().flatten().map(String::as_str)).map(str::to_owned),
     }
 }

@@ -34,11 +34,13 @@
 // - `group_type`: the protocol of a group
 // - `group_monitor`: status and rates, from a series of descriptions
 // - `reset_plan`: finds, checks and writes new offsets
+// - `former_offsets`: the offsets that a group of the brokers has left in ZooKeeper
 // - `topic_selection`: a topic or some of its partitions
 
 mod broker_groups;
 mod brokers;
 mod cluster_leaders;
+mod former_offsets;
 mod group_admin;
 mod group_description;
 mod group_list;

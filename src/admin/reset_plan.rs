@@ -28,6 +28,10 @@ pub enum ResetTarget {
     /// The current offset plus this number.
     Shift(i64),
     /// The offset in this storage, which the reset copies to the other.
+    ///
+    /// A group of the brokers can only copy from ZooKeeper, and needs `zookeeper.connect` for it. That works after a
+    /// move to KRaft too. Added partitions start at their first message, and
+    /// [recreated topics](ResetPlan::recreated_topics) are omitted.
     Stored(OffsetsStorage),
     /// An offset for each partition. Only this target can create a group.
     Offsets(BTreeMap<TopicPartition, i64>),
@@ -44,6 +48,8 @@ pub struct ResetPlan {
     pub changes: BTreeMap<TopicPartition, OffsetChange>,
     /// One line for each offset that is moved, inexact, skipped or in a transaction, and for unknown members.
     pub notes: Vec<String>,
+    /// The topics that a copy from ZooKeeper to a group of the brokers omits, because they were created again.
+    pub recreated_topics: Vec<String>,
     writes_to_kafka: bool,
     is_forced: bool,
     /// The number of partitions of each topic. The commit stores it, so that a member recognises later ones.
@@ -66,6 +72,7 @@ impl ResetPlan {
             group: group.name.clone(),
             changes: BTreeMap::new(),
             notes: Vec::new(),
+            recreated_topics: Vec::new(),
             writes_to_kafka,
             is_forced,
             counts: BTreeMap::new(),
@@ -153,7 +160,7 @@ impl ResetPlan {
             .collect();
         let mut failed = Vec::new();
         // Write to Kafka first, so that a rejection by the coordinator changes nothing.
-        if self.writes_to_kafka {
+        if self.writes_to_kafka && !committed.is_empty() {
             let result = brokers.with_coordinator(&self.group, "READ", |channel, end| {
                 let (origins, mut failed) = (self.origins(channel, end)?, Vec::new());
                 let committed = succeeded(
@@ -191,12 +198,13 @@ impl ResetPlan {
             .try_for_each(|topic| group.check_stopped(Some(topic)))
     }
 
+    /// `found` has the offsets at the time of the target, or the former offsets in ZooKeeper.
     pub(super) fn add_changes(
         &mut self,
         group: &GroupDescription,
         topology: &Topology,
         target: &ResetTarget,
-        at_time: &BTreeMap<TopicPartition, i64>,
+        found: &BTreeMap<TopicPartition, i64>,
     ) -> Result<(), Error> {
         for (name, log) in &topology.logs {
             let (start, end) = log.start.zip(log.end).ok_or_else(|| Error::NoLeader {
@@ -208,12 +216,13 @@ impl ResetPlan {
                 ResetTarget::Earliest => Some(start),
                 ResetTarget::Latest => Some(end),
                 ResetTarget::Current => current.or(Some(end)),
-                ResetTarget::Time(_) => at_time.get(name).copied(),
+                ResetTarget::Time(_) => found.get(name).copied(),
                 ResetTarget::Offset(offset) => Some(*offset),
                 ResetTarget::Shift(by) => current.map(|it| it.saturating_add(*by)),
-                ResetTarget::Stored(OffsetsStorage::ZooKeeper) => {
-                    stored.and_then(|it| it.zookeeper_offset)
-                }
+                ResetTarget::Stored(OffsetsStorage::ZooKeeper) => found
+                    .get(name)
+                    .copied()
+                    .or_else(|| stored?.zookeeper_offset),
                 ResetTarget::Stored(OffsetsStorage::Kafka) => stored.and_then(|it| it.kafka_offset),
                 ResetTarget::Offsets(offsets) => offsets.get(name).copied(),
             };
@@ -246,7 +255,7 @@ impl ResetPlan {
             self.changes
                 .insert(name.clone(), OffsetChange { current, new });
         }
-        if self.changes.is_empty() {
+        if self.changes.is_empty() && self.recreated_topics.is_empty() {
             return Err(invalid("no selected partition has an offset to start from"));
         }
         Ok(())

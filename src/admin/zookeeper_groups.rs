@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 use crate::admin::brokers::Brokers;
 use crate::admin::group_description::{GroupDescription, GroupMember};
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
+use crate::config::ConsumerConfig;
 use crate::coordination::{
     ForeignClient, GroupRegistry, TopicCount, TopicRegistry, check_topic, parse_offset,
 };
 use crate::error::{Error, ErrorCode};
 use crate::quoting::encode_name;
 use crate::topics::{Sighting, Sightings, partitions_of};
-use crate::zk::{ZkClient, Znode};
+use crate::zk::{ZkClient, ZkConfig, Znode};
 
 const ROOT: &str = "/consumers";
 
@@ -30,6 +31,13 @@ pub(super) struct ZooKeeperGroups {
 type PartitionNodes = (Vec<String>, Vec<(TopicPartition, Znode)>);
 
 impl ZooKeeperGroups {
+    pub(super) fn connect(config: &ConsumerConfig) -> Result<Self, Error> {
+        Ok(Self {
+            zk: ZkClient::connect(ZkConfig::of(config))?.0,
+            exclude_internal: config.exclude_internal_topics(),
+        })
+    }
+
     pub(super) fn names(&self) -> Result<Vec<String>, Error> {
         Ok(self.zk.children(ROOT)?.unwrap_or_default())
     }

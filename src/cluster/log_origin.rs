@@ -20,6 +20,16 @@ impl TopicId {
         Self::new(u128::from_str_radix(text, 16).ok()?).filter(|_| text.len() == 32)
     }
 
+    /// Reads the 22 digits of URL-safe Base64 that Kafka writes.
+    pub(crate) fn parse_base64(text: &str) -> Option<Self> {
+        const DIGITS: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+        let digits = text.chars().map(|it| Some(DIGITS.find(it)? as u128));
+        let [first @ .., last] =
+            <[u128; 22]>::try_from(digits.collect::<Option<Vec<_>>>()?).ok()?;
+        let number = first.iter().fold(0, |number, digit| number << 6 | digit);
+        Self::new(number << 2 | last >> 4)
+    }
+
     pub(crate) fn number(self) -> u128 {
         u128::from_be_bytes(self.0)
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{TopicId, TopicPartition};
 use crate::config::nearest;
 use crate::coordination::redo::reread;
 use crate::coordination::topic_count::check_topic;
@@ -101,6 +101,12 @@ impl TopicRegistry {
     /// Returns the existing topics among `topics`, in one round trip.
     pub(crate) fn existing(&self, topics: &[String]) -> Result<BTreeSet<String>, Error> {
         self.children_among(Self::PATH, topics)
+    }
+
+    /// Returns whether the node of `topic` is missing, or has another id. Nodes have one from Kafka 2.8 on.
+    pub(crate) fn has_other(&self, topic: &str, id: Option<TopicId>) -> Result<bool, Error> {
+        let node = self.zk.get(&Self::path_of(topic))?;
+        Ok(node.is_none_or(|it| TopicStamp::differ(parse_id(&it.data), id)))
     }
 
     /// Returns the leader of each partition with a usable `state` node, in one round trip.
@@ -214,6 +220,11 @@ pub(super) fn parse(node: &[u8]) -> Result<Vec<i32>, String> {
     Ok(partitions)
 }
 
+fn parse_id(node: &[u8]) -> Option<TopicId> {
+    let json: Value = serde_json::from_slice(node).ok()?;
+    TopicId::parse_base64(json.get("topic_id")?.as_str()?)
+}
+
 /// Reads `leader` from the `state` node of a partition.
 pub(super) fn parse_leader(node: &[u8]) -> Option<i32> {
     let json: Value = serde_json::from_slice(node).ok()?;
@@ -234,6 +245,20 @@ mod tests {
             assert_eq!(parse(json.as_bytes()).unwrap(), [0, 2, 10], "{json}");
         }
         assert_eq!(parse(br#"{"partitions":{}}"#).unwrap(), Vec::<i32>::new());
+    }
+
+    #[test]
+    fn an_id_has_22_digits_of_url_safe_base64() {
+        for (text, number) in [
+            ("AAAAAAAAAAAAAAAAAAAAAQ", Some(1)),
+            ("-____________________w", Some(u128::MAX - (1 << 122))),
+            ("AAAAAAAAAAAAAAAAAAAAAA", None),
+            ("AAAAAAAAAAAAAAAAAAAAA/", None),
+            ("AQ", None),
+        ] {
+            let id = parse_id(format!(r#"{{"topic_id":"{text}"}}"#).as_bytes());
+            assert_eq!(id.map(TopicId::number), number, "{text}");
+        }
     }
 
     #[test]

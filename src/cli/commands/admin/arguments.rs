@@ -53,6 +53,11 @@ or with offsets.storage=kafka. After `delete`, the offsets in Kafka remain
 until offsets.retention.minutes have passed. Deleting a group in ZooKeeper,
 also a temporary one, needs ZooKeeper 3.4; Kafka 0.8.0 and 0.8.1 come with 3.3.
 
+With --bootstrap-server, --from-storage zookeeper needs zookeeper.connect and
+named groups, and works after a move to KRaft too. It starts added partitions
+at their first message. It omits a topic that was created again, and then exits
+with status 1.
+
 A JVM member stores -1 for an unknown position, so --from-file skips an
 exported line with that offset, and warns. A file of one group applies to each
 group on the command line, and a file of several gives each its own lines.
@@ -219,13 +224,7 @@ pub(crate) struct ResetArguments {
     #[arg(long, groups = ["target", "scope"], value_name = "FILE", help_heading = headings::POSITION)]
     pub(super) from_file: Option<PathBuf>,
     /// Copy the offsets in zookeeper or kafka to the other storage
-    #[arg(
-        long,
-        group = "target",
-        value_name = "STORAGE",
-        conflicts_with = "bootstrap_server",
-        help_heading = headings::POSITION
-    )]
+    #[arg(long, group = "target", value_name = "STORAGE", help_heading = headings::POSITION)]
     pub(super) from_storage: Option<OffsetsStorage>,
     /// Write even while members run in ZooKeeper
     #[arg(long)]

@@ -2,8 +2,8 @@
 
 use kafka_zk_consumer::admin::{GroupAdmin, ResetPlan, ResetTarget};
 use kafka_zk_consumer::json_object::JsonObject;
-use kafka_zk_consumer::quoting::encode_name;
-use kafka_zk_consumer::{Error, ErrorCode, TopicPartition};
+use kafka_zk_consumer::quoting::{encode_name, shell_option};
+use kafka_zk_consumer::{Error, ErrorCode, GroupCoordination, TopicPartition};
 
 use crate::cli::commands::admin::arguments::ResetArguments;
 use crate::cli::commands::admin::changes::{print_changes, print_notes, result};
@@ -15,6 +15,17 @@ use crate::cli::standard_output::write;
 pub(super) fn reset_offsets(arguments: &ResetArguments) -> Result<(), ExitError> {
     let mut skipped = SkippedGroups::default();
     let (admin, mut plans) = plan(arguments, &mut skipped)?;
+    for plan in &plans {
+        for topic in &plan.recreated_topics {
+            let text = format!(
+                "the offsets of {topic} are not copied, because the topic was created again; \
+                 to read the new topic, reset the group with {} --to-earliest",
+                shell_option("--topic", topic)
+            );
+            skipped.add_part(&plan.group, &text);
+        }
+    }
+    plans.retain(|it| !it.changes.is_empty());
     let is_partial = !skipped.is_empty();
     // A pipe would import a part of the named groups with success.
     let exports = arguments.export && (!is_partial || arguments.groups.all_groups);
@@ -89,6 +100,13 @@ fn plan(
         Some(_) => arguments.groups.resolve()?,
         None => arguments.groups.require(skipped)?,
     };
+    let is_of_brokers = config.group_coordination() == GroupCoordination::Kafka;
+    // The brokers list the groups that have moved already, and the copy would rewind them.
+    if is_of_brokers && arguments.groups.all_groups && arguments.from_storage.is_some() {
+        return Err(ExitError::Usage(String::from(
+            "--from-storage cannot be used with --all-groups of the brokers; name each group",
+        )));
+    }
     let file = arguments.from_file.as_deref().map(OffsetsFile::read);
     let file = file.transpose()?;
     let targets = match &file {

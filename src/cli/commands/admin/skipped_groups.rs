@@ -86,6 +86,12 @@ impl SkippedGroups {
         }
     }
 
+    /// Adds the failure of a part of a group.
+    pub(super) fn add_part(&mut self, group: &str, text: &str) {
+        let text = format!("group {}: {text}", encode_name(group));
+        self.failures.push(ExitError::Runtime(text));
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.failures.is_empty() && self.denied.is_empty()
     }

@@ -1,0 +1,146 @@
+//! Copying the offsets in ZooKeeper to a group of the brokers.
+
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, EmbeddedZooKeeper};
+use serde_json::json;
+
+use crate::members::*;
+use crate::support::*;
+
+const COPY: &str = "reset-offsets g --from-storage zookeeper";
+
+#[test]
+fn copy_needs_no_broker_in_zookeeper() {
+    let moved = Moved::start();
+    moved.store("orders", Some(moved.id_of("orders")), &[4, 5]);
+    moved.store("bills", None, &[6]);
+    moved.store("deleted", Some(7), &[1]);
+    let before = znodes(&moved.shell, "/");
+    let plan = moved.kzc.groups(&format!("{COPY} --topic orders:1"));
+    assert_eq!(columns(&plan, &[1, 2, 3, 4]), ["orders 1 5 -"]);
+    assert_eq!(moved.kzc.groups("list --names"), "");
+    moved.kzc.groups(&format!("{COPY} --all-topics --execute"));
+    assert_eq!(moved.offsets(), ["bills 0 6", "orders 0 4", "orders 1 5"]);
+    assert_eq!(znodes(&moved.shell, "/"), before);
+}
+
+#[test]
+fn copy_starts_only_added_partitions_at_the_beginning() {
+    let moved = Moved::start();
+    moved.store("orders", None, &[4, -1]);
+    moved.cluster.add_partitions("orders", 3).unwrap();
+    moved.cluster.produce("orders", 2, ["added"]).unwrap();
+    let words = format!("{COPY} --all-topics --execute");
+    moved.kzc.reports(&words, 0, "orders/1: skipped");
+    assert_eq!(moved.offsets(), ["orders 0 4", "orders 2 0"]);
+}
+
+#[test]
+fn copy_omits_a_recreated_topic_and_fails() {
+    let moved = Moved::start();
+    moved.store("orders", Some(moved.id_of("orders") ^ 1), &[4, 5]);
+    moved.store("bills", Some(moved.id_of("bills")), &[6]);
+    let fails = |words| {
+        let cause = "group g: the offsets of orders are not copied";
+        moved.kzc.reports(&format!("{COPY} {words}"), 1, cause)
+    };
+    assert_eq!(fails("--topic orders --execute"), "");
+    assert_eq!(fails("--all-topics --export"), "");
+    assert_eq!(columns(&fails("--all-topics"), &[1]), ["bills"]);
+    moved.kzc.groups(&format!("{COPY} --topic bills"));
+    assert_eq!(moved.kzc.groups("list --names"), "");
+    fails("--all-topics --execute");
+    assert_eq!(moved.offsets(), ["bills 0 6"]);
+
+    // The topic was deleted before the move, and created again after it.
+    moved.store("gone", None, &[]);
+    let offset = "/consumers/g/offsets/gone/0";
+    moved.shell.put(offset, "1").unwrap();
+    moved.shell.delete("/brokers/topics/gone").unwrap();
+    moved.cluster.create_topic("gone", 1, 1).unwrap();
+    let words = format!("{COPY} --topic gone");
+    moved.kzc.reports(&words, 1, "gone are not copied");
+}
+
+#[test]
+fn doubtful_copies_are_refused() {
+    let moved = Moved::start();
+    moved.store("orders", None, &[4, 5]);
+    moved.kzc.import("g", "orders,0,8");
+    let refuses = |kzc: &Operator, words, status, part| {
+        let words = format!("reset-offsets {words} --all-topics --execute");
+        kzc.reports(&words, status, part);
+    };
+    let (kzc, copy) = (&moved.kzc, "g --from-storage zookeeper");
+    let without = Operator::of_brokers(&moved.cluster.servers());
+    refuses(&without, copy, 2, "set zookeeper.connect");
+    refuses(kzc, "g --from-storage kafka", 2, "only one storage");
+    refuses(kzc, "--all-groups --from-storage zookeeper", 2, "name each");
+    refuses(kzc, "new --from-storage zookeeper", 1, "new does not exist");
+    let member = "/consumers/g/ids/g_web";
+    moved.shell.put("/consumers/g/ids", "").unwrap();
+    moved.shell.create_ephemeral(member, "{}").unwrap();
+    refuses(kzc, copy, 1, "g_web");
+    moved.shell.delete(member).unwrap();
+    moved.shell.put("/cluster/id", r#"{"id":"old"}"#).unwrap();
+    refuses(kzc, copy, 2, "offsets of cluster old");
+    assert_eq!(moved.offsets(), ["orders 0 8"]);
+}
+
+/// Brokers, and a ZooKeeper that they do not use.
+struct Moved {
+    cluster: EmbeddedCluster,
+    kzc: Operator,
+    shell: ZooKeeperShell,
+    _zookeeper: EmbeddedZooKeeper,
+}
+
+impl Moved {
+    fn start() -> Self {
+        let cluster = quick_cluster().version(BrokerVersion::V4_4);
+        let cluster = cluster.topic("orders", 2, 1).topic("bills", 1, 1);
+        let cluster = cluster.start().unwrap();
+        for (topic, partition) in [("orders", 0), ("orders", 1), ("bills", 0)] {
+            cluster.produce(topic, partition, ["a"; 9]).unwrap();
+        }
+        let zookeeper = EmbeddedZooKeeper::start(Default::default()).unwrap();
+        let address = zookeeper.connect_string();
+        let mut kzc = Operator::of_brokers(&cluster.servers());
+        kzc.options += &format!(" --property zookeeper.connect={address}");
+        Self {
+            cluster,
+            kzc,
+            shell: ZooKeeperShell::connect(&address),
+            _zookeeper: zookeeper,
+        }
+    }
+
+    fn id_of(&self, topic: &str) -> u128 {
+        let connector = connect(broker_config(&self.cluster.servers(), "other"));
+        let described = connector.describe_topics(vec![topic.to_owned()]).unwrap();
+        described[topic].id.unwrap()
+    }
+
+    /// Writes the nodes of a topic, and then the offsets of the group `g`.
+    fn store(&self, topic: &str, id: Option<u128>, offsets: &[i64]) {
+        let (path, mut node) = (format!("/brokers/topics/{topic}"), json!({"version": 3}));
+        if let Some(id) = id {
+            node["topic_id"] = BASE64_URL_SAFE_NO_PAD.encode(id.to_be_bytes()).into();
+        }
+        for number in 0..offsets.len() {
+            node["partitions"][number.to_string()] = json!([0]);
+            let partition = format!("{path}/partitions/{number}");
+            self.shell.put(&partition, "").unwrap();
+        }
+        self.shell.put(&path, &node.to_string()).unwrap();
+        for (number, offset) in (0..).zip(offsets) {
+            let path = offset_path("g", topic, number);
+            self.shell.put(&path, &offset.to_string()).unwrap();
+        }
+    }
+
+    fn offsets(&self) -> Vec<String> {
+        columns(&self.kzc.groups("describe g"), &[1, 2, 3])
+    }
+}
