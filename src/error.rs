@@ -16,7 +16,7 @@ use crate::error::cure::{cure, partition_cure};
 use crate::quoting::{encode_name, shell_group, shell_word};
 
 pub use argument_fault::ArgumentFault;
-pub(crate) use cure::{GRANT_TOPIC, SAME_STRATEGY, coordinator_cure};
+pub(crate) use cure::{AFTER_KRAFT, GRANT_TOPIC, SAME_STRATEGY, coordinator_cure};
 pub use error_code::ErrorCode;
 pub use incomplete_reason::IncompleteReason;
 pub(crate) use incomplete_reason::Shortfall;
@@ -609,7 +609,7 @@ fn version_cure(
 /// Describes which brokers did not respond.
 fn without_response(brokers: &[String]) -> String {
     if brokers.is_empty() {
-        return String::from("no usable broker is registered in ZooKeeper");
+        return format!("no usable broker is registered in ZooKeeper; {AFTER_KRAFT}");
     }
     format!("no response from {}", Truncated(brokers))
 }
@@ -634,7 +634,8 @@ mod tests {
         );
         assert_eq!(
             error(&[]),
-            "no metadata for orders, bills: no usable broker is registered in ZooKeeper"
+            "no metadata for orders, bills: no usable broker is registered in ZooKeeper; \
+             if the brokers have moved to KRaft, see docs/migration.md#after-the-move-to-kraft"
         );
     }
 

@@ -9,6 +9,10 @@ pub(crate) const SAME_STRATEGY: &str =
 /// The cure for a topic that an ACL hides.
 pub(crate) const GRANT_TOPIC: &str = "grant READ on the topic to the user of this client";
 
+/// Ends each text that finds no broker in ZooKeeper.
+pub(crate) const AFTER_KRAFT: &str =
+    "if the brokers have moved to KRaft, see docs/migration.md#after-the-move-to-kraft";
+
 /// Returns the end of the text for a rejected request. Empty if there is no advice.
 pub(super) fn cure(api: &str, code: ErrorCode) -> String {
     match code {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use crate::cluster::{Broker, BrokerAddress, TopicPartition};
 use crate::config::OffsetsStorage;
-use crate::error::{GRANT_TOPIC, Truncated, did_you_mean};
+use crate::error::{AFTER_KRAFT, GRANT_TOPIC, Truncated, did_you_mean};
 use crate::events::no_offset_text::NoOffsetText;
 
 macro_rules! events {
@@ -190,8 +190,9 @@ events! {
         regex: String,
     } = Warn, "no topic passes the filter `{regex:.200}`";
 
-    /// No broker is registered in ZooKeeper. The rebalance waits for one.
-    NoBrokers = Warn, "no broker is registered in ZooKeeper; start one, or correct the chroot of zookeeper.connect";
+    /// No broker is registered in ZooKeeper, as after a move to KRaft. The rebalance waits for one.
+    NoBrokers = Warn, "no broker is registered in ZooKeeper; start one, or correct the chroot of zookeeper.connect; \
+                       {}", AFTER_KRAFT;
 
     /// A subscribed topic has no partitions. Once it is created, it is consumed.
     NoPartitions {

@@ -10,7 +10,7 @@ fn lasting_failure_to_confirm_leaders_is_reported_once() {
         for outage in 1..=2 {
             let reasons = unregister(&harness, Duration::from_secs(1000));
             assert_eq!(reasons.len(), 1, "{reasons:?}");
-            assert!(reasons[0].contains("no usable broker"), "{reasons:?}");
+            assert!(reasons[0].contains("moved to KRaft"), "{reasons:?}");
             let failures = harness.context.stats().leader_lookup_failures.get();
             assert!(failures >= 2 * outage, "{failures}");
             sleep(Duration::from_secs(310));

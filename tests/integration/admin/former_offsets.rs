@@ -26,6 +26,21 @@ fn copy_needs_no_broker_in_zookeeper() {
 }
 
 #[test]
+fn commands_without_a_broker_name_the_page_on_kraft() {
+    let moved = Moved::start();
+    moved.store("orders", None, &[4, 5]);
+    let kzc = Operator {
+        options: format!("--zookeeper {}", moved.zookeeper.connect_string()),
+    };
+    let (_, stderr) = kzc.run(&format!("groups {COPY} --all-topics"), "", 1);
+    let cure = "moved to KRaft, see docs/migration.md#after-the-move-to-kraft";
+    let lines = stderr.lines().map(|it| it.ends_with(cure));
+    assert_eq!(Vec::from_iter(lines), [true; 2], "{stderr}");
+    let page = include_str!("../../../docs/migration.md");
+    assert!(page.contains("\n## After the move to KRaft\n"));
+}
+
+#[test]
 fn copy_starts_only_added_partitions_at_the_beginning() {
     let moved = Moved::start();
     moved.store("orders", None, &[4, -1]);
@@ -93,7 +108,7 @@ struct Moved {
     cluster: EmbeddedCluster,
     kzc: Operator,
     shell: ZooKeeperShell,
-    _zookeeper: EmbeddedZooKeeper,
+    zookeeper: EmbeddedZooKeeper,
 }
 
 impl Moved {
@@ -112,7 +127,7 @@ impl Moved {
             cluster,
             kzc,
             shell: ZooKeeperShell::connect(&address),
-            _zookeeper: zookeeper,
+            zookeeper,
         }
     }
 

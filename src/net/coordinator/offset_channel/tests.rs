@@ -325,9 +325,10 @@ fn search_waits_between_rounds_and_is_limited() {
         let error = ChannelHarness::new(Vec::new()).commit().unwrap_err();
         assert!(error.is_retriable());
         assert!(
-            error
-                .to_string()
-                .ends_with("no usable broker is registered in ZooKeeper"),
+            error.to_string().ends_with(&format!(
+                "no usable broker is registered in ZooKeeper; {}",
+                crate::error::AFTER_KRAFT
+            )),
             "{error}"
         );
     });
