@@ -225,7 +225,18 @@ impl GroupAdmin {
         target: &ResetTarget,
         force: bool,
     ) -> Result<ResetPlan, Error> {
-        self.plan(group, topics, target, force, &mut None)
+        self.plan(group, topics, target, force, false, &mut None)
+    }
+
+    /// As [`plan_reset`](Self::plan_reset), but accepts an unknown group, which the reset then creates.
+    pub fn plan_reset_or_create(
+        &self,
+        group: &str,
+        topics: &[TopicSelection],
+        target: &ResetTarget,
+        force: bool,
+    ) -> Result<ResetPlan, Error> {
+        self.plan(group, topics, target, force, true, &mut None)
     }
 
     /// As [`plan_reset`](Self::plan_reset) for each group and its target, with one result for each.
@@ -241,11 +252,11 @@ impl GroupAdmin {
         let targets = targets.iter();
         targets.map(move |(group, target)| {
             let is_reused = known.is_some();
-            match self.plan(group, topics, target, force, &mut known) {
+            match self.plan(group, topics, target, force, false, &mut known) {
                 // A leader may have moved since an earlier plan.
                 Err(error) if is_reused && error.is_retriable() => {
                     known = None;
-                    self.plan(group, topics, target, force, &mut known)
+                    self.plan(group, topics, target, force, false, &mut known)
                 }
                 plan => plan,
             }
@@ -259,6 +270,7 @@ impl GroupAdmin {
         topics: &[TopicSelection],
         target: &ResetTarget,
         force: bool,
+        may_create: bool,
         known: &mut Option<(Topology, Instant)>,
     ) -> Result<ResetPlan, Error> {
         self.check_version()?;
@@ -269,7 +281,8 @@ impl GroupAdmin {
         };
         let mut selected =
             select(topics, target, topology).map_err(|it| self.brokers.or_denied(it))?;
-        let may_create = source.is_some() || matches!(target, ResetTarget::Offsets(_));
+        let may_create =
+            may_create || source.is_some() || matches!(target, ResetTarget::Offsets(_));
         let mut group = self.read_for_reset(group, &selected, may_create, topology)?;
         let former = match &source {
             Some(it) => FormerOffsets::read(it, &mut group, topics, &self.brokers, topology)?,

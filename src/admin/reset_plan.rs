@@ -33,7 +33,7 @@ pub enum ResetTarget {
     /// move to KRaft too. Added partitions start at their first message, and
     /// [recreated topics](ResetPlan::recreated_topics) are omitted.
     Stored(OffsetsStorage),
-    /// An offset for each partition. Only this target can create a group.
+    /// An offset for each partition. With this target, each plan can create a group.
     Offsets(BTreeMap<TopicPartition, i64>),
     /// The current offset, even outside the log. A selected partition without one gets the end of its log.
     Current,

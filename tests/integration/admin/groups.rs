@@ -177,13 +177,60 @@ fn invalid_arguments_and_files_write_nothing() {
     kzc.reports("delete g --topic ..", 2, "invalid topic name");
     kzc.reports("delete g --topic orders:0,1", 2, "whole topics");
     kzc.reports(
-        "reset-offsets new --topic orders --to-latest",
+        "reset-offsets new --all-topics --to-latest",
         1,
         "with --from-file",
     );
     kzc.reports("delete --execute", 2, "GROUP");
     kzc.reports("delete g/offsets --execute", 2, "g/offsets");
     assert_eq!(znodes(&shell, "/consumers"), before);
+}
+
+#[test]
+fn absolute_reset_of_a_topic_creates_the_group() {
+    let (old, new) = (cluster_with_orders(1, 9), brokers_with_orders());
+    new.produce(TOPIC, 0, ["a"; 9]).unwrap();
+    for kzc in [Operator::of(&old), Operator::of_brokers(&new.servers())] {
+        kzc.import("readers", "orders,0,4");
+        let note = "raeders: the group does not exist, so this reset creates it; a similar group is readers";
+        kzc.reports("reset-offsets raeders --topic orders --to-latest", 0, note);
+        assert_eq!(kzc.groups("list --names"), "readers\n");
+        for (group, target, offset) in [
+            ("a", "--to-earliest", "0"),
+            ("b", "--to-latest", "9"),
+            ("c", "--to-offset 3", "3"),
+            ("d", "--to-datetime 2015-03-01T00:00:00", "0"),
+            ("e", "--by-duration 6h", "0"),
+        ] {
+            let words = format!("groups reset-offsets {group} --topic orders {target} --execute");
+            assert!(kzc.run(&words, "", 0).1.contains("creates it"), "{words}");
+            assert_eq!(kzc.offsets(group), [offset]);
+            assert!(!kzc.run(&words, "", 0).1.contains("creates it"), "{words}");
+        }
+    }
+}
+
+#[test]
+fn other_resets_create_no_group() {
+    let cluster = cluster_with_orders(1, 9);
+    let kzc = Operator::of(&cluster);
+    for (words, part) in [
+        ("--topic orders --shift-by 1", "new does not exist"),
+        ("--topic orders --to-current", "new does not exist"),
+        ("--topic orders --from-storage kafka", "new does not exist"),
+        ("--all-topics --to-earliest", "new does not exist"),
+        ("--topic order --to-earliest", "did you mean orders"),
+    ] {
+        kzc.reports(&format!("reset-offsets new {words} --execute"), 1, part);
+    }
+    let admin = GroupAdmin::connect(&steady_config(&cluster, "g").build().unwrap()).unwrap();
+    let topics = [TOPIC.parse().unwrap()];
+    let plan = admin.plan_reset("new", &topics, &ResetTarget::Latest, false);
+    assert!(matches!(plan, Err(Error::UnknownGroup { .. })));
+    let targets = [(String::from("new"), ResetTarget::Latest)];
+    let plan = admin.plan_resets(&targets, &topics, false).next();
+    assert!(matches!(plan, Some(Err(Error::UnknownGroup { .. }))));
+    assert_eq!(kzc.groups("list --names"), "");
 }
 
 #[test]

@@ -47,6 +47,9 @@ group stops `reset-offsets` and `delete` for all groups, because the command
 may be wrong. A missing right or an unreachable broker stops only the groups
 that it affects, except in an --export of named groups.
 
+A reset with --topic creates an unknown group instead, and prints a note,
+except with --shift-by, --to-current and --from-storage.
+
 Except with --to-current, a new offset outside the log moves to its nearer end.
 A reset of a group in ZooKeeper also writes to Kafka if it has offsets there,
 or with offsets.storage=kafka. After `delete`, the offsets in Kafka remain

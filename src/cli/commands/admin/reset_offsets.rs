@@ -126,18 +126,19 @@ fn plan(
     let explain = |group: &str, error: &Error| match &file {
         Some(file) => file.locate(group, error),
         None if matches!(error, Error::UnknownGroup { .. }) => ExitError::Runtime(format!(
-            "{}\nto create the group, pass its offsets with --from-file, as lines of topic,partition,offset",
+            "{}\nto create the group, pass its offsets with --from-file, as lines of topic,partition,offset, \
+             or pass --topic and a position such as --to-earliest",
             ExitError::library(error).text()
         )),
         None => ExitError::library(error),
     };
     let mut plans = Vec::new();
     skipped.needs_read = true;
-    for (plan, (group, _)) in admin
+    for (plan, (group, target)) in admin
         .plan_resets(&targets, &arguments.topic, arguments.force)
         .zip(&targets)
     {
-        match plan {
+        match plan.or_else(|error| plan_new_group(&admin, error, target, arguments)) {
             Ok(plan) => plans.push(plan),
             // Each further group would fail in the same way, possibly after a timeout.
             Err(
@@ -149,6 +150,32 @@ fn plan(
         }
     }
     Ok((admin, plans))
+}
+
+/// As in Kafka's tool, creates an unknown group for named topics and an absolute target. Otherwise returns `error`.
+fn plan_new_group(
+    admin: &GroupAdmin,
+    error: Error,
+    target: &ResetTarget,
+    arguments: &ResetArguments,
+) -> Result<ResetPlan, Error> {
+    use ResetTarget::{Earliest, Latest, Offset, Time};
+    let is_named = !arguments.groups.all_groups && !arguments.topic.is_empty();
+    match (error, target) {
+        (Error::UnknownGroup { group, nearest }, Earliest | Latest | Offset(_) | Time(_))
+            if is_named =>
+        {
+            let mut plan =
+                admin.plan_reset_or_create(&group, &arguments.topic, target, arguments.force)?;
+            let similar = nearest.map(|it| format!("; a similar group is {}", encode_name(&it)));
+            plan.notes.push(format!(
+                "the group does not exist, so this reset creates it{}",
+                similar.unwrap_or_default()
+            ));
+            Ok(plan)
+        }
+        (error, _) => Err(error),
+    }
 }
 
 /// Returns the output of `--export`. As in Kafka, it omits the name of a single group.
