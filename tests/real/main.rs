@@ -21,6 +21,7 @@ mod broker_groups;
 mod brokers;
 mod every_broker;
 mod jvm_members;
+mod kraft_migration;
 mod manual_queries;
 mod moved_topics;
 mod python_clients;
