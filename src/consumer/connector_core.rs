@@ -191,7 +191,7 @@ impl ConnectorCore {
     /// Joins the group after all, if a job had nothing to do and its streams have not ended.
     ///
     /// Called when the application needs its partitions, for example to read them again.
-    pub(super) fn join_if_skipped(&self) -> Result<(), Error> {
+    pub(crate) fn join_if_skipped(&self) -> Result<(), Error> {
         if !self.delivery.job().is_some_and(|job| job.end_idleness()) {
             return Ok(());
         }

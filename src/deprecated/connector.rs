@@ -36,9 +36,14 @@ impl ConsumerConnector {
         time: OffsetTime,
     ) -> Result<i64, Error> {
         // First, because the lookup would report a missing topic as a retriable error.
-        if !self.owned_partitions().contains(topic_partition) {
-            return Err(not_owned(topic_partition));
-        }
+        self.core.join_if_skipped()?;
+        let committer = &self.core.delivery.committer;
+        committer.steer(std::slice::from_ref(topic_partition), |owned| {
+            owned
+                .info(topic_partition)
+                .map(drop)
+                .ok_or_else(|| not_owned(topic_partition))
+        })?;
         let found = self.offsets_for_times([(topic_partition.clone(), time)])?;
         let &(_, offset) = found.first().ok_or_else(|| Error::NoLeader {
             topic_partition: topic_partition.clone(),

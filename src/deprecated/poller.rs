@@ -98,13 +98,17 @@ impl Poller {
     }
 
     pub fn seek(&mut self, topic_partition: &TopicPartition, offset: i64) -> Result<(), Error> {
-        let owns = |it: &mut MessageStream| it.own_partition(topic_partition).is_some();
-        // Without an owner, any stream records the refusal.
-        let index = self.streams.iter_mut().position(owns).unwrap_or(0);
-        self.streams
-            .get_mut(index)
-            .ok_or_else(|| not_owned(topic_partition))?
-            .seek(topic_partition, offset)
+        if let Some(stream) = self.stream_of(topic_partition) {
+            return stream.seek(topic_partition, offset);
+        }
+        // The streams can belong to several members, and each must record the refusal.
+        let mut seeks = self
+            .streams
+            .iter_mut()
+            .map(|it| it.seek(topic_partition, offset));
+        seeks
+            .find(Result::is_ok)
+            .unwrap_or_else(|| Err(not_owned(topic_partition)))
     }
 
     /// Reads each stream once, until the batch is full or one fails. Waits only for the first stream.
