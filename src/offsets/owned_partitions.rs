@@ -98,9 +98,7 @@ impl OwnedPartitions {
         };
         let stored = BTreeSet::from_iter(stored.iter().map(|(of, _)| of));
         for info in self.with_released().filter(|it| is_meant(it)) {
-            info.update(|state| {
-                state.commits.is_omitted = !stored.contains(info.topic_partition())
-            });
+            info.update(|state| state.on_manual_commit(stored.contains(info.topic_partition())));
         }
     }
 

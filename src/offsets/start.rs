@@ -40,8 +40,6 @@ pub(super) struct KeptPosition {
     stored: Option<i64>,
     /// Whether a seek has moved it before that offset.
     goes_back: bool,
-    /// Whether the application's last commit has failed or omitted the partition.
-    is_omitted: bool,
     /// Whether the application expects the uncommitted messages again.
     must_repeat: bool,
 }
@@ -82,9 +80,7 @@ impl StartFacts {
             // After a seek back, the stored offset would repeat less than the position does.
             _ if kept.must_repeat && !kept.goes_back => false,
             Keeping::Nothing => false,
-            Keeping::BeforeFirstCommit => {
-                self.stored.is_none() && kept.stored.is_none() && !kept.is_omitted
-            }
+            Keeping::BeforeFirstCommit => self.stored.is_none() && kept.stored.is_none(),
             Keeping::SeekBack => kept.goes_back && !is_replaced,
             Keeping::Uncommitted => !is_replaced,
             Keeping::All => true,
@@ -101,7 +97,6 @@ impl KeptPosition {
             offset,
             stored: commits.stored(),
             goes_back,
-            is_omitted: commits.is_omitted,
             must_repeat: commits.must_repeat(),
         })
     }
@@ -119,7 +114,6 @@ mod tests {
         offset: 7,
         stored: Some(5),
         goes_back: false,
-        is_omitted: false,
         must_repeat: false,
     };
     const BACK: KeptPosition = KeptPosition {
@@ -148,12 +142,6 @@ mod tests {
 
     #[test]
     fn each_situation_has_its_start() {
-        let omitted = |kept| {
-            Some(KeptPosition {
-                is_omitted: true,
-                ..kept
-            })
-        };
         let refused = |kept| {
             Some(KeptPosition {
                 must_repeat: true,
@@ -167,7 +155,7 @@ mod tests {
             (Some(First), Some(AHEAD), All, NewTopic),
             (None, Some(UNSTORED), Nothing, Reset),
             (None, Some(UNSTORED), BeforeFirstCommit, Kept(7)),
-            (None, omitted(UNSTORED), BeforeFirstCommit, Reset),
+            (None, refused(UNSTORED), BeforeFirstCommit, Reset),
             (None, Some(AHEAD), BeforeFirstCommit, Reset),
             (Some(At(5)), Some(UNSTORED), BeforeFirstCommit, Stored(5)),
             (Some(At(5)), Some(AHEAD), SeekBack, Stored(5)),
@@ -177,7 +165,6 @@ mod tests {
             (Some(At(5)), Some(AHEAD), Uncommitted, Kept(7)),
             (Some(At(6)), Some(AHEAD), Uncommitted, Kept(7)),
             (Some(At(9)), Some(AHEAD), Uncommitted, Stored(9)),
-            (Some(At(5)), omitted(AHEAD), Uncommitted, Kept(7)),
             (Some(At(5)), refused(AHEAD), Uncommitted, Stored(5)),
             (Some(At(5)), Some(AHEAD), All, Kept(7)),
             (Some(At(5)), refused(AHEAD), All, Stored(5)),

@@ -14,8 +14,8 @@ pub(crate) struct CommitHistory {
     is_in_doubt: bool,
     /// Whether a seek, a pause or a commit was refused. The application then expects the uncommitted messages again.
     pub(super) is_refused: bool,
-    /// Whether the application's last commit has failed or omitted the partition.
-    pub(crate) is_omitted: bool,
+    /// Whether the last commit was one of the application, and has failed or omitted the partition.
+    pub(super) is_omitted: bool,
     /// Whether the member has lost its lease, or has had an assignment without the partition.
     pub(crate) was_lost: bool,
     /// The highest offset from which a reset or a truncation has gone back.
@@ -112,7 +112,7 @@ impl CommitHistory {
 
     /// Records that a commit stored `offset`.
     pub(crate) fn set_stored(&mut self, offset: i64) {
-        (self.stored, self.is_in_doubt) = (Some(offset), false);
+        (self.stored, self.is_in_doubt, self.is_omitted) = (Some(offset), false, false);
     }
 
     /// Whether the offset that a commit would store for `consumed` is stored.

@@ -401,6 +401,14 @@ impl PartitionState {
         self.commits.is_refused |= self.ownership != Ownership::Owned;
     }
 
+    /// Records whether a commit of the application has stored the partition. A job names its lost ones itself.
+    pub(crate) fn on_manual_commit(&mut self, is_stored: bool) {
+        self.commits.is_omitted = !is_stored;
+        if !is_stored && self.ownership == Ownership::Revoked && !self.end.is_wanted() {
+            self.commits.discard();
+        }
+    }
+
     /// Continues after the bad message. Returns `None` if the stream has not reported one, and after the revocation.
     pub(crate) fn skip(&mut self) -> Option<StoppedAt> {
         let at = self.stop.reported_bad_message();

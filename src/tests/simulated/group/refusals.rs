@@ -42,9 +42,8 @@ fn a_failed_commit_rewinds_no_partition_that_is_kept() {
             let fault = ResponseFault::Error(ErrorCode::OffsetOutOfRange);
             cluster.spoil_response(0, Api::OffsetCommit, fault).unwrap();
             stream.commit().unwrap_err();
-            // A job also keeps its position through a rebalance.
             let other = move || connect(manual).create_message_stream("other").unwrap();
-            let _other = is_job.then(|| spawn(other).join().unwrap());
+            let _other = spawn(other).join().unwrap();
             assert_eq!(take(&mut stream, 2), ["2", "3"]);
         });
     }
