@@ -10,6 +10,8 @@ pub(super) enum Start {
     Stored(i64),
     /// At the position that this member has reached in an earlier assignment.
     Kept(i64),
+    /// Where the application has sought before its first message, because no offset is stored.
+    Chosen(i64),
     /// At the first message, because all offsets belong to a deleted topic of the same name.
     NewTopic,
     /// As `Reset`, but never at the end of the log, because the group expects all its messages.
@@ -25,6 +27,8 @@ pub(super) enum Start {
 pub(super) struct StartFacts {
     pub(super) stored: Option<StartOffset>,
     pub(super) kept: Option<KeptPosition>,
+    /// The first start, if a seek has chosen it.
+    pub(super) chosen: Option<i64>,
     pub(super) keeping: Keeping,
     /// Whether the topic was created again since the stored offset or the kept position.
     pub(super) is_recreated: bool,
@@ -69,7 +73,8 @@ impl StartFacts {
             (Some(StartOffset::At(offset)), None) => Start::Stored(offset),
             (Some(StartOffset::Unusable), None) => Start::Unusable,
             (None, None) if self.is_added => Start::AddedPartition,
-            (None, None) => Start::Reset,
+            (None, None) if self.keeping == Keeping::Nothing => Start::Reset,
+            (None, None) => self.chosen.map_or(Start::Reset, Start::Chosen),
         }
     }
 
@@ -134,6 +139,7 @@ mod tests {
         StartFacts {
             stored,
             kept,
+            chosen: None,
             keeping,
             is_recreated: false,
             is_added: false,
@@ -184,6 +190,12 @@ mod tests {
                     expected
                 }
             );
+            let is_chosen = expected == Reset && keeping != Nothing;
+            let chosen = StartFacts {
+                chosen: Some(2),
+                ..facts
+            };
+            assert_eq!(chosen.start(), if is_chosen { Chosen(2) } else { expected });
             let recreated = StartFacts {
                 is_recreated: true,
                 ..facts

@@ -82,6 +82,7 @@ impl StartingPositions<'_> {
         let facts = StartFacts {
             stored: stored.offsets.get(of).copied(),
             kept: earlier.kept,
+            chosen: earlier.first.and_then(|it| it.chosen()),
             keeping: self.keeping,
             // With a current offset, another member has already read a part of the new topic.
             is_recreated: (is_behind || self.topics.is_recreated(of.topic()))
@@ -105,6 +106,7 @@ impl StartingPositions<'_> {
                     .at(Some(position))
                     .with_origin(origin, None)
             }
+            Start::Chosen(first) => at(None, None).at(Some(first)),
             Start::NewTopic => {
                 let mut state = at(None, Some(Smallest));
                 state.on_recreated(offset);

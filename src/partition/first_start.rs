@@ -36,6 +36,11 @@ impl FirstStart {
         self.offset.filter(|_| !self.is_from_listener)
     }
 
+    /// Returns the start if a seek outside a listener has chosen it.
+    pub(crate) fn chosen(&self) -> Option<i64> {
+        self.unstored().filter(|_| self.is_explicit)
+    }
+
     /// Returns whether the lookup of the start must count the messages before it.
     pub(crate) fn needs_count(&self) -> bool {
         self.report.is_some() && self.offset.is_none()

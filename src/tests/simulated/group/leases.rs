@@ -144,6 +144,19 @@ fn each_deprecated_seek_records_its_refusal() {
 }
 
 #[test]
+fn a_refusal_returns_to_the_start_that_a_seek_chose() {
+    simulate(|| {
+        let cluster = cluster();
+        let (connector, mut stream) = join(config(&cluster).auto_commit_enable(false));
+        connector.seek(&orders(0), 1).unwrap();
+        assert_eq!(take(&mut stream, 2), ["1", "2"]);
+        end_lease(&cluster, &connector);
+        assert_eq!(stream.commit().unwrap(), []);
+        assert_eq!(take(&mut stream, 2), ["1", "2"]);
+    });
+}
+
+#[test]
 fn a_refused_resume_or_a_query_keeps_the_position() {
     simulate(|| {
         let cluster = cluster();
