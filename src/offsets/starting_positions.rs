@@ -29,6 +29,8 @@ pub(crate) struct StartingPositions<'a> {
     pub(crate) topics: &'a TopicHistory,
     pub(crate) is_job: bool,
     pub(crate) keeping: Keeping,
+    /// Whether the streams commit one by one. The commit of one then omits a partition that has moved to another.
+    pub(crate) has_stream_commits: bool,
 }
 
 impl StartingPositions<'_> {
@@ -45,6 +47,12 @@ impl StartingPositions<'_> {
         };
         let with_offsets = BTreeSet::from_iter(stored.offsets.keys().map(TopicPartition::topic));
         for (partition, thread, queue) in shares {
+            let has_moved = |it: &&Arc<PartitionTopicInfo>| !Arc::ptr_eq(it.queue(), &queue);
+            if let Some(moved) = self.before.last(&partition).filter(has_moved)
+                && self.has_stream_commits
+            {
+                moved.update(|state| state.commits.discard());
+            }
             let state = self.state_of(&partition, stored, &with_offsets);
             let info = PartitionTopicInfo::new(partition.clone(), queue, state);
             owned

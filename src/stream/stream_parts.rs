@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use crate::context::Context;
 use crate::error::Error;
@@ -45,6 +46,9 @@ impl StreamParts {
 
     /// Commits the partitions of the stream with this queue and number.
     pub(super) fn commit(&self, queue: &Arc<ChunkQueue>, number: usize) -> Result<Offsets, Error> {
+        self.committer
+            .has_stream_commits
+            .store(true, Ordering::SeqCst);
         let attempts = self.context.config.commit_attempts();
         let is_own = |info: &Arc<PartitionTopicInfo>| Arc::ptr_eq(info.queue(), queue);
         let commit = || {

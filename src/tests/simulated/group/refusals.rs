@@ -30,6 +30,27 @@ fn only_an_ack_passes_a_message_after_a_refused_seek() {
 }
 
 #[test]
+fn a_partition_that_moves_to_another_stream_comes_again() {
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V2_3), 2);
+        let manual = config(&cluster).auto_commit_enable(false);
+        let streams = connect(manual)
+            .create_message_streams([(TOPIC, 2)])
+            .unwrap();
+        let [mut first, mut second] =
+            <[_; 2]>::try_from(streams.into_values().next().unwrap()).unwrap();
+        first.commit().unwrap();
+        // Partition 1 has no offset yet, and goes to the first stream.
+        assert_eq!(take(&mut second, 2), ["0", "1"]);
+        second.next_batch(millis(1)).unwrap();
+        cluster.add_partitions(TOPIC, 4).unwrap();
+        sleep(seconds(5));
+        assert!(second.commit().unwrap().iter().all(|it| it.0 != orders(1)));
+        assert_eq!(take(&mut first, 4).len(), 4);
+    });
+}
+
+#[test]
 fn a_failed_commit_rewinds_no_partition_that_is_kept() {
     for is_job in [false, true] {
         simulate(move || {
