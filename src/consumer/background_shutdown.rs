@@ -7,7 +7,7 @@ use crate::consumer::connector::ConsumerConnector;
 use crate::sync;
 use crate::thread::{StopSignal, Stopper};
 
-/// How much longer than the wait for a handler the end of a thread waits for a shutdown.
+/// How much longer than the wait for messages in flight the end of a thread waits for a shutdown.
 const EXIT_GRACE: Duration = Duration::from_secs(10);
 
 thread_local! {
@@ -31,7 +31,12 @@ pub(super) fn in_background(
 ) {
     // A shutdown joins the thread of a listener. On Windows, no thread can end while a destructor waits.
     let can_wait = cfg!(unix) && !connector.core.delivery.listener.is_caller();
-    let deadline = sync::now() + connector.core.config().handler_timeout() + EXIT_GRACE;
+    let wait = if connector.core.delivery.has_handler() {
+        connector.core.config().handler_timeout()
+    } else {
+        connector.core.config().drain_timeout()
+    };
+    let deadline = sync::now() + wait + EXIT_GRACE;
     let finished = Stopper::new();
     let done = finished.signal();
     let task = blocking::unblock(move || {

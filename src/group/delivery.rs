@@ -148,9 +148,11 @@ impl Delivery {
         self.stop_fetching(PartitionTopicInfo::stop_delivery);
         // The application may commit during the wait.
         self.session.cancel_later();
-        self.drain_for_shutdown(&self.owned());
+        let committing = self.drain_for_shutdown(&self.owned());
         self.closed.stop();
         self.limit_requests();
+        // Only the time limit ends a commit to a silent ZooKeeper.
+        drop(committing);
         let cancelled = self.session.cancel_signal();
         while !self.session.is_connected() && cancelled.pause(Duration::from_millis(20)) {}
         // The time limit must not cut the commits of a slow listener short.
@@ -493,34 +495,38 @@ impl Delivery {
     }
 
     /// Waits for the messages in flight, and longer for a running handler of `process_batch`.
-    fn drain_for_shutdown(&self, owned: &OwnedPartitions) {
-        let timeout = self.context.config.drain_timeout();
-        let rest = self
-            .context
-            .config
-            .handler_timeout()
-            .saturating_sub(timeout);
-        let has_handler = || self.drain.has_handler(self.queues().all());
-        let had_handler = has_handler();
-        let mut is_late = self.drain(owned, timeout, || false);
-        if !rest.is_zero() && (had_handler || has_handler()) {
-            // The process can be killed during the long wait. The last commit follows even if this one cannot start.
-            let _committing = (self.commits_automatically() && has_handler()).then(|| {
-                let (committer, attempts) = (
-                    Arc::clone(&self.committer),
-                    self.context.config.commit_attempts(),
-                );
-                ShutdownableThread::start("auto-commit", move |stop| {
-                    let _ = committer.commit_changed(attempts, &stop, |_| true);
-                })
-            });
-            // A manual commit can follow the handler.
-            is_late = self.drain(owned, rest, || !has_handler())
-                || self.drain(owned, timeout.min(rest), || false);
+    ///
+    /// The process can be killed during that wait, so the returned thread commits the finished batches.
+    fn drain_for_shutdown(&self, owned: &OwnedPartitions) -> Option<ShutdownableThread> {
+        let (config, is_manual) = (&self.context.config, !self.commits_automatically());
+        let timeout = config.drain_timeout();
+        let rest = config.handler_timeout().saturating_sub(timeout);
+        // A manual commit follows the handler, and needs its own time.
+        let awaits_commit = is_manual && self.has_handler();
+        let (mut is_late, mut committing) = (self.drain(owned, timeout, || false), None);
+        if !rest.is_zero() && (awaits_commit || self.has_handler()) {
+            let (committer, attempts) = (Arc::clone(&self.committer), config.commit_attempts());
+            let commit = move |stop| _ = committer.commit_changed(attempts, &stop, |_| true);
+            // Without the thread, the last commit still follows.
+            committing =
+                (!is_manual).then(|| ShutdownableThread::start("auto-commit", commit).ok());
+            let last = if is_manual {
+                timeout.min(rest)
+            } else {
+                Duration::from_millis(1)
+            };
+            is_late = self.drain(owned, rest, || !self.has_handler())
+                || self.drain(owned, last, || false);
         }
         if is_late {
             self.report_late_messages();
         }
+        committing.flatten()
+    }
+
+    /// Whether a shutdown would wait for a running handler of `process_batch`.
+    pub(crate) fn has_handler(&self) -> bool {
+        self.drain.has_handler(self.queues().all())
     }
 
     /// Waits until no message is in flight, `is_over`, or the session of `owned` is lost. Returns whether it timed out.
@@ -539,7 +545,7 @@ impl Delivery {
     fn report_late_messages(&self) {
         // A program that sets `consumed.on=next`, such as `kzc`, knows when its messages are consumed.
         let cure = match self.context.config.chosen_consumed_on() {
-            _ if self.drain.has_handler(self.queues().all()) => "",
+            _ if self.has_handler() => "",
             None => "; call MessageStream::commit when you stop reading",
             Some(ConsumedOn::Ack) => "; acknowledge each message when it is finished",
             Some(ConsumedOn::Next | ConsumedOn::Return) => "",

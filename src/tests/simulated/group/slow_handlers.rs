@@ -47,6 +47,19 @@ fn finished_batches_are_committed_before_the_long_wait() {
 }
 
 #[test]
+fn a_silent_zookeeper_delays_the_shutdown_by_seconds() {
+    simulate(|| {
+        let cluster = old_cluster();
+        let config = config(&cluster).zookeeper_session_timeout(seconds(40));
+        let (connector, reader) = in_second_batch(config, seconds(4));
+        cluster.sessions.with(|it| it.disconnect(0, 60_000, 0));
+        let ((), took) = timed(|| connector.shutdown());
+        assert!(took < seconds(3 + 5), "{took:?}");
+        reader.join().unwrap();
+    });
+}
+
+#[test]
 fn a_shutdown_does_not_wait_for_its_own_handler() {
     simulate(|| {
         let cluster = old_cluster();
