@@ -184,8 +184,10 @@ impl Settings {
         arguments: &CommonArguments,
         is_temporary: bool,
     ) -> Result<Self, ExitError> {
-        if choice(&builder, CONSUMED_ON)? == Some(ConsumedOn::Ack) {
-            // The file can belong to an application that acknowledges messages. This tool does not.
+        let is_unset = value(&builder, CONSUMED_ON)?.is_none();
+        if is_unset || choice(&builder, CONSUMED_ON)? == Some(ConsumedOn::Ack) {
+            // The file can belong to an application that acknowledges messages. This tool does not, and without the
+            // key the library would advise calls of its API.
             builder = builder.consumed_on(ConsumedOn::Next);
         }
         if is_temporary {

@@ -37,7 +37,12 @@ fn a_closed_pipe_after_a_rebalance_keeps_the_group() {
     drop(lines);
     assert_eq!(blocked.end(), 0);
     assert_eq!(stored(&cluster, 0), Some(COUNT));
-    let written = processed(&blocked.stderr());
+    let text = blocked.stderr();
+    assert!(
+        text.contains("drain.timeout.ms") && !text.contains("MessageStream"),
+        "{text}"
+    );
+    let written = processed(&text);
     assert!((1..COUNT).contains(&written), "{written}");
     let ranges = format!("{HEADER}orders,0,0,{written}\n");
     assert_eq!(fs::read_to_string(&file).unwrap(), ranges);
