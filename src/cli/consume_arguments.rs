@@ -135,7 +135,7 @@ pub(crate) struct TopicArguments {
     ///
     /// A Java regular expression for the whole name; a comma separates alternatives. A member reads a topic that is
     /// created while it runs from the first message. Without --from-beginning, a member that starts after the topic
-    /// can begin at its end, and then warns.
+    /// can begin at its end, and warns if the group has offsets for other topics.
     #[arg(long, alias = "include", value_name = "REGEX", help_heading = headings::SELECTION)]
     pub(crate) whitelist: Option<String>,
 
