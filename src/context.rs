@@ -18,8 +18,7 @@ impl Context {
     /// Reports lost or possibly lost messages. With `fail.on.data.loss`, the log record has a separate target.
     pub(crate) fn report_possible_loss(&self, event: Event) {
         if self.config.fail_on_data_loss() {
-            log::warn!(target: POSSIBLE_LOSS, "{event}");
-            self.events.send_unlogged(event);
+            self.events.send_to(POSSIBLE_LOSS, event);
         } else {
             self.events.send(event);
         }

@@ -2,6 +2,7 @@
 
 mod event;
 mod no_offset_text;
+mod reported_losses;
 mod reported_reasons;
 
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use parking_lot::Mutex;
 
+use crate::events::reported_losses::{PossibleLoss, ReportedLosses};
 use crate::sync;
 
 pub use event::Event;
@@ -24,6 +26,10 @@ pub(crate) const POSSIBLE_LOSS: &str = "kafka_zk_consumer::events::possible_loss
 pub(crate) const LATE_MESSAGES: &str = "messages in flight were not consumed in time and may be delivered again; \
     a batch must end within drain.timeout.ms (2 s allow 4 ms for each of 500 messages), \
     so take smaller batches, or raise that key";
+
+/// The end of the only warning of a topic.
+const OTHER_PARTITIONS: &str =
+    "any other such partitions of the topic are logged at level info (kzc -v)";
 
 /// Maximum number of unread events.
 const CAPACITY: usize = 1024;
@@ -42,13 +48,28 @@ pub(crate) struct EventSender {
     /// Removes the oldest event from a full queue.
     oldest: Receiver<Event>,
     dropped: Arc<AtomicU64>,
+    losses: Arc<Mutex<ReportedLosses>>,
 }
 
 impl EventSender {
     pub(crate) fn send(&self, event: Event) {
+        self.send_to(module_path!(), event);
+    }
+
+    /// As [`send`](Self::send), with another `target` of the log.
+    pub(crate) fn send_to(&self, target: &'static str, event: Event) {
         #[cfg(test)]
         LOGGED.set(LOGGED.get() + 1);
-        log::log!(event.level(), "{event}");
+        let is_first =
+            PossibleLoss::of(&event).map(|it| self.losses.lock().is_new(target, it, sync::now()));
+        match is_first {
+            Some(false) => log::info!("likewise, {event}"),
+            // The text of a recreated topic already applies to all its partitions.
+            Some(true) if !matches!(event, Event::TopicRecreated { .. }) => {
+                log::warn!(target: target, "{event}; {OTHER_PARTITIONS}");
+            }
+            _ => log::log!(target: target, event.level(), "{event}"),
+        }
         self.send_unlogged(event);
     }
 
@@ -124,6 +145,7 @@ pub(crate) fn event_channel() -> (EventSender, Events) {
         sender: Arc::new(Mutex::new(Some(sender))),
         oldest: receiver,
         dropped: Arc::default(),
+        losses: Arc::default(),
     };
     (sender, events)
 }
@@ -131,6 +153,71 @@ pub(crate) fn event_channel() -> (EventSender, Events) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::TopicPartition;
+    use crate::tests::logged_warnings::warnings_of;
+
+    fn reset(topic: &str, partition: i32, to: i64) -> Event {
+        let topic_partition = TopicPartition::new(topic, partition);
+        Event::OffsetReset {
+            topic_partition,
+            from: 5,
+            to,
+        }
+    }
+
+    #[test]
+    fn warns_once_for_each_topic_and_cause_of_a_possible_loss() {
+        let truncation = |it| Event::LogTruncated {
+            topic_partition: TopicPartition::new("a", it),
+            from: 5,
+            to: 3,
+        };
+        let recreation = |it| Event::TopicRecreated {
+            partitions: vec![TopicPartition::new("a", it)],
+        };
+        let possible = (0..20).flat_map(|it| {
+            [
+                reset("a", it, 0),
+                reset("b", it, 0),
+                truncation(it),
+                recreation(it),
+            ]
+        });
+        let all = Vec::from_iter(possible.chain([reset("a", 0, 9), reset("a", 1, 9)]));
+        let (sender, events) = event_channel();
+        let text = warnings_of(|| all.iter().for_each(|it| sender.send(it.clone())));
+        let of_topic = |index: usize| format!("{}; {OTHER_PARTITIONS}", all[index]);
+        let plain = |index: usize| all[index].to_string();
+        assert_eq!(
+            Vec::from_iter(text.lines()),
+            [
+                of_topic(0),
+                of_topic(1),
+                of_topic(2),
+                plain(3),
+                plain(80),
+                plain(81)
+            ]
+        );
+        sender.close();
+        assert!(events.eq(all));
+    }
+
+    #[test]
+    fn warns_again_after_a_minute_and_for_another_target() {
+        let (mut losses, start) = (ReportedLosses::default(), sync::now());
+        for (target, seconds, is_new) in [
+            ("", 0, true),
+            ("", 59, false),
+            (POSSIBLE_LOSS, 59, true),
+            ("", 60, true),
+            ("", 61, false),
+        ] {
+            let loss = PossibleLoss::of(&reset("a", 0, 0)).unwrap();
+            let now = start + Duration::from_secs(seconds);
+            assert_eq!(losses.is_new(target, loss, now), is_new, "{seconds}");
+        }
+    }
 
     #[test]
     fn drops_the_oldest_events_and_ends_after_the_close() {

@@ -1,10 +1,13 @@
 //! Prints the log on standard error, and records its warnings.
 
+use std::collections::BTreeSet;
 use std::env;
 use std::io::Write;
 
 use env_logger::Target;
+use kafka_zk_consumer::TopicPartition;
 use log::{Level, LevelFilter, Log, Metadata, Record};
+use parking_lot::Mutex;
 
 use crate::cli::arguments::Arguments;
 #[cfg(feature = "embedded")]
@@ -52,6 +55,28 @@ impl Log for TerminalLog {
 pub(crate) fn warn_despite_quiet(text: &str) {
     // With the library's target, `RUST_LOG=kzc=info` would hide the line.
     held_lines::pass_if(true, || log::warn!("{text}"));
+}
+
+/// Warns of the first partition of each topic with this `cause`, and logs the others at level info.
+///
+/// An urgent warning passes `--quiet`.
+pub(crate) fn warn_once_for_topic(
+    of: &TopicPartition,
+    cause: &'static str,
+    is_urgent: bool,
+    text: &str,
+) {
+    static REPORTED: Mutex<BTreeSet<(String, &str, bool)>> = Mutex::new(BTreeSet::new());
+    if REPORTED
+        .lock()
+        .insert((of.topic().to_owned(), cause, is_urgent))
+    {
+        held_lines::pass_if(is_urgent, || {
+            log::warn!("{text}; -v lists any other such partitions of the topic")
+        });
+    } else {
+        log::info!("likewise, {text}");
+    }
 }
 
 /// Starts the log. `RUST_LOG` replaces the levels, and adds times and modules.

@@ -116,6 +116,19 @@ fn a_quiet_job_reports_a_loss_before_its_commit() {
 }
 
 #[test]
+fn a_possible_loss_of_twenty_partitions_is_one_line() {
+    let cluster = with_numbers(quick_cluster().brokers(3), 20, 3);
+    let job = [&JOB[..], &["--quiet", "--fail-on-data-loss"]].concat();
+    assert_eq!(run(&cluster, "consume", &job).2, "");
+    for partition in 0..20 {
+        cluster.truncate(TOPIC, partition, 1).unwrap();
+    }
+    let (status, _, stderr) = run(&cluster, "consume", &job);
+    assert_eq!((status, stderr.lines().count()), (0, 1), "{stderr}");
+    assert!(stderr.contains("is outside the log"), "{stderr}");
+}
+
+#[test]
 fn the_summary_has_counts_ranges_reasons_and_warnings() {
     let cluster = cluster_with_orders(2, 10);
     cluster.corrupt("orders", 0, 6).unwrap();

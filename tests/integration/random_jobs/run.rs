@@ -76,9 +76,10 @@ impl Run {
             && options.until_time.is_none_or(|it| time < it)
     }
 
-    /// Returns whether a warning or an error contains all `parts`.
+    /// Returns whether a warning, a further partition of one, or an error contains all `parts`.
     pub(super) fn reports(&self, parts: &[&str]) -> bool {
-        let mut reports = self.stderr.lines().filter(|it| !it.starts_with("info: "));
+        let is_report = |it: &&str| !it.starts_with("info: ") || it.starts_with("info: likewise, ");
+        let mut reports = self.stderr.lines().filter(is_report);
         reports.any(|line| parts.iter().all(|it| line.contains(it)))
     }
 

@@ -12,7 +12,7 @@ use crate::cli::commands::archive::advisory_lock::{
 use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::report::{ArchivePosition, LostRange, RunReport};
-use crate::cli::terminal_log::warn_despite_quiet;
+use crate::cli::terminal_log::warn_once_for_topic;
 
 #[derive(Debug)]
 pub(super) struct Backlog {
@@ -170,10 +170,7 @@ impl Backlog {
             log.high_watermark
         );
         let added = self.chain.last().filter(|it| it.number >= self.earlier);
-        if added.is_some_and(|it| !it.files.is_empty()) {
-            log::warn!("{text}");
-        } else {
-            warn_despite_quiet(&text);
-        }
+        let is_stuck = added.is_none_or(|it| it.files.is_empty());
+        warn_once_for_topic(self.partition(), "open transaction", is_stuck, &text);
     }
 }

@@ -14,7 +14,7 @@ use crate::cli::commands::archive::source::{LogRanges, Source};
 use crate::cli::commands::archive::starts::{Starts, TopicStart};
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
-use crate::cli::terminal_log::warn_despite_quiet;
+use crate::cli::terminal_log::warn_once_for_topic;
 
 /// Returns the starts of the `new` topics.
 pub(super) fn first_run(
@@ -65,10 +65,11 @@ pub(super) fn first_run(
 /// Returns the start for the offset that was `found` for `--from-time`, and warns of a possible loss.
 pub(super) fn start_at_time(partition: &TopicPartition, found: i64, log: &LogExtent) -> i64 {
     if log.start > 0 && found <= log.start {
-        warn_despite_quiet(&format!(
+        let text = format!(
             "{partition} has no message from before --from-time, so retention may have deleted later ones too; \
              the archive begins at offset {found}"
-        ));
+        );
+        warn_once_for_topic(partition, "late start", true, &text);
     }
     found.min(log.end)
 }
@@ -120,10 +121,11 @@ fn of_group(
     {
         // Copied offsets look the same, and are right.
         if stored.is_outdated {
-            warn_despite_quiet(&format!(
+            let text = format!(
                 "the offset of group {name} in {partition} is older than its topic; if that was created again, \
                  the archive omits its first messages, so begin a new one without --from-group"
-            ));
+            );
+            warn_once_for_topic(partition, "outdated offset", true, &text);
         }
         match (stored.offset(), stored.log_end) {
             (Some(offset), Some(end)) if offset > end => {

@@ -151,6 +151,17 @@ fn warns_of_a_groups_offset_of_a_deleted_topic() {
 }
 
 #[test]
+fn a_possible_loss_of_twenty_partitions_is_one_line() {
+    let archive = Archive::new(V4_4, 20, 2);
+    for partition in 0..20 {
+        archive.cluster.set_log_start(TOPIC, partition, 1).unwrap();
+    }
+    let (status, _, stderr) = archive.run(&["--from-time", "2020-01-01", "--quiet"]);
+    assert_eq!((status, stderr.lines().count()), (0, 1), "{stderr}");
+    assert!(stderr.contains("retention may have deleted"), "{stderr}");
+}
+
+#[test]
 fn starts_at_the_offsets_of_a_group() {
     let archive = Archive::new(V0_8_2, 2, 5);
     archive.refuse(&["--from-group", "nightly"], 1, "nightly");
