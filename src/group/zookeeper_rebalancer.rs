@@ -153,13 +153,17 @@ impl ZooKeeperRebalancer {
     ///
     /// Returns `false` if nodes may remain.
     fn leave(&mut self) -> bool {
-        let left = self.delete_nodes().inspect_err(|error| {
+        let left = self.delete_nodes();
+        // A shutdown cancels the requests, and deletes the nodes by closing the session.
+        if let Err(error) = &left
+            && !self.stop.is_stopped()
+        {
             log::warn!(
                 "member {} could not leave: {}",
                 self.member.id,
                 error.chain()
             );
-        });
+        }
         self.delivery.state.set(ConnectorState::Created);
         left.is_ok()
     }
