@@ -167,9 +167,16 @@ pub struct PartitionStats {
     /// Offset where a job stops reading. `None` outside a job.
     pub end: Option<i64>,
     pub(crate) remaining: Option<u64>,
+    pub(crate) is_denied: bool,
 }
 
 impl PartitionStats {
+    /// Returns whether the partition waits for a right on its topic. For `kzc`.
+    #[doc(hidden)]
+    pub fn is_denied(&self) -> bool {
+        self.is_denied
+    }
+
     /// Returns the number of offsets that a job has not consumed. Markers and gaps count as offsets.
     pub fn remaining(&self) -> Option<u64> {
         self.remaining
@@ -266,6 +273,7 @@ mod tests {
             start: None,
             end: None,
             remaining: None,
+            is_denied: false,
         };
         assert_eq!((stats.lag(), stats.consumed_lag()), (Some(3), Some(5)));
         stats.high_watermark = Some(6);

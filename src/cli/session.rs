@@ -1,5 +1,6 @@
 //! One membership in a group, from the connection to ZooKeeper to the last commit.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -326,11 +327,16 @@ impl<'a> ConnectorRun<'a> {
             && self.connector.state() == ConnectorState::Created
     }
 
-    /// Returns whether the brokers deny a topic. Valid only before the shutdown.
+    /// Returns whether the brokers deny a named topic, or all topics of a filter. Valid only before the shutdown.
     fn is_denied(&self) -> bool {
         let is_settled = || matches!(self.connector.state(), ConnectorState::Consuming { .. });
+        let (was_settled, stats) = (is_settled(), self.connector.stats());
+        let denied = stats.partitions.iter().filter(|it| it.is_denied());
+        let denied = BTreeSet::from_iter(denied.map(|it| it.topic_partition.topic()));
+        let is_allowed = |it: &PartitionStats| !denied.contains(it.topic_partition.topic());
+        let has_other_topics = self.settings.has_filter && stats.partitions.iter().any(is_allowed);
         // No stream of the tool is blocked, so only a rebalance or a denial clears `is_consuming`.
-        is_settled() && !self.connector.stats().is_consuming && is_settled()
+        was_settled && !stats.is_consuming && !has_other_topics && is_settled()
     }
 
     /// Fails a run that has timed out without a message because of a denial, so that it differs from an empty topic.

@@ -42,6 +42,8 @@ pub(crate) struct Settings {
     pub(crate) joins_group: bool,
     /// The run has `--from-beginning`, but the offsets of its group take precedence.
     pub(crate) may_ignore_start: bool,
+    /// A filter selects the topics, so it can match those of other users.
+    pub(crate) has_filter: bool,
     pub(crate) broker_wait: BrokerWait,
 }
 
@@ -102,6 +104,8 @@ impl Settings {
         let is_window = has_start && settings.config.stop_at_end();
         settings.joins_group = !(arguments.chooses_partitions() || is_window);
         settings.may_ignore_start = arguments.from_beginning && !is_temporary;
+        settings.has_filter =
+            arguments.topics.whitelist.is_some() || arguments.topics.blacklist.is_some();
         settings.check_end(arguments)?;
         Ok(settings)
     }
@@ -212,6 +216,7 @@ impl Settings {
             is_temporary,
             joins_group: true,
             may_ignore_start: false,
+            has_filter: false,
             broker_wait,
         })
     }

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use crate::cluster::TopicPartition;
+use crate::error::Shortfall;
 use crate::partition::state::PartitionState;
 use crate::partition::stop::StopReason;
 use crate::stats::PartitionStats;
@@ -33,5 +34,6 @@ pub(crate) fn statistics(
         start: state.end.start(),
         end: state.end.offset(),
         remaining: state.end.remaining(consumed),
+        is_denied: matches!(state.failure.as_deref(), Some(Shortfall::Denied(_))),
     }
 }

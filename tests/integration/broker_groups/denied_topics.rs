@@ -1,7 +1,7 @@
 //! Brokers that deny access to a topic.
 
 use kafka_zk_consumer::Event;
-use kafka_zk_consumer::embedded::{AccessRight, Api};
+use kafka_zk_consumer::embedded::{AccessRight, Api, BrokerVersion};
 
 use super::{fault, kafka_4};
 use crate::members::*;
@@ -53,6 +53,32 @@ fn a_timeout_fails_if_a_denial_has_left_nothing_to_read() {
     run("consume --topic open --from-beginning", 0);
     cluster.set_denied(AccessRight::DescribeTopic, TOPIC, true);
     run("consume", 1);
+}
+
+#[test]
+fn a_timeout_with_a_filter_fails_only_if_all_is_denied() {
+    let cluster = quick_cluster().version(BrokerVersion::V2_3);
+    let cluster = cluster
+        .topic("ours", 2, 1)
+        .topic("theirs", 2, 1)
+        .start()
+        .unwrap();
+    cluster.set_denied(AccessRight::DescribeTopic, "theirs", true);
+    let kzc = Operator::of(&cluster);
+    std::thread::scope(|scope| {
+        for (topics, status) in [
+            ("--whitelist ours|theirs", 0),
+            ("--blacklist other", 0),
+            ("--whitelist theirs", 1),
+            ("--topic ours --topic theirs", 1),
+        ] {
+            let (kzc, words) = (&kzc, format!("consume {topics} --timeout-ms 2000 --quiet"));
+            scope.spawn(move || {
+                let (_, stderr) = kzc.run(&words, "", status);
+                assert_eq!(stderr.is_empty(), status == 0, "{words}: {stderr}");
+            });
+        }
+    });
 }
 
 #[test]
