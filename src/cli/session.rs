@@ -10,14 +10,17 @@ use kafka_zk_consumer::{
     BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, Event, MessageStream,
     PartitionStats, StreamError, TopicFilter, TopicPartition,
 };
+use parking_lot::Mutex;
 
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::ranges_file::RangesFile;
+use crate::cli::held_lines;
 use crate::cli::left_out::LeftOut;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::missing_topics::with_missing_topics;
 use crate::cli::settings::Settings;
+use crate::cli::terminal_log::warn_despite_quiet;
 use crate::cli::wait_report::WaitReport;
 
 /// Longest wait for an event before the watching thread checks everything else.
@@ -109,6 +112,8 @@ struct ConnectorRun<'a> {
     joined: AtomicBool,
     closing: AtomicBool,
     ended_streams: AtomicUsize,
+    /// The last warning about an unreachable leader.
+    outage: Mutex<Option<Event>>,
 }
 
 /// Joins the group, reads each stream in its own thread, and leaves the group.
@@ -181,7 +186,7 @@ fn run_connector(
     let (has_ended, errors, uncommitted) = thread::scope(|scope| {
         let watch = scope.spawn(|| session.watch(&on_event));
         let streams = session.join_and_read(join, &read);
-        let was_denied = session.is_denied();
+        let (was_denied, was_cut_off) = (session.is_denied(), session.is_cut_off());
         session.closing.store(true, Ordering::SeqCst);
         session.connector.shutdown();
         let has_ended = session.ended_streams.load(Ordering::SeqCst) == streams.len();
@@ -192,7 +197,7 @@ fn run_connector(
             .collect();
         let uncommitted = watch.join().unwrap_or_default();
         if !has_ended {
-            session.check_timeout(was_denied);
+            session.check_timeout(was_denied, was_cut_off);
         }
         (has_ended, errors, uncommitted)
     });
@@ -234,6 +239,7 @@ impl<'a> ConnectorRun<'a> {
             joined: AtomicBool::new(false),
             closing: AtomicBool::new(false),
             ended_streams: AtomicUsize::new(0),
+            outage: Mutex::default(),
         }
     }
 
@@ -292,14 +298,19 @@ impl<'a> ConnectorRun<'a> {
             match events.next_timeout(if is_idle { IDLE_SLICE } else { SLICE }) {
                 Some(event) => {
                     on_event(&event);
-                    let last = self.closing.load(Ordering::SeqCst);
-                    // Both events mean that the last offsets may not be committed.
-                    let failed = matches!(
-                        event,
+                    match event {
+                        // Both events mean that the last offsets may not be committed.
                         Event::CommitFailed { .. } | Event::ShutdownIncomplete { .. }
-                    );
-                    if last && failed {
-                        uncommitted = Some(event);
+                            if self.closing.load(Ordering::SeqCst) =>
+                        {
+                            uncommitted = Some(event)
+                        }
+                        Event::NoBrokers
+                        | Event::NoLeader { .. }
+                        | Event::LeaderLookupFailed { .. }
+                        | Event::FetchFailed { .. }
+                        | Event::BrokerSilent { .. } => *self.outage.lock() = Some(event),
+                        _ => {}
                     }
                 }
                 None if closed => return uncommitted,
@@ -339,12 +350,33 @@ impl<'a> ConnectorRun<'a> {
         was_settled && !stats.is_consuming && !has_other_topics && is_settled()
     }
 
-    /// Fails a run that has timed out without a message because of a denial, so that it differs from an empty topic.
-    fn check_timeout(&self, was_denied: bool) {
-        let has_timeout =
-            self.settings.config.consumer_timeout().is_some() && !self.ending.is_interrupted();
-        if has_timeout && was_denied && self.connector.stats().messages == 0 {
+    /// Returns whether no leader has responded for any partition. Valid only before the shutdown.
+    fn is_cut_off(&self) -> bool {
+        let partitions = self.connector.stats().partitions;
+        if partitions.is_empty() {
+            return self.connector.state() == ConnectorState::WaitingForBrokers;
+        }
+        partitions
+            .iter()
+            .all(|it| it.high_watermark.is_none() && !it.is_denied())
+    }
+
+    /// Reports why a run has timed out without a message, so that a denial or an outage differs from an empty topic.
+    fn check_timeout(&self, was_denied: bool, was_cut_off: bool) {
+        let config = &self.settings.config;
+        let has_timeout = config.consumer_timeout().is_some() && !self.ending.is_interrupted();
+        if !has_timeout || self.connector.stats().messages > 0 {
+            return;
+        }
+        // A job fails, and then prints all its warnings.
+        let is_hidden = held_lines::is_holding() && !config.stop_at_end();
+        if was_denied {
             self.ending.fail(ExitError::Runtime(DENIED.into()));
+        } else if was_cut_off
+            && is_hidden
+            && let Some(outage) = self.outage.lock().take()
+        {
+            warn_despite_quiet(&outage.to_string());
         }
     }
 

@@ -31,6 +31,39 @@ fn quiet_prints_warnings_only_after_a_failure() {
 }
 
 #[test]
+fn a_quiet_poll_warns_only_if_it_has_reached_no_leader() {
+    let cluster = quick_cluster().brokers(2).start().unwrap();
+    cluster.create_assigned_topic("up", &[vec![0]]).unwrap();
+    cluster.create_assigned_topic("down", &[vec![1]]).unwrap();
+    cluster.stop(1).unwrap();
+    let stopped = cluster_with_orders(1, 0);
+    stopped.stop(0).unwrap();
+    std::thread::scope(|scope| {
+        for (cluster, topics, warning) in [
+            (
+                &cluster,
+                "--quiet --topic down",
+                Some("no leader of down/0"),
+            ),
+            (
+                &stopped,
+                "--quiet --topic orders",
+                Some("no broker is registered"),
+            ),
+            (&cluster, "--quiet --topic up --topic down", None),
+            (&cluster, "--quiet --topic missing", None),
+        ] {
+            let kzc = Operator::of(cluster);
+            scope.spawn(move || {
+                let (_, stderr) = kzc.run(&format!("consume {topics} --timeout-ms 4000"), "", 0);
+                assert_eq!(stderr.lines().count(), warning.iter().count(), "{stderr}");
+                assert!(stderr.contains(warning.unwrap_or_default()), "{stderr}");
+            });
+        }
+    });
+}
+
+#[test]
 fn damage_before_a_window_is_a_possible_loss() {
     // The damaged message could lack a timestamp, and so belong to the window.
     let cluster = quick_cluster().version(BrokerVersion::V2_3);
