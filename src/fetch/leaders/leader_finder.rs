@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::{Broker, TopicPartition, java_hash};
 use crate::config::GroupCoordination;
-use crate::error::{Error, ErrorCode, GRANT_TOPIC};
+use crate::error::{Error, ErrorCode};
 use crate::events::{Event, ReportedReasons};
 use crate::fetch::checks::{has_moved, is_confirmable, known_epochs, topics_of};
 use crate::fetch::fetch_context::FetchContext;
@@ -338,9 +338,10 @@ fn why_leaderless(
     };
     let is_listed = topic.partitions.contains_key(&topic_partition.partition());
     match (is_listed, topic.error) {
-        (false, Some(code @ ErrorCode::UnknownTopicOrPartition)) => format!(
-            "the brokers report {code} for the topic; if it exists, an ACL may hide it, as before Kafka 1.0: {GRANT_TOPIC}"
-        ),
+        (false, Some(code @ ErrorCode::UnknownTopicOrPartition)) => {
+            let hint = context.metadata.unknown_topic_hint();
+            format!("the brokers report {code} for the topic{hint}")
+        }
         (false, Some(code)) => {
             let hint = context.authorization_hint(code, topic_partition.topic());
             format!("the brokers report {code} for the topic{hint}")

@@ -4,6 +4,7 @@ mod elected_leaders;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{mem, slice};
 
@@ -64,6 +65,8 @@ pub(crate) struct ClusterMetadata {
     state: Mutex<RefreshState>,
     /// The topics that were reported as possibly hidden.
     hidden: Mutex<ReportedReasons>,
+    /// Whether the brokers report a denied topic as unknown.
+    hides_topics: AtomicBool,
 }
 
 #[derive(Default)]
@@ -138,6 +141,7 @@ impl ClusterMetadata {
             elected: ElectedLeaders::default(),
             state: Mutex::default(),
             hidden: Mutex::default(),
+            hides_topics: AtomicBool::new(false),
         }
     }
 
@@ -417,11 +421,17 @@ impl ClusterMetadata {
             && self.directory.is_authoritative()
             && self.hidden.lock().is_new(topic)
         {
-            log::warn!(
-                "ZooKeeper lists topic {topic}, but the brokers do not know it; \
-                 before Kafka 1.0, an ACL may hide it: {GRANT_TOPIC}"
-            );
+            let hint = self.unknown_topic_hint();
+            log::warn!("ZooKeeper lists topic {topic}, but the brokers do not know it{hint}");
         }
+    }
+
+    /// Returns the cure to append to the report of an unknown topic. Empty unless an ACL can be the cause.
+    pub(crate) fn unknown_topic_hint(&self) -> String {
+        if !self.hides_topics.load(Ordering::Relaxed) {
+            return String::new();
+        }
+        format!("; before Kafka 1.0, an ACL may hide it: {GRANT_TOPIC}")
     }
 
     /// Replaces [`Error::UnknownTopic`] by [`Error::TopicDenied`] if an ACL hides the topic.
@@ -544,6 +554,7 @@ impl ClusterMetadata {
                 end,
                 order: &self.order,
                 query,
+                hides_topics: &self.hides_topics,
                 has_timed_out: false,
                 is_confirmed: false,
                 foreign: Vec::new(),

@@ -3,6 +3,7 @@
 mod quorum;
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::cluster::Broker;
 use crate::error::Error;
@@ -69,6 +70,8 @@ pub(super) struct MetadataRound<'a> {
     pub(super) end: &'a CallEnd,
     pub(super) order: &'a BrokerOrder,
     pub(super) query: MetadataQuery<'a>,
+    /// Receives whether the last responding broker reports a denied topic as unknown.
+    pub(super) hides_topics: &'a AtomicBool,
     /// Whether a broker did not respond in time.
     pub(super) has_timed_out: bool,
     /// Whether the result would also have passed [`Confirmation::Required`].
@@ -210,6 +213,8 @@ impl MetadataRound<'_> {
             };
             let mut response = FullMetadata::default();
             request_in_parts(channel, version, topics, query.may_create, &mut response)?;
+            self.hides_topics
+                .store(channel.hides_topics(), Ordering::Relaxed);
             if avoids_names && !query.finds_all {
                 response
                     .basic

@@ -1,6 +1,7 @@
 //! Members that lack a right on a topic or on their group.
 
 use crate::embedded::AccessRight::{DescribeGroup, DescribeTopic, ReadGroup, ReadTopic};
+use crate::embedded::BrokerVersion::{V0_11_0, V4_4};
 use crate::tests::simulated::harness::*;
 
 #[test]
@@ -31,6 +32,31 @@ fn a_denied_topic_shows_in_the_health_until_it_is_granted() {
             assert_eq!(take(&mut stream, 1), ["s"]);
             sleep(seconds(1));
             assert!(connector.stats().is_consuming, "{right:?}");
+        });
+    }
+}
+
+#[test]
+fn only_an_old_broker_gets_the_hint_of_a_hidden_topic() {
+    for (version, has_hint) in [(V0_11_0, true), (V4_4, false)] {
+        simulate(move || {
+            let cluster = start(modern().version(version), 1);
+            let connector =
+                ConsumerConnector::connect_without_group(config(&cluster).build().unwrap())
+                    .unwrap();
+            let _streams = connector
+                .create_message_streams_for([TopicPartition::new(TOPIC, 0)], 1)
+                .unwrap();
+            sleep(seconds(1));
+            if has_hint {
+                cluster.set_denied(DescribeTopic, TOPIC, true);
+            } else {
+                cluster.delete_topic(TOPIC).unwrap();
+            }
+            sleep(seconds(10));
+            let texts = String::from_iter(events(&connector).iter().map(Event::to_string));
+            assert!(texts.contains("no leader of orders/0"), "{texts}");
+            assert_eq!(texts.contains("an ACL may hide it"), has_hint, "{texts}");
         });
     }
 }
