@@ -182,6 +182,16 @@ impl TopicCount {
         }
     }
 
+    pub(crate) fn is_blacklist(&self) -> bool {
+        matches!(
+            self,
+            Self::Wildcard {
+                pattern: WildcardPattern::BlackList,
+                ..
+            }
+        )
+    }
+
     /// Returns the number of streams for a topic.
     pub(crate) fn streams(&self, topic: &str) -> usize {
         match self {

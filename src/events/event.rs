@@ -180,7 +180,7 @@ events! {
     IdleThread {
         /// Thread id of the stream.
         thread: String,
-        /// Topic without a partition for the stream, or the regular expression of the filter.
+        /// Topic without a partition for the stream, the regular expression of a whitelist, or a phrase for a blacklist.
         topic: String,
     } = Warn, "other members or streams own all partitions of {topic:.200}; stream {thread} is idle";
 

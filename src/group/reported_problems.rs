@@ -48,8 +48,11 @@ pub(super) fn idle_threads(
         }
         let topic = match topic_count.regex() {
             None if exists(topic) => topic,
-            Some(regex) if !busy.contains(thread.as_str()) && reported.insert(thread) => regex,
-            _ => continue,
+            None => continue,
+            Some(_) if busy.contains(thread.as_str()) || !reported.insert(thread) => continue,
+            // Its expression names the topics that the group does not read.
+            Some(_) if topic_count.is_blacklist() => "the topics that pass the blacklist",
+            Some(regex) => regex,
         };
         idle.push(Event::IdleThread {
             thread: thread.to_string(),

@@ -92,6 +92,28 @@ fn round_robin_reassigns_other_topics_after_a_deletion() {
 }
 
 #[test]
+fn an_idle_stream_names_no_excluded_topic() {
+    let cluster = cluster_with_orders(1, 0);
+    for (group, filter, named) in [
+        ("a", TopicFilter::whitelist("ord.*"), "ord.*"),
+        (
+            "b",
+            TopicFilter::blacklist("bills"),
+            "the topics that pass the blacklist",
+        ),
+    ] {
+        let connector = connect(steady_config(&cluster, group));
+        let _streams = connector
+            .create_message_streams_by_filter(&filter.unwrap(), 2)
+            .unwrap();
+        wait_for_text(
+            &connector,
+            &format!("own all partitions of {named}; stream"),
+        );
+    }
+}
+
+#[test]
 fn other_topics_cause_no_rebalance() {
     let cluster = quick_cluster().start().unwrap();
     let connector = connect(steady_config(&cluster, "g"));
