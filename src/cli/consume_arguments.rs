@@ -28,7 +28,7 @@ Examples:
   kzc consume --zookeeper localhost:2181 --topic orders --from-beginning
   kzc consume --zookeeper zk1:2181,zk2:2181/kafka --topic orders --json
   kzc consume --bootstrap-server localhost:9092 --topic orders
-  kzc consume --config consumer.properties --topic orders
+  kzc consume --config consumer.properties --topic orders --offset -10
 
   export ZOOKEEPER=localhost:2181
   kzc consume --topic orders --from-beginning --exit-at-end \\
@@ -99,8 +99,8 @@ pub(crate) struct CommonArguments {
 
     /// Group to join; by default a temporary one
     ///
-    /// The group continues after the last message of kzc consume; kzc perf commits nothing. Without this option and
-    /// without group.id the run makes up a group, and deletes it at the end.
+    /// The group continues after the last message of kzc consume; kzc perf commits nothing. This option overrides
+    /// group.id of the file. Without both, the run makes up a group, and deletes it at the end.
     #[arg(long)]
     pub(crate) group: Option<String>,
 

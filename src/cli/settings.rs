@@ -74,7 +74,7 @@ impl Settings {
         } else {
             AutoOffsetReset::Largest
         };
-        builder = reset(builder, start_flag(arguments), default)?;
+        builder = reset(builder, &common, start_flag(arguments), default)?;
         if arguments.from_time.is_some()
             || matches!(arguments.offset(), Some(OffsetArgument::Last(_)))
         {
@@ -148,7 +148,12 @@ impl Settings {
         let wanted = arguments
             .from_latest
             .then_some((AutoOffsetReset::Largest, "--from-latest"));
-        builder = reset(builder, wanted, AutoOffsetReset::Smallest)?;
+        builder = reset(
+            builder,
+            &arguments.common,
+            wanted,
+            AutoOffsetReset::Smallest,
+        )?;
         if builder.get(TIMEOUT).is_none() {
             builder = builder.set(TIMEOUT, "1000");
         }
@@ -313,19 +318,12 @@ fn common(
     uses_group: bool,
 ) -> Result<(ConsumerConfigBuilder, bool), ExitError> {
     let mut builder = ConsumerConfig::builder();
-    let mut groups = Vec::new();
     if let Some(path) = &arguments.config {
         builder = builder
             .load(path)
             .map_err(|error| ExitError::usage(&error))?;
-        let id = builder.get(GROUP).map(str::to_owned);
-        groups.extend(id.map(|id| {
-            (
-                format!("{GROUP} in {}", printable(&path.to_string_lossy())),
-                id,
-            )
-        }));
     }
+    let mut groups = Vec::new();
     for (key, value) in &arguments.properties {
         if ConsumerConfigBuilder::is_secret(key) {
             log::warn!("--property {key} is visible in the process list; use --config");
@@ -395,13 +393,15 @@ pub(crate) fn zookeeper_variable() -> Option<String> {
     env::var("ZOOKEEPER").ok().filter(|it| !it.is_empty())
 }
 
-/// Returns the group id. As in Kafka 1.1.1, several places can set it to the same value.
+/// Returns the id that the `groups` of the command line agree on, or else that of the file.
+///
+/// Unlike Kafka 1.1.1, they override the file, so that a run can use a consumer's login without joining its group.
 fn configured_group(
     builder: &ConsumerConfigBuilder,
     groups: &[(String, String)],
 ) -> Result<Option<String>, ExitError> {
     let Some(((place, text), others)) = groups.split_first() else {
-        return Ok(None);
+        return Ok(builder.get(GROUP).map(|it| it.trim().to_owned()));
     };
     let id =
         |text: &str| value(&builder.clone().group_id(text), GROUP).map(Option::unwrap_or_default);
@@ -430,9 +430,10 @@ fn start_flag(arguments: &ConsumeArguments) -> Option<(AutoOffsetReset, &'static
 
 /// Sets `auto.offset.reset` unless it is configured.
 ///
-/// As in Kafka 1.1.1, a configured value must not contradict the flag.
+/// A flag overrides the file. As in Kafka 1.1.1, it must not contradict `--property`.
 fn reset(
     builder: ConsumerConfigBuilder,
+    arguments: &CommonArguments,
     wanted: Option<(AutoOffsetReset, &str)>,
     default: AutoOffsetReset,
 ) -> Result<ConsumerConfigBuilder, ExitError> {
@@ -442,15 +443,16 @@ fn reset(
             None => builder.auto_offset_reset(default),
         });
     };
-    match value(&builder, RESET)? {
-        Some(configured) if configured.parse().ok() != Some(choice) => {
-            Err(ExitError::Usage(format!(
-                "{RESET} is `{}`, but {flag} needs `{choice}`",
-                printable(&configured)
-            )))
-        }
-        _ => Ok(builder.auto_offset_reset(choice)),
+    if arguments.properties.iter().any(|(key, _)| key == RESET)
+        && let Some(configured) = value(&builder, RESET)?
+        && configured.parse().ok() != Some(choice)
+    {
+        return Err(ExitError::Usage(format!(
+            "{RESET} is `{}`, but {flag} needs `{choice}`",
+            printable(&configured)
+        )));
     }
+    Ok(builder.auto_offset_reset(choice))
 }
 
 fn random_below(limit: u64) -> u64 {
@@ -572,26 +574,35 @@ mod tests {
     }
 
     #[test]
-    fn rejects_conflicting_group_ids() {
+    fn the_command_line_overrides_the_group_of_the_file() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("consumer.properties");
-        fs::write(&file, "group.id=a\n").unwrap();
-        let file = file.to_str().unwrap();
+        fs::write(&file, "group.id=a\nauto.offset.reset=largest\n").unwrap();
+        let file = ["--config", file.to_str().unwrap()];
+        let (smallest, largest) = (AutoOffsetReset::Smallest, AutoOffsetReset::Largest);
+        for (more, group, reset) in [
+            (&[][..], "a", largest),
+            (&["--property", "group.id=a", "--group", "a"], "a", largest),
+            (&["--group", "b"], "b", largest),
+            (&["--property", "group.id=c"], "c", largest),
+            (&["--group", "b", "--from-beginning"], "b", smallest),
+        ] {
+            let Settings {
+                config,
+                is_temporary,
+                ..
+            } = settings("consume", &[&file, more].concat()).unwrap();
+            assert_eq!(
+                (config.group_id(), config.auto_offset_reset(), is_temporary),
+                (group, reset, false)
+            );
+        }
+    }
 
-        let same = ["--config", file, "--property", "group.id=a", "--group", "a"];
-        let agreed = settings("consume", &same).unwrap();
-        assert_eq!(agreed.config.group_id(), "a");
-        assert!(!agreed.is_temporary);
-
-        let text = refused("consume", &["--config", file, "--group", "b"]);
-        assert!(
-            text.contains(file) && text.contains("--group is `b`"),
-            "{text}"
-        );
+    #[test]
+    fn rejects_two_group_ids_on_the_command_line() {
         let text = refused("perf", &["--property", "group.id=c", "--group", "b"]);
         assert!(text.contains("--property group.id is `c`"), "{text}");
-        let text = refused("consume", &["--config", file, "--property", "group.id=c"]);
-        assert!(text.contains(file) && text.contains("`c`"), "{text}");
     }
 
     #[test]

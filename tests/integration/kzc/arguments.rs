@@ -155,16 +155,21 @@ fn log_hides_values_of_possible_secrets() {
 
 #[test]
 fn conflicting_settings_name_both_sources() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("consumer.properties");
-    fs::write(&file, "group.id=filed\nauto.offset.reset=largest\n").unwrap();
-    let file = file.to_str().unwrap();
-
-    let stderr = refused(&CONSUME, &["--config", file, "--group", "flagged"]);
-    for named in [file, "`filed`", "--group", "`flagged`"] {
+    let stderr = refused(
+        &CONSUME,
+        &["--property", "group.id=set", "--group", "flagged"],
+    );
+    for named in ["--property", "`set`", "--group", "`flagged`"] {
         assert!(stderr.contains(named), "{stderr}");
     }
-    let stderr = refused(&CONSUME, &["--config", file, "--from-beginning"]);
+    let stderr = refused(
+        &CONSUME,
+        &[
+            "--property",
+            "auto.offset.reset=largest",
+            "--from-beginning",
+        ],
+    );
     for named in ["auto.offset.reset", "`largest`", "--from-beginning"] {
         assert!(stderr.contains(named), "{stderr}");
     }
