@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::{
-    BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, Event, MessageStream,
-    PartitionStats, StreamError, TopicFilter, TopicPartition,
+    BatchLimits, ConnectorState, ConsumerConfig, ConsumerConnector, Event, GroupCoordination,
+    MessageStream, PartitionStats, StreamError, TopicFilter, TopicPartition,
 };
 use parking_lot::Mutex;
 
@@ -112,6 +112,8 @@ struct ConnectorRun<'a> {
     joined: AtomicBool,
     closing: AtomicBool,
     ended_streams: AtomicUsize,
+    /// Whether the group can exist. A group without ZooKeeper needs a coordinator for that.
+    has_group: AtomicBool,
     /// The last warning about an unreachable leader.
     outage: Mutex<Option<Event>>,
 }
@@ -202,7 +204,7 @@ fn run_connector(
         (has_ended, errors, uncommitted)
     });
     denial.map_or(Ok(()), Err)?;
-    if joins_group {
+    if joins_group && (!settings.is_temporary || session.has_group.load(Ordering::SeqCst)) {
         close_group(settings, uncommitted, has_ended, ending);
     }
     ending.outcome().map(|()| errors)
@@ -239,6 +241,9 @@ impl<'a> ConnectorRun<'a> {
             joined: AtomicBool::new(false),
             closing: AtomicBool::new(false),
             ended_streams: AtomicUsize::new(0),
+            has_group: AtomicBool::new(
+                settings.config.group_coordination() == GroupCoordination::ZooKeeper,
+            ),
             outage: Mutex::default(),
         }
     }
@@ -304,6 +309,9 @@ impl<'a> ConnectorRun<'a> {
                             if self.closing.load(Ordering::SeqCst) =>
                         {
                             uncommitted = Some(event)
+                        }
+                        Event::CoordinatorFound { .. } => {
+                            self.has_group.store(true, Ordering::SeqCst)
                         }
                         Event::NoBrokers
                         | Event::NoLeader { .. }

@@ -155,8 +155,10 @@ impl BrokerMember {
     fn start_join_timer(&self) -> Option<ShutdownableThread> {
         let context = self.delivery.context.clone();
         let usual = SLOW_JOIN.max(context.config.heartbeat_interval() + REJOIN_TIME);
+        let membership = Arc::clone(&self.session.membership);
         let timer = ShutdownableThread::start("join-timer", move |stop| {
-            if stop.pause(usual) {
+            // The coordinator sends an id at once. Without one, it is unreachable, and other members are not the cause.
+            if stop.pause(usual) && membership.has_id() {
                 context.events.send(Event::SlowJoin { owner: None });
             }
         });

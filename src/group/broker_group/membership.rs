@@ -239,6 +239,10 @@ impl Membership {
         }
     }
 
+    pub(super) fn has_id(&self) -> bool {
+        !self.state.lock().id.is_empty()
+    }
+
     /// Leaves the group, if the member has an id.
     pub(super) fn leave(&self) {
         self.state.lock().end_generation(true);

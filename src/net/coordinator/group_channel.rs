@@ -1,7 +1,7 @@
 //! Sends the requests of a member to the coordinator of its group.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -29,6 +29,8 @@ use crate::sync;
 /// Time for a response that the coordinator sends at the end of the rebalance timeout.
 const RESPONSE_TIME: Duration = Duration::from_secs(5);
 
+const WRONG_ADDRESS: &str = "if that address is wrong, correct advertised.listeners of the broker, or set broker.address.map";
+
 /// Sends JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Error codes become [`Error::Refused`].
 pub(crate) struct GroupChannel {
     channel: CoordinatorChannel,
@@ -40,6 +42,8 @@ pub(crate) struct GroupChannel {
     events: EventSender,
     /// `None` if the last request did not reach the coordinator.
     coordinator: Mutex<Option<Broker>>,
+    /// Whether any coordinator was reported, as found or as unreachable.
+    is_reported: AtomicBool,
 }
 
 impl GroupChannel {
@@ -58,6 +62,7 @@ impl GroupChannel {
             long_timeout: config.rebalance_timeout() + RESPONSE_TIME,
             events: context.events.clone(),
             coordinator: Mutex::default(),
+            is_reported: AtomicBool::new(false),
         }
     }
 
@@ -189,6 +194,7 @@ impl GroupChannel {
     }
 
     fn report_found(&self, broker: &Broker) {
+        self.is_reported.store(true, Ordering::Relaxed);
         let before = self.coordinator.lock().replace(broker.clone());
         if before.as_ref() != Some(broker) {
             let broker = broker.clone();
@@ -200,6 +206,14 @@ impl GroupChannel {
         if !matches!(error, Error::Closed) && self.coordinator.lock().take().is_some() {
             let reason = error.chain();
             self.events.send(Event::CoordinatorLost { reason });
+        } else if matches!(error, Error::Broker { .. })
+            && !self.is_reported.swap(true, Ordering::Relaxed)
+        {
+            // The first rebalance would be silent until it gives up.
+            log::warn!(
+                "cannot reach the group coordinator, retrying: {}; {WRONG_ADDRESS}",
+                error.chain()
+            );
         }
     }
 }

@@ -71,6 +71,32 @@ fn readers_wait_for_a_broker_behind_a_proxy() {
 }
 
 #[test]
+fn a_wrong_advertised_address_is_named_before_the_failure() {
+    let cluster = quick_cluster().version(BrokerVersion::V4_4);
+    let cluster = cluster
+        .topic("orders", 1, 1)
+        .offsets_topic(1, 1)
+        .start()
+        .unwrap();
+    let broker = &cluster.bootstrap()[0];
+    let kzc = Operator::of_brokers(&[format!("localhost:{}", broker.port)]);
+    let words = format!(
+        "consume --topic orders --property broker.address.map={broker}=127.0.0.1:{} \
+         --property rebalance.backoff.ms=50",
+        free_port()
+    );
+    let (_, stderr) = kzc.run(&words, "", 1);
+    let [warning, error] = Vec::from_iter(stderr.lines())[..] else {
+        panic!("{stderr}");
+    };
+    assert!(
+        warning.contains(&broker.to_string()) && warning.contains("advertised.listeners"),
+        "{stderr}"
+    );
+    assert!(error.contains("could not rebalance"), "{stderr}");
+}
+
+#[test]
 fn a_listed_name_finds_its_group_on_a_late_broker() {
     let cluster = quick_cluster().version(BrokerVersion::V4_4);
     let cluster = cluster.topic("orders", 1, 1).start().unwrap();
