@@ -208,7 +208,8 @@ fn rejected_line_reports_the_number_produced() {
             &large,
             [
                 "Produced a total of 0 messages",
-                "orders/0: MessageTooLarge",
+                "orders/0: MessageTooLarge (code 10); raise max.message.bytes of the topic, or make the message \
+                 smaller with --compression",
             ],
         ),
     ] {
@@ -218,6 +219,10 @@ fn rejected_line_reports_the_number_produced() {
             assert!(stderr.contains(part), "{stderr}");
         }
     }
+    assert_eq!(
+        produce(to, "orders", &["--compression", "gzip"], &large).0,
+        0
+    );
 }
 
 #[test]

@@ -260,6 +260,10 @@ impl Producer {
                 Some(code @ ErrorCode::TopicAuthorizationFailed) => {
                     format!("broker {leader} refused messages for {of}: {code}; {GRANT_WRITE}")
                 }
+                Some(code @ ErrorCode::MessageTooLarge) => format!(
+                    "broker {leader} refused messages for {of}: {code}; raise max.message.bytes of the \
+                     topic, or make the message smaller with --compression"
+                ),
                 Some(code) => format!("broker {leader} refused messages for {of}: {code}"),
                 None => format!("broker {leader} did not respond for {of}"),
             },
