@@ -32,6 +32,9 @@ use crate::cli::{held_lines, standard_output};
 const OPEN_FILES: usize = 32;
 const SPILL_BYTES: u64 = 16 << 20;
 
+/// The usual names of rclone's remotes. Any other name with a colon can be a local folder.
+const REMOTES: [&str; 6] = ["s3:", "gs:", "gcs:", "b2:", "azure:", "hdfs:"];
+
 /// Stores what is new in the topics, or verifies or prints the folder.
 pub(crate) fn archive(arguments: &ArchiveArguments, ending: &Ending) -> Result<(), ExitError> {
     let root = path::absolute(&arguments.folder).map_err(failure)?;
@@ -113,7 +116,7 @@ fn run(
     Ok(())
 }
 
-/// Refuses a new archive at a URL such as `s3://bucket`, which would be the local folder `s3:`.
+/// Refuses a new archive at a URL such as `s3://bucket`, or at `s3:bucket`, which would be local folders.
 fn refuse_url(folder: &Path, root: &Path) -> Result<(), ExitError> {
     let name = printable(&folder.to_string_lossy());
     let is_url = name.split_once("://").is_some_and(|(scheme, _)| {
@@ -122,7 +125,8 @@ fn refuse_url(folder: &Path, root: &Path) -> Result<(), ExitError> {
                 .chars()
                 .all(|it| it.is_ascii_alphanumeric() || "+-.".contains(it))
     });
-    if is_url && !root.join(STATE).is_dir() {
+    let is_remote = REMOTES.iter().any(|it| name.starts_with(it));
+    if (is_url || is_remote) && !root.join(STATE).is_dir() {
         return Err(ExitError::Usage(format!(
             "cannot archive to {name}: DIR must be a folder, not a URL; archive to a disk, and move the files to a \
              bucket as docs/archive.md#moving-files-to-an-object-store shows"

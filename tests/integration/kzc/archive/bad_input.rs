@@ -34,7 +34,13 @@ fn a_url_is_refused_unless_it_is_an_existing_archive() {
         let mut kzc = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
         kzc.current_dir(parent).args(words).assert()
     };
-    for url in ["s3://bucket/kafka", "gs://bucket", "file:///kafka"] {
+    for url in [
+        "s3://bucket/kafka",
+        "gs://bucket",
+        "file:///kafka",
+        "s3:bucket",
+        "hdfs:/kafka",
+    ] {
         let stderr = run(url).code(2).get_output().stderr.clone();
         let stderr = String::from_utf8(stderr).unwrap();
         assert!(
@@ -45,6 +51,9 @@ fn a_url_is_refused_unless_it_is_an_existing_archive() {
     assert_eq!(fs::read_dir(parent).unwrap().count(), 0);
     run("./s3://bucket/kafka").success();
     run("s3://bucket/kafka").success();
+    for folder in ["day:1/kafka", "./s3:bucket", "s3:bucket"] {
+        run(folder).success();
+    }
 }
 
 #[test]
