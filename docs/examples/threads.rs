@@ -1,11 +1,12 @@
 //! Reads a topic with one thread for each stream, until Ctrl-C.
 use std::error::Error;
+use std::process::ExitCode;
 use std::thread;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::*;
 
-fn main() -> Result<(), Box<dyn Error>> {
+fn main() -> Result<ExitCode, Box<dyn Error>> {
     let cluster = EmbeddedCluster::builder().topic("orders", 4, 1).start()?;
     for number in 1..=20 {
         cluster.produce("orders", number % 4, [format!("order {number}")])?;
@@ -24,15 +25,22 @@ fn main() -> Result<(), Box<dyn Error>> {
     ctrlc::set_handler(move || handle.shutdown())?;
 
     let streams = connector.create_message_streams([("orders", 2)])?;
-    thread::scope(|scope| {
-        for stream in streams.into_values().flatten() {
-            scope.spawn(move || read(stream));
+    let mut readers = Vec::new();
+    for stream in streams.into_values().flatten() {
+        readers.push(thread::spawn(move || read(stream)));
+    }
+    let mut status = ExitCode::SUCCESS;
+    for reader in readers {
+        if !reader.join().unwrap_or(false) {
+            status = ExitCode::FAILURE;
         }
-    });
-    Ok(())
+    }
+    Ok(status)
 }
 
-fn read(stream: MessageStream) {
+/// Returns `false` if the job has not read everything.
+pub(crate) fn read(stream: MessageStream) -> bool {
+    let mut is_complete = true;
     for message in stream {
         match message {
             Ok(message) => {
@@ -40,7 +48,11 @@ fn read(stream: MessageStream) {
                 println!("{}: {value}", message.topic_partition());
             }
             // The stream continues with the next message or partition.
-            Err(error) => eprintln!("{error}"),
+            Err(error) => {
+                eprintln!("{error}");
+                is_complete &= error.incomplete_reason().is_none();
+            }
         }
     }
+    is_complete
 }

@@ -50,8 +50,16 @@ examples!(f04287a4: batch_job, classic);
 examples!(e5fa48e2: database, service);
 // The examples of 3955cc92 are identical to those of e5fa48e2.
 
+/// Only compiled, because `fc53fac::threads` sets the signal handler of this process.
+#[allow(warnings, clippy::all)]
+mod df696757_threads {
+    static OUTPUT: parking_lot::Mutex<Vec<String>> = parking_lot::Mutex::new(Vec::new());
+
+    include!("df696757/examples/threads.rs");
+}
+
 /// Examples whose code in `docs/examples` is still that of a release, with its checksum. `tests/run.sh` runs them.
-const UNCHANGED: [(&str, &str, u32); 10] = [
+const UNCHANGED: [(&str, &str, u32); 9] = [
     ("batch_job", "e5fa48e2", 0x8f9a8caf),
     ("classic", "e5fa48e2", 0xb16d52b1),
     ("classic_group", "e5fa48e2", 0x7ae62bba),
@@ -61,7 +69,6 @@ const UNCHANGED: [(&str, &str, u32); 10] = [
     ("rebalance_listener", "e5fa48e2", 0xc56f6942),
     ("service", "df696757", 0x33d1fcfc),
     ("thread_pool", "e5fa48e2", 0x4ace32d0),
-    ("threads", "df696757", 0x8dc44c7a),
 ];
 
 #[test]
