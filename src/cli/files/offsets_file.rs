@@ -9,7 +9,7 @@ use kafka_zk_consumer::{ArgumentFault, Error, TopicPartition};
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::table_line::{SEPARATORS, excerpt, is_title};
-use crate::cli::files::text_table::{TextTable, whole_number};
+use crate::cli::files::text_table::{TextTable, quote, whole_number};
 use crate::cli::printable::printable;
 
 const COLUMNS: [&str; 4] = ["group", "topic", "partition", "offset"];
@@ -252,8 +252,8 @@ impl GroupOffsets {
     fn add_znodes(&mut self, table: &TextTable) -> Result<(), ExitError> {
         self.are_znodes = true;
         let mut titles = Vec::new();
-        for (line, text) in table.lines() {
-            let text = only_cell(text);
+        for (line, raw) in table.lines() {
+            let text = only_cell(raw);
             if text.is_empty() || text.starts_with('#') {
                 continue;
             }
@@ -266,7 +266,7 @@ impl GroupOffsets {
             table.check_titles(&titles, topic, ZNODE)?;
             self.add(line, cells).map_err(fail)?;
             if offset == UNKNOWN {
-                let (name, text) = (table.name(), table.quote(line));
+                let (name, text) = (table.name(), quote(raw));
                 log::warn!("{name}, line {line}: skipped, because -1 is no offset: {text}");
             }
         }
@@ -453,6 +453,14 @@ mod tests {
             let error = read(text, groups, is_explicit).unwrap_err();
             assert!(error.contains(part), "{error}");
         }
+    }
+
+    #[test]
+    fn reads_an_export_with_many_unknown_offsets() {
+        // A search for each quoted line from the top would take many minutes.
+        let unknown = (1..=50_000).map(|it| format!("/consumers/a/offsets/t/{it}:-1\n"));
+        let text = String::from_iter(unknown) + "/consumers/a/offsets/t/0:7";
+        assert_eq!(read(&text, "a", true).unwrap(), "a t/0:7");
     }
 
     #[test]

@@ -179,17 +179,9 @@ impl TextTable {
     /// Returns the text of an [`error`](Self::error).
     pub(crate) fn locate(&self, line: usize, reason: impl Display) -> String {
         let reason = printable(&reason.to_string());
-        format!(
-            "{}, line {line}: {reason}\n  {}",
-            self.name,
-            self.quote(line)
-        )
-    }
-
-    /// Returns the printable beginning of a line.
-    pub(super) fn quote(&self, line: usize) -> String {
         let text = self.text.lines().nth(line.saturating_sub(1));
-        excerpt(&text.unwrap_or_default().replace(['\t', CELL_BREAK], " "))
+        let text = quote(text.unwrap_or_default());
+        format!("{}, line {line}: {reason}\n  {text}", self.name)
     }
 
     /// Records a line of text above the first row. Unknown column names could mean another order or a count.
@@ -301,6 +293,11 @@ impl TextTable {
         }
         ranks.into_iter().max().map_or(',', |(.., it)| it)
     }
+}
+
+/// Returns the printable beginning of a line.
+pub(super) fn quote(line: &str) -> String {
+    excerpt(&line.replace(['\t', CELL_BREAK], " "))
 }
 
 /// Parses a cell as a whole number from 0. Rejects `1.000`, whose point can separate thousands.
