@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use crate::cluster::{BrokerAddress, OFFSETS_TOPIC, TopicPartition};
 use crate::config::{AutoOffsetReset, ConsumerConfig, ConsumerConfigBuilder};
@@ -567,8 +567,20 @@ impl EmbeddedCluster {
     ///
     /// A batch or compressed set is removed as a whole, if its last offset is among them.
     /// The marker of a transaction stays while one of its messages does.
+    /// As in Kafka, a segment that becomes empty hides the later ones from a lookup of an earlier time (KAFKA-6662).
     pub fn compact(&self, topic: &str, partition: i32, offsets: Range<i64>) -> Result<(), Error> {
         self.change(topic, partition, |it| it.compact(&offsets))
+    }
+
+    /// Sets the time at which the segments of a log were last written. For the tests of this crate.
+    #[doc(hidden)]
+    pub fn set_file_times(
+        &self,
+        topic: &str,
+        partition: i32,
+        time: SystemTime,
+    ) -> Result<(), Error> {
+        self.change(topic, partition, |it| it.set_file_times(time))
     }
 
     /// Moves the messages before `offset` to tiered storage, where each read takes `time`.

@@ -21,6 +21,8 @@ pub(super) mod kafka_offsets;
 mod member;
 #[path = "../../../tests/support/members/numbers.rs"]
 mod numbers;
+#[path = "../../../tests/support/members/old_logs.rs"]
+pub(crate) mod old_logs;
 #[path = "../../../tests/support/members/one_coordinator.rs"]
 pub(super) mod one_coordinator;
 #[path = "../../../tests/support/members/owners.rs"]
@@ -45,15 +47,15 @@ pub(super) use crossbeam_channel::unbounded;
 
 pub(super) use self::blocking_listener::*;
 pub(super) use self::broker_group::*;
-pub(super) use self::embedded::*;
-pub(super) use self::events::*;
+pub(crate) use self::embedded::*;
+pub(crate) use self::events::*;
 pub(super) use self::journal::*;
 pub(super) use self::member::*;
 pub(super) use self::numbers::*;
 pub(super) use self::owners::*;
 pub(super) use self::producer::*;
 pub(super) use self::reader::*;
-pub(super) use self::settings::*;
+pub(crate) use self::settings::*;
 pub(super) use self::watch::*;
 pub(super) use super::harness::{millis, seconds};
 use crate::embedded::ClusterBuilder;

@@ -22,7 +22,7 @@ mod brokers;
 mod group;
 mod harness;
 mod jobs;
-mod members;
+pub(crate) mod members;
 mod offsets;
 #[cfg(feature = "security")]
 mod security;

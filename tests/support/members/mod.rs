@@ -14,6 +14,7 @@
 //!   secure_cluster         clusters with TLS or logins, and their clients
 //!   blocking_listener      a rebalance listener that waits for the test
 //!   job_cluster            batch jobs in both kinds of groups
+//!   old_logs               logs with a past, on embedded and on real brokers
 //!   transactional          transactions and the expiry of offsets on these clusters
 //!   operator               the commands of kzc that show and change groups
 //!   archived               the visible files of kzc archive
@@ -34,6 +35,7 @@ mod journal;
 pub(crate) mod kafka_offsets;
 mod member;
 mod numbers;
+pub(crate) mod old_logs;
 pub(crate) mod one_coordinator;
 mod operator;
 mod owners;

@@ -28,9 +28,11 @@ const TIERED: &str = "remote.log.storage.system.enable=true\n\
 const UNCLEAN: &str = "unclean.leader.election.enable=true\n\
                        unclean.leader.election.interval.ms=500\n";
 
-/// Settings that expire the offsets of groups after a minute, the least possible time.
+/// Settings that expire the offsets of groups after a minute, the least possible time, and messages without delay.
 const EXPIRING: &str = "offsets.retention.minutes=1\n\
-                        offsets.retention.check.interval.ms=1000\n";
+                        offsets.retention.check.interval.ms=1000\n\
+                        log.initial.task.delay.ms=1000\n\
+                        log.retention.check.interval.ms=1000\n";
 
 /// A combined broker and controller, or a further broker. Creates topics with one partition on request.
 pub struct KRaftNode {

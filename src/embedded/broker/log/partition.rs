@@ -293,6 +293,11 @@ impl Partition {
         self.logs.values_mut().for_each(|log| log.compact(offsets));
     }
 
+    pub(crate) fn set_file_times(&mut self, time: SystemTime) {
+        let logs = self.logs.values_mut();
+        logs.for_each(|log| log.set_file_times(time));
+    }
+
     /// Returns how long a read at `offset` takes. `None` if the offset is not in tiered storage.
     pub(crate) fn remote_read_time(&self, offset: i64) -> Option<Duration> {
         let is_remote = (self.leading_log()?.log_start()..self.local_start).contains(&offset);

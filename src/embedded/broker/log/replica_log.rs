@@ -206,6 +206,16 @@ impl ReplicaLog {
         entries.cloned().collect()
     }
 
+    /// Returns the entries of each segment from the start of the log on, and the time of its last change.
+    pub(crate) fn files(&self) -> Vec<(Vec<StoredEntry>, SystemTime)> {
+        let file = |it: &Segment| (it.entries_from(self.log_start).to_vec(), it.modified);
+        self.segments.iter().map(file).collect()
+    }
+
+    pub(crate) fn set_file_times(&mut self, time: SystemTime) {
+        self.segments.iter_mut().for_each(|it| it.modified = time);
+    }
+
     /// Returns up to `max_count` start offsets of segments, and the end of the log, newest first.
     ///
     /// As in version 0 of ListOffsets in Kafka 0.8.2.2.

@@ -1,6 +1,7 @@
 //! Responses to requests for the offsets of log ends and timestamps.
 
 use std::cmp::Reverse;
+use std::time::{Duration, SystemTime};
 
 use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::cluster_state::ClusterState;
@@ -78,20 +79,33 @@ impl RequestHandler {
         wanted: &ListOffsetsPartition,
     ) -> Result<(Vec<i64>, Option<i64>), ErrorCode> {
         // Decompresses without the lock of the state.
-        let (entries, range) = self.shared.read(|state| {
+        let (files, range) = self.shared.read(|state| {
             let partition = state.known(&wanted.topic_partition)?;
             let log = readable(partition, self.id, request.replica)?;
             if state.message_format(self.id) == MessageFormat::V0 {
                 return Err(ErrorCode::UnsupportedForMessageFormat);
             }
             let end = visible_end(partition, log, request);
-            Ok((log.entries_from(log.log_start()), log.log_start()..end))
+            Ok((log.files(), log.log_start()..end))
         })?;
-        let times = entries.into_iter().flat_map(timestamps);
-        let mut times = times.skip_while(|(offset, _)| *offset < range.start);
-        let found = match time {
-            MAX_TIMESTAMP => times.min_by_key(|(_, timestamp)| Reverse(*timestamp)),
-            _ => times.find(|(_, timestamp)| *timestamp >= time),
+        let mut files = files.into_iter().map(|(entries, modified)| {
+            let times = entries.into_iter().flat_map(timestamps);
+            let times = times.skip_while(|(offset, _)| *offset < range.start);
+            (Vec::from_iter(times), modified)
+        });
+        let found = if time == MAX_TIMESTAMP {
+            let times = files.flat_map(|(times, _)| times);
+            times.min_by_key(|(_, timestamp)| Reverse(*timestamp))
+        } else {
+            // As in Kafka: only the first file that is late enough is searched, even if it has no timestamps (KAFKA-6662).
+            let since =
+                SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(time.unsigned_abs()));
+            let found = files.find_map(|(times, modified)| {
+                let first = times.iter().find(|(_, timestamp)| *timestamp >= time);
+                let hides_rest = times.is_empty() && since.is_some_and(|it| modified >= it);
+                (first.is_some() || hides_rest).then(|| first.copied())
+            });
+            found.flatten()
         };
         // As in Kafka: if the client may not read the newest record, it gets no other one.
         let (offset, timestamp) = found.filter(|(offset, _)| *offset < range.end).unzip();
