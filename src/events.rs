@@ -22,6 +22,9 @@ pub(crate) use reported_reasons::ReportedReasons;
 /// The log target of lost or possibly lost messages. Its records can pass `--quiet` of `kzc`.
 pub(crate) const POSSIBLE_LOSS: &str = "kafka_zk_consumer::events::possible_loss";
 
+/// The log target of a possible loss that a job has even without `fail.on.data.loss`, and that no event reports.
+pub(crate) const OMITTED_MESSAGES: &str = "kafka_zk_consumer::events::possible_loss::omitted";
+
 /// The part of [`Event::DrainTimedOut`] that applies to every program.
 pub(crate) const LATE_MESSAGES: &str = "messages in flight were not consumed in time and may be delivered again; \
     a batch must end within drain.timeout.ms (2 s allow 4 ms for each of 500 messages), \

@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::net::{
     BrokerDirectory, CallEnd, ClusterMetadata, ClusterMetadataOptions, Confirmation,
     CoordinatorOptions, FoundOffsets, LeaderRequests, OffsetChannel, SimpleConsumer,
-    SimpleConsumerOptions,
+    SimpleConsumerOptions, TimeBound,
 };
 use crate::protocol::{FetchedOffset, OffsetTime};
 use crate::sync;
@@ -163,7 +163,11 @@ impl Brokers {
             .keys()
             .map(|it| (it.clone(), OffsetTime::Timestamp(time)));
         LeaderRequests::new(&self.metadata, &self.config, &self.stopper.signal())
-            .starts(&times.collect(), self.config.isolation_level())?
+            .starts(
+                &times.collect(),
+                TimeBound::Start,
+                self.config.isolation_level(),
+            )?
             .into_complete()
     }
 

@@ -20,6 +20,9 @@ use crate::cli::warnings;
 /// The target of the library's warnings that neither the status nor a later run shows.
 const POSSIBLE_LOSS: &str = "kafka_zk_consumer::events::possible_loss";
 
+/// The target of the warnings that are urgent even without `--fail-on-data-loss`.
+const OMITTED_MESSAGES: &str = "kafka_zk_consumer::events::possible_loss::omitted";
+
 /// Logs one printable line per record, without damage to the progress bar.
 struct TerminalLog(env_logger::Logger);
 
@@ -33,7 +36,8 @@ impl Log for TerminalLog {
         if record.level() <= Level::Warn {
             warnings::record(&text);
         }
-        let is_urgent = record.target() == POSSIBLE_LOSS && held_lines::passes_losses();
+        let is_urgent = record.target() == OMITTED_MESSAGES
+            || (record.target() == POSSIBLE_LOSS && held_lines::passes_losses());
         suspend_bar(|| {
             held_lines::pass_if(is_urgent, || {
                 self.0.log(

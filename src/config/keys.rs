@@ -294,7 +294,8 @@ keys! {
         /// Time before which a job reads, in milliseconds since 1970; `-1` reads to the end of each log.
         ///
         /// Each partition ends at its first message with this timestamp or a later one. Creating the streams fails
-        /// for logs without timestamps, as in brokers before 0.10.1, and if the last message before the end has none.
+        /// for logs without timestamps, as in brokers before 0.10.1, and if the last message before the end has none,
+        /// unless the partition has been quiet since then. On Kafka 4, such a partition causes a warning.
         stop_at_time("stop.at.time"): Option<i64> = "-1";
 
         /// Makes a job with `stop.at.time` and `read_committed` wait for transactions within its time window.

@@ -20,7 +20,7 @@ use crate::error::Error;
 use crate::events::Events;
 use crate::group::{ConnectorState, ListenerResult, guarded};
 use crate::job::{JobSelection, TopicDescription};
-use crate::net::{LeaderRequests, PartitionResults};
+use crate::net::{FoundOffset, LeaderRequests, PartitionResults, TimeBound};
 use crate::offsets::{Offsets, OwnedPartitions};
 use crate::protocol::OffsetTime;
 use crate::stats::{PartitionStats, StatsSnapshot};
@@ -428,8 +428,13 @@ impl ConsumerConnector {
     /// of 1 GiB. Copying a log to another broker makes the result earlier. The request is for one second earlier,
     /// because many brokers know these times only to the second. Filter the messages by their own timestamps.
     ///
-    /// The same applies if the message before the result has no timestamp, because its producer is older than 0.10.
-    /// Kafka 4 does not report the times of files, so the result is then the start of the log.
+    /// The same applies if the message before the result has no timestamp, because its producer is older than 0.10,
+    /// unless the last segment was written before the time. Kafka 4 does not report the times of files, so the result
+    /// is then the start of the log. With `stop.at.time`, it is the end of a log that ends with such a message, and a
+    /// warning names the partition.
+    ///
+    /// A broker can miss all messages after a segment without timestamps, as compaction leaves one (KAFKA-6662). If
+    /// the last message shows that, the lookup reads the log from its start up to the result.
     ///
     /// Sends the requests from the calling thread, each within `socket.timeout.ms`. Repeats them once if a leader
     /// has moved, and for up to `socket.timeout.ms` while a new leader returns `OffsetNotAvailable`.
@@ -443,16 +448,33 @@ impl ConsumerConnector {
         &self,
         times: impl IntoIterator<Item = (TopicPartition, OffsetTime)>,
     ) -> Result<Offsets, Error> {
+        let found = self.offsets_with_reach(times)?.into_iter();
+        Ok(found.map(|(of, (offset, _))| (of, offset)).collect())
+    }
+
+    /// Like `offsets_for_times`, with whether each log has a message from before its time. For the archives of `kzc`.
+    #[doc(hidden)]
+    pub fn offsets_with_reach(
+        &self,
+        times: impl IntoIterator<Item = (TopicPartition, OffsetTime)>,
+    ) -> Result<BTreeMap<TopicPartition, (i64, Option<bool>)>, Error> {
         let stop = self.core.delivery.stop_of_caller()?;
         let times: BTreeMap<TopicPartition, OffsetTime> = times.into_iter().collect();
         times.iter().try_for_each(check_time)?;
         let config = self.core.config();
+        let bound = config
+            .stop_at_time()
+            .map_or(TimeBound::Start, |_| TimeBound::WindowStart);
         let found = LeaderRequests::new(&self.core.metadata, config, &stop)
-            .starts(&times, config.isolation_level())?
+            .starts(&times, bound, config.isolation_level())?
             .into_complete()?;
-        self.core.time_warnings.on_lookup(&found);
+        self.core.time_warnings.on_lookup(&times, &found);
         self.core.delivery.check_job_topics(found.keys(), &stop);
-        Ok(found.into_iter().map(|(of, it)| (of, it.offset)).collect())
+        let reach = |it: FoundOffset| (it.has_older || it.is_exact).then_some(it.has_older);
+        Ok(found
+            .into_iter()
+            .map(|(of, it)| (of, (it.offset, reach(it))))
+            .collect())
     }
 
     /// Returns the partitions and the identity of topics, by name, as a second broker has confirmed them.

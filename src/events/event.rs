@@ -464,6 +464,8 @@ events! {
     /// Reading begins at a time before the first message of a log whose older messages were deleted.
     ///
     /// The times of deleted messages are unknown, so an empty log causes this event too.
+    /// With `fail.on.data.loss`, a job then fails, unless the log is empty and the same lookup has found an older
+    /// message in another partition of its topic.
     TimeBeforeLog {
         /// The partition.
         topic_partition: TopicPartition,

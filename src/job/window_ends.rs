@@ -11,7 +11,9 @@ use crate::cluster::TopicPartition;
 use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::error::Error;
 use crate::job::time_warnings::TimeWarnings;
-use crate::net::{FoundOffset, LeaderRequests, PartitionResults, SimpleConsumer, TimeLookup};
+use crate::net::{
+    FoundOffset, LeaderRequests, PartitionResults, SimpleConsumer, TimeBound, TimeLookup,
+};
 use crate::protocol::OffsetTime;
 use crate::sync;
 
@@ -105,7 +107,7 @@ impl WindowEnds {
         let found = partitions
             .iter()
             .filter_map(|of| Some((of, ends.get(of)?.found)));
-        let found = found.inspect(|(of, it)| self.warnings.check_timestamp(of, it));
+        self.warnings.check(found.clone());
         let found = found.map(|(of, it)| (of.clone(), it.offset)).collect();
         *self.known.lock() = ends;
         Ok(PartitionResults { found, failed })
@@ -121,8 +123,8 @@ impl WindowEnds {
         let lookup = TimeLookup::new(leader, self.config.isolation_level());
         let is_new = |of: &&TopicPartition| self.awaits_transactions && !known.contains_key(*of);
         let new = partitions.iter().filter(is_new);
-        let watermarks =
-            lookup.starts(&new.map(|of| (of.clone(), OffsetTime::Latest)).collect())?;
+        let latest = new.map(|of| (of.clone(), OffsetTime::Latest)).collect();
+        let watermarks = lookup.starts(&latest, TimeBound::Start)?;
         let times = partitions
             .iter()
             .map(|of| (of.clone(), OffsetTime::Timestamp(time)));

@@ -76,7 +76,7 @@ pub use broker::protocol_version::ProtocolVersion;
 pub(crate) use broker::request_channel::PATIENCE;
 pub use broker::simple_consumer::SimpleConsumer;
 pub(crate) use broker::simple_consumer::{
-    Absence, FoundOffset, FoundOffsets, OffsetLookup, OffsetMap, TimeLookup,
+    Absence, FoundOffset, FoundOffsets, OffsetLookup, OffsetMap, TimeBound, TimeLookup,
 };
 pub use broker::simple_consumer_options::SimpleConsumerOptions;
 pub use broker::sync_producer::{SyncProducer, SyncProducerOptions};

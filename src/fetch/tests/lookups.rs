@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::config::IsolationLevel;
-use crate::net::{LeaderRequests, SimpleConsumerOptions};
+use crate::net::{LeaderRequests, SimpleConsumerOptions, TimeBound};
 use crate::thread::Stopper;
 
 /// The responses to requests with a time, in order.
@@ -43,7 +43,7 @@ fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
         stop: &stopper.signal(),
     };
     let found = leaders
-        .starts(&times, IsolationLevel::default())
+        .starts(&times, TimeBound::Start, IsolationLevel::default())
         .unwrap()
         .found;
     let requested = requested.lock().clone();

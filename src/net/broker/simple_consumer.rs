@@ -579,10 +579,12 @@ mod found_offset;
 mod message_search;
 mod offset_lookup;
 mod searched_log;
+mod time_evidence;
 mod time_lookup;
 
 pub(crate) use found_offset::{FoundOffset, FoundOffsets};
 pub(crate) use offset_lookup::{OffsetLookup, OffsetMap};
+pub(crate) use time_evidence::TimeBound;
 pub(crate) use time_lookup::TimeLookup;
 
 #[cfg(test)]

@@ -9,7 +9,9 @@ use crate::cluster::{Broker, TopicPartition, topic_names};
 use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::error::{Error, ErrorCode};
 use crate::net::broker::canceller::CallEnd;
-use crate::net::broker::simple_consumer::{FoundOffset, OffsetMap, SimpleConsumer, TimeLookup};
+use crate::net::broker::simple_consumer::{
+    FoundOffset, OffsetMap, SimpleConsumer, TimeBound, TimeLookup,
+};
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::cluster::cluster_metadata::{ClusterMetadata, means_stale};
 use crate::net::cluster::cluster_view::ClusterView;
@@ -94,6 +96,7 @@ impl<'a> LeaderRequests<'a> {
     pub(crate) fn starts(
         &self,
         times: &BTreeMap<TopicPartition, OffsetTime>,
+        bound: TimeBound,
         isolation: IsolationLevel,
     ) -> Result<PartitionResults<FoundOffset>, Error> {
         let partitions = Vec::from_iter(times.keys().cloned());
@@ -106,7 +109,7 @@ impl<'a> LeaderRequests<'a> {
             let times = led
                 .iter()
                 .filter_map(|of| Some((of.clone(), *times.get(of)?)));
-            TimeLookup::new(leader, isolation).starts(&times.collect())
+            TimeLookup::new(leader, isolation).starts(&times.collect(), bound)
         })
     }
 

@@ -95,6 +95,10 @@ fn only_a_time_after_a_timestamp_is_exact() {
 
     log.servers.produce_messages(TOPIC, 0, [untimed()]).unwrap();
     assert_eq!(log.read(150, FUTURE).0, [41, 42, 43]);
+    // Kafka 4 does not report when the last message was written, so it counts as older.
+    assert_eq!(log.read(150, 400).0, [41, 42, 43]);
+    assert_eq!(log.read(400, 500).0, [0; 0]);
+    log.produce(&[400]);
     for end in [50, 400] {
         let connector = connect(log.config().stop_at_time(Some(end)));
         let error = connector.create_message_stream(TOPIC).unwrap_err();

@@ -13,6 +13,7 @@ mod ending;
 mod jobs;
 #[cfg(target_os = "linux")]
 mod live_view;
+mod old_logs;
 mod output;
 mod produce;
 #[cfg(target_os = "linux")]

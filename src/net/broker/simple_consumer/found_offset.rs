@@ -19,6 +19,12 @@ pub(crate) struct FoundOffset {
     pub(crate) is_log_end: bool,
     /// Whether timestamps have decided. Otherwise the offset for a time is the start of a file or of the log.
     pub(crate) is_exact: bool,
+    /// Whether the last messages of the log only count as older than the time, because their times are unknown.
+    pub(crate) is_assumed: bool,
+    /// Whether the log is known to reach back before the time.
+    pub(crate) has_older: bool,
+    /// Whether the log has no entry.
+    pub(crate) is_empty: bool,
     /// The timestamp of the message at the offset. `None` if none was read.
     pub(super) timestamp: Option<i64>,
     /// Whether that timestamp is long after the time, and older messages follow.
@@ -34,6 +40,24 @@ impl FoundOffset {
         Self {
             offset,
             ..Self::default()
+        }
+    }
+
+    /// The result of a broker that has compared timestamps.
+    pub(super) fn listed(offset: i64, is_log_end: bool) -> Self {
+        Self {
+            is_log_end,
+            is_exact: true,
+            first_newer: Some(offset),
+            ..Self::at(offset)
+        }
+    }
+
+    /// The start of a file that was last written before the time.
+    pub(super) fn at_older_file(offset: i64) -> Self {
+        Self {
+            has_older: true,
+            ..Self::at(offset)
         }
     }
 

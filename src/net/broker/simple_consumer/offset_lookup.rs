@@ -10,6 +10,7 @@ use crate::error::{Error, ErrorCode};
 use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::simple_consumer::SimpleConsumer;
 use crate::net::broker::simple_consumer::found_offset::{FoundOffset, FoundOffsets};
+use crate::net::broker::simple_consumer::time_evidence::FileTimes;
 use crate::protocol::{ListOffsetsRequest, OffsetTime, PartitionOffsets, Request};
 
 /// Maximum error of a file's time on a broker. Java before 10 truncates it to seconds (JDK-8177809).
@@ -40,8 +41,10 @@ pub(crate) struct OffsetLookup<'a> {
 
 /// The result of a lookup by time.
 enum LogPosition {
-    /// An end of the log, or the start of a file.
+    /// An end of the log.
     At(i64),
+    /// The start of the newest file that was not written after the time.
+    File(i64),
     /// The first record of the time, which can be a transaction marker or an aborted message.
     Record(i64),
     /// All messages in the log are newer.
@@ -98,7 +101,9 @@ impl<'a> OffsetLookup<'a> {
         let wanted = partitions.map(|of| (of.clone(), time)).collect();
         let found = self.request(wanted, ours)?.into_iter();
         let offsets = found.map(|(of, _, position)| match position? {
-            LogPosition::At(offset) | LogPosition::Record(offset) => Ok(offset),
+            LogPosition::At(offset) | LogPosition::File(offset) | LogPosition::Record(offset) => {
+                Ok(offset)
+            }
             _ => Err(self.lacks(format!("an offset of {of}"))),
         });
         Ok(offsets.collect())
@@ -124,47 +129,84 @@ impl<'a> OffsetLookup<'a> {
         for (of, time, position) in positions {
             match position? {
                 LogPosition::FilesOnly if is_exact => return Err(no_timestamps(of.to_string())),
-                LogPosition::At(offset) => drop(found.insert(of, FoundOffset::at(offset))),
-                LogPosition::Record(offset) => drop(found.insert(of, first_newer(offset, false))),
+                LogPosition::At(offset) => _ = found.insert(of, FoundOffset::at(offset)),
+                LogPosition::File(start) => _ = found.insert(of, FoundOffset::at_older_file(start)),
+                LogPosition::Record(offset) => {
+                    _ = found.insert(of, FoundOffset::listed(offset, false))
+                }
                 LogPosition::BeforeAll => starts.push(of),
                 LogPosition::AfterAll => after_all.push((of, time)),
                 LogPosition::FilesOnly => by_files.push((of, time)),
             }
         }
-        found.extend(self.by_files(by_files)?);
+        let files = self.file_starts(by_files.clone())?.unwrap_or_default();
+        starts.extend(
+            by_files
+                .into_iter()
+                .map(|it| it.0)
+                .filter(|of| !files.contains_key(of)),
+        );
+        found.extend(
+            files
+                .into_iter()
+                .map(|(of, it)| (of, FoundOffset::at_older_file(it))),
+        );
         found.extend(self.log_starts(starts)?);
         let ends = || after_all.iter().map(|(of, _)| of);
         for (of, end) in ends().zip(self.ends(ends(), OffsetTime::Latest)?) {
-            found.insert(of.clone(), first_newer(end?, true));
+            found.insert(of.clone(), FoundOffset::listed(end?, true));
         }
         // Request the time again. Otherwise a message that arrived before the end was read would be missed.
         for (of, _, position) in self.request(after_all, ANY_VERSION)? {
             if let LogPosition::Record(offset) = position? {
-                found.insert(of, first_newer(offset, false));
+                found.insert(of, FoundOffset::listed(offset, false));
             }
         }
         Ok(found)
     }
 
-    /// Returns for each time the start of a file, or of the log, before which no message was written at that time.
-    pub(super) fn by_files(&self, wanted: Times) -> Result<FoundOffsets, Error> {
-        let (mut found, mut starts) = (FoundOffsets::new(), Vec::new());
-        match self.request(wanted.clone(), VERSION_OF_FILES..=VERSION_OF_FILES) {
-            // Kafka 4.0 has removed that version.
-            Err(Error::UnsupportedVersion { .. }) => {
-                starts.extend(wanted.into_iter().map(|it| it.0))
-            }
-            positions => {
-                for (of, _, position) in positions? {
-                    match position? {
-                        LogPosition::At(offset) => drop(found.insert(of, FoundOffset::at(offset))),
-                        _ => starts.push(of),
-                    }
-                }
+    /// Compares the times at which the files of each log were last written with its time.
+    pub(super) fn file_times(
+        &self,
+        wanted: Times,
+    ) -> Result<BTreeMap<TopicPartition, FileTimes>, Error> {
+        // The last file comes first. Otherwise the cleaner could merge it with an older one between the requests.
+        let latest = wanted
+            .iter()
+            .map(|(of, _)| (of.clone(), OffsetTime::Latest));
+        let files = self
+            .file_starts(latest.collect())?
+            .zip(self.file_starts(wanted.clone())?);
+        let times = |of| match files
+            .as_ref()
+            .map(|(last, older)| (last.get(of), older.get(of)))
+        {
+            None => FileTimes::Unknown,
+            Some((_, None)) => FileTimes::AllNewer,
+            Some((Some(last), Some(older))) if older >= last => FileTimes::AllOlder,
+            Some((_, Some(older))) => FileTimes::SomeOlder(*older),
+        };
+        Ok(wanted
+            .iter()
+            .map(|(of, _)| (of.clone(), times(of)))
+            .collect())
+    }
+
+    /// Returns the start of the newest file that was not written after each time, for the logs that have one.
+    ///
+    /// `None` from Kafka 4.0 on, which has removed that version.
+    fn file_starts(&self, wanted: Times) -> Result<Option<OffsetMap>, Error> {
+        let positions = match self.request(wanted, VERSION_OF_FILES..=VERSION_OF_FILES) {
+            Err(Error::UnsupportedVersion { .. }) => return Ok(None),
+            positions => positions?,
+        };
+        let mut starts = OffsetMap::new();
+        for (of, _, position) in positions {
+            if let LogPosition::At(start) | LogPosition::File(start) = position? {
+                starts.insert(of, start);
             }
         }
-        found.extend(self.log_starts(starts)?);
-        Ok(found)
+        Ok(Some(starts))
     }
 
     pub(super) fn log_starts(
@@ -187,6 +229,8 @@ impl<'a> OffsetLookup<'a> {
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
+        // For the latest time, that version lists the end of the log, and then the start of the last file.
+        let wants_last_file = |time| *ours.end() == VERSION_OF_FILES && time == OffsetTime::Latest;
         let attempt = |channel: &mut RequestChannel| {
             let version = channel.common_version::<ListOffsetsRequest>(ours.clone())?;
             let request = ListOffsetsRequest {
@@ -197,6 +241,7 @@ impl<'a> OffsetLookup<'a> {
                 request.list(of.clone(), requested_time(*time, version))
             });
             for it in &mut request.partitions {
+                it.max_offsets += i32::from(wants_last_file(it.time));
                 it.current_leader_epoch = self.leader_epochs.get(&it.topic_partition).copied();
             }
             Ok((version, channel.call(&request, version)?))
@@ -207,7 +252,12 @@ impl<'a> OffsetLookup<'a> {
             found.map(|it| (it.topic_partition.clone(), it)).collect();
         let positions = wanted.into_iter().map(|(of, time)| {
             let position = match found.remove(&of) {
-                Some(offsets) => self.position(&offsets, time, version),
+                Some(mut found) => {
+                    if wants_last_file(time) {
+                        found.offsets.reverse();
+                    }
+                    self.position(&found, time, version)
+                }
                 None => Err(self.lacks(format!("partition {of}"))),
             };
             (of, time, position)
@@ -224,6 +274,7 @@ impl<'a> OffsetLookup<'a> {
         let is_time = matches!(time, OffsetTime::Timestamp(_));
         match (found.error, found.offset()) {
             (None, Some(offset)) if is_time && version > 0 => Ok(LogPosition::Record(offset)),
+            (None, Some(offset)) if is_time => Ok(LogPosition::File(offset)),
             (None, Some(offset)) => Ok(LogPosition::At(offset)),
             (None, None) if version == VERSION_OF_FILES => Ok(LogPosition::BeforeAll),
             (None, None) => Ok(LogPosition::AfterAll),
@@ -245,15 +296,6 @@ impl<'a> OffsetLookup<'a> {
             api: ListOffsetsRequest::API,
             what,
         }
-    }
-}
-
-fn first_newer(offset: i64, is_log_end: bool) -> FoundOffset {
-    FoundOffset {
-        is_log_end,
-        is_exact: true,
-        first_newer: Some(offset),
-        ..FoundOffset::at(offset)
     }
 }
 

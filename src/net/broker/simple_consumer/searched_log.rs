@@ -48,6 +48,11 @@ impl SearchedLog {
         self.last_to_stop = i64::MAX;
     }
 
+    /// Skips all damaged messages, also at the first offset.
+    pub(super) fn skip_damage(&mut self) {
+        self.last_to_stop = i64::MIN;
+    }
+
     /// Ends the search at deleted offsets, which may have had messages.
     pub(super) fn stop_at_loss(&mut self) {
         self.stops_at_loss = true;

@@ -3,8 +3,7 @@
 //! ListOffsets also returns transaction markers, which have the broker's time, and aborted messages. So its result is
 //! only the start of a search in the log.
 //!
-//! It also passes all messages without a timestamp, as producers before 0.10 write them. So its result counts only if
-//! the message before it has one.
+//! This module collects the evidence for each result, and `TimeEvidence` decides.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -21,11 +20,16 @@ use crate::net::broker::simple_consumer::offset_lookup::{
     OffsetLookup, OffsetMap, Times, no_timestamps,
 };
 use crate::net::broker::simple_consumer::searched_log::SearchedLog;
+use crate::net::broker::simple_consumer::time_evidence::{
+    Preceding, TimeBound, TimeDecision, TimeEvidence,
+};
 use crate::protocol::OffsetTime;
 use crate::sync::unix_millis;
 
 /// Factor by which the search for a preceding message grows after it has found only markers and gaps.
 const WIDENING: i64 = 16;
+
+type Evidence = BTreeMap<TopicPartition, TimeEvidence>;
 
 /// Finds where a reader with an isolation level begins or ends, in the partitions of one leader.
 pub(crate) struct TimeLookup<'a> {
@@ -38,12 +42,12 @@ impl<'a> TimeLookup<'a> {
         Self { leader, isolation }
     }
 
-    /// Returns offsets that miss no message of their time or later.
+    /// Returns offsets that miss no message of their time or later, unless they are `is_assumed`.
     ///
     /// They are earlier than the first such message if timestamps are missing, or an open transaction hides it.
-    pub(crate) fn starts(&self, times: &Times) -> Result<FoundOffsets, Error> {
+    pub(crate) fn starts(&self, times: &Times, bound: TimeBound) -> Result<FoundOffsets, Error> {
         let lookup = OffsetLookup::new(self.leader, IsolationLevel::default());
-        self.starts_with(&lookup, times)
+        self.find(&lookup, times, bound, &OffsetMap::new())
     }
 
     /// Returns offsets before which all messages are older than their time. Fails if timestamps are missing.
@@ -51,18 +55,7 @@ impl<'a> TimeLookup<'a> {
     /// The search continues at the offsets `searched`, which are earlier results for the same times.
     pub(crate) fn ends(&self, times: &Times, searched: &OffsetMap) -> Result<FoundOffsets, Error> {
         let lookup = OffsetLookup::new(self.leader, self.isolation);
-        let found = self.search(times, lookup.find(times.clone(), true)?, |of, log| {
-            log.skip_to(searched.get(of).copied().unwrap_or(0));
-        })?;
-        let mut new = exact_in_past(times, &found);
-        new.retain(|of| found.get(of).map(|it| it.offset) > Some(*searched.get(of).unwrap_or(&0)));
-        match self
-            .after_untimed(&found, &lookup.log_starts(new)?)?
-            .first()
-        {
-            Some(of) => Err(no_timestamps(of.to_string())),
-            None => Ok(found),
-        }
+        self.find(&lookup, times, TimeBound::End, searched)
     }
 
     /// Requests a start for each partition from a leader with that epoch. Returns the results in the same order.
@@ -76,7 +69,8 @@ impl<'a> TimeLookup<'a> {
         if !matches!(time, OffsetTime::Timestamp(_)) {
             return lookup.ends(names(), time);
         }
-        let found = self.starts_with(&lookup, &names().map(|of| (of.clone(), time)).collect())?;
+        let times = names().map(|of| (of.clone(), time)).collect();
+        let found = self.find(&lookup, &times, TimeBound::Start, &OffsetMap::new())?;
         let offset = |of| {
             let offset = found.get(of).map(|it| it.offset);
             offset.ok_or_else(|| lookup.lacks(format!("an offset of {of}")))
@@ -97,8 +91,7 @@ impl<'a> TimeLookup<'a> {
             log.limit_to(range.end);
             logs.insert(of, log);
         }
-        let (leader, isolation) = (self.leader, IsolationLevel::ReadUncommitted);
-        MessageSearch { leader, isolation }.run(&mut logs)?;
+        self.read(&mut logs, IsolationLevel::ReadUncommitted)?;
         logs.retain(|_, log| !log.result().is_log_end);
         Ok(logs.into_keys().collect())
     }
@@ -112,63 +105,110 @@ impl<'a> TimeLookup<'a> {
             log.stop_at_loss();
             logs.insert(of, log);
         }
-        let (leader, isolation) = (self.leader, self.isolation);
-        MessageSearch { leader, isolation }.run(&mut logs)?;
+        self.read(&mut logs, self.isolation)?;
         Ok(logs
             .into_iter()
             .map(|(of, log)| (of, log.position()))
             .collect())
     }
 
-    fn starts_with(&self, lookup: &OffsetLookup<'_>, times: &Times) -> Result<FoundOffsets, Error> {
-        let listed = lookup.find(times.clone(), false)?;
-        let mut found = self.search(times, listed, |_, log| log.stop_at_damage())?;
-        let log_starts = lookup.log_starts(exact_in_past(times, &found))?;
-        mark_late_starts(lookup, times, &log_starts, &mut found)?;
-        let untimed = self.after_untimed(&found, &log_starts)?;
-        if !untimed.is_empty() {
-            log::warn!(
-                "messages of {} have no timestamps, so the offset for a time can be much too early",
-                Truncated(&Vec::from_iter(&untimed))
-            );
-        }
-        let untimed = times.iter().filter(|(of, _)| untimed.contains(of));
-        for (of, early) in lookup.by_files(untimed.cloned().collect())? {
-            found.entry(of).and_modify(|it| {
-                let offset = it.offset.min(early.offset);
-                let late_start = it.late_start.filter(|start| offset <= *start);
-                *it = FoundOffset {
-                    late_start,
-                    ..FoundOffset::at(offset)
-                };
+    fn find(
+        &self,
+        lookup: &OffsetLookup<'_>,
+        times: &Times,
+        bound: TimeBound,
+        searched: &OffsetMap,
+    ) -> Result<FoundOffsets, Error> {
+        let listed = lookup.find(times.clone(), bound == TimeBound::End)?;
+        let exact = times
+            .iter()
+            .filter_map(|(of, time)| match (*time, listed.get(of)) {
+                (OffsetTime::Timestamp(time), Some(it)) if it.is_exact => Some((of, time, *it)),
+                _ => None,
             });
-        }
+        let searched = |of: &TopicPartition| searched.get(of).copied().unwrap_or(0);
+        let search = |of: &TopicPartition, time, from| {
+            let mut log = SearchedLog::new(from, time..=i64::MAX);
+            match bound {
+                TimeBound::End if from.first_newer.is_none() => log.skip_damage(),
+                TimeBound::End => {}
+                _ => log.stop_at_damage(),
+            }
+            log.skip_to(searched(of));
+            (of.clone(), log)
+        };
+        let records = exact.clone().filter(|(_, _, it)| !it.is_log_end);
+        let mut logs = records.map(|(of, time, it)| search(of, time, it)).collect();
+        self.read(&mut logs, self.isolation)?;
+        let mut found = listed.clone();
+        found.extend(logs.into_iter().map(|(of, log)| (of, log.result())));
+
+        // No message was written at a future time, and an earlier call has checked the offsets that it has searched.
+        let now = unix_millis();
+        let is_new = |of| {
+            bound != TimeBound::End || found.get(of).is_some_and(|it| it.offset > searched(of))
+        };
+        let open = Vec::from_iter(exact.filter(|(of, time, _)| *time < now && is_new(of)));
+        let starts = lookup.log_starts(open.iter().map(|it| it.0.clone()).collect())?;
+        let evidence = open.into_iter().filter_map(|(of, time, listed)| {
+            let (mut found, log_start) = (*found.get(of)?, starts.get(of)?.offset);
+            found.is_empty = listed.is_log_end && listed.offset <= log_start;
+            Some((of.clone(), TimeEvidence::new(time, bound, found, log_start)))
+        });
+        let mut evidence = evidence.collect();
+        self.collect(lookup, &mut evidence, search)?;
+        found.extend(results(evidence)?);
         Ok(found)
     }
 
-    /// Returns those partitions of `log_starts` in which the message before the `found` offset has no timestamp.
-    fn after_untimed(
+    /// Adds the evidence that each decision needs. `search` prepares the search for a time from an offset on.
+    fn collect(
         &self,
-        found: &FoundOffsets,
-        log_starts: &FoundOffsets,
-    ) -> Result<BTreeSet<TopicPartition>, Error> {
+        lookup: &OffsetLookup<'_>,
+        all: &mut Evidence,
+        search: impl Fn(&TopicPartition, i64, FoundOffset) -> (TopicPartition, SearchedLog),
+    ) -> Result<(), Error> {
+        self.read_preceding(all)?;
+        let wrong = with(all, TimeDecision::NeedsSearch);
+        let logs = wrong.map(|(of, it)| search(of, it.time, FoundOffset::at(it.log_start)));
+        let mut logs = logs.collect();
+        self.read(&mut logs, self.isolation)?;
+        for (of, log) in logs {
+            all.entry(of)
+                .and_modify(|it| it.on_search(log.result(), log.last_passed()));
+        }
+        let untimed = with(all, TimeDecision::NeedsFiles);
+        let times = untimed.map(|(of, it)| (of.clone(), OffsetTime::Timestamp(it.time)));
+        for (of, files) in lookup.file_times(times.collect())? {
+            all.entry(of).and_modify(|it| it.files = Some(files));
+        }
+        let shortened = with(all, TimeDecision::NeedsOldest);
+        let times = shortened.map(|(of, _)| (of.clone(), OffsetTime::Timestamp(0)));
+        for (of, oldest) in lookup.find(times.collect(), false)? {
+            all.entry(of)
+                .and_modify(|it| it.oldest = Some(oldest.offset));
+        }
+        Ok(())
+    }
+
+    /// Reads the message before each result.
+    fn read_preceding(&self, all: &mut Evidence) -> Result<(), Error> {
         // Aborted messages between the broker's result and the found one would hide the message before them.
         let end = |it: &FoundOffset| it.offset.min(it.first_newer.unwrap_or(i64::MAX));
-        let unread = log_starts
+        let unread = all
             .iter()
-            .filter_map(|(of, start)| Some((of, start.offset..end(found.get(of)?))));
+            .map(|(of, it)| (of.clone(), it.log_start..end(&it.found)));
         let mut unread = Vec::from_iter(unread.filter(|(_, it)| !it.is_empty()));
-        let (mut untimed, mut width) = (BTreeSet::new(), 1);
+        let mut width = 1;
         while !unread.is_empty() {
             let mut logs = SearchedLogs::new();
             for (of, range) in &mut unread {
                 let from = range.end.saturating_sub(width).max(range.start);
                 let mut log = SearchedLog::new(FoundOffset::at(from), i64::MAX..=i64::MAX);
                 log.limit_to(mem::replace(&mut range.end, from));
-                logs.insert((*of).clone(), log);
+                logs.insert(of.clone(), log);
             }
-            let (leader, isolation) = (self.leader, IsolationLevel::ReadUncommitted);
-            let obstacles = match (MessageSearch { leader, isolation }).run(&mut logs) {
+            let obstacles = match self.read(&mut logs, IsolationLevel::ReadUncommitted) {
                 // Damage outside a window must not make it unreadable.
                 Err(error @ Error::Incomplete { .. }) => BTreeSet::from([error.to_string()]),
                 Err(error) => return Err(error),
@@ -181,38 +221,45 @@ impl<'a> TimeLookup<'a> {
             unread.retain(|(of, range)| {
                 let is_empty =
                     |it: &SearchedLog| it.last_passed().is_none() && it.result().is_log_end;
-                !range.is_empty() && logs.get(*of).is_some_and(is_empty)
+                !range.is_empty() && logs.get(of).is_some_and(is_empty)
             });
-            logs.retain(|_, log| log.last_passed() == Some(-1));
-            untimed.extend(logs.into_keys());
+            for (of, log) in logs {
+                all.entry(of)
+                    .and_modify(|it| it.preceding = Preceding::of(log.last_passed()));
+            }
             width = WIDENING.saturating_mul(width);
         }
-        Ok(untimed)
+        Ok(())
     }
 
-    /// Moves the results of ListOffsets for timestamps forward to messages.
-    fn search(
-        &self,
-        times: &Times,
-        mut found: FoundOffsets,
-        prepare: impl Fn(&TopicPartition, &mut SearchedLog),
-    ) -> Result<FoundOffsets, Error> {
-        let mut logs = SearchedLogs::new();
-        for (of, time) in times {
-            if let (OffsetTime::Timestamp(time), Some(listed)) = (*time, found.get(of))
-                && listed.first_newer.is_some()
-                && !listed.is_log_end
-            {
-                let mut log = SearchedLog::new(*listed, time..=i64::MAX);
-                prepare(of, &mut log);
-                logs.insert(of.clone(), log);
-            }
-        }
-        let (leader, isolation) = (self.leader, self.isolation);
-        MessageSearch { leader, isolation }.run(&mut logs)?;
-        found.extend(logs.into_iter().map(|(of, log)| (of, log.result())));
-        Ok(found)
+    fn read(&self, logs: &mut SearchedLogs, isolation: IsolationLevel) -> Result<(), Error> {
+        let leader = self.leader;
+        MessageSearch { leader, isolation }.run(logs)
     }
+}
+
+fn with(
+    all: &Evidence,
+    decision: TimeDecision,
+) -> impl Iterator<Item = (&TopicPartition, &TimeEvidence)> {
+    all.iter().filter(move |(_, it)| it.decide() == decision)
+}
+
+/// Returns the decisions for complete evidence, and warns of early ones.
+fn results(all: Evidence) -> Result<FoundOffsets, Error> {
+    let results = all.into_iter().map(|(of, it)| match it.decide() {
+        TimeDecision::Found(found) => Ok((of, found)),
+        _ => Err(no_timestamps(of.to_string())),
+    });
+    let found: FoundOffsets = results.collect::<Result<_, _>>()?;
+    let early = Vec::from_iter(found.iter().filter(|(_, it)| !it.is_exact).map(|it| it.0));
+    if !early.is_empty() {
+        log::warn!(
+            "messages of {} have no timestamps, so the offset for a time can be much too early",
+            Truncated(&early)
+        );
+    }
+    Ok(found)
 }
 
 /// Describes why a search has ended before its first message. `None` if it has read one, or there is none.
@@ -222,43 +269,4 @@ fn obstacle((of, log): (&TopicPartition, &SearchedLog)) -> Option<String> {
     }
     let is_damaged = log.last_passed().is_none() && !log.result().is_log_end;
     is_damaged.then(|| format!("{of} is damaged at offset {}", log.position()))
-}
-
-/// Returns the partitions that were searched by timestamps. No message was written at a future time.
-fn exact_in_past(times: &Times, found: &FoundOffsets) -> Vec<TopicPartition> {
-    let now = unix_millis();
-    let past = times.iter().filter(|(of, time)| {
-        matches!(time, OffsetTime::Timestamp(time) if *time < now)
-            && found.get(of).is_some_and(|it| it.is_exact)
-    });
-    past.map(|(of, _)| of.clone()).collect()
-}
-
-/// Marks the logs that have lost messages, and have none left that is as old as the time.
-fn mark_late_starts(
-    lookup: &OffsetLookup<'_>,
-    times: &Times,
-    starts: &FoundOffsets,
-    found: &mut FoundOffsets,
-) -> Result<(), Error> {
-    let may_be_late = |(of, time): &&(TopicPartition, OffsetTime)| match (*time, found.get(of)) {
-        (OffsetTime::Timestamp(time), Some(it)) => {
-            let is_shortened = starts.get(of).is_some_and(|start| start.offset > 0);
-            is_shortened && it.first_newer.is_some() && it.timestamp != Some(time)
-        }
-        _ => false,
-    };
-    // After compaction, the first record is later than the start of the log.
-    let oldest = times
-        .iter()
-        .filter(may_be_late)
-        .map(|(of, _)| (of.clone(), OffsetTime::Timestamp(0)));
-    for (of, oldest) in lookup.find(oldest.collect(), false)? {
-        if let Some(found) = found.get_mut(&of)
-            && found.first_newer <= Some(oldest.offset)
-        {
-            found.late_start = starts.get(&of).map(|it| it.offset);
-        }
-    }
-    Ok(())
 }

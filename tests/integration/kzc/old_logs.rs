@@ -1,0 +1,165 @@
+//! Time windows on logs with a past, as a scheduler sees them.
+
+use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::embedded::BrokerVersion::{self, V2_3, V4_4};
+use kafka_zk_consumer::embedded::{Api, EmbeddedCluster};
+
+use super::kzc;
+use crate::members::old_logs::Past::{self, *};
+use crate::members::old_logs::{OldCluster, PRESENT, RECENT, UPGRADE, timed_message};
+use crate::members::*;
+
+const STRICT: &str = "--fail-on-data-loss --quiet";
+
+#[test]
+fn a_window_is_exact_after_an_empty_file() {
+    for version in [V2_3, V4_4] {
+        let cluster = old_cluster(version, &[Compacted]);
+        let found = read(&cluster, RECENT[1], Some(RECENT[2]), STRICT);
+        assert_eq!(found, (0, "0/2".into(), String::new()));
+        let found = read(&cluster, 0, None, STRICT);
+        assert_eq!(found, (0, "0/1 0/2 0/3".into(), String::new()));
+    }
+}
+
+#[test]
+fn an_end_after_an_empty_file_skips_earlier_damage() {
+    let cluster = old_cluster(V4_4, &[Compacted]);
+    cluster.corrupt(TOPIC, 0, 1).unwrap();
+    let more = format!(
+        "--from-beginning --skip-message-on-error --until-time {}",
+        RECENT[2]
+    );
+    let (status, lines, stderr) = consume(&cluster, &more);
+    assert_eq!((status, &*lines), (0, "0/2"), "{stderr}");
+}
+
+#[test]
+fn a_quiet_compacted_log_is_not_searched() {
+    let cluster = old_cluster(V4_4, &[Compacted]);
+    let large = "x".repeat(600_000);
+    (0..8).for_each(|_| cluster.append(&orders(0), timed_message(&large, PRESENT)));
+    let connector = connect(cluster.consumer_config(GROUP));
+    let time = kafka_zk_consumer::OffsetTime::Timestamp(PRESENT + 1);
+    let found = connector.offsets_for_times([(orders(0), time)]).unwrap();
+    let requests = cluster.take_requests();
+    let fetches = requests.iter().filter(|it| it.0 == Api::Fetch).count();
+    assert_eq!((found[0].1, fetches), (12, 1));
+}
+
+#[test]
+fn the_file_time_decides_for_a_partition_without_timestamps() {
+    let cluster = old_cluster(V2_3, &[Uneventful, QuietSinceUpgrade]);
+    for until in [Some(PRESENT), None] {
+        let found = read(&cluster, RECENT[2], until, STRICT);
+        assert_eq!(found, (0, "0/2".into(), String::new()));
+    }
+    // The messages can be of these times.
+    let (status, lines, stderr) = read(&cluster, UPGRADE, None, "");
+    assert_eq!((status, &*lines), (0, "0/0 0/1 0/2 1/0 1/1"));
+    assert!(stderr.contains("much too early"), "{stderr}");
+    let (status, _, stderr) = read(&cluster, 0, Some(UPGRADE), STRICT);
+    assert!(
+        status != 0 && stderr.contains("orders/1 cannot find"),
+        "{stderr}"
+    );
+}
+
+#[test]
+fn an_older_first_file_does_not_vouch_for_the_last_one() {
+    let cluster = old_cluster(V2_3, &[QuietSinceUpgrade]);
+    cluster.compact(TOPIC, 0, 0..0).unwrap();
+    cluster.date_files(&orders(0), UPGRADE);
+    let mut untimed = timed_message("new", 0);
+    untimed.timestamp = None;
+    cluster.append(&orders(0), untimed);
+    let (status, lines, _) = read(&cluster, PRESENT, None, STRICT);
+    assert_eq!((status, &*lines), (0, "0/0 0/1 new"));
+    assert_ne!(read(&cluster, 0, Some(PRESENT), STRICT).0, 0);
+}
+
+#[test]
+fn without_file_times_only_a_window_omits_and_warns_once() {
+    let cluster = old_cluster(V4_4, &[Uneventful, QuietSinceUpgrade]);
+    for more in [STRICT, "--quiet"] {
+        let (status, lines, stderr) = read(&cluster, RECENT[2], Some(PRESENT), more);
+        assert_eq!(
+            (status, &*lines, stderr.lines().count()),
+            (0, "0/2", 1),
+            "{stderr}"
+        );
+        assert!(stderr.contains("orders/1 have no timestamps"), "{stderr}");
+    }
+    let found = read(&cluster, RECENT[2], None, STRICT);
+    assert_eq!(found, (0, "0/2 1/0 1/1".into(), String::new()));
+}
+
+#[test]
+fn an_emptied_partition_beside_an_older_message_only_warns() {
+    let cluster = old_cluster(V4_4, &[Shortened, Emptied]);
+    let found = read(&cluster, RECENT[2], Some(PRESENT), STRICT);
+    assert_eq!(found, (0, "0/4".into(), String::new()));
+    let (status, _, stderr) = read(&cluster, RECENT[2], None, "--fail-on-data-loss");
+    assert!(
+        status == 0 && stderr.contains("before the log of orders/1"),
+        "{stderr}"
+    );
+}
+
+#[test]
+fn any_other_late_log_fails_a_window() {
+    for (pasts, from, more) in [
+        // No partition has a message from before the start.
+        (&[Uneventful, Emptied][..], RECENT[0], ""),
+        (&[Emptied, Emptied], PRESENT, ""),
+        (&[Uneventful, Emptied], PRESENT, "--partition 1"),
+        // The late log is not empty.
+        (&[QuietSinceUpgrade, Shortened], RECENT[0] - 1, ""),
+        // Another topic can have another retention.
+        (&[Emptied], PRESENT, "--topic other"),
+    ] {
+        let cluster = old_cluster(V2_3, pasts);
+        cluster.create_old("other", 1, false);
+        cluster.fill(&TopicPartition::new("other", 0), Uneventful, |it| {
+            it.to_string()
+        });
+        let (status, _, stderr) = read(&cluster, from, Some(PRESENT), &format!("{STRICT} {more}"));
+        let is_named = stderr.contains("begins after the start time");
+        assert_eq!((status, is_named), (1, true), "{pasts:?}: {stderr}");
+    }
+}
+
+/// Each value has the partition and the offset.
+fn old_cluster(version: BrokerVersion, pasts: &[Past]) -> EmbeddedCluster {
+    let builder = quick_cluster().version(version).offsets_topic(1, 1);
+    let cluster = builder.start().unwrap();
+    cluster.create_old(TOPIC, pasts.len().try_into().unwrap(), false);
+    for (number, past) in (0..).zip(pasts) {
+        cluster.fill(&orders(number), *past, |it| format!("{number}/{it}"));
+    }
+    cluster
+}
+
+fn read(
+    cluster: &EmbeddedCluster,
+    from: i64,
+    until: Option<i64>,
+    more: &str,
+) -> (i32, String, String) {
+    let end = until.map_or("--exit-at-end".into(), |it| format!("--until-time {it}"));
+    consume(cluster, &format!("--from-time {from} {end} {more}"))
+}
+
+/// Returns the exit status, the sorted values and standard error.
+fn consume(cluster: &EmbeddedCluster, more: &str) -> (i32, String, String) {
+    let config = cluster.consumer_config(GROUP).build().unwrap();
+    let address = match config.zookeeper_connect() {
+        Some(_) => format!("--zookeeper {}", cluster.connect_string()),
+        None => format!("--bootstrap-server {}", cluster.servers().join(",")),
+    };
+    let words = format!("consume {address} --topic {TOPIC} {more}");
+    let (status, stdout, stderr) = kzc(&Vec::from_iter(words.split_whitespace()), "");
+    let mut lines = Vec::from_iter(stdout.lines());
+    lines.sort_unstable();
+    (status, lines.join(" "), stderr)
+}
