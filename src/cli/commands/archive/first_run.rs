@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use kafka_zk_consumer::admin::GroupAdmin;
-use kafka_zk_consumer::{Error, OffsetTime, TopicPartition};
+use kafka_zk_consumer::{Error, TopicPartition};
 
 use crate::cli::commands::archive::arguments::ArchiveArguments;
-use crate::cli::commands::archive::backlog::LogExtent;
 use crate::cli::commands::archive::log_mark::LogMark;
 use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::source::{LogRanges, Source};
@@ -47,10 +46,9 @@ pub(super) fn first_run(
         let is_later = is_known && starts.listed(name).is_none();
         for partition in topic.partitions.iter().filter(|_| !is_later) {
             let log = logs.get(partition);
-            let chosen = chosen.get(partition).map(|&offset| match log {
-                Some(log) if start.from_time.is_some() => start_at_time(partition, offset, log),
-                _ => log.map_or(offset, |it| it.end.min(offset)),
-            });
+            let chosen = chosen
+                .get(partition)
+                .map(|&offset| log.map_or(offset, |it| it.end.min(offset)));
             match chosen.or(log.map(|it| it.start).filter(|_| start.from_time.is_none())) {
                 Some(0) => {}
                 Some(offset) => _ = start.offsets.insert(partition.partition(), offset),
@@ -60,18 +58,6 @@ pub(super) fn first_run(
         topics.insert(name.clone(), start);
     }
     Ok(topics)
-}
-
-/// Returns the start for the offset that was `found` for `--from-time`, and warns of a possible loss.
-pub(super) fn start_at_time(partition: &TopicPartition, found: i64, log: &LogExtent) -> i64 {
-    if log.start > 0 && found <= log.start {
-        let text = format!(
-            "{partition} has no message from before --from-time, so retention may have deleted later ones too; \
-             the archive begins at offset {found}"
-        );
-        warn_once_for_topic(partition, "late start", true, &text);
-    }
-    found.min(log.end)
 }
 
 fn chosen_offsets(
@@ -88,8 +74,10 @@ fn chosen_offsets(
             )))
         }
         (Some(time), _) => {
-            let reachable = partitions.iter().filter(|it| logs.get(it).is_some());
-            match source.offsets(&reachable.cloned().collect(), OffsetTime::Timestamp(time)) {
+            let reachable = partitions
+                .iter()
+                .filter_map(|it| Some((it.clone(), *logs.get(it)?)));
+            match source.starts_at(&reachable.collect(), time) {
                 Err(error @ Error::InvalidArgument { .. }) => Err(error.into()),
                 // After a failure, the worker repeats the lookup for each partition.
                 found => Ok(found.unwrap_or_default()),

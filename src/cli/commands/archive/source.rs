@@ -14,6 +14,7 @@ use crate::cli::commands::archive::log_mark::{LogMark, replaced};
 use crate::cli::commands::archive::setback::Setback;
 use crate::cli::ending::Ending;
 use crate::cli::settings::Settings;
+use crate::cli::terminal_log::warn_once_for_topic;
 
 /// The result of a request for each log.
 pub(super) struct LogRanges(BTreeMap<TopicPartition, Result<LogExtent, Setback>>);
@@ -141,8 +142,8 @@ impl<'a> Source<'a> {
     fn with_high_watermarks(&self, mut logs: BTreeMap<TopicPartition, Range<i64>>) -> LogRanges {
         let mut hidden = BTreeMap::new();
         if self.config.isolation_level() == IsolationLevel::ReadCommitted {
-            let ends = self.offsets(&logs.keys().cloned().collect(), OffsetTime::Latest);
-            hidden = ends.unwrap_or_default();
+            let ends = logs.keys().map(|it| (it.clone(), OffsetTime::Latest));
+            hidden.extend(self.connector.offsets_for_times(ends).unwrap_or_default());
             hidden.retain(|of, end| logs.get(of).is_some_and(|it| it.end < *end));
         }
         if !hidden.is_empty() {
@@ -166,17 +167,32 @@ impl<'a> Source<'a> {
         LogRanges(extents.collect())
     }
 
-    pub(super) fn offsets(
+    /// Returns the offset of `--from-time` in each log, and warns of a possible loss.
+    pub(super) fn starts_at(
         &self,
-        partitions: &BTreeSet<TopicPartition>,
-        time: OffsetTime,
+        logs: &BTreeMap<TopicPartition, LogExtent>,
+        time: i64,
     ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
-        let times = partitions.iter().map(|it| (it.clone(), time));
-        Ok(self
-            .connector
-            .offsets_for_times(times)?
-            .into_iter()
-            .collect())
+        let times = logs
+            .keys()
+            .map(|it| (it.clone(), OffsetTime::Timestamp(time)));
+        let found = self.connector.offsets_with_reach(times)?;
+        let starts = found.into_iter().filter_map(|(of, (found, has_older))| {
+            let log = logs.get(&of)?;
+            if log.start > 0 && found <= log.start && has_older != Some(true) {
+                let lack = match has_older {
+                    None if log.start < log.end => "lacks the timestamps to show a message",
+                    _ => "has no message",
+                };
+                let text = format!(
+                    "{of} {lack} from before --from-time, so retention may have deleted later ones too; \
+                     the archive begins at offset {found}"
+                );
+                warn_once_for_topic(&of, "late start", true, &text);
+            }
+            Some((of, found.min(log.end)))
+        });
+        Ok(starts.collect())
     }
 
     /// Begins to fetch the `ranges` that are not empty. Their partitions are assigned to the streams in turn, sorted.

@@ -5,10 +5,9 @@ use std::mem;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::{IncompleteReason, Message, OffsetTime, StreamError, TopicPartition};
+use kafka_zk_consumer::{IncompleteReason, Message, StreamError, TopicPartition};
 
 use crate::cli::commands::archive::backlog::{Backlog, LogExtent};
-use crate::cli::commands::archive::first_run::start_at_time;
 use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::report::RunReport;
 use crate::cli::commands::archive::setback::Setback;
@@ -220,12 +219,10 @@ impl Worker<'_> {
     ) -> Result<i64, Setback> {
         let mut start = log.start;
         if let Some(time) = first.from_time {
-            let partitions = [backlog.partition().clone()].into();
             let found = self
                 .source
-                .offsets(&partitions, OffsetTime::Timestamp(time))?;
-            let found = found.get(backlog.partition());
-            start = found.map_or(start, |it| start_at_time(backlog.partition(), *it, &log));
+                .starts_at(&[(backlog.partition().clone(), log)].into(), time)?;
+            start = found.get(backlog.partition()).copied().unwrap_or(start);
         }
         let chain = &mut backlog.chain;
         let has_won =

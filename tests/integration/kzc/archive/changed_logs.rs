@@ -4,6 +4,7 @@ use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V4_4};
 use serde_json::{Value, json};
 
 use super::fixture::Archive;
+use crate::members::old_logs::{OldCluster, PRESENT};
 use crate::members::*;
 
 const NEW_FOLDER: &str = "archive it to a new folder";
@@ -59,6 +60,24 @@ fn a_start_time_before_the_log_warns_once_despite_quiet() {
             assert_eq!((status, stderr.is_empty()), (0, warnings == 0), "{stderr}");
             assert_eq!(stderr.matches("may have deleted").count(), warnings);
         }
+    }
+}
+
+#[test]
+fn without_timestamps_the_oldest_file_decides_the_warning() {
+    let unknown = "lacks the timestamps to show a message from before";
+    for (written, log_start, stored, text) in [
+        (PRESENT - 5000, 1, 2, ""),
+        (PRESENT + 5000, 1, 2, unknown),
+        (PRESENT + 5000, 3, 0, "has no message from before"),
+    ] {
+        let archive = Archive::new(V0_8_2, 1, 3);
+        archive.cluster.expire(&orders(0), log_start);
+        archive.cluster.date_files(&orders(0), written);
+        let (status, _, stderr) = archive.run(&["--from-time", &PRESENT.to_string(), "--quiet"]);
+        assert_eq!((status, archive.offsets(0).len()), (0, stored), "{stderr}");
+        assert_eq!(stderr.is_empty(), text.is_empty(), "{stderr}");
+        assert!(stderr.contains(text), "{stderr}");
     }
 }
 
