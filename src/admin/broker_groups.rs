@@ -59,7 +59,12 @@ impl BrokerGroups<'_> {
             group.partition(partition);
         }
         for it in fetched.into_iter().filter(|it| it.offset.is_some()) {
-            let is_outdated = it.offset > Some(0) && self.0.is_outdated(&it);
+            let has_other_id = self.0.is_outdated(&it);
+            // A broker with old metadata lacks an added partition too, but has the same id.
+            if has_other_id && !topology.logs.contains_key(&it.topic_partition) {
+                group.gone_partitions.insert(it.topic_partition.clone());
+            }
+            let is_outdated = it.offset > Some(0) && has_other_id;
             let partition = group.partition(it.topic_partition);
             (partition.kafka_offset, partition.is_outdated) = (it.offset, is_outdated);
         }

@@ -36,6 +36,8 @@ pub struct GroupDescription {
     pub(super) missing_topics: BTreeSet<String>,
     /// The partitions of the group that do not exist, also those of missing topics.
     pub(super) missing_partitions: BTreeSet<TopicPartition>,
+    /// The partitions that their topic has lost when it was created again.
+    pub(super) gone_partitions: BTreeSet<TopicPartition>,
     /// Invalid znodes and unreachable brokers.
     pub(super) problems: Vec<String>,
 }
@@ -93,10 +95,12 @@ impl GroupDescription {
     }
 
     /// Returns the partitions, except those of topics that a running group no longer reads.
+    ///
+    /// Also omits the partitions that a recreated topic lacks.
     pub fn active_partitions(&self) -> impl Iterator<Item = (&TopicPartition, &GroupPartition)> {
-        self.partitions
-            .iter()
-            .filter(|(name, _)| self.is_active(name.topic()))
+        self.partitions.iter().filter(|(name, _)| {
+            self.is_active(name.topic()) && !self.gone_partitions.contains(name)
+        })
     }
 
     /// Returns the total lag of the active partitions. Omits those without an offset, and deleted ones.

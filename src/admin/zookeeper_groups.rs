@@ -67,7 +67,11 @@ impl ZooKeeperGroups {
             partition.claim = Some(node.created);
         }
         let (stored, offsets) = self.partition_nodes(&format!("{path}/offsets"))?;
-        let written = Vec::from_iter(offsets.iter().map(|(of, it)| (of.clone(), it.modified)));
+        let written = Vec::from_iter(
+            offsets
+                .iter()
+                .map(|(of, it)| (of.clone(), it.created, it.modified)),
+        );
         for (partition, node) in offsets {
             let offset = parse_offset(&node.data).unwrap_or_else(|reason| {
                 let name = encode_name(&partition.to_string());
@@ -99,8 +103,15 @@ impl ZooKeeperGroups {
                 .err()
                 .map(|it| it.chain());
         }
-        for (of, written) in written {
-            let stamp = found.get(of.topic()).map(Sighting::stamp);
+        for (of, created, written) in written {
+            let topic = found.get(of.topic());
+            let stamp = topic.map(Sighting::stamp);
+            // The node of an added partition is newer than its topic.
+            if topic
+                .is_some_and(|it| it.lacks(of.partition()) && it.stamp().is_created_after(created))
+            {
+                group.gone_partitions.insert(of.clone());
+            }
             let it = group.partition(of);
             it.is_outdated = it.zookeeper_offset >= it.kafka_offset.max(Some(1))
                 && stamp.is_some_and(|it| it.is_created_after(written));

@@ -25,9 +25,15 @@ impl TopicTracker {
             |it: &&Arc<PartitionTopicInfo>| sightings.contains_key(it.topic_partition().topic());
         for info in owned.with_released().filter(is_sighted) {
             let topic = info.topic_partition().topic();
+            let number = info.topic_partition().partition();
+            let is_surplus = sightings.get(topic).is_some_and(|it| it.lacks(number));
             info.update(
                 |state| match history.change_since(topic, state.identity.stamp()) {
                     None | Some(TopicChange::Denied | TopicChange::Shrunk(_)) => {}
+                    // Only the other id proves this. A broker with old metadata lacks an added partition too.
+                    Some(TopicChange::Recreated) if is_surplus && state.identity.id().is_some() => {
+                        state.end_topic(TopicChange::Deleted);
+                    }
                     // A fetcher follows an id into the next topic, and partitions outside a group never reset its offsets.
                     Some(TopicChange::Recreated)
                         if state.identity.id().is_some() || owned.is_chosen() => {}

@@ -186,6 +186,36 @@ impl KafkaOffsets {
         }
     }
 
+    /// Accepts a refused reset to offset 0 of each partition that a recreated topic lacks.
+    ///
+    /// Only ZooKeeper proves that. A broker with old metadata refuses an added partition in the same way.
+    fn excuse_gone(
+        &self,
+        offsets: &[(TopicPartition, i64)],
+        results: &mut [Result<(), Error>],
+        call: &OffsetCall,
+    ) {
+        let mut refused = Vec::from_iter(offsets.iter().zip(results));
+        refused
+            .retain(|((_, offset), result)| *offset == 0 && result.as_ref().is_err_and(is_unknown));
+        if refused.is_empty() || call.is_explicit {
+            return;
+        }
+        let names = topic_names(refused.iter().map(|((of, _), _)| of));
+        let topics = self
+            .session
+            .partitions(&names, &call.stop)
+            .unwrap_or_default();
+        for ((of, _), result) in refused {
+            let in_zookeeper = topics
+                .get(of.topic())
+                .filter(|it| it.stamp().time().is_some());
+            if in_zookeeper.is_some_and(|it| it.lacks(of.partition())) {
+                *result = Ok(());
+            }
+        }
+    }
+
     fn exist(&self, partitions: &[TopicPartition], call: &OffsetCall) -> Result<bool, Error> {
         let topics = self.topics(partitions, false, call)?;
         Ok(partitions.iter().all(|it| {
@@ -345,7 +375,7 @@ impl OffsetStore for KafkaOffsets {
         let results = self
             .channel
             .commit(offsets, origins, metadata, generation, end);
-        let results = results.map_err(|error| Self::explain(error, call))?;
+        let mut results = results.map_err(|error| Self::explain(error, call))?;
         if let Some(id) = call.session {
             let errors = results.iter().filter_map(|result| result.as_ref().err());
             errors.for_each(|error| self.session.on_commit_error(id, error));
@@ -354,6 +384,7 @@ impl OffsetStore for KafkaOffsets {
         self.stats
             .kafka_commits
             .add(u64::try_from(stored).unwrap_or(u64::MAX));
+        self.excuse_gone(offsets, &mut results, call);
         Ok(results)
     }
 

@@ -39,6 +39,11 @@ impl Sighting {
         }
     }
 
+    /// Whether the topic is present without this partition.
+    pub(crate) fn lacks(&self, partition: i32) -> bool {
+        matches!(self, Self::Present { partitions, .. } if partitions.binary_search(&partition).is_err())
+    }
+
     pub(crate) fn partitions(&self) -> &[i32] {
         match self {
             Self::Present { partitions, .. } => partitions,

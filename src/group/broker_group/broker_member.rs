@@ -188,6 +188,9 @@ impl BrokerMember {
         let end = CallEnd::unless(&self.delivery.stop, move || {
             matches!(membership.status(), MemberStatus::Stable(_))
         });
+        if self.check_surplus(&end)? {
+            return Ok(TopicCheck::Changed("topics or partitions were added"));
+        }
         let subscribed = self.resolve_filter(&end)?;
         let unlisted = self
             .subscribed
@@ -222,13 +225,49 @@ impl BrokerMember {
         })
     }
 
-    /// Returns whether a topic is known to be missing. Sends no request.
+    /// Ends the own partitions that a recreated topic lacks. Returns whether the topic has got one of them back.
+    ///
+    /// Only the leader can start a rebalance, and it may never see the topic with fewer partitions.
+    fn check_surplus(&self, end: &CallEnd) -> Result<bool, Error> {
+        if self.delivery.context.config.stop_at_end() {
+            return Ok(false);
+        }
+        let (view, owned) = (self.session.metadata.view(), self.delivery.owned());
+        let ended = owned
+            .infos()
+            .filter(|it| it.update(|state| state.commits.is_deleted()));
+        let ended = Vec::from_iter(ended.map(|it| it.topic_partition()));
+        let surplus = owned
+            .partitions
+            .keys()
+            .filter(|it| view.lacks(it.topic(), it.partition()));
+        let mut found = self.sightings(&topic_names(surplus.chain(ended.clone())), end)?;
+        found.retain(|_, it| it.exists());
+        self.report(&found);
+        let is_back = |of: &TopicPartition| {
+            found
+                .get(of.topic())
+                .is_some_and(|it| !it.lacks(of.partition()))
+        };
+        Ok(ended.into_iter().any(is_back))
+    }
+
+    /// Returns whether a topic or a partition is known to be missing. Sends no request.
     pub(super) fn lacks_topic(&self) -> bool {
         let view = self.session.metadata.view();
-        let has_error =
-            |it: &TopicPartition| view.topic(it.topic()).is_some_and(|it| it.error.is_some());
-        !self.assigned.values().all(Sighting::exists)
-            || self.delivery.owned().partitions.keys().any(has_error)
+        let is_missing = |of: &TopicPartition| {
+            view.topic(of.topic()).is_some_and(|it| it.error.is_some())
+                || view.lacks(of.topic(), of.partition())
+        };
+        let is_incomplete = |(topic, it): (&String, &Sighting)| {
+            !it.exists()
+                || it
+                    .partitions()
+                    .last()
+                    .is_some_and(|last| view.lacks(topic, *last))
+        };
+        self.assigned.iter().any(is_incomplete)
+            || self.delivery.owned().partitions.keys().any(is_missing)
     }
 
     fn revoke(&self) -> Result<(), Error> {
@@ -256,6 +295,7 @@ impl BrokerMember {
             session_id.is_some_and(|session_id| session.is_leased(session_id))
         });
         // A failed request proves no deletion.
+        let _ = self.check_surplus(&end);
         let mut found = self.sightings(&topics, &end).unwrap_or_default();
         found.retain(|_, it| !it.exists());
         self.delivery.report_topics(&found, Duration::ZERO);

@@ -49,6 +49,12 @@ impl ClusterView {
         self.topics.get(topic)
     }
 
+    /// Returns whether the topic is present without this partition.
+    pub(crate) fn lacks(&self, topic: &str, partition: i32) -> bool {
+        let topic = self.topic(topic).filter(|it| it.error.is_none());
+        topic.is_some_and(|it| !it.partitions.contains_key(&partition))
+    }
+
     /// The broker to fetch from. `None` if there is no leader or its address is unknown.
     pub(crate) fn leader(&self, topic_partition: &TopicPartition) -> Option<&Broker> {
         let topic = self.topic(topic_partition.topic())?;

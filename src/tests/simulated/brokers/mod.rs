@@ -5,6 +5,7 @@
 //! - `cut_off_leaders`: old leaders that do not know of their successors
 //! - `failing_brokers`: consumers of brokers that fail
 //! - `fair_turns`: the other partitions, while one partition or broker fails, hangs or is distant
+//! - `fewer_partitions`: topics that are created again with fewer partitions
 //! - `further_fetchers`: backlogs on connections with a limited window
 //! - `gaps`: empty responses before the end of a log: gaps, tiered storage and high watermarks that lag
 //! - `idle_members`: members whose partitions have no new messages
@@ -20,6 +21,7 @@ mod connections;
 mod cut_off_leaders;
 mod failing_brokers;
 mod fair_turns;
+mod fewer_partitions;
 mod further_fetchers;
 mod gaps;
 mod idle_members;
