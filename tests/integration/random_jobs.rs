@@ -3,7 +3,7 @@
 //! A round has its own embedded cluster, with a group in ZooKeeper for an even seed, and on the broker for an odd one.
 //! It runs a few jobs of one to three workers, and then one without faults.
 //! Outputs block, close and fill up, and workers get signals.
-//! Topics grow, lose their first messages, and are deleted and recreated.
+//! Logs can have a past. Topics grow, lose their first messages, and are deleted and recreated.
 //! Transactions stay open, commit, abort and hold offsets of the group, and days pass between the jobs.
 //!
 //! ```text

@@ -5,7 +5,7 @@ use std::thread;
 
 use kafka_zk_consumer::Event;
 
-use crate::brokers::archives;
+use crate::brokers::{archives, old_logs};
 use crate::members::*;
 use crate::scenarios::{
     broker_groups, for_broker_groups, leaving_zookeeper, offset_expiry, operations, transactions,
@@ -32,6 +32,7 @@ mod on_4_4_0 {
             scope.spawn(|| offset_expiry::offsets_expire_after_the_last_member_has_left(&node));
             // The cleaner runs every 15 s.
             scope.spawn(|| archives::two_runs_archive_a_compacted_log(&node));
+            scope.spawn(|| old_logs::embedded_brokers_find_the_times_of_kafka_4(&node));
             mix_with_classic_protocol(&node);
             mix_with_consumer_protocol(&node);
         });

@@ -138,6 +138,7 @@ mod own_from_0_11 {
 mod own_from_2_1 {
     on_brokers_from_2_1! {
         brokers::newer_formats::delivers_zstd_messages_of_kafkas_producer,
+        brokers::old_logs::embedded_brokers_find_the_same_times,
     }
 }
 

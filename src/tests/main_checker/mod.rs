@@ -19,6 +19,7 @@
 //! | exists | no worker takes a topic for deleted that has always existed |
 //! | foreign | no message of another cluster is delivered |
 //! | expiry | a job that runs every four days keeps its offsets on a broker |
+//! | time | on logs with a past, a job or a reset by time is exact and warns of nothing, except as the manual's section on times describes |
 //! | end | every stream and every shutdown ends |
 //!
 //! A message that the application postpones, or rolls back after a commit without its partition, is not processed.
@@ -34,7 +35,7 @@
 //! The whole `ConsumerConnector` is real, with all its threads, TLS and logins. So is the embedded cluster, which
 //! emulates Kafka 2.3 with ZooKeeper and 4.4 without.
 //! The application, the sockets and the supervisor of a ZooKeeper session are models.
-//! There are no transactions, and `auto.offset.reset` is `smallest`.
+//! Only `old_logs` has transactions, and `auto.offset.reset` is `smallest`.
 //! With ZooKeeper, no topic is replaced faster than `History::replacement_time`, or `limit` and `success` would fail.
 //!
 //! - `search`: the tests of random histories
@@ -46,6 +47,7 @@
 //! - `layout`: the brokers and the network of a history
 //! - `load`: its backlog, its slow application and its thin link
 //! - `servers`, `requests`: the changes of topics and brokers, and the faults of single requests
+//! - `old_logs`: the search for the rule `time`, which has its own histories
 //! - `examples`: histories with a name
 
 mod cluster;
@@ -53,6 +55,7 @@ mod examples;
 mod history;
 mod layout;
 mod load;
+mod old_logs;
 mod requests;
 mod rules;
 mod search;

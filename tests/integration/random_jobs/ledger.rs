@@ -10,12 +10,14 @@
 //! - `--ranges-out` lists only printed messages, and all that the worker has committed, also after a kill.
 //! - A worker that is neither blocked nor stopped ends within its timers.
 //! - A worker without faults repeats nothing, and succeeds unless offsets of its group have expired.
+//!   Its window fails only for a log that begins later, unless that log is empty and its topic has older messages.
+//!   Each of its warnings about times has a cause.
 //! - The reason of a failure is true, and `--summary-json` agrees with the status and the outputs.
 
 use std::collections::BTreeSet;
 
 use crate::random_jobs::accounts::{Accounts, identify, mistaken_log};
-use crate::random_jobs::log::{FUTURE, Log, Message, covers};
+use crate::random_jobs::log::{FUTURE, Log, Message, NO_TIME, covers};
 use crate::random_jobs::outcome::{check_status, check_summary};
 use crate::random_jobs::plan::Setup;
 use crate::random_jobs::round::History;
@@ -61,6 +63,7 @@ impl<'a> Ledger<'a> {
                 check_summary(run),
                 self.check_lines(run),
                 self.check_repeats(run),
+                self.check_time_warnings(run),
             ];
             for log in self.history.logs.iter().filter(|it| run.has_end_in(it)) {
                 verdicts.push(self.check_ranges(run, log));
@@ -120,11 +123,48 @@ impl<'a> Ledger<'a> {
 
     /// Returns whether a run must report offsets that had expired before the group committed them.
     fn meets_loss(&self, run: &Run) -> bool {
+        if !run.uses_group() {
+            let is_lost = |it: &Log| begins_late(run, it) && !self.is_quiet(run, it);
+            return self.setup.fails_on_loss && self.history.logs.iter().any(is_lost);
+        }
         let has_gap = |it: &Log| {
             let commit = self.accounts.own_commit_at(it, run.started);
             it.exists_at(run.started) && it.start_at(run.ended) > commit.unwrap_or(0)
         };
         self.setup.fails_on_loss && !run.options.is_idle && self.history.logs.iter().any(has_gap)
+    }
+
+    /// Returns whether a log is empty at the start of a window, and its topic has a message from before that.
+    fn is_quiet(&self, run: &Run, log: &Log) -> bool {
+        let has_older = |it: &Log| {
+            let times = it.kept_at(run.started).map(|message| message.time);
+            let mut older = times.take_while(|time| Some(*time) < run.options.from_time);
+            it.place.0 == log.place.0
+                && it.exists_at(run.started)
+                && older.any(|time| time != NO_TIME || self.setup.has_zookeeper)
+        };
+        let mut messages = log.kept_at(run.ended).filter(|it| it.written < run.started);
+        // A log with only a marker is not empty.
+        let is_empty = log.start_at(run.ended) == log.end || !run.options.must_succeed;
+        messages.next().is_none() && is_empty && self.history.logs.iter().any(has_older)
+    }
+
+    fn check_time_warnings(&self, run: &Run) -> Verdict {
+        let logs = || self.history.logs.iter().filter(|it| run.has_end_in(it));
+        let ends_untimed = |it: &Log| it.messages.last().is_some_and(|it| it.time == NO_TIME);
+        let is_early =
+            |it: &&Log| run.reports(&[&it.name(), "is before the log"]) && !begins_late(run, it);
+        let is_untimed = !self.setup.has_zookeeper
+            && run.options.until_time.is_some()
+            && logs().any(ends_untimed);
+        match logs().find(is_early) {
+            _ if !run.options.must_succeed => Ok(()),
+            Some(log) => Err(format!("warns that {log} begins after its window")),
+            None if run.reports(&["no timestamp"]) != is_untimed => {
+                Err(format!("reports missing timestamps: {}", !is_untimed))
+            }
+            None => Ok(()),
+        }
     }
 
     fn check_repeats(&self, run: &Run) -> Verdict {
@@ -133,7 +173,7 @@ impl<'a> Ledger<'a> {
         for (log, message) in lines.filter_map(|it| identify(&self.history.logs, &it.1)) {
             let offset = message.offset;
             let commit = self.accounts.own_commit_at(log, run.started);
-            if !printed.insert((log.id, offset)) || Some(offset) < commit {
+            if !printed.insert((log.id, offset)) || (run.uses_group() && Some(offset) < commit) {
                 return Err(format!("has repeated {offset} of {log} without a fault"));
             }
         }
@@ -152,7 +192,8 @@ impl<'a> Ledger<'a> {
                     && !self.accounts.is_mistaken(log, it)
             } else {
                 self.accounts.has_printed(run, log, it)
-                    || (!self.setup.fails_on_loss && is_reported_before_window(run, log, it))
+                    || ((!self.setup.fails_on_loss || self.is_quiet(run, log))
+                        && is_reported_before_window(run, log, it))
             }
         };
         let missing = job.clone().filter(|it| !is_accounted(it));
@@ -321,6 +362,15 @@ impl<'a> Ledger<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns whether a log has lost its start, and does not begin with a message from before the start time of a run.
+fn begins_late(run: &Run, log: &Log) -> bool {
+    let first = log.kept_at(run.started).next();
+    let is_late = |from| first.is_none_or(|it| it.time >= from);
+    log.exists_at(run.started)
+        && log.start_at(run.started) > 0
+        && run.options.from_time.is_some_and(is_late)
 }
 
 /// Returns whether a message was deleted, and the run has reported that its window begins before the log.

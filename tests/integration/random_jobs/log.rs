@@ -9,6 +9,9 @@ use crate::random_jobs::plan::Place;
 /// The timestamp of a message whose producer has a wrong clock, in 2100.
 pub(super) const FUTURE: i64 = 4_102_444_800_000;
 
+/// The time of a message without a timestamp. Its producer has written it before all windows.
+pub(super) const NO_TIME: i64 = -1;
+
 pub(super) struct Log {
     /// Its index among the logs of the round. Each message that is written to it contains it.
     pub(super) id: usize,
@@ -61,6 +64,12 @@ impl Log {
 
     pub(super) fn start_at(&self, tick: Tick) -> i64 {
         last_until(&self.starts, tick).unwrap_or(0)
+    }
+
+    /// Returns the messages that the log has at a time.
+    pub(super) fn kept_at(&self, tick: Tick) -> impl Iterator<Item = &Message> {
+        let (start, all) = (self.start_at(tick), self.messages.iter());
+        all.filter(move |it| it.written <= tick && it.offset >= start)
     }
 
     pub(super) fn commit_at(&self, tick: Tick) -> Option<i64> {

@@ -6,12 +6,17 @@ use crate::random_jobs::run::Run;
 
 /// A run without a fault can fail only if it `meets_loss`.
 pub(super) fn check_status(run: &Run, meets_loss: bool) -> Verdict {
+    let loss = if run.uses_group() {
+        "before the group has read them"
+    } else {
+        "begins after the start time"
+    };
     let fault = match run.status.code() {
         _ if run.has_hung => "has outlasted its timers",
         _ if run.stderr.contains("panicked") => "has panicked",
         _ if run.options.is_idle && !run.lines.is_empty() => "has found messages left",
         Some(0) => return Ok(()),
-        Some(1) if meets_loss && run.reports(&["before the group has read them"]) => return Ok(()),
+        Some(1) if meets_loss && run.reports(&[loss]) => return Ok(()),
         _ if run.options.must_succeed => "has failed without a fault",
         Some(1) if run.reports(&["kzc: "]) => return Ok(()),
         None | Some(130 | 143) if run.is_signalled => return Ok(()),

@@ -4,10 +4,11 @@ use std::ops::Range;
 
 use rustix::process::Signal;
 
+use crate::members::old_logs::{PRESENT, Past};
 use crate::support::Random;
 
-/// The time of the first message, in 2020. Transaction markers have the time of the broker, which is later.
-pub(super) const FIRST_TIME: i64 = 1_600_000_000_000;
+/// The time of the first message after the past of a log.
+pub(super) const FIRST_TIME: i64 = PRESENT;
 
 pub(super) struct Plan {
     pub(super) setup: Setup,
@@ -52,6 +53,8 @@ pub(super) enum Change {
     Create(&'static str, i32),
     Delete(&'static str),
     AddPartition(&'static str),
+    /// Gives a new log a past.
+    Age(Place, Past),
     /// Appends a message for each of these times.
     Write(Place, Range<i64>),
     /// As `Write`, in the open transaction or a new one.
@@ -150,8 +153,9 @@ struct Planner<'a> {
     random: Random,
     themes: Vec<Theme>,
     has_windows: bool,
+    has_pasts: bool,
     steps: Vec<Step>,
-    /// The partitions that exist.
+    /// The partitions that exist, except the quiet ones.
     places: Vec<Place>,
     /// The time of the next message.
     time: i64,
@@ -178,6 +182,7 @@ impl<'a> Planner<'a> {
         }
         Self {
             setup,
+            has_pasts: has_windows || random.is_one_in(3),
             random,
             themes,
             has_windows,
@@ -199,6 +204,17 @@ impl<'a> Planner<'a> {
         self.change(Change::CommitTransaction);
         self.change(Change::AbortHeldOffsets);
         self.create_missing();
+        if self.has_windows {
+            let [from_time, until_time] = self.window().map(Some);
+            let options = Options {
+                sink: Sink::Pipe,
+                from_time,
+                until_time,
+                must_succeed: true,
+                ..self.options()
+            };
+            self.steps.extend([Step::Start(options), Step::AwaitEnds]);
+        }
         if self.setup.subscription[0] != "--topic" && self.random.is_one_in(2) {
             self.delete("b");
         }
@@ -276,9 +292,7 @@ impl<'a> Planner<'a> {
             2..10 => Sink::Pipe,
             _ => Sink::BlockedPipe,
         };
-        let span = self.time - FIRST_TIME + 20;
-        let mut times = [0; 2].map(|_| FIRST_TIME + self.number(0..span));
-        times.sort_unstable();
+        let times = self.window();
         let kind = self.has_windows.then(|| self.random.below(6));
         Options {
             sink,
@@ -291,6 +305,13 @@ impl<'a> Planner<'a> {
             must_succeed: false,
             is_idle: false,
         }
+    }
+
+    fn window(&mut self) -> [i64; 2] {
+        let span = self.time - FIRST_TIME + 20;
+        let mut times = [0; 2].map(|_| FIRST_TIME + self.number(0..span));
+        times.sort_unstable();
+        times
     }
 
     fn disturb_worker(&mut self) {
@@ -354,11 +375,23 @@ impl<'a> Planner<'a> {
             if !self.places.contains(&(topic, 0)) {
                 let partitions = pick(&mut self.random, &[1, 1, 2, 3]);
                 self.change(Change::Create(topic, partitions));
-                let places = Vec::from_iter((0..partitions).map(|it| (topic, it)));
+                let mut places = Vec::from_iter((0..partitions).map(|it| (topic, it)));
+                if self.has_pasts {
+                    places.retain(|it| !self.age(*it).is_quiet());
+                }
                 self.fill(&places);
                 self.places.extend(places);
             }
         }
+    }
+
+    /// The first partition of a topic is never quiet, and the others often are.
+    fn age(&mut self, place: Place) -> Past {
+        let is_quiet = place.1 > 0 && !self.random.is_one_in(3);
+        let pasts = Vec::from_iter(Past::ALL.into_iter().filter(|it| it.is_quiet() == is_quiet));
+        let past = pick(&mut self.random, &pasts);
+        self.change(Change::Age(place, past));
+        past
     }
 
     /// Leaves some partitions as they are.

@@ -3,12 +3,14 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, TransactionId};
 use kafka_zk_consumer::protocol::NewMessage;
 
+use crate::members::old_logs::{OldCluster, Past};
 use crate::members::{Coordinators, GROUP, offset_path, quick_cluster};
 use crate::random_jobs::Tick;
-use crate::random_jobs::log::{FUTURE, Log, Message};
+use crate::random_jobs::log::{FUTURE, Log, Message, NO_TIME};
 use crate::random_jobs::plan::{Change, Place};
 use crate::support::{BrokerConnection, LIMIT, wait_for};
 
@@ -79,6 +81,7 @@ impl Topics {
                 }
             }
             Change::AddPartition(topic) => self.add_partition(topic, now),
+            Change::Age(place, past) => self.age(place, past, now),
             Change::Write(place, times) => self.write(place, times, None, now),
             Change::WriteInTransaction(place, times) => {
                 let begin = || self.cluster.begin_transaction().unwrap();
@@ -125,6 +128,27 @@ impl Topics {
             }
         }
         has_changed
+    }
+
+    fn age(&mut self, place: Place, past: Past, now: Tick) {
+        let (log, of) = (
+            existing(&mut self.logs, place),
+            TopicPartition::new(place.0, place.1),
+        );
+        let old = self.cluster.fill(&of, past, |it| log.value(it));
+        log.starts.push((now, old.start));
+        log.end = old.end;
+        for (offset, time) in old.messages {
+            log.messages.push(Message {
+                offset,
+                value: log.value(offset),
+                time: time.unwrap_or(NO_TIME),
+                written: now,
+                decided: Some(now),
+                is_aborted: false,
+                is_compacted: false,
+            });
+        }
     }
 
     fn write(&mut self, place: Place, times: Range<i64>, id: Option<TransactionId>, now: Tick) {

@@ -6,6 +6,7 @@ pub(crate) mod damaged_logs;
 pub(crate) mod gaps;
 pub(crate) mod kafkas_tools;
 pub(crate) mod newer_formats;
+pub(crate) mod old_logs;
 pub(crate) mod positions;
 pub(crate) mod producing;
 pub(crate) mod topics;

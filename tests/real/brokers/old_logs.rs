@@ -1,0 +1,74 @@
+//! Lookups by time in logs with a past, on real and on embedded brokers.
+
+use kafka_zk_consumer::embedded::BrokerVersion;
+use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
+use kafka_zk_consumer::protocol::{ListOffsetsRequest, OffsetTime};
+use kafka_zk_consumer::{ConsumerConfigBuilder, TopicPartition};
+
+use crate::members::old_logs::{OldBroker, OldCluster, PRESENT, Past, RECENT, UPGRADE};
+use crate::members::*;
+use crate::support::*;
+
+pub(crate) fn embedded_brokers_find_the_same_times(version: KafkaVersion) {
+    let settings = [
+        ("log.cleaner.enable", "true"),
+        ("log.cleaner.backoff.ms", "300"),
+        ("log.cleaner.dedupe.buffer.size", "4194304"),
+        ("log.retention.check.interval.ms", "300"),
+    ];
+    let mut cluster = RealCluster::start_with(version, 1, &settings);
+    let real = OldBroker::new(
+        cluster.address(0),
+        &cluster.broker(0).partition_folder(TOPIC, 0),
+    );
+    let settings = config(&cluster.connect_string(), GROUP);
+    compare(&real, settings, embedded_version(version));
+}
+
+/// The node must check the retention often.
+pub(crate) fn embedded_brokers_find_the_times_of_kafka_4(node: &KRaftNode) {
+    let real = OldBroker::new(node.address(), &node.partition_folder(TOPIC, 0));
+    let settings = broker_config(&node.servers(), GROUP);
+    compare(&real, settings, BrokerVersion::V4_4);
+}
+
+fn compare(real: &OldBroker, settings: ConsumerConfigBuilder, version: BrokerVersion) {
+    let embedded = quick_cluster().version(version).start().unwrap();
+    let of_embedded = embedded.consumer_config(GROUP);
+    for past in Past::ALL {
+        let found = look_up(real, &real.address, settings.clone(), past);
+        let imitated = look_up(&embedded, &embedded.address(0), of_embedded.clone(), past);
+        assert_eq!(imitated, found, "{past:?}");
+        if past == Past::Compacted {
+            assert_eq!(found[3], (None, 2), "the broker misses the message");
+        }
+    }
+}
+
+/// Returns for each time the broker's result, and that of the consumer.
+fn look_up(
+    cluster: &impl OldCluster,
+    address: &str,
+    settings: ConsumerConfigBuilder,
+    past: Past,
+) -> [(Option<i64>, i64); 6] {
+    let of = TopicPartition::new(format!("{past:?}"), 0);
+    cluster.create_old(of.topic(), 1, past == Past::Compacted);
+    cluster.fill(&of, past, |it| it.to_string());
+    let options = SimpleConsumerOptions::default();
+    let broker = SimpleConsumer::new(address.parse().unwrap(), options).unwrap();
+    let connector = connect(settings);
+    let tomorrow = epoch_millis() + 86_400_000;
+    [0, UPGRADE, UPGRADE + 5000, RECENT[1], PRESENT, tomorrow].map(|time| {
+        let time = OffsetTime::Timestamp(time);
+        let request = ListOffsetsRequest::default().list(of.clone(), time);
+        let listed = broker
+            .offsets_before(&request)
+            .unwrap()
+            .partitions
+            .remove(0);
+        assert_eq!(listed.error, None);
+        let found = connector.offsets_for_times([(of.clone(), time)]).unwrap();
+        (listed.offset(), found[0].1)
+    })
+}
