@@ -157,7 +157,16 @@ fn offsets_in_the_other_storage_fail_a_job_or_warn() {
             let expected = [Event::OffsetsInOtherStorage { storage, offsets }];
             assert_eq!(warnings(&job)[..1], expected);
             let (member, _stream) = join(wrong);
-            assert_eq!(warnings(&member), expected);
+            sleep(seconds(3));
+            // The owner nodes of the jobs show an old group, whose offsets in Kafka may have expired.
+            let is_old = used == Kafka && coordination == GroupCoordination::ZooKeeper;
+            let skipped = is_old.then(|| Event::BacklogSkipped {
+                counts: vec![(orders(0), 2)],
+            });
+            assert_eq!(
+                warnings(&member),
+                Vec::from_iter(expected.into_iter().chain(skipped))
+            );
         });
     }
 }
