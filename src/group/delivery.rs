@@ -6,7 +6,6 @@
 //! there. A member commits at intervals, and before it releases a partition.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::cluster::{TopicPartition, topic_names};
@@ -421,7 +420,6 @@ impl Delivery {
                 topics,
                 is_job: of_job.is_some(),
                 keeping,
-                has_stream_commits: self.committer.has_stream_commits.load(Ordering::SeqCst),
             };
             let owned = positions.create_partitions(shares, stored);
             self.pauses.restore(&owned, topics);

@@ -35,8 +35,6 @@ pub(crate) struct Committer {
     deferred: Mutex<Option<Box<dyn FnOnce() + Send>>>,
     /// Whether the member has ever tried to commit.
     has_committed: AtomicBool,
-    /// Whether a stream has ever committed its own partitions.
-    pub(crate) has_stream_commits: AtomicBool,
     owned: Mutex<Arc<OwnedPartitions>>,
     /// Held while writing to the store. Taken before the lock of `owned`.
     writing: Mutex<()>,
@@ -57,7 +55,6 @@ impl Committer {
             hook: CommitHook::default(),
             deferred: Mutex::default(),
             has_committed: AtomicBool::new(false),
-            has_stream_commits: AtomicBool::new(false),
             owned: Mutex::default(),
             writing: Mutex::default(),
             steering: Mutex::default(),

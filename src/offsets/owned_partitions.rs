@@ -18,7 +18,8 @@ pub(crate) struct OwnedPartitions {
     pub(crate) partitions: BTreeMap<TopicPartition, OwnedPartition>,
     /// The partitions of the last generation, after their release.
     pub(crate) former: BTreeMap<TopicPartition, Arc<PartitionTopicInfo>>,
-    /// The partitions of earlier generations that a job may get back, and then continues at their positions.
+    /// The partitions of earlier generations whose positions still count: a job may get them back, or another stream
+    /// continues there.
     pub(crate) away: BTreeMap<TopicPartition, Arc<PartitionTopicInfo>>,
 }
 
@@ -97,6 +98,17 @@ impl OwnedPartitions {
             Err(_) => &[],
         };
         let stored = BTreeSet::from_iter(stored.iter().map(|(of, _)| of));
+        // The application may roll back what a stream has read of a partition that another stream has continued.
+        for (of, moved) in self.away.iter().filter(|(_, it)| is_meant(it)) {
+            let other = self.last(of).filter(|it| !is_meant(it));
+            if (other.is_some() || stored.contains(of))
+                && let Some(start) = moved.update(|state| state.take_uncommitted_start())
+                // After a seek back or in a recreated topic, `start` could skip messages.
+                && other.is_some_and(|it| it.update(|state| state.committable()) > Some(start))
+            {
+                self.seek(of, start).unwrap_or_else(|_| self.on_refusal(of));
+            }
+        }
         for info in self.with_released().filter(|it| is_meant(it)) {
             info.update(|state| state.on_manual_commit(stored.contains(info.topic_partition())));
         }

@@ -29,8 +29,6 @@ pub(crate) struct StartingPositions<'a> {
     pub(crate) topics: &'a TopicHistory,
     pub(crate) is_job: bool,
     pub(crate) keeping: Keeping,
-    /// Whether the streams commit one by one. The commit of one then omits a partition that has moved to another.
-    pub(crate) has_stream_commits: bool,
 }
 
 impl StartingPositions<'_> {
@@ -47,12 +45,6 @@ impl StartingPositions<'_> {
         };
         let with_offsets = BTreeSet::from_iter(stored.offsets.keys().map(TopicPartition::topic));
         for (partition, thread, queue) in shares {
-            let has_moved = |it: &&Arc<PartitionTopicInfo>| !Arc::ptr_eq(it.queue(), &queue);
-            if let Some(moved) = self.before.last(&partition).filter(has_moved)
-                && self.has_stream_commits
-            {
-                moved.update(|state| state.commits.discard());
-            }
             let state = self.state_of(&partition, stored, &with_offsets);
             let info = PartitionTopicInfo::new(partition.clone(), queue, state);
             owned
@@ -61,8 +53,14 @@ impl StartingPositions<'_> {
         }
         let is_left = |it: &&Arc<PartitionTopicInfo>| owned.info(it.topic_partition()).is_none();
         report_unstored(self.before.former.values().filter(is_left), self.context);
-        let left = Vec::from_iter(self.before.released().filter(is_left));
-        for info in left.into_iter().filter(|_| self.is_job) {
+        let is_away = |it: &&Arc<PartitionTopicInfo>| match owned.info(it.topic_partition()) {
+            Some(next) => {
+                !Arc::ptr_eq(next.queue(), it.queue())
+                    && next.update(|it| !it.commits.covers(it.committable()))
+            }
+            None => self.is_job,
+        };
+        for info in Vec::from_iter(self.before.released().filter(is_away)) {
             info.update(|state| state.commits.was_lost = true);
             owned
                 .away

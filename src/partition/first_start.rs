@@ -7,7 +7,7 @@ use std::time::Instant;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FirstStart {
     /// The lowest position so far, also in earlier assignments.
-    offset: Option<i64>,
+    pub(super) offset: Option<i64>,
     /// Whether the application has chosen the start.
     is_explicit: bool,
     /// Whether `on_assign` has chosen it, for example from its own offset store. The next owner then does the same.

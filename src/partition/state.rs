@@ -435,6 +435,14 @@ impl PartitionState {
         self.released_at = self.consumed;
     }
 
+    /// Returns the first consumed offset of a released partition that no commit covers. Only the first call does.
+    pub(crate) fn take_uncommitted_start(&mut self) -> Option<i64> {
+        self.released_at.take()?;
+        let first = self.first_start.and_then(|it| it.offset);
+        let start = self.commits.stored().or(first).unwrap_or(0);
+        (Some(start) < self.consumed).then_some(start)
+    }
+
     /// Ends fetching and commits, because the topic was deleted. The stream still returns the queued messages.
     pub(crate) fn end_topic(&mut self, change: TopicChange) {
         self.commits.end_topic(change);

@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use crate::context::Context;
 use crate::error::Error;
@@ -46,9 +45,6 @@ impl StreamParts {
 
     /// Commits the partitions of the stream with this queue and number.
     pub(super) fn commit(&self, queue: &Arc<ChunkQueue>, number: usize) -> Result<Offsets, Error> {
-        self.committer
-            .has_stream_commits
-            .store(true, Ordering::SeqCst);
         let attempts = self.context.config.commit_attempts();
         let is_own = |info: &Arc<PartitionTopicInfo>| Arc::ptr_eq(info.queue(), queue);
         let commit = || {
