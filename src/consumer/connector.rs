@@ -25,6 +25,7 @@ use crate::offsets::{Offsets, OwnedPartitions};
 use crate::protocol::OffsetTime;
 use crate::stats::{PartitionStats, StatsSnapshot};
 use crate::stream::{MessageStream, StreamEnd, StreamParts, StreamQueues};
+use crate::sync::unix_millis;
 
 /// A member of a consumer group that is coordinated in ZooKeeper, or by a broker.
 ///
@@ -430,7 +431,7 @@ impl ConsumerConnector {
     ///
     /// The same applies if the message before the result has no timestamp, because its producer is older than 0.10,
     /// unless the last segment was written before the time. Kafka 4 does not report the times of files, so the result
-    /// is then the start of the log. With `stop.at.time`, it is the end of a log that ends with such a message, and a
+    /// is then the start of the log. With a past `stop.at.time`, it is the end of a log that ends with such a message, and a
     /// warning names the partition.
     ///
     /// A broker can miss all messages after a segment without timestamps, as compaction leaves one (KAFKA-6662). If
@@ -462,9 +463,9 @@ impl ConsumerConnector {
         let times: BTreeMap<TopicPartition, OffsetTime> = times.into_iter().collect();
         times.iter().try_for_each(check_time)?;
         let config = self.core.config();
-        let bound = config
-            .stop_at_time()
-            .map_or(TimeBound::Start, |_| TimeBound::WindowStart);
+        // A future end excludes no message, so the start must not either.
+        let end = config.stop_at_time().filter(|it| *it < unix_millis());
+        let bound = end.map_or(TimeBound::Start, |_| TimeBound::WindowStart);
         let found = LeaderRequests::new(&self.core.metadata, config, &stop)
             .starts(&times, bound, config.isolation_level())?
             .into_complete()?;

@@ -66,6 +66,13 @@ fn the_file_time_decides_for_a_partition_without_timestamps() {
 }
 
 #[test]
+fn a_future_end_omits_no_message_without_a_timestamp() {
+    let cluster = old_cluster(V4_4, &[Uneventful, QuietSinceUpgrade]);
+    let found = read(&cluster, RECENT[2], Some(4_000_000_000_000), STRICT);
+    assert_eq!(found, (0, "0/2 1/0 1/1".into(), String::new()));
+}
+
+#[test]
 fn an_older_first_file_does_not_vouch_for_the_last_one() {
     let cluster = old_cluster(V2_3, &[QuietSinceUpgrade]);
     cluster.compact(TOPIC, 0, 0..0).unwrap();
