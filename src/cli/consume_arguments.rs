@@ -54,7 +54,7 @@ A full output pipe delays the exit after a signal; a second signal, at least
 200 ms later, aborts the process.
 
 A timeout is a failure if no message was read and the brokers still deny a
-topic.
+named topic, or all topics that the filter gives this member.
 
 A killed run can leave half a line; on Linux, the next run that appends with
 `>>` first adds a line break. A run that commits in a permanent group also adds
@@ -76,7 +76,7 @@ configured value replaces them, even `largest` or `-1`. The columns are those
 of `kafka-consumer-perf-test` 1.1.1: one MB is 2^20 bytes of values, and
 detailed rows have totals since the start, but rates for the interval. Each
 stream can exceed --messages by 8,192. A timeout is a failure if no message was
-read and the brokers still deny a topic.
+read and the brokers still deny a named topic, or all topics of the filter.
 
 `kzc --help` lists the exit statuses.";
 

@@ -198,6 +198,7 @@ fn run_connector(
             .filter_map(Result::err)
             .collect();
         let uncommitted = watch.join().unwrap_or_default();
+        let uncommitted = uncommitted.filter(|it| !session.is_only_denied(it));
         if !has_ended {
             session.check_timeout(was_denied, was_cut_off);
         }
@@ -356,6 +357,15 @@ impl<'a> ConnectorRun<'a> {
         let has_other_topics = self.settings.has_filter && stats.partitions.iter().any(is_allowed);
         // No stream of the tool is blocked, so only a rebalance or a denial clears `is_consuming`.
         was_settled && !stats.is_consuming && !has_other_topics && is_settled()
+    }
+
+    /// Returns whether a commit has failed only for denied partitions of a filter, of which nothing was read.
+    fn is_only_denied(&self, failure: &Event) -> bool {
+        let mut unread = self.connector.stats().partitions;
+        unread.retain(|it| it.is_denied() && it.high_watermark.is_none());
+        let is_unread = |of: &TopicPartition| unread.iter().any(|it| it.topic_partition == *of);
+        self.settings.has_filter
+            && matches!(failure, Event::CommitFailed { partitions, .. } if partitions.iter().all(is_unread))
     }
 
     /// Returns whether no leader has responded for any partition. Valid only before the shutdown.

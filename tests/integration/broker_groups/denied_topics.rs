@@ -56,6 +56,27 @@ fn a_timeout_fails_if_a_denial_has_left_nothing_to_read() {
 }
 
 #[test]
+fn a_group_with_a_filter_passes_a_topic_that_it_cannot_read() {
+    let cluster = quick_cluster().version(BrokerVersion::V4_4);
+    let cluster = cluster.topic("ours", 1, 1).topic("theirs", 1, 1);
+    let cluster = cluster.start().unwrap();
+    cluster.set_denied(AccessRight::ReadTopic, "theirs", true);
+    let kzc = Operator::of_brokers(&cluster.servers());
+    std::thread::scope(|scope| {
+        for (filter, status) in [("ours|theirs --group a", 0), ("theirs --group b", 1)] {
+            let (kzc, words) = (
+                &kzc,
+                format!("consume --whitelist {filter} --timeout-ms 2000 --quiet"),
+            );
+            scope.spawn(move || {
+                let (_, stderr) = kzc.run(&words, "", status);
+                assert_eq!(stderr.is_empty(), status == 0, "{words}: {stderr}");
+            });
+        }
+    });
+}
+
+#[test]
 fn a_timeout_with_a_filter_fails_only_if_all_is_denied() {
     let cluster = quick_cluster().version(BrokerVersion::V2_3);
     let cluster = cluster
