@@ -16,6 +16,7 @@ use crate::events::reported_losses::{PossibleLoss, ReportedLosses};
 use crate::sync;
 
 pub use event::Event;
+pub(crate) use event::late_messages;
 pub(crate) use no_offset_text::NoOffsetText;
 pub(crate) use reported_reasons::ReportedReasons;
 
@@ -24,11 +25,6 @@ pub(crate) const POSSIBLE_LOSS: &str = "kafka_zk_consumer::events::possible_loss
 
 /// The log target of a possible loss that a job has even without `fail.on.data.loss`, and that no event reports.
 pub(crate) const OMITTED_MESSAGES: &str = "kafka_zk_consumer::events::possible_loss::omitted";
-
-/// The part of [`Event::DrainTimedOut`] that applies to every program.
-pub(crate) const LATE_MESSAGES: &str = "messages in flight were not consumed in time and may be delivered again; \
-    a batch must end within drain.timeout.ms (2 s allow 4 ms for each of 500 messages), \
-    so take smaller batches, or raise that key";
 
 /// The end of the only warning of a topic.
 const OTHER_PARTITIONS: &str =

@@ -13,7 +13,7 @@ use crate::config::{AutoOffsetReset, ConsumedOn};
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::error::{Error, Shortfall};
-use crate::events::{Event, LATE_MESSAGES};
+use crate::events::{Event, late_messages};
 use crate::fetch::Fetchers;
 use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::group::listener_calls::ListenerCalls;
@@ -484,7 +484,7 @@ impl Delivery {
     fn drain_for_rebalance(&self, owned: &OwnedPartitions) -> Result<(), Error> {
         let timeout = self.context.config.rebalance_drain_timeout();
         if self.drain(owned, timeout, || self.stop.is_stopped()) {
-            self.report_late_messages();
+            self.report_late_messages(timeout);
         }
         if self.stop.is_stopped() {
             return Err(Error::Closed);
@@ -517,7 +517,11 @@ impl Delivery {
                 || self.drain(owned, last, || false);
         }
         if is_late {
-            self.report_late_messages();
+            self.report_late_messages(if self.has_handler() {
+                timeout + rest
+            } else {
+                timeout
+            });
         }
         committing.flatten()
     }
@@ -540,7 +544,7 @@ impl Delivery {
     }
 
     /// Sends [`Event::DrainTimedOut`], and logs only the cures that the program can use.
-    fn report_late_messages(&self) {
+    fn report_late_messages(&self, wait: Duration) {
         // A program that sets `consumed.on=next`, such as `kzc`, knows when its messages are consumed.
         let cure = match self.context.config.chosen_consumed_on() {
             _ if self.has_handler() => "",
@@ -548,7 +552,8 @@ impl Delivery {
             Some(ConsumedOn::Ack) => "; acknowledge each message when it is finished",
             Some(ConsumedOn::Next | ConsumedOn::Return) => "",
         };
-        log::warn!(target: "kafka_zk_consumer::events", "{LATE_MESSAGES}{cure}");
+        let text = late_messages(wait, self.context.config.max_poll_records());
+        log::warn!(target: "kafka_zk_consumer::events", "{text}{cure}");
         self.context.events.send_unlogged(Event::DrainTimedOut);
     }
 

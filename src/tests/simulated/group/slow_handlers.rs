@@ -100,7 +100,10 @@ fn only_a_loop_without_a_handler_is_advised_to_commit() {
                 connector.shutdown();
             });
         });
-        assert!(warnings.contains("4 ms for each of 500"), "{warnings}");
+        assert!(
+            warnings.contains("2s allows 4ms for each of 500"),
+            "{warnings}"
+        );
         assert_eq!(warnings.contains("MessageStream::commit"), is_advised);
     }
 }
