@@ -237,6 +237,12 @@ impl Book {
         }
     }
 
+    /// Records a refused pause, after which the uncommitted messages come again.
+    pub(super) fn on_refusal(&mut self) {
+        let uncommitted = self.range(self.stored.unwrap_or(0)..i64::MAX);
+        uncommitted.for_each(|(_, line)| line.spare += 1);
+    }
+
     /// Ends the member's ownership. After a prompt last commit, only what follows an unprocessed message may come again.
     ///
     /// A job can also continue before the stored offset, after a seek that no commit has stored.

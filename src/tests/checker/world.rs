@@ -115,7 +115,8 @@ impl World {
             Op::Resume(p) if rig.delivery.resume(&[partition(p)]).is_ok() => {
                 book(p).is_paused = false
             }
-            Op::Pause(_) | Op::Resume(_) => {}
+            Op::Pause(p) => book(p).on_refusal(),
+            Op::Resume(_) => {}
             Op::Skip(p) => _ = rig.info(p).map(|info| info.update(|state| state.skip())),
             Op::Commit => rig.commit(),
             Op::CommitAt(p, offset) => self.commit_at(p, offset),
