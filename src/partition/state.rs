@@ -159,6 +159,9 @@ impl PartitionState {
     /// Starts at `position` instead of the stored offset.
     pub(crate) fn at(mut self, position: Option<i64>) -> Self {
         (self.fetched, self.returned, self.consumed) = (position, position, position);
+        if let Some(position) = position {
+            self.commits.follow(position);
+        }
         self
     }
 
