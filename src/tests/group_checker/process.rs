@@ -252,6 +252,11 @@ impl Process {
         let (is_lookup, stored, start) = info.update(|state| {
             let is_largest = state.rule(AutoOffsetReset::None) == AutoOffsetReset::Largest;
             let is_lookup = is_largest && state.on_start(state.ticket(), end);
+            // Under the lock, because a commit can store this start at once.
+            if let Some(start) = state.committable().filter(|_| is_lookup) {
+                let processed = &mut self.ledger.lock().processed[partition];
+                *processed = start.max(*processed);
+            }
             (is_lookup, state.commits.stored(), state.committable())
         });
         let (path, session) = (OWNERS[partition], self.delivery().owned().session);
