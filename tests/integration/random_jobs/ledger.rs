@@ -110,7 +110,7 @@ impl<'a> Ledger<'a> {
                 "is newer than its job"
             } else if self.setup.reads_committed && !is_committed {
                 "is not committed by its transaction"
-            } else if !run.is_in_window(message.time) {
+            } else if !run.is_in_window(message.time) && !follows_hidden_end(run, log, message) {
                 "is outside its window"
             } else {
                 continue;
@@ -362,6 +362,20 @@ impl<'a> Ledger<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns whether a message is or follows one with a future timestamp that the lookup of the end cannot see.
+///
+/// The broker finds no message after a blind file, and the last message of the log does not contradict that.
+fn follows_hidden_end(run: &Run, log: &Log, message: &Message) -> bool {
+    let ends_older = |tick| {
+        let last = log.kept_at(tick).last();
+        last.is_some_and(|it| Some(it.time) < run.options.until_time)
+    };
+    let mut earlier = log.messages.iter().filter(|it| it.offset <= message.offset);
+    log.has_blind_file
+        && earlier.any(|it| it.time == FUTURE)
+        && (run.started..=run.ready).any(ends_older)
 }
 
 /// Returns whether a log has lost its start, and does not begin with a message from before the start time of a run.

@@ -21,6 +21,8 @@ pub(super) struct Log {
     /// Without transaction markers.
     pub(super) messages: Vec<Message>,
     pub(super) end: i64,
+    /// Whether a file without timestamps hides the later messages from the search of the broker.
+    pub(super) has_blind_file: bool,
     /// Each move of the first offset.
     pub(super) starts: Vec<(Tick, i64)>,
     /// Each change of the group's offset. The first ones can belong to an earlier topic of the same name.
@@ -48,6 +50,7 @@ impl Log {
             deleted: None,
             messages: Vec::new(),
             end: 0,
+            has_blind_file: false,
             starts: Vec::new(),
             commits: Vec::new(),
         }

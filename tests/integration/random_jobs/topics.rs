@@ -138,6 +138,7 @@ impl Topics {
         let old = self.cluster.fill(&of, past, |it| log.value(it));
         log.starts.push((now, old.start));
         log.end = old.end;
+        log.has_blind_file = matches!(past, Past::Compacted | Past::Upgraded);
         for (offset, time) in old.messages {
             log.messages.push(Message {
                 offset,
