@@ -16,13 +16,14 @@ use crate::events::Event;
 use crate::fetch::checks::{GapChecks, Lookup, Lookups};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::record_cause;
-use crate::fetch::leader_connection::LeaderConnection;
 use crate::fetch::request::{FetchRound, Plan};
-use crate::fetch::response::ResponseSink;
+use crate::fetch::response::{ResponseCheck, ResponseSummary};
 use crate::fetch::scaling::LoadMeter;
-use crate::net::{Absence, FetchSession, ProtocolVersion, SimpleConsumer};
+use crate::net::{
+    Absence, ArrivingResponse, FetchSession, LeaderConnection, ProtocolVersion, SimpleConsumer,
+};
 use crate::protocol::FetchRequest;
-use crate::queue::{PartitionTopicInfo, TURN_RENEWAL};
+use crate::queue::{Chunk, PartitionTopicInfo, TURN_RENEWAL};
 use crate::sync::{self, Mutex};
 use crate::thread::{ShutdownableThread, StopSignal};
 
@@ -94,7 +95,7 @@ impl Fetcher {
         }
     }
 
-    /// Sends the request. The sink queues each message set of the response, and moves its fetch offset.
+    /// Sends the request, and queues the messages of its response.
     fn fetch(
         &mut self,
         mut request: FetchRequest,
@@ -103,19 +104,50 @@ impl Fetcher {
     ) -> Pause {
         log::trace!("{}", self.describe(&request));
         let meter = self.meter.as_ref().and_then(|it| it.begin(&mut request));
-        let mut sink = ResponseSink::new(&self.round, &self.context).measured_by(meter);
-        let result = self
-            .consumer
-            .fetch_into(&mut self.session, &request, &mut sink);
-        let absence = result.as_ref().ok().copied();
-        let response = sink.finish(absence);
+        let mut check = ResponseCheck::new(&self.round, &self.context, meter);
+        let result = (self.consumer.begin_fetch(&mut self.session, &request))
+            .and_then(|mut response| Self::receive(&mut *response, &mut check));
+        let summary = check.finish(result.as_ref().ok().copied());
         match result {
-            Ok(_) => self.report_recovered(),
-            Err(error) => return self.release_all(&error, stop),
+            Ok(_) => self.follow_up(summary, request.max_wait, idle_pause, stop),
+            Err(error) => self.release_all(&error, stop),
         }
-        if let Some(meter) = meter {
-            meter.on_response(response.took, &self.round);
+    }
+
+    /// Queues each message set while it arrives, a large or slow one in parts. Returns why partitions are absent.
+    pub(super) fn receive(
+        response: &mut dyn ArrivingResponse,
+        check: &mut ResponseCheck,
+    ) -> Result<Absence, Error> {
+        while let Some(partition) = response.next_partition()? {
+            let mut set = check.buffer(&partition);
+            while response.read_part(&mut set)? {
+                Self::deliver(check.part(&partition, &mut set), check);
+            }
+            Self::deliver(check.rest(partition, set), check);
         }
+        Ok(response.absence())
+    }
+
+    /// Puts checked messages into the queue of their stream, which moves the fetch offset after them.
+    fn deliver(chunk: Option<Chunk>, check: &mut ResponseCheck) {
+        let Some(chunk) = chunk else { return };
+        let (info, bytes) = (Arc::clone(&chunk.info), chunk.message_set.len());
+        let offsets = chunk.ticket.offset..chunk.next;
+        if info.enqueue(chunk, offsets.end) {
+            check.on_enqueued(&info, offsets, bytes);
+        }
+    }
+
+    /// Handles the partitions that a complete response has not served. Returns the pause before the next request.
+    fn follow_up(
+        &mut self,
+        response: ResponseSummary,
+        max_wait: Duration,
+        idle_pause: Option<Duration>,
+        stop: &StopSignal,
+    ) -> Pause {
+        self.report_recovered();
         let resets = self.round.lock().finish(response.has_data);
         let has_failed = self.release_failed();
         if !response.gap_steps.is_empty() {
@@ -133,12 +165,12 @@ impl Fetcher {
             Pause::None
         } else {
             // Any other response can have arrived early, while this process was suspended.
-            if idle_pause.is_none() && absence != Some(Absence::Throttled) {
-                let waited = response.took.min(request.max_wait);
+            if idle_pause.is_none() && !response.is_throttled {
+                let waited = response.took.min(max_wait);
                 self.round.lock().record_wait(waited);
             }
             // An early empty response must not start a busy loop.
-            let wait = request.max_wait.min(self.context.config().fetch_wait_max());
+            let wait = max_wait.min(self.context.config().fetch_wait_max());
             Pause::Idle(idle_pause.unwrap_or(wait.saturating_sub(response.took)))
         }
     }

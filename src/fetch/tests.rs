@@ -51,7 +51,7 @@ mod steps;
 mod turns;
 
 pub(super) use harness::*;
-pub(crate) use steps::{PartitionSteps, PlannedFetch, unconnected_context};
+pub(crate) use steps::{PartitionSteps, PlannedFetch, ReplayedResponse, unconnected_context};
 
 #[test]
 fn forgets_leaders_of_topics_that_are_no_longer_fetched() {

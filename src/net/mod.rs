@@ -72,11 +72,12 @@ pub(crate) use broker::canceller::CallEnd;
 pub(crate) use broker::cluster_identity::ForeignBroker;
 pub(crate) use broker::connection_pool::{ConnectionPool, Tenure};
 pub(crate) use broker::fetch_session::FetchSession;
+pub(crate) use broker::open_fetch::{Absence, ArrivingResponse};
 pub use broker::protocol_version::ProtocolVersion;
 pub(crate) use broker::request_channel::PATIENCE;
 pub use broker::simple_consumer::SimpleConsumer;
 pub(crate) use broker::simple_consumer::{
-    Absence, FoundOffset, FoundOffsets, OffsetLookup, OffsetMap, TimeBound, TimeLookup,
+    FoundOffset, FoundOffsets, LeaderConnection, OffsetMap, TimeBound, TimeLookup,
 };
 pub use broker::simple_consumer_options::SimpleConsumerOptions;
 pub use broker::sync_producer::{SyncProducer, SyncProducerOptions};

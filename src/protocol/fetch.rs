@@ -8,13 +8,11 @@ use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
 use crate::protocol::fetch_metadata::FetchMetadata;
-use crate::protocol::fetch_stream;
-use crate::protocol::fetch_stream::{ArrivingSet, FetchResponseHeader, FetchSink};
+use crate::protocol::fetch_stream::{ArrivingSet, FetchDecoder};
 use crate::protocol::field::{Field, fields};
 use crate::protocol::message_set::{AbortedTransaction, MessageSet};
 use crate::protocol::reader::Reader;
 use crate::protocol::replica::Replica;
-use crate::protocol::request::begin_reading;
 use crate::protocol::writer::Writer;
 
 fields! {
@@ -162,57 +160,29 @@ impl Field for FetchResponse {
     }
 
     fn read(_: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Self::collect(|sink| fetch_stream::read_fields(usize::MAX, body, sink))
+        Self::collect(FetchDecoder::new(usize::MAX, body)?, body)
     }
 }
 
 impl FetchResponse {
-    /// Decodes a response. Each message set may have `most` bytes, except one with a single message.
-    pub(crate) fn decode_within(
-        version: i16,
-        most: usize,
+    /// Reads all partitions.
+    pub(crate) fn collect(
+        mut decoder: FetchDecoder,
         body: &mut Reader<'_>,
     ) -> Result<Self, DecodeError> {
-        begin_reading::<FetchRequest>(version, body)?;
-        Self::collect(|sink| fetch_stream::read_fields(most, body, sink))
-    }
-
-    pub(super) fn collect(
-        read: impl FnOnce(&mut dyn FetchSink) -> Result<FetchResponseHeader, DecodeError>,
-    ) -> Result<Self, DecodeError> {
-        let mut collected = Collected::default();
-        let header = read(&mut collected)?;
+        let mut partitions = Vec::new();
+        while let Some(partition) = decoder.next_partition(body)? {
+            let mut set = ArrivingSet::default();
+            decoder.read_part(body, &mut set, || false)?;
+            partitions.push(FetchedPartition {
+                topic_partition: partition.topic_partition,
+                header: partition.header,
+                message_set: MessageSet::from(set.bytes),
+            });
+        }
         Ok(Self {
-            throttle_time: header.throttle_time,
-            error: header.error,
-            session_id: header.session_id,
-            partitions: collected.partitions,
+            partitions,
+            ..decoder.header
         })
-    }
-}
-
-/// A sink that collects all partitions.
-#[derive(Default)]
-struct Collected {
-    partitions: Vec<FetchedPartition>,
-}
-
-impl FetchSink for Collected {
-    fn buffer(&mut self, _: &str, _: i32, _: &PartitionHeader, _: usize) -> ArrivingSet {
-        ArrivingSet::default()
-    }
-
-    fn partition(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        header: PartitionHeader,
-        message_set: ArrivingSet,
-    ) {
-        self.partitions.push(FetchedPartition {
-            topic_partition: TopicPartition::new(topic, partition),
-            header,
-            message_set: MessageSet::from(message_set.into_vec()),
-        });
     }
 }

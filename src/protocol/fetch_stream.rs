@@ -2,11 +2,12 @@
 
 use std::mem;
 use std::ops::Range;
-use std::time::Duration;
+use std::sync::Arc;
 
+use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
-use crate::protocol::fetch::PartitionHeader;
+use crate::protocol::fetch::{FetchResponse, PartitionHeader};
 use crate::protocol::field::{Field, read_topic};
 use crate::protocol::known_range::known_range;
 use crate::protocol::message_set::{Arrival, FRAMING, is_one_entry};
@@ -15,61 +16,136 @@ use crate::protocol::reader::{Reader, THROTTLE_TIME};
 /// The first version whose responses may contain one message above all limits (KIP-74).
 pub(crate) const FIRST_WITH_ONE_MESSAGE: i16 = 3;
 
-/// Receives each partition of a Fetch response as soon as it is decoded.
-pub(crate) trait FetchSink {
-    /// Returns a buffer for a message set, which according to the broker has `size` bytes.
-    ///
-    /// A used buffer is faster than an empty one, since it needs no zeroing. It grows while bytes arrive, so the sink
-    /// need not trust `size`.
-    fn buffer(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        header: &PartitionHeader,
-        size: usize,
-    ) -> ArrivingSet;
+/// The position in a Fetch response, which is decoded one partition at a time.
+pub(crate) struct FetchDecoder {
+    /// The response without its partitions.
+    pub(crate) header: FetchResponse,
+    /// The maximum size of a message set.
+    most: usize,
+    /// Whether one larger message is still allowed.
+    allows_one_message: bool,
+    /// The current topic.
+    topic: Option<Arc<str>>,
+    unread_topics: usize,
+    /// Within the current topic.
+    unread_partitions: usize,
+    /// `None` before the first partition.
+    pub(crate) set_size: Option<usize>,
+    /// Within the current message set.
+    pub(crate) unread_bytes: usize,
+}
 
-    /// Returns whether the next [`part`](Self::part) is due before it has its size. Called after each read.
-    fn is_part_due(&mut self) -> bool {
-        false
+impl FetchDecoder {
+    /// Reads the header. No message set may have more than `most` bytes, except one with a single message.
+    pub(super) fn new(most: usize, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let mut header = FetchResponse::default();
+        if body.version >= 1 {
+            header.throttle_time = Some(body.milliseconds(THROTTLE_TIME)?);
+        }
+        if body.version >= 7 {
+            header.error = ErrorCode::from_wire(body.i16("error_code")?);
+            header.session_id = Some(body.i32("session_id")?).filter(|id| *id != 0);
+        }
+        Ok(Self {
+            header,
+            most,
+            allows_one_message: body.version >= FIRST_WITH_ONE_MESSAGE,
+            topic: None,
+            unread_topics: body.length("topics")?,
+            unread_partitions: 0,
+            set_size: None,
+            unread_bytes: 0,
+        })
     }
 
-    /// Receives an incomplete `message_set` that has reached its [`part_size`](ArrivingSet::part_size), or is due.
-    ///
-    /// The sink can split off its front, or raise the size. Otherwise the next call is [`partition`](Self::partition).
-    fn part(&mut self, _: &str, _: i32, _: &PartitionHeader, _message_set: &mut ArrivingSet) {}
-
-    /// Receives a partition, with the rest of its message set.
-    fn partition(
+    /// Reads a partition up to its message set. Returns `None` at the end of the response.
+    pub(crate) fn next_partition(
         &mut self,
-        topic: &str,
-        partition: i32,
-        header: PartitionHeader,
-        message_set: ArrivingSet,
-    );
+        body: &mut Reader<'_>,
+    ) -> Result<Option<ArrivingPartition>, DecodeError> {
+        debug_assert_eq!(self.unread_bytes, 0, "a message set is unread");
+        // Each partition, each topic and the response end with tagged fields.
+        if self.topic.is_some() {
+            body.tags()?;
+        }
+        let topic = loop {
+            match &self.topic {
+                Some(topic) if self.unread_partitions > 0 => break Arc::clone(topic),
+                Some(_) => body.tags()?,
+                None => {}
+            }
+            if self.unread_topics == 0 {
+                return body.tags().map(|()| None);
+            }
+            self.unread_topics -= 1;
+            self.topic = Some(read_topic(body)?);
+            self.unread_partitions = body.length("partitions")?;
+        };
+        self.unread_partitions -= 1;
+        let partition = ArrivingPartition {
+            topic_partition: TopicPartition::new(topic, body.i32("partition")?),
+            header: PartitionHeader::read("header", body)?,
+            size: body.length("message_set")?,
+        };
+        (self.set_size, self.unread_bytes) = (Some(partition.size), partition.size);
+        Ok(Some(partition))
+    }
+
+    /// Reads the message set of the last partition into `set`.
+    ///
+    /// Returns `true` if it has stopped before the end, at the [size](ArrivingSet::part_size) of a part or because
+    /// one `is_due`.
+    pub(crate) fn read_part(
+        &mut self,
+        body: &mut Reader<'_>,
+        set: &mut ArrivingSet,
+        is_due: impl FnMut() -> bool,
+    ) -> Result<bool, DecodeError> {
+        let (field, size, most) = ("message_set", self.unread_bytes, self.most);
+        // These brokers send a message of any size, so the fetcher must not report one as too large.
+        if body.version >= FIRST_WITH_ONE_MESSAGE
+            && let Some(arrival) = &mut set.arrival
+        {
+            arrival.limit_entries(usize::MAX);
+        }
+        if size > most && self.set_size == Some(size) {
+            self.unread_bytes -= set.read(body, size.min(FRAMING), || false)?;
+            if !mem::take(&mut self.allows_one_message) || !is_one_entry(set.received(), size) {
+                return Err(DecodeError::Oversized { field, size, most });
+            }
+        }
+        // A part that was not split off is the last one.
+        let part_size = set.part_size.filter(|it| *it > set.range.len());
+        let wanted = part_size.unwrap_or(usize::MAX) - set.range.len();
+        self.unread_bytes -= set.read(body, wanted.min(self.unread_bytes), is_due)?;
+        Ok(self.unread_bytes > 0)
+    }
+}
+
+/// A partition of a response, before its message set.
+pub(crate) struct ArrivingPartition {
+    pub(crate) topic_partition: TopicPartition,
+    pub(crate) header: PartitionHeader,
+    /// The size of the message set, as the broker claims it.
+    pub(crate) size: usize,
 }
 
 /// The buffer for a message set, and the checks to run while its bytes are in the CPU's cache.
+///
+/// A used buffer is faster than an empty one, since it needs no zeroing. It grows while bytes arrive.
 #[derive(Default)]
 pub(crate) struct ArrivingSet {
     pub(crate) bytes: Vec<u8>,
     /// The position of the received bytes in `bytes`.
     pub(crate) range: Range<usize>,
     pub(crate) arrival: Option<Arrival>,
-    /// The size at which the sink receives a part of the set. `None` if it needs the complete set.
+    /// The size at which a read stops, so that the front can be split off. `None` to read the complete set.
     pub(crate) part_size: Option<usize>,
 }
 
 impl ArrivingSet {
     pub(crate) fn received(&self) -> &[u8] {
         known_range(&self.bytes, self.range.clone())
-    }
-
-    /// Returns the received bytes.
-    pub(crate) fn into_vec(mut self) -> Vec<u8> {
-        self.bytes.truncate(self.range.end);
-        self.bytes.drain(..self.range.start.min(self.bytes.len()));
-        self.bytes
     }
 
     /// Moves the bytes after the first `size` to `buffer`. Returns the old buffer, and the range of the first bytes.
@@ -86,12 +162,6 @@ impl ArrivingSet {
         }
         self.range.end = end;
         (mem::replace(&mut self.bytes, buffer), start..start + size)
-    }
-
-    /// Returns how many bytes the current part lacks. `None` if the sink wants no more parts.
-    fn missing_in_part(&self) -> Option<usize> {
-        let missing = self.part_size?.checked_sub(self.range.len())?;
-        (missing > 0).then_some(missing)
     }
 
     /// Reads and checks the next `size` bytes, or fewer once a part `is_due`. Returns their number.
@@ -113,102 +183,4 @@ impl ArrivingSet {
         body.fill_from(end, "message_set", size, &mut self.bytes, Some(&mut check))?;
         Ok(*end - before)
     }
-}
-
-/// The fields of a Fetch response before its partitions.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FetchResponseHeader {
-    /// `None` in version 0.
-    pub(crate) throttle_time: Option<Duration>,
-    /// The error of the whole request. From version 7 on.
-    pub(crate) error: Option<ErrorCode>,
-    /// `None` without a session, and before version 7.
-    pub(crate) session_id: Option<i32>,
-}
-
-/// Decodes a Fetch response, passes each partition to `sink`, and returns the header.
-///
-/// No message set may have more than `most` bytes, except one with a single message. After an error, the partitions
-/// that the sink has received are valid.
-pub(super) fn read_fields(
-    most: usize,
-    body: &mut Reader<'_>,
-    sink: &mut dyn FetchSink,
-) -> Result<FetchResponseHeader, DecodeError> {
-    let version = body.version;
-    let mut header = FetchResponseHeader::default();
-    if version >= 1 {
-        header.throttle_time = Some(body.milliseconds(THROTTLE_TIME)?);
-    }
-    if version >= 7 {
-        header.error = ErrorCode::from_wire(body.i16("error_code")?);
-        header.session_id = Some(body.i32("session_id")?).filter(|id| *id != 0);
-    }
-    let mut limit = SetLimit {
-        most,
-        allows_one_message: version >= FIRST_WITH_ONE_MESSAGE,
-    };
-    for _ in 0..body.length("topics")? {
-        let topic = read_topic(body)?;
-        for _ in 0..body.length("partitions")? {
-            read_partition(&topic, &mut limit, body, sink)?;
-        }
-        body.tags()?;
-    }
-    body.tags()?;
-    Ok(header)
-}
-
-/// The maximum size of a message set.
-struct SetLimit {
-    most: usize,
-    /// Whether one larger message is still allowed.
-    allows_one_message: bool,
-}
-
-impl SetLimit {
-    /// Accepts one oversized set per response, if it is a single message. `front` begins the set.
-    fn allow_larger(&mut self, front: &[u8], size: usize) -> Result<(), DecodeError> {
-        if mem::take(&mut self.allows_one_message) && is_one_entry(front, size) {
-            return Ok(());
-        }
-        Err(DecodeError::Oversized {
-            field: "message_set",
-            size,
-            most: self.most,
-        })
-    }
-}
-
-fn read_partition(
-    topic: &str,
-    limit: &mut SetLimit,
-    body: &mut Reader<'_>,
-    sink: &mut dyn FetchSink,
-) -> Result<(), DecodeError> {
-    let partition = body.i32("partition")?;
-    let header = PartitionHeader::read("header", body)?;
-    let size = body.length("message_set")?;
-    let mut set = sink.buffer(topic, partition, &header, size);
-    // These brokers send a message of any size, so the sink must not report one as too large.
-    if body.version >= FIRST_WITH_ONE_MESSAGE
-        && let Some(arrival) = &mut set.arrival
-    {
-        arrival.limit_entries(usize::MAX);
-    }
-    let mut left = size;
-    if size > limit.most {
-        left -= set.read(body, size.min(FRAMING), || false)?;
-        limit.allow_larger(set.received(), size)?;
-    }
-    loop {
-        let wanted = set.missing_in_part().map_or(left, |it| it.min(left));
-        left -= set.read(body, wanted, || sink.is_part_due())?;
-        if left == 0 {
-            break;
-        }
-        sink.part(topic, partition, &header, &mut set);
-    }
-    sink.partition(topic, partition, header, set);
-    body.tags()
 }

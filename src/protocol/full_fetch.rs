@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
 use crate::protocol::fetch::{FetchRequest, FetchResponse};
-use crate::protocol::fetch_stream::{FetchResponseHeader, FetchSink, read_fields};
+use crate::protocol::fetch_stream::FetchDecoder;
 use crate::protocol::field::Field;
 use crate::protocol::reader::Reader;
 use crate::protocol::request::begin_reading;
@@ -26,9 +26,16 @@ pub(crate) type FullFetchRequest = FullFetch<FetchRequest>;
 pub(crate) type FullFetchResponse = FullFetch<FetchResponse>;
 
 impl<T> FullFetch<T> {
-    /// Makes `body` translate the ids of these topics, if `version` has ids.
-    pub(crate) fn name_topics(&self, version: i16, body: &mut Reader<'_>) {
+    /// Reads the header of the response. Each message set may have `most` bytes, except one with a single message.
+    pub(crate) fn begin_response(
+        &self,
+        version: i16,
+        most: usize,
+        body: &mut Reader<'_>,
+    ) -> Result<FetchDecoder, DecodeError> {
         body.topics = self.table_in(version);
+        begin_reading::<FullFetchRequest>(version, body)?;
+        FetchDecoder::new(most, body)
     }
 
     fn table_in(&self, version: i16) -> Option<Arc<TopicTable>> {
@@ -45,19 +52,8 @@ impl<T: Field + Default> Field for FullFetch<T> {
     /// The table is empty, so each id becomes an alias.
     fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let mut full = Self::default();
-        full.name_topics(body.version, body);
+        body.topics = full.table_in(body.version);
         full.basic = T::read(name, body)?;
         Ok(full)
     }
-}
-
-/// Decodes a response in the layout of `version`, as [`read_fields`] describes.
-pub(crate) fn read_fetch_response(
-    version: i16,
-    most: usize,
-    body: &mut Reader<'_>,
-    sink: &mut dyn FetchSink,
-) -> Result<FetchResponseHeader, DecodeError> {
-    begin_reading::<FullFetchRequest>(version, body)?;
-    read_fields(most, body, sink)
 }

@@ -106,12 +106,10 @@ pub use api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 pub use fetch::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition, PartitionHeader};
 pub use fetch_metadata::FetchMetadata;
 pub(crate) use fetch_stream::{
-    ArrivingSet, FIRST_WITH_ONE_MESSAGE, FetchResponseHeader, FetchSink,
+    ArrivingPartition, ArrivingSet, FIRST_WITH_ONE_MESSAGE, FetchDecoder,
 };
 pub use find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-pub(crate) use full_fetch::{
-    FETCH_BY_ID, FullFetchRequest, FullFetchResponse, read_fetch_response,
-};
+pub(crate) use full_fetch::{FETCH_BY_ID, FullFetchRequest, FullFetchResponse};
 pub use list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, OffsetTime, PartitionOffsets,
 };

@@ -78,6 +78,28 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Releases the stream. [`resume`](Self::resume) continues the frame.
+    pub(crate) fn suspend(self) -> Reader<'static> {
+        let stream = Box::new(io::empty());
+        Reader { stream, ..self }
+    }
+
+    /// Calls `read` for the next fields of the frame, which come from `stream`.
+    pub(crate) fn resume<T>(
+        &mut self,
+        stream: impl Read,
+        read: impl FnOnce(&mut Reader<'_>) -> T,
+    ) -> T {
+        let mut resumed = Reader {
+            stream: Box::new(stream),
+            topics: self.topics.take(),
+            ..*self
+        };
+        let result = read(&mut resumed);
+        *self = resumed.suspend();
+        result
+    }
+
     /// The number of unread bytes of the frame.
     pub(crate) fn remaining(&self) -> usize {
         self.remaining

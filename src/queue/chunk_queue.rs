@@ -355,7 +355,7 @@ pub(crate) struct Chunk {
     /// The requested position. The set may begin before its offset.
     pub(crate) ticket: Ticket,
     pub(crate) message_set: PooledBuffer,
-    /// The offset after the set, once it is in the queue.
+    /// The offset after the set.
     pub(crate) next: i64,
     /// The room in the queue, until the stream has processed the set.
     pub(crate) charge: Charge,

@@ -4,7 +4,7 @@ use crate::cluster::TopicPartition;
 use crate::events::Event;
 use crate::fetch::checks::lookups::Wanted;
 use crate::fetch::fetch_context::FetchContext;
-use crate::fetch::leader_connection::LeaderConnection;
+use crate::net::LeaderConnection;
 use crate::partition::{Finding, GapStep, Ticket};
 use crate::protocol::FetchRequest;
 use crate::thread::StopSignal;

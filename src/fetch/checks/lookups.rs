@@ -9,7 +9,7 @@ use crate::events::Event;
 use crate::fetch::checks::log_checks::{check_leaders, check_topic_ids};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::{Failures, FetchFailure};
-use crate::fetch::leader_connection::LeaderConnection;
+use crate::net::LeaderConnection;
 use crate::partition::{LookupTicket, UnverifiedPosition, bad_messages, jobs};
 use crate::protocol::{
     EpochEndOffset, EpochOfPartition, OffsetForLeaderEpochRequest, OffsetTime, Replica,

@@ -17,7 +17,7 @@ use crate::fetch::request::failed_lookups::FailedLookups;
 use crate::fetch::request::id_timer::{IdTimer, LastSeen};
 use crate::fetch::request::place::{PartitionResult, Place};
 use crate::fetch::request::request_builder::{RequestBuilder, RequestedPartition};
-use crate::fetch::request::slots::{PartitionKey, Slot, Slots};
+use crate::fetch::request::slots::{Slot, Slots};
 use crate::net::FetchSession;
 use crate::partition::{FetchNeeds, LookupTicket, Next, Ticket, UnverifiedPosition};
 use crate::protocol::FetchRequest;
@@ -278,34 +278,25 @@ impl FetchRound {
     // During the response.
 
     /// Records that a log still ends at `end`. Returns whether its partition is idle there, and so needs nothing.
-    pub(crate) fn confirm_idle(&mut self, topic: &str, partition: i32, end: i64) -> bool {
-        let slot = self.slots.get_mut(&PartitionKey(topic, partition));
+    pub(crate) fn confirm_idle(&mut self, partition: &TopicPartition, end: i64) -> bool {
+        let slot = self.slots.get_mut(partition);
         slot.is_some_and(|slot| slot.confirm_idle(self.number, end))
     }
 
     /// Returns the request of a partition that has no response yet. `None` also if the partition has moved.
-    pub(crate) fn request(
-        &mut self,
-        topic: &str,
-        partition: i32,
-    ) -> Option<&mut RequestedPartition> {
-        self.slot_in_response(topic, partition)?.request()
+    pub(crate) fn request(&mut self, of: &TopicPartition) -> Option<&mut RequestedPartition> {
+        self.slot_in_response(of)?.request()
     }
 
-    pub(crate) fn take_request(
-        &mut self,
-        topic: &str,
-        partition: i32,
-    ) -> Option<RequestedPartition> {
-        self.slot_in_response(topic, partition)?.take_request()
+    pub(crate) fn take_request(&mut self, of: &TopicPartition) -> Option<RequestedPartition> {
+        self.slot_in_response(of)?.take_request()
     }
 
-    fn slot_in_response(&mut self, topic: &str, partition: i32) -> Option<&mut Slot> {
-        let key = PartitionKey(topic, partition);
-        if let Some(request) = standing_request(self.slots.get_mut(&key)?) {
+    fn slot_in_response(&mut self, partition: &TopicPartition) -> Option<&mut Slot> {
+        if let Some(request) = standing_request(self.slots.get(partition)?) {
             self.activate(request);
         }
-        self.slots.get_mut(&key)
+        self.slots.get_mut(partition)
     }
 
     /// Adds the idle partitions that the response lacks to the missing ones. Only a session may omit them.

@@ -1,11 +1,10 @@
 //! The partitions of a fetcher, each in one [`Place`].
 
 use std::collections::{BTreeMap, HashMap};
-use std::hash::Hash;
 use std::mem;
 use std::sync::Arc;
 
-use indexmap::{Equivalent, IndexMap, IndexSet};
+use indexmap::{IndexMap, IndexSet};
 
 use crate::cluster::TopicPartition;
 use crate::fetch::fetch_failure::Failures;
@@ -39,16 +38,6 @@ pub(super) struct Slot {
     /// Whether the partition has not been requested since it was added.
     pub(super) is_new: bool,
     pub(super) seen: LastSeen,
-}
-
-/// Finds a partition without an allocation. Has the same hash as a [`TopicPartition`].
-#[derive(Hash)]
-pub(super) struct PartitionKey<'a>(pub(super) &'a str, pub(super) i32);
-
-impl Equivalent<TopicPartition> for PartitionKey<'_> {
-    fn equivalent(&self, key: &TopicPartition) -> bool {
-        (self.0, self.1) == (key.topic(), key.partition())
-    }
 }
 
 impl Slots {
@@ -159,10 +148,7 @@ impl Slots {
         self.slots.get(partition)
     }
 
-    pub(super) fn get_mut(
-        &mut self,
-        partition: &(impl Hash + Equivalent<TopicPartition>),
-    ) -> Option<&mut Slot> {
+    pub(super) fn get_mut(&mut self, partition: &TopicPartition) -> Option<&mut Slot> {
         self.slots.get_mut(partition)
     }
 

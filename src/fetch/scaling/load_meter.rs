@@ -70,10 +70,10 @@ impl LoadMeter {
         Some(self)
     }
 
-    /// Records a chunk that ends before offset `next`, and is not in its queue yet.
-    pub(crate) fn on_chunk(&self, chunk: &Chunk, next: i64) {
+    /// Records a chunk that is not in its queue yet.
+    pub(crate) fn on_chunk(&self, chunk: &Chunk) {
         let (queue, bytes) = (chunk.info.queue(), chunk.message_set.len());
-        let messages = next.abs_diff(chunk.ticket.offset);
+        let messages = chunk.next.abs_diff(chunk.ticket.offset);
         let is_awaited = queue.stream_pace() == StreamPace::Waiting;
         self.bytes.set(self.bytes.get().saturating_add(bytes));
         self.rules.update(self.broker, |rule, _| {

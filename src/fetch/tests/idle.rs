@@ -1,10 +1,11 @@
 //! Counts the work of rounds with many partitions.
 
 use super::*;
+use crate::fetch::Fetcher;
 use crate::fetch::request::{FetchRound, Plan};
-use crate::fetch::response::ResponseSink;
+use crate::fetch::response::ResponseCheck;
 use crate::net::{Absence, FetchSession};
-use crate::protocol::{ArrivingSet, FetchResponseHeader, FetchSink};
+use crate::protocol::{Reader, response_frame};
 use crate::queue::{Chunk, UPDATES};
 use crate::sync;
 
@@ -236,7 +237,7 @@ impl Rounds {
             panic!("nothing to fetch");
         };
         let absence = self.receive(&wanted);
-        let mut sink = ResponseSink::new(&self.round, &self.context);
+        let mut response = FetchResponse::default();
         for (&partition, (offset, reported)) in &mut self.session_of_broker {
             let Some(&end) = self.ends.get(usize::try_from(partition).unwrap()) else {
                 continue;
@@ -247,16 +248,18 @@ impl Rounds {
                     last_stable_offset: Some(end),
                     ..PartitionHeader::default()
                 };
-                let bytes = messages(*offset..end).as_bytes().to_vec();
-                let set = ArrivingSet {
-                    range: 0..bytes.len(),
-                    bytes,
-                    ..ArrivingSet::default()
-                };
-                sink.partition(TOPIC, partition, header, set);
+                response.partitions.push(FetchedPartition {
+                    topic_partition: TopicPartition::new(TOPIC, partition),
+                    header,
+                    message_set: messages(*offset..end),
+                });
             }
         }
-        sink.finish(Some(absence));
+        let frame = response_frame(&response, 4, 0, Vec::new()).unwrap();
+        let mut response = ReplayedResponse::new(4, usize::MAX, Reader::new(&frame[8..])).unwrap();
+        let mut check = ResponseCheck::new(&self.round, &self.context, None);
+        Fetcher::receive(&mut response, &mut check).unwrap();
+        check.finish(Some(absence));
         self.round.lock().finish(true);
     }
 
@@ -277,10 +280,9 @@ impl Rounds {
             assert!(session.remove(&of.partition()).is_some());
         }
         self.named = request.partitions.len();
-        self.session.handle_response(&FetchResponseHeader {
-            throttle_time: None,
-            error: None,
+        self.session.handle_response(&FetchResponse {
             session_id: (self.version >= 7).then_some(1),
+            ..FetchResponse::default()
         });
         if is_incremental {
             Absence::Unchanged

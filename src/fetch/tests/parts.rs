@@ -7,7 +7,7 @@ use std::ops::Range;
 use super::*;
 use crate::net::Absence;
 use crate::partition::{SetSize, StoppedAt, bad_messages};
-use crate::protocol::{Reader, read_fetch_response};
+use crate::protocol::Reader;
 use crate::queue::Chunk;
 
 const MIB: usize = 1 << 20;
@@ -214,12 +214,11 @@ impl OnePartition {
 
     /// Returns the number of failed partitions. `None` if the response is broken.
     fn receive(&self, response: impl Read) -> Option<usize> {
-        let failed = PlannedFetch::new(&[&self.info], &self.context).send(|_, sink| {
-            let mut response = Reader::of_frame(response, 9 * MIB);
-            let read = read_fetch_response(4, 8 * MIB, &mut response, sink);
-            read.map(|_| Absence::Unchanged).map_err(|_| Error::Closed)
-        });
-        failed.ok()
+        let plan = PlannedFetch::new(&[&self.info], &self.context);
+        let body = Reader::of_frame(response, 9 * MIB);
+        let mut response = ReplayedResponse::new(4, 8 * MIB, body).ok()?;
+        response.absence = Absence::Unchanged;
+        plan.receive(&mut response).ok()
     }
 
     fn chunks(&self) -> impl Iterator<Item = Chunk> {

@@ -1,9 +1,11 @@
 //! Tests the size of fetches and their buffers, one request at a time.
 
 use super::*;
+use crate::fetch::Fetcher;
+use crate::net::LeaderConnection;
 use crate::net::{Absence, FetchSession, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
 use crate::partition::{FullSet, SetSize, StreamProgress};
-use crate::protocol::{Reader, read_fetch_response};
+use crate::protocol::{ArrivingPartition, Reader};
 use crate::queue::PooledBuffer;
 
 const MIB: i32 = 1 << 20;
@@ -87,16 +89,13 @@ fn a_large_fetch_does_not_change_the_largest_message() {
     for (version, is_delivered) in [(2, false), (3, true)] {
         let mut fetcher = ManualFetcher::new();
         fetcher.grow();
-        let sent = fetcher.plan().send(|_, sink| {
-            // Throttle time, one topic, one partition without an error, its high watermark and its set.
-            let mut body = b"\0\0\0\0\0\0\0\x01\0\x06orders\0\0\0\x01\0\0\0\0\0\0".to_vec();
-            body.extend(i64::MAX.to_be_bytes());
-            body.extend(u32::try_from(set.as_bytes().len()).unwrap().to_be_bytes());
-            body.extend_from_slice(set.as_bytes());
-            read_fetch_response(version, ROOM, &mut Reader::new(&body), sink).unwrap();
-            Ok(Absence::Failed)
-        });
-        sent.unwrap();
+        // Throttle time, one topic, one partition without an error, its high watermark and its set.
+        let mut body = b"\0\0\0\0\0\0\0\x01\0\x06orders\0\0\0\x01\0\0\0\0\0\0".to_vec();
+        body.extend(i64::MAX.to_be_bytes());
+        body.extend(u32::try_from(set.as_bytes().len()).unwrap().to_be_bytes());
+        body.extend_from_slice(set.as_bytes());
+        let mut response = ReplayedResponse::new(version, ROOM, Reader::new(&body)).unwrap();
+        fetcher.plan().receive(&mut response).unwrap();
         match fetcher.info.queue().take(Some(now())) {
             Ok(Some(QueueEntry::Messages(_))) if is_delivered => {}
             Ok(Some(QueueEntry::Halt(halt))) if !is_delivered => {
@@ -111,8 +110,14 @@ fn a_large_fetch_does_not_change_the_largest_message() {
 fn an_empty_set_takes_no_buffer_from_the_pool() {
     let fetcher = ManualFetcher::new();
     drop(PooledBuffer::whole(vec![1; 1000], &fetcher.context.pool));
-    let sent = fetcher.plan().send(|_, sink| {
-        let buffers = [0, 1].map(|size| sink.buffer(TOPIC, 0, &PartitionHeader::default(), size));
+    let sent = fetcher.plan().send(|_, check| {
+        let buffers = [0, 1].map(|size| {
+            check.buffer(&ArrivingPartition {
+                topic_partition: TopicPartition::new(TOPIC, 0),
+                header: PartitionHeader::default(),
+                size,
+            })
+        });
         assert_eq!(buffers.map(|it| it.bytes.len()), [0, 1000]);
         Ok(Absence::Unchanged)
     });
@@ -191,10 +196,11 @@ impl ManualFetcher {
     /// Sends one request. Returns the size that it requested for its first partition.
     fn send(&self, plan: PlannedFetch) -> i32 {
         let mut size = 0;
-        let sent = plan.send(|request, sink| {
+        let sent = plan.send(|request, check| {
             size = request.partitions[0].max_bytes;
             let mut session = FetchSession::new();
-            self.consumer.fetch_into(&mut session, request, sink)
+            let mut response = self.consumer.begin_fetch(&mut session, request)?;
+            Fetcher::receive(&mut *response, check)
         });
         assert!(matches!(sent, Ok(_) | Err(Error::Closed)), "{sent:?}");
         size

@@ -2,11 +2,12 @@
 
 use super::*;
 use crate::config::OnBadMessage;
+use crate::fetch::fetcher_thread::Fetcher;
 use crate::fetch::request::{FetchRound, Plan};
-use crate::fetch::response::ResponseSink;
-use crate::net::{Absence, FetchSession};
+use crate::fetch::response::ResponseCheck;
+use crate::net::{Absence, ArrivingResponse, FetchSession};
 use crate::partition::{Next, StoppedAt, Ticket, bad_messages};
-use crate::protocol::FetchSink;
+use crate::protocol::{ArrivingPartition, ArrivingSet, FetchDecoder, FullFetchRequest, Reader};
 use crate::queue::{Chunk, PooledBuffer};
 use crate::sync;
 
@@ -84,15 +85,70 @@ impl<'a> PlannedFetch<'a> {
         }
     }
 
-    /// Sends the request through `exchange`. Returns the number of failed partitions, or the error.
+    /// Returns the number of failed partitions, or the error.
+    pub(crate) fn receive(self, response: &mut dyn ArrivingResponse) -> Result<usize, Error> {
+        self.send(|_, check| Fetcher::receive(response, check))
+    }
+
+    /// As [`receive`](Self::receive), for the response that `exchange` checks.
     pub(crate) fn send(
         self,
-        exchange: impl FnOnce(&FetchRequest, &mut dyn FetchSink) -> Result<Absence, Error>,
+        exchange: impl FnOnce(&FetchRequest, &mut ResponseCheck) -> Result<Absence, Error>,
     ) -> Result<usize, Error> {
-        let mut sink = ResponseSink::new(&self.round, self.context);
-        let result = exchange(&self.request, &mut sink);
-        sink.finish(result.as_ref().ok().copied());
+        let mut check = ResponseCheck::new(&self.round, self.context, None);
+        let result = exchange(&self.request, &mut check);
+        check.finish(result.as_ref().ok().copied());
         result.map(|_| self.round.lock().take_failed().len())
+    }
+}
+
+/// A response that needs no connection.
+pub(crate) struct ReplayedResponse<'a> {
+    body: Reader<'a>,
+    decoder: FetchDecoder,
+    pub(crate) absence: Absence,
+    /// Replaces the usual size of a part.
+    pub(crate) part_size: Option<usize>,
+    /// Runs after the fetcher has checked a part. Receives whether it has split that off.
+    pub(crate) on_part: Box<dyn FnMut(bool) + 'a>,
+    /// The bytes of the last part.
+    part: Option<usize>,
+}
+
+impl<'a> ReplayedResponse<'a> {
+    /// Reads the header. A message set may have `most` bytes.
+    pub(crate) fn new(version: i16, most: usize, mut body: Reader<'a>) -> Result<Self, Error> {
+        let decoder = FullFetchRequest::default().begin_response(version, most, &mut body);
+        Ok(Self {
+            decoder: decoder.map_err(|_| Error::Closed)?,
+            body,
+            absence: Absence::Failed,
+            part_size: None,
+            on_part: Box::new(|_| {}),
+            part: None,
+        })
+    }
+}
+
+impl ArrivingResponse for ReplayedResponse<'_> {
+    fn next_partition(&mut self) -> Result<Option<ArrivingPartition>, Error> {
+        let next = self.decoder.next_partition(&mut self.body);
+        next.map_err(|_| Error::Closed)
+    }
+
+    fn read_part(&mut self, set: &mut ArrivingSet) -> Result<bool, Error> {
+        match self.part {
+            Some(size) => (self.on_part)(set.received().len() < size),
+            None => set.part_size = set.part_size.map(|usual| self.part_size.unwrap_or(usual)),
+        }
+        let is_part = self.decoder.read_part(&mut self.body, set, || false);
+        let is_part = is_part.map_err(|_| Error::Closed)?;
+        self.part = is_part.then(|| set.received().len());
+        Ok(is_part)
+    }
+
+    fn absence(&self) -> Absence {
+        self.absence
     }
 }
 

@@ -11,8 +11,8 @@ use indexmap::{IndexMap, IndexSet};
 use crate::cluster::{TopicId, TopicPartition};
 use crate::error::ErrorCode;
 use crate::protocol::{
-    FETCH_BY_ID, FetchMetadata, FetchPartition, FetchRequest, FetchResponseHeader,
-    FullFetchRequest, Request,
+    FETCH_BY_ID, FetchMetadata, FetchPartition, FetchRequest, FetchResponse, FullFetchRequest,
+    Request,
 };
 
 /// The first version of Fetch with sessions.
@@ -172,6 +172,11 @@ impl FetchSession {
         self.next.is_incremental()
     }
 
+    /// Whether the last request did.
+    pub(super) fn was_incremental(&self) -> bool {
+        self.request.basic.metadata.is_incremental()
+    }
+
     /// Returns the request to send in `version`. Ignores the session fields of `wanted`.
     pub(crate) fn request(&mut self, version: i16, wanted: &FetchRequest) -> &FullFetchRequest {
         let request = &mut self.request.basic;
@@ -218,7 +223,7 @@ impl FetchSession {
     }
 
     /// Updates the session after the response to the last [`request`](Self::request).
-    pub(crate) fn handle_response(&mut self, response: &FetchResponseHeader) {
+    pub(crate) fn handle_response(&mut self, response: &FetchResponse) {
         let sent = self.next;
         self.next = match (response.error, response.session_id) {
             (None, Some(session_id)) => next_metadata(sent, session_id),

@@ -7,7 +7,8 @@
 //!                            ConnectionPool   Dialer --------+
 //! ```
 //!
-//! - `simple_consumer`: requests messages and offsets, with one retry; `fetch_session` sends only changes (KIP-227)
+//! - `simple_consumer`: requests messages and offsets, with one retry
+//! - `open_fetch`, `fetch_session`: a response while it arrives, and requests with only the changes (KIP-227)
 //! - `simple_consumer_options`: the timeout, client id and security of a connection
 //! - `sync_producer`: produces messages, without retries
 //! - `request_channel`: sends requests, and replaces a connection that has failed or is silent
@@ -32,6 +33,7 @@ mod dialer;
 mod distance;
 pub(crate) mod fetch_session;
 mod node_api_versions;
+pub(crate) mod open_fetch;
 mod optional_connections;
 mod probe;
 pub(crate) mod protocol_version;

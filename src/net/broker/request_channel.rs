@@ -26,7 +26,7 @@ use crate::net::broker::silence_timer::SilenceTimer;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::transport::is_timeout;
 use crate::protocol::{ApiVersionsRequest, DecodeError, Reader, Request, Response};
-use crate::sync;
+use crate::sync::{self, Mutex, MutexGuard};
 
 /// How often a wait for a quota checks whether the broker has closed the connection.
 const QUOTA_CHECK: Duration = Duration::from_millis(250);
@@ -35,6 +35,9 @@ const QUOTA_CHECK: Duration = Duration::from_millis(250);
 ///
 /// A third of the socket timeout applies if that is shorter, but at least half of this time.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
+
+/// The wait for a silent connection once its replacement is open.
+const LAST_CHANCE: Duration = Duration::from_millis(1);
 
 /// The bytes of a response that restart the socket timeout.
 ///
@@ -181,12 +184,13 @@ impl RequestChannel {
 
     /// Whether the connected broker reports a topic that an ACL hides as unknown.
     pub(crate) fn hides_topics(&self) -> bool {
-        self.supported().is_some_and(NodeApiVersions::hides_topics)
+        let connection = self.connection.as_ref();
+        connection.is_some_and(|it| it.supported.hides_topics())
     }
 
-    /// Returns the versions of the connected broker.
-    pub(super) fn supported(&self) -> Option<&NodeApiVersions> {
-        Some(&self.connection.as_ref()?.supported)
+    pub(super) fn may_have_tiered_storage(&self) -> bool {
+        let connection = self.connection.as_ref();
+        connection.is_none_or(|it| it.supported.allows_tiered_storage())
     }
 
     /// Sends `request` and returns its response. Connects if necessary.
@@ -220,33 +224,60 @@ impl RequestChannel {
         max_response_bytes: usize,
         decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
     ) -> Result<T, Error> {
+        let mut body = self.begin_response(request, version, max_response_bytes)?;
+        let response = self.read::<Q, _>(&mut body, decode)?;
+        self.end_response::<Q>(&mut body);
+        Ok(response)
+    }
+
+    /// Sends `request`, and waits for the start of its response. Returns the body, for [`read`](Self::read).
+    pub(super) fn begin_response<Q: Request>(
+        &mut self,
+        request: &Q,
+        version: i16,
+        max_response_bytes: usize,
+    ) -> Result<Reader<'static>, Error> {
         let mut deadline = self.send(request, version)?;
-        let mut sent = sync::now();
         let mut connection = self.connection.take().ok_or(Error::Closed)?;
-        let receive = || {
+        let mut begin = || {
             if Q::IS_PROMPT && connection.used.is_some() {
-                self.replace_if_silent(&mut connection, &mut sent, &mut deadline)?;
+                deadline = self.replace_if_silent(&mut connection, deadline)?;
             }
-            let (socket, timeout) = (
-                connection.stream.socket(),
-                self.dialer.options.socket_timeout,
-            );
+            let timeout = self.dialer.options.socket_timeout + self.throttle.delay();
+            let socket = connection.stream.socket();
             socket.set_deadline(deadline);
-            socket.extend_after_each(LEAST_PROGRESS, timeout + self.throttle.delay(), None);
-            let decode = |body: &mut Reader<'_>| Ok((decode(body)?, body.throttle_time()));
-            connection
-                .stream
-                .receive::<Q, _>(max_response_bytes, decode)
+            socket.extend_after_each(LEAST_PROGRESS, timeout, None);
+            connection.stream.begin_response::<Q>(max_response_bytes)
         };
-        let (response, throttle_time) = match receive() {
-            Ok(received) => received,
-            Err(error) => return Err(self.lost(connection, error)),
+        let body = begin();
+        self.connection = Some(connection);
+        body.map_err(|error| self.lost(error))
+    }
+
+    /// Reads the next fields of `body` with `decode`.
+    pub(super) fn read<Q: Request, T>(
+        &mut self,
+        body: &mut Reader<'static>,
+        decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
+    ) -> Result<T, Error> {
+        let connection = self.connection.as_mut().ok_or(Error::Closed)?;
+        let result = connection.stream.read::<Q, _>(body, decode);
+        result.map_err(|error| self.lost(error))
+    }
+
+    /// Skips the rest of `body`, and records what the response has shown about the broker.
+    pub(super) fn end_response<Q: Request>(&mut self, body: &mut Reader<'static>) {
+        let Some(mut connection) = self.connection.take() else {
+            return;
         };
+        connection.stream.end_response::<Q>(body);
+        let throttle_time = body.throttle_time();
         if connection.used.replace(sync::now()).is_none() {
             self.dialer.on_success(connection.target);
         }
         if Q::IS_PROMPT {
-            connection.latency = (sync::now() - sent).max(connection.latency * 7 / 8);
+            connection.latency =
+                (sync::now() - connection.stream.sent).max(connection.latency * 7 / 8);
         }
         if let Some(share) = &self.share {
             share.record_distance(connection.stream.distance);
@@ -259,7 +290,6 @@ impl RequestChannel {
             self.dialer.silence.record_throttle(throttle_time);
         }
         self.connection = Some(connection).filter(|it| !it.stream.has_surplus);
-        Ok(response)
     }
 
     /// Sends `request` without waiting for a response. Returns the deadline for that.
@@ -271,11 +301,9 @@ impl RequestChannel {
         self.dialer.silence.postpone(self.throttle.delay());
         let deadline = self.deadline();
         connection.stream.socket().set_deadline(deadline);
-        if let Err(error) = connection.stream.send(&mut self.frame) {
-            return Err(self.lost(connection, error));
-        }
+        let sent = connection.stream.send(&mut self.frame);
         self.connection = Some(connection);
-        Ok(deadline)
+        sent.map(|()| deadline).map_err(|error| self.lost(error))
     }
 
     /// Waits until the broker reads from the connection again. Ends early if it is closed or the call is cancelled.
@@ -295,49 +323,59 @@ impl RequestChannel {
         }
     }
 
-    /// Sends the last request again over a new connection, if the broker responds only there.
+    /// Sends the last request again over a new connection, if the broker responds only there. Returns the deadline.
     ///
     /// A NAT drops connections in silence. But the broker may just be slow, and a new connection can fail, for example
     /// after a change of the password. So the `old` one stays open until then.
     fn replace_if_silent(
         &mut self,
         old: &mut Connection,
-        sent: &mut Instant,
-        deadline: &mut Instant,
-    ) -> Result<(), Error> {
-        let usual = (self.dialer.options.socket_timeout / 3).clamp(PATIENCE / 2, PATIENCE);
-        let patience = usual.max(2 * old.latency) + self.throttle.delay();
+        deadline: Instant,
+    ) -> Result<Instant, Error> {
+        let patience = self.patience(old);
         let due = sync::now() + patience;
-        if *deadline <= due || old.stream.responds_by(due)? {
-            return Ok(());
+        if deadline <= due || old.stream.responds_by(due)? {
+            return Ok(deadline);
         }
         // The rest of a short timeout would not suffice for a distant name with several addresses.
-        let timeout = (*deadline - due).min(3 * patience).max(PATIENCE);
+        let timeout = (deadline - due).min(3 * patience).max(PATIENCE);
         let new = self.dialer.connect(timeout);
-        let Dialer {
-            canceller, silence, ..
-        } = &self.dialer;
-        old.stream.socket().set_deadline(self.deadline());
-        let has_responded = old
-            .stream
-            .responds_by(sync::now() + Duration::from_millis(1));
-        match new {
-            Ok(new) if !matches!(has_responded, Ok(true)) && new.supported == old.supported => {
-                log::debug!("replacing a silent connection to {}", self.dialer.address);
-                self.share.iter().for_each(PoolShare::close_idle);
-                (*old, *sent, *deadline) = (new, sync::now(), self.deadline());
-                self.connections += 1;
-                old.stream.socket().set_deadline(*deadline);
-                old.stream.send(&mut self.frame)
-            }
-            _ if !old.stream.socket().pass_to(canceller, silence) => Err(Error::Closed),
-            _ => {
-                if has_responded? {
-                    *deadline = self.deadline();
-                }
-                Ok(())
-            }
+        let has_responded = old.stream.responds_by(sync::now() + LAST_CHANCE);
+        let is_silent = !matches!(has_responded, Ok(true));
+        // The request is encoded for the versions of the old connection.
+        if let Some(new) = new
+            .ok()
+            .filter(|it| is_silent && it.supported == old.supported)
+        {
+            *old = new;
+            return self.send_again(old);
         }
+        // The attempt has taken over the canceller.
+        let socket = old.stream.socket();
+        if !socket.pass_to(&self.dialer.canceller, &self.dialer.silence) {
+            return Err(Error::Closed);
+        }
+        Ok(if has_responded? {
+            self.deadline()
+        } else {
+            deadline
+        })
+    }
+
+    /// Returns how long a reused connection may take for its first byte.
+    fn patience(&self, connection: &Connection) -> Duration {
+        let usual = (self.dialer.options.socket_timeout / 3).clamp(PATIENCE / 2, PATIENCE);
+        usual.max(2 * connection.latency) + self.throttle.delay()
+    }
+
+    /// Sends the last request over the replacement of a silent connection. Returns the deadline.
+    fn send_again(&mut self, new: &mut Connection) -> Result<Instant, Error> {
+        log::debug!("replacing a silent connection to {}", self.dialer.address);
+        self.share.iter().for_each(PoolShare::close_idle);
+        self.connections += 1;
+        let deadline = self.deadline();
+        new.stream.socket().set_deadline(deadline);
+        new.stream.send(&mut self.frame).map(|()| deadline)
     }
 
     /// Returns the open connection, one from the pool, or a new one.
@@ -367,7 +405,10 @@ impl RequestChannel {
         sync::now() + self.throttle.delay() + self.dialer.options.socket_timeout
     }
 
-    fn lost(&mut self, connection: Connection, error: Error) -> Error {
+    fn lost(&mut self, error: Error) -> Error {
+        let Some(connection) = self.connection.take() else {
+            return error;
+        };
         let error = self.dialer.on_failure(connection, error);
         // After a silent connection, each further one would take another timeout.
         if is_timeout(&error) {
@@ -380,6 +421,42 @@ impl RequestChannel {
 impl Drop for RequestChannel {
     fn drop(&mut self) {
         self.release();
+    }
+}
+
+/// Keeps other threads from a channel, and measures the broker's silence. Its drop closes an unread response.
+pub(super) struct Call<'a> {
+    pub(super) channel: MutexGuard<'a, RequestChannel>,
+}
+
+impl<'a> Call<'a> {
+    /// Starts a call whose response the broker may delay by `max_wait`.
+    pub(super) fn start(channel: &'a Mutex<RequestChannel>, max_wait: Duration) -> Self {
+        let channel = channel.lock();
+        channel.dialer.silence.start(max_wait);
+        Self { channel }
+    }
+
+    /// Runs `attempt`, and once more after a lost connection or an invalid response (KAFKA-1228), if it `may_repeat`.
+    pub(super) fn with_retry<T>(
+        &mut self,
+        mut attempt: impl FnMut(&mut RequestChannel) -> Result<T, Error>,
+        may_repeat: impl Fn() -> bool,
+    ) -> Result<T, Error> {
+        match attempt(&mut self.channel) {
+            Err(error @ (Error::Broker { .. } | Error::Response { .. })) if may_repeat() => {
+                log::debug!("retrying: {}", error.chain());
+                attempt(&mut self.channel)
+            }
+            result => result,
+        }
+    }
+}
+
+impl Drop for Call<'_> {
+    fn drop(&mut self) {
+        self.channel.dialer.silence.stop();
+        self.channel.connection.take_if(|it| it.stream.has_surplus);
     }
 }
 

@@ -7,7 +7,7 @@ use crate::cluster::BrokerAddress;
 use crate::error::Error;
 use crate::net::broker::distance::Distance;
 use crate::net::broker::transport::{
-    DeadlineSocket, REQUIRES_TLS, ReceiveError, Transport, is_closed, read_frame,
+    DeadlineSocket, REQUIRES_TLS, ReceiveError, Transport, is_closed, open_frame,
 };
 use crate::protocol::{
     ApiVersionsRequest, DecodeError, MetadataRequest, Reader, Request, request_frame,
@@ -16,6 +16,9 @@ use crate::sync;
 
 /// The largest response to any request except Fetch. Metadata needs about 100 bytes per partition of the cluster.
 pub(super) const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
+
+/// The most bytes to skip after a decoded response. With more left, reconnecting is cheaper.
+const MAX_SKIPPED: usize = 64 * 1024;
 
 /// The size of the read buffer. Larger reads bypass it.
 const READ_BUFFER_BYTES: usize = 8 * 1024;
@@ -34,7 +37,8 @@ pub(super) struct RequestStream {
     address: BrokerAddress,
     reader: BufReader<Transport>,
     correlation_id: i32,
-    sent: Instant,
+    /// When the last request began.
+    pub(super) sent: Instant,
     pub(super) distance: Distance,
     pub(super) has_responded: bool,
     /// Whether the client has logged in, or the broker has served a request that would need a login.
@@ -106,6 +110,17 @@ impl RequestStream {
         max_bytes: usize,
         decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
     ) -> Result<T, Error> {
+        let mut body = self.begin_response::<Q>(max_bytes)?;
+        let response = self.read::<Q, _>(&mut body, decode)?;
+        self.end_response::<Q>(&mut body);
+        Ok(response)
+    }
+
+    /// Waits for the response to the last request. Returns its body, for [`read`](Self::read).
+    pub(super) fn begin_response<Q: Request>(
+        &mut self,
+        max_bytes: usize,
+    ) -> Result<Reader<'static>, Error> {
         // Other requests can make the broker delay the response.
         let is_greeting = matches!(Q::API, MetadataRequest::API | ApiVersionsRequest::API);
         let warning = sync::now() + WARN_AFTER;
@@ -121,26 +136,42 @@ impl RequestStream {
                 WARN_AFTER.as_secs()
             );
         }
-        let decode = |body: &mut Reader<'_>| {
-            self.distance.response = self.distance.response.min(sync::now() - self.sent);
-            decode(body)
-        };
-        let read = read_frame(&mut self.reader, self.correlation_id, max_bytes, decode);
-        let (response, has_surplus) = read.map_err(|error| match error {
+        let body =
+            open_frame(&mut self.reader, self.correlation_id, max_bytes).map(Reader::suspend);
+        let body = body.map_err(|error| self.failed(Q::API, error))?;
+        self.distance.response = self.distance.response.min(sync::now() - self.sent);
+        self.has_surplus = true;
+        Ok(body)
+    }
+
+    /// Reads the next fields of `body` with `decode`.
+    pub(super) fn read<Q: Request, T>(
+        &mut self,
+        body: &mut Reader<'static>,
+        decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
+    ) -> Result<T, Error> {
+        let result = body.resume(&mut self.reader, decode);
+        result.map_err(|error| self.failed(Q::API, error.into()))
+    }
+
+    pub(super) fn end_response<Q: Request>(&mut self, body: &mut Reader<'static>) {
+        self.has_surplus = body.remaining() > MAX_SKIPPED
+            || body.resume(&mut self.reader, |it| it.skip_rest()).is_err();
+        self.has_responded = true;
+        self.is_admitted |= Q::KEY != ApiVersionsRequest::KEY;
+    }
+
+    fn failed(&self, api: &'static str, error: ReceiveError) -> Error {
+        let (address, reason) = (self.address.clone(), REQUIRES_TLS.into());
+        match error {
             ReceiveError::Socket(source) => self.lost(RECEIVING, source),
-            ReceiveError::TlsAlert => Error::Tls {
-                address: self.address.clone(),
-                reason: REQUIRES_TLS.into(),
-            },
+            ReceiveError::TlsAlert => Error::Tls { address, reason },
             ReceiveError::Invalid(source) => Error::Response {
-                address: self.address.clone(),
-                api: Q::API,
+                address,
+                api,
                 source,
             },
-        })?;
-        (self.has_responded, self.has_surplus) = (true, has_surplus);
-        self.is_admitted |= Q::KEY != ApiVersionsRequest::KEY;
-        Ok(response)
+        }
     }
 
     fn lost(&self, doing: &'static str, mut source: io::Error) -> Error {

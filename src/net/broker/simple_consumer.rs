@@ -1,8 +1,7 @@
 //! Requests messages, offsets and metadata from one broker.
 
-use std::cell::Cell;
 use std::ops::RangeInclusive;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fmt, iter};
 
 use crate::cluster::{Broker, BrokerAddress, TopicPartition};
@@ -11,21 +10,18 @@ use crate::error::{Error, ErrorCode};
 use crate::net::broker::canceller::Canceller;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection_pool::{ConnectionPool, Tenure};
-use crate::net::broker::fetch_session;
-use crate::net::broker::fetch_session::{FetchSession, RequestedSizes};
-use crate::net::broker::request_channel::RequestChannel;
+use crate::net::broker::fetch_session::RequestedSizes;
+use crate::net::broker::request_channel::{Call, RequestChannel};
 use crate::net::broker::silence_timer::SilenceTimer;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::group::{DescribeGroupsRequest, ListGroupsRequest, ListedGroup};
 use crate::protocol::{
-    ArrivingSet, FETCH_BY_ID, FIRST_WITH_ONE_MESSAGE, FIRST_WITH_TOPIC_IDS, FetchRequest,
-    FetchResponse, FetchResponseHeader, FetchSink, FindCoordinatorRequest, FindCoordinatorResponse,
-    FullMetadata, FullMetadataRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest,
-    MetadataResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
-    OffsetFetchResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetTime,
-    PartitionHeader, Request, read_fetch_response,
+    FIRST_WITH_ONE_MESSAGE, FetchRequest, FetchResponse, FindCoordinatorRequest,
+    FindCoordinatorResponse, FullFetchRequest, ListOffsetsRequest, ListOffsetsResponse,
+    MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetCommitResponse,
+    OffsetFetchRequest, OffsetFetchResponse, OffsetTime, Request,
 };
-use crate::sync::{self, Mutex};
+use crate::sync::Mutex;
 
 /// The size of a Fetch response without its partitions, with a large reserve.
 const FETCH_OVERHEAD: usize = 1024 * 1024;
@@ -38,12 +34,6 @@ const FIRST_WITHOUT_CONVERSION: i16 = 4;
 
 /// The largest single message. By default, brokers reject requests above 100 MiB.
 const ONE_MESSAGE: usize = 256 * 1024 * 1024;
-
-/// The shortest time in which a broker can restart.
-const SHORTEST_RESTART: Duration = Duration::from_secs(1);
-
-/// The longest time between two parts of a message set. A thin link needs minutes for a part of the usual size.
-const PART_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The version of OffsetCommit and OffsetFetch that uses ZooKeeper.
 const IN_ZOOKEEPER: RangeInclusive<i16> = 0..=0;
@@ -79,17 +69,6 @@ pub struct SimpleConsumer {
     silence: SilenceTimer,
     /// Held during a whole request: one connection serves one request at a time.
     pub(super) channel: Mutex<RequestChannel>,
-}
-
-/// The reason why a response lacks a requested partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Absence {
-    /// The broker failed: a response to a full request must contain every partition.
-    Failed,
-    /// The partition has no new messages and the same high watermark. Only within a fetch session.
-    Unchanged,
-    /// The client is over its quota, so the broker sent no partitions.
-    Throttled,
 }
 
 impl SimpleConsumer {
@@ -158,11 +137,6 @@ impl SimpleConsumer {
         self.silence.take_throttle_time()
     }
 
-    /// Waits until the broker's quota allows the next request. [`close`](Self::close) ends the wait.
-    pub(crate) fn await_quota(&self) {
-        self.channel.lock().await_quota();
-    }
-
     /// Fetches messages. Sends the session fields of `request` as they are.
     ///
     /// # Errors
@@ -173,79 +147,23 @@ impl SimpleConsumer {
         self.fetch_in(request, FetchRequest::VERSIONS)
     }
 
-    /// Like [`fetch`](Self::fetch), in a version that a former leader refuses, and that never names a follower.
-    pub(crate) fn fetch_from_leader(&self, request: &FetchRequest) -> Result<FetchResponse, Error> {
-        self.fetch_in(request, fetch_session::FROM_LEADERS)
-    }
-
     fn fetch_in(
         &self,
         request: &FetchRequest,
         ours: RangeInclusive<i16>,
     ) -> Result<FetchResponse, Error> {
         self.options.check_wait("max_wait", request.max_wait)?;
-        self.with_retry(
-            request.max_wait,
-            |channel| {
-                let version = channel.common_version::<FetchRequest>(ours.clone())?;
-                let sizes = RequestedSizes::of(&request.partitions);
-                let most = largest_set(version, sizes);
-                let most_in_all = largest_response(version, request, sizes);
-                channel.exchange(request, version, most_in_all, |body| {
-                    FetchResponse::decode_within(version, most, body)
-                })
-            },
-            || true,
-        )
-    }
-
-    /// Fetches messages and passes each partition to `sink` while the response arrives.
-    ///
-    /// Returns why partitions can be absent from the response. `session` adds the partitions that it keeps to `wanted`,
-    /// and leaves out the unchanged ones.
-    ///
-    /// Does not repeat a failed request if the sink has received a partition, because the offsets are out of date then,
-    /// nor after a second, because the broker may have restarted and lost the end of its logs.
-    ///
-    /// # Errors
-    ///
-    /// As [`fetch`](Self::fetch), and [`Error::Refused`]. The partitions that the sink received before the error are
-    /// valid. Buffers lent to the failed request are lost.
-    pub(crate) fn fetch_into(
-        &self,
-        session: &mut FetchSession,
-        wanted: &FetchRequest,
-        sink: &mut dyn FetchSink,
-    ) -> Result<Absence, Error> {
-        self.options.check_wait("max_wait", wanted.max_wait)?;
-        let begin = sync::now();
-        let has_received = Cell::new(false);
-        let mut sink = ObservedSink {
-            sink,
-            has_received: &has_received,
-            names_follower: false,
-            next_part: None,
+        let attempt = |channel: &mut RequestChannel| {
+            let version = channel.common_version::<FetchRequest>(ours.clone())?;
+            let sizes = RequestedSizes::of(&request.partitions);
+            let most = largest_set(version, sizes);
+            let most_in_all = largest_response(version, request, sizes);
+            channel.exchange(request, version, most_in_all, |body| {
+                let decoder = FullFetchRequest::default().begin_response(version, most, body)?;
+                FetchResponse::collect(decoder, body)
+            })
         };
-        self.with_retry(
-            wanted.max_wait,
-            |channel| {
-                let version = fetch_version(channel, session)?;
-                session.use_version(version);
-                session.use_connection(channel.connections);
-                let is_incremental = session.is_incremental();
-                match fetch_once(channel, version, session, wanted, &mut sink) {
-                    // The broker has dropped the session. The next request is a full one.
-                    Err(Error::Refused { code, .. })
-                        if is_incremental && fetch_session::ends_session(code) =>
-                    {
-                        log::debug!("new fetch session with {}: {code}", self.address);
-                        fetch_once(channel, version, session, wanted, &mut sink)
-                    }
-                    result => result,
-                }
-            },
-            || !has_received.get() && sync::now() - begin < SHORTEST_RESTART,
-        )
+        Call::start(&self.channel, request.max_wait).with_retry(attempt, || true)
     }
 
     /// Requests the metadata of `topics`, or of all topics if the list is empty.
@@ -259,26 +177,6 @@ impl SimpleConsumer {
             allow_auto_topic_creation: true,
         };
         self.call(&request, MetadataRequest::VERSIONS)
-    }
-
-    /// Requests the metadata of `topics` in a version with their ids.
-    pub(crate) fn metadata_with_ids(&self, topics: Vec<String>) -> Result<FullMetadata, Error> {
-        let request = FullMetadataRequest(MetadataRequest {
-            topics: Some(topics),
-            allow_auto_topic_creation: false,
-        });
-        self.call(
-            &request,
-            FIRST_WITH_TOPIC_IDS..=*FullMetadataRequest::VERSIONS.end(),
-        )
-    }
-
-    /// Requests where leader epochs end. The response contains the errors of single partitions.
-    pub(crate) fn epoch_end_offsets(
-        &self,
-        request: &OffsetForLeaderEpochRequest,
-    ) -> Result<OffsetForLeaderEpochResponse, Error> {
-        self.call(request, OffsetForLeaderEpochRequest::VERSIONS)
     }
 
     /// Requests offsets before a time.
@@ -378,19 +276,6 @@ impl SimpleConsumer {
         self.call(request, versions_of(storage))
     }
 
-    /// Whether the next request needs a new connection. Disconnects if the broker has closed the present one.
-    pub(crate) fn needs_connection(&self) -> bool {
-        !self.channel.lock().reuse()
-    }
-
-    /// Whether the broker of the last response may have tiered storage.
-    pub(crate) fn may_have_tiered_storage(&self) -> bool {
-        let channel = self.channel.lock();
-        channel
-            .supported()
-            .is_none_or(|it| it.allows_tiered_storage())
-    }
-
     /// Cancels the request in flight and closes the connection. Later calls fail with [`Error::Closed`].
     pub fn close(&self) {
         self.canceller.cancel();
@@ -407,29 +292,7 @@ impl SimpleConsumer {
             let version = channel.common_version::<Q>(ours.clone())?;
             channel.call(request, version)
         };
-        self.with_retry(Duration::ZERO, attempt, || true)
-    }
-
-    /// Runs `attempt`, and once more over a new connection if that can help and `may_repeat` returns `true`.
-    ///
-    /// The broker may delay the response by `max_wait`.
-    fn with_retry<T>(
-        &self,
-        max_wait: Duration,
-        mut attempt: impl FnMut(&mut RequestChannel) -> Result<T, Error>,
-        may_repeat: impl Fn() -> bool,
-    ) -> Result<T, Error> {
-        let mut channel = self.channel.lock();
-        self.silence.start(max_wait);
-        let result = match attempt(&mut channel) {
-            Err(error) if is_repeatable(&error) && may_repeat() => {
-                log::debug!("retrying: {}", error.chain());
-                attempt(&mut channel)
-            }
-            result => result,
-        };
-        self.silence.stop();
-        result
+        Call::start(&self.channel, Duration::ZERO).with_retry(attempt, || true)
     }
 }
 
@@ -447,60 +310,6 @@ fn versions_of(storage: OffsetsStorage) -> RangeInclusive<i16> {
         OffsetsStorage::ZooKeeper => IN_ZOOKEEPER,
         OffsetsStorage::Kafka => IN_KAFKA,
     }
-}
-
-/// Whether a new connection can help: after a lost connection or an invalid response (KAFKA-1228).
-fn is_repeatable(error: &Error) -> bool {
-    matches!(error, Error::Broker { .. } | Error::Response { .. })
-}
-
-/// Returns the version for the next request of a session. Never 12, which adds nothing for a consumer.
-fn fetch_version(channel: &mut RequestChannel, session: &FetchSession) -> Result<i16, Error> {
-    if session.allows_ids() {
-        match channel.common_version::<FetchRequest>(FETCH_BY_ID..=FETCH_BY_ID) {
-            Err(Error::UnsupportedVersion { .. }) => {}
-            result => return result,
-        }
-    }
-    channel.common_version::<FetchRequest>(session.versions())
-}
-
-/// Sends one request of a session and reads its response.
-fn fetch_once(
-    channel: &mut RequestChannel,
-    version: i16,
-    session: &mut FetchSession,
-    wanted: &FetchRequest,
-    sink: &mut ObservedSink<'_>,
-) -> Result<Absence, Error> {
-    let sizes = session.sizes_with(&wanted.partitions);
-    let max_response_bytes = largest_response(version, wanted, sizes);
-    let most = largest_set(version, sizes);
-    let is_incremental = session.is_incremental();
-    let request = session.request(version, wanted);
-    let header = channel.exchange(request, version, max_response_bytes, |body| {
-        request.name_topics(version, body);
-        read_fetch_response(version, most, body, sink)
-    })?;
-    session.handle_response(&header);
-    if sink.names_follower {
-        session.require_leader();
-    }
-    if let Some(code) = header.error {
-        return Err(channel.dialer.refused(FetchRequest::API, code));
-    }
-    Ok(if is_emptied_by_quota(&header, sink) {
-        Absence::Throttled
-    } else if is_incremental {
-        Absence::Unchanged
-    } else {
-        Absence::Failed
-    })
-}
-
-/// Whether the response is empty because the client is over its quota, as from 2.0 on.
-fn is_emptied_by_quota(header: &FetchResponseHeader, sink: &ObservedSink<'_>) -> bool {
-    !sink.has_received.get() && header.throttle_time.is_some_and(|time| !time.is_zero())
 }
 
 /// The size of the largest valid response.
@@ -523,59 +332,8 @@ fn largest_set(version: i16, sizes: RequestedSizes) -> usize {
     }
 }
 
-/// A sink that records what passes through it.
-struct ObservedSink<'a> {
-    sink: &'a mut dyn FetchSink,
-    /// Whether the sink has received a partition, or a part of one.
-    has_received: &'a Cell<bool>,
-    /// Whether the leader has redirected to a follower.
-    names_follower: bool,
-    /// When the next part is due. `None` until the first read after a part.
-    next_part: Option<Instant>,
-}
-
-impl FetchSink for ObservedSink<'_> {
-    fn buffer(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        header: &PartitionHeader,
-        size: usize,
-    ) -> ArrivingSet {
-        self.sink.buffer(topic, partition, header, size)
-    }
-
-    fn is_part_due(&mut self) -> bool {
-        let now = sync::now();
-        now >= *self.next_part.get_or_insert(now + PART_INTERVAL)
-    }
-
-    fn part(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        header: &PartitionHeader,
-        message_set: &mut ArrivingSet,
-    ) {
-        self.has_received.set(true);
-        self.next_part = None;
-        self.sink.part(topic, partition, header, message_set);
-    }
-
-    fn partition(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        header: PartitionHeader,
-        message_set: ArrivingSet,
-    ) {
-        self.has_received.set(true);
-        self.names_follower |= header.preferred_read_replica.is_some();
-        self.sink.partition(topic, partition, header, message_set);
-    }
-}
-
 mod found_offset;
+mod leader_connection;
 mod message_search;
 mod offset_lookup;
 mod searched_log;
@@ -583,6 +341,7 @@ mod time_evidence;
 mod time_lookup;
 
 pub(crate) use found_offset::{FoundOffset, FoundOffsets};
+pub(crate) use leader_connection::LeaderConnection;
 pub(crate) use offset_lookup::{OffsetLookup, OffsetMap};
 pub(crate) use time_evidence::TimeBound;
 pub(crate) use time_lookup::TimeLookup;

@@ -90,9 +90,6 @@ pub(crate) fn is_refused(error: &Error) -> bool {
 pub(in crate::net) const REQUIRES_TLS: &str =
     "this listener requires TLS; set security.protocol to SSL or SASL_SSL";
 
-/// The most bytes to skip after a decoded response. With more left, reconnecting is cheaper.
-const MAX_SKIPPED: usize = 64 * 1024;
-
 /// The smallest valid frame: a correlation id and at least one more byte.
 const LEAST_FRAME: usize = 5;
 
@@ -118,24 +115,21 @@ impl From<DecodeError> for ReceiveError {
     }
 }
 
-/// Returns the decoded response, and whether part of its frame is still unread.
+/// Reads a response up to its body.
 ///
 /// Unlike Kafka 0.8.2.2, which does not check the correlation id, and can accept the response to an earlier request.
-pub(in crate::net) fn read_frame<T>(
-    connection: impl Read,
+pub(in crate::net) fn open_frame<'a>(
+    connection: impl Read + 'a,
     correlation_id: i32,
     max_response_bytes: usize,
-    decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
-) -> Result<(T, bool), ReceiveError> {
+) -> Result<Reader<'a>, ReceiveError> {
     let mut body = Reader::next_frame(connection, LEAST_FRAME, max_response_bytes)?;
     let id = body.i32("correlation_id")?;
     if id != correlation_id {
         let wrong = format!("correlation id is {id}, expected {correlation_id}");
         return Err(ReceiveError::Invalid(wrong.into()));
     }
-    let response = decode(&mut body)?;
-    let is_read = body.remaining() <= MAX_SKIPPED && body.skip_rest().is_ok();
-    Ok((response, !is_read))
+    Ok(body)
 }
 
 #[cfg(test)]

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use crate::cluster::{TopicId, TopicPartition};
 use crate::protocol::{
-    DecodeError, FetchResponse, FullFetchRequest, Reader, TopicTable, read_fetch_response,
-    request_frame,
+    DecodeError, FetchResponse, FullFetchRequest, Reader, TopicTable, request_frame,
 };
 
 #[test]
@@ -78,6 +77,5 @@ fn response(id: u8) -> Vec<u8> {
 
 fn decode(body: &[u8]) -> Result<FetchResponse, DecodeError> {
     let mut body = Reader::new(body);
-    request().name_topics(13, &mut body);
-    FetchResponse::collect(|sink| read_fetch_response(13, 100, &mut body, sink))
+    FetchResponse::collect(request().begin_response(13, 100, &mut body)?, &mut body)
 }

@@ -14,14 +14,14 @@ use crate::protocol::tests::recorded;
 use crate::protocol::tests::recorded::Vector;
 use crate::protocol::{
     ApiVersionsRequest, ApiVersionsResponse, ArrivingSet, Codec, CorruptReason, DecodeError,
-    EntryCursor, FetchRequest, FetchResponse, FetchSink, FetchedPartition, FindCoordinatorRequest,
-    FindCoordinatorResponse, FullCommitRequest, FullCommitResponse, FullMetadata,
+    EntryCursor, FetchRequest, FetchResponse, FetchedPartition, FindCoordinatorRequest,
+    FindCoordinatorResponse, FullCommitRequest, FullCommitResponse, FullFetchRequest, FullMetadata,
     FullMetadataRequest, FullOffsetFetchRequest, FullOffsetFetchResponse, ListOffsetsRequest,
     ListOffsetsResponse, MessageFormat, MessageSet, MessageSetBuilder, MetadataRequest,
     MetadataResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
     OffsetFetchResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, Outline,
     PartitionHeader, ProduceRequest, ProduceResponse, Reader, Request, RequestHeader, Response,
-    read_fetch_response, request_frame, response_frame,
+    request_frame, response_frame,
 };
 use crate::tests::mutated_bytes::Sample;
 
@@ -193,7 +193,8 @@ fn only_a_single_message_may_be_larger_than_requested() {
         let response = response(sets);
         let frame = response_frame(&response, version, 1, Vec::new()).unwrap();
         let mut body = Reader::new(&frame[8..]);
-        match FetchResponse::decode_within(version, 900, &mut body) {
+        let decoder = FullFetchRequest::default().begin_response(version, 900, &mut body);
+        match FetchResponse::collect(decoder.unwrap(), &mut body) {
             Ok(decoded) => {
                 assert!(is_read, "{version}: {sets:?}");
                 assert_eq!(decoded.partitions, response.partitions);
@@ -208,43 +209,31 @@ fn only_a_single_message_may_be_larger_than_requested() {
 }
 
 #[test]
-fn partitions_before_a_broken_one_reach_the_sink() {
-    #[derive(Default)]
-    struct Kept(Vec<(i32, Vec<u8>)>, Vec<usize>);
-    impl FetchSink for Kept {
-        fn buffer(&mut self, _: &str, _: i32, _: &PartitionHeader, size: usize) -> ArrivingSet {
-            self.1.push(size);
-            // The old content must not appear in the message set.
-            ArrivingSet {
-                bytes: vec![9; 3],
-                ..ArrivingSet::default()
-            }
-        }
-
-        fn partition(
-            &mut self,
-            _: &str,
-            partition: i32,
-            _: PartitionHeader,
-            message_set: ArrivingSet,
-        ) {
-            self.0.push((partition, message_set.into_vec()));
-        }
-    }
+fn partitions_before_a_broken_one_are_returned() {
     let mut body = vec![0, 0, 0, 1, 0, 1, b't', 0, 0, 0, 2];
     body.extend([0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 2, 11, 12]);
     body.extend([0, 0, 0, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 3, 11, 12]);
-    let mut kept = Kept::default();
-    let error = read_fetch_response(0, usize::MAX, &mut Reader::new(&body), &mut kept).unwrap_err();
-    assert_eq!(error.field(), "message_set");
-    assert_eq!(kept.0, [(5, vec![11, 12])]);
-    assert_eq!(kept.1, [2]);
-
-    let mut kept = Kept::default();
-    let mut stream = Reader::of_frame(&body[..], body.len() + 1);
-    let error = read_fetch_response(0, usize::MAX, &mut stream, &mut kept).unwrap_err();
-    assert!(error.is_io());
-    assert_eq!(kept.1, [2, 3]);
+    for missing in [0, 1] {
+        let body = &mut Reader::of_frame(&body[..], body.len() + missing);
+        let decoder = FullFetchRequest::default().begin_response(0, usize::MAX, body);
+        let mut decoder = decoder.unwrap();
+        let mut next = || {
+            let partition = decoder.next_partition(body)?.unwrap();
+            // The old content must not appear in the message set.
+            let mut set = ArrivingSet {
+                bytes: vec![9; 3],
+                ..ArrivingSet::default()
+            };
+            assert!(!decoder.read_part(body, &mut set, || false)?);
+            Ok::<_, DecodeError>((
+                partition.topic_partition.partition(),
+                set.received().to_vec(),
+            ))
+        };
+        assert_eq!(next().unwrap(), (5, vec![11, 12]));
+        let error = next().unwrap_err();
+        assert_eq!((error.field(), error.is_io()), ("message_set", missing > 0));
+    }
 }
 
 /// Every recorded frame and message set, and payloads of all codecs, for mutation tests.

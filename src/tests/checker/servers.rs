@@ -1,23 +1,24 @@
 //! The brokers, the offset store and the session of the member.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io::Cursor;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::cluster::{BrokerAddress, LogOrigin, TopicPartition};
+use crate::cluster::{BrokerAddress, LogOrigin, TopicId, TopicPartition};
 use crate::error::{Error, ErrorCode};
-use crate::fetch::LeaderConnection;
-use crate::net::{Absence, FetchSession};
+use crate::fetch::tests::ReplayedResponse;
+use crate::net::{Absence, ArrivingResponse, FetchSession, LeaderConnection};
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::{GroupSession, start_offsets};
 use crate::protocol::{
-    ArrivingSet, EpochEndOffset, EpochOfPartition, FetchPartition, FetchRequest, FetchResponse,
-    FetchResponseHeader, FetchSink, IsolationLevel, MessageFormat, OffsetForLeaderEpochRequest,
-    OffsetForLeaderEpochResponse, OffsetTime, PartitionHeader, Reader, Response,
-    read_fetch_response,
+    EpochEndOffset, EpochOfPartition, FetchPartition, FetchRequest, FetchResponse, IsolationLevel,
+    MessageFormat, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetTime, Reader,
+    Response,
 };
 use crate::tests::checker::book::{Book, Checked};
 use crate::tests::checker::log::PRODUCER;
@@ -338,18 +339,17 @@ impl ModelBroker {
 }
 
 impl LeaderConnection for ModelBroker {
-    fn fetch_into(
-        &self,
-        session: &mut FetchSession,
+    fn begin_fetch<'a>(
+        &'a self,
+        session: &'a mut FetchSession,
         wanted: &FetchRequest,
-        sink: &mut dyn FetchSink,
-    ) -> Result<Absence, Error> {
+    ) -> Result<Box<dyn ArrivingResponse + 'a>, Error> {
         let reply = self.servers.faults.lock().reply;
         let has_session = self.servers.setup.format == MessageFormat::V2;
         let request = &session
             .request(if has_session { 7 } else { 4 }, wanted)
             .basic;
-        let (body, has_data) = self.response(request, &mut self.session.lock(), reply);
+        let (mut body, has_data) = self.response(request, &mut self.session.lock(), reply);
         let absence = if request.metadata.is_incremental() {
             Absence::Unchanged
         } else {
@@ -364,23 +364,19 @@ impl LeaderConnection for ModelBroker {
         reach(Point::Response);
         let size = body.len();
         let is_broken = reply == Reply::Broken;
-        let arrived = &body[..size - if is_broken { 3 } else { 0 }];
+        body.truncate(size - if is_broken { 3 } else { 0 });
+        session.handle_response(&FetchResponse {
+            session_id: (has_session && !is_broken).then_some(1),
+            ..FetchResponse::default()
+        });
+        let body = Reader::of_frame(Cursor::new(body), size);
+        let mut response = ReplayedResponse::new(4, FETCH_SIZE, body)?;
         // A part is split off only if less than an eighth of it must be copied.
         let has_parts = self.servers.setup.has_parts;
-        let part_size = has_parts.then(|| 9 * self.servers.books[0].lock().log.entry_size);
-        let mut sink = PartsSink { sink, part_size };
-        let read = read_fetch_response(
-            4,
-            FETCH_SIZE,
-            &mut Reader::of_frame(arrived, size),
-            &mut sink,
-        );
-        session.handle_response(&FetchResponseHeader {
-            throttle_time: None,
-            error: None,
-            session_id: (has_session && read.is_ok()).then_some(1),
-        });
-        read.map(|_| absence).map_err(|_| Error::Closed)
+        response.part_size = has_parts.then(|| 9 * self.servers.books[0].lock().log.entry_size);
+        response.on_part = Box::new(|_| reach(Point::Part));
+        response.absence = absence;
+        Ok(Box::new(response))
     }
 
     fn fetch_alone(&self, request: &FetchRequest) -> Result<FetchResponse, Error> {
@@ -414,7 +410,10 @@ impl LeaderConnection for ModelBroker {
         Ok(offsets)
     }
 
-    fn topic_ids(&self, topics: Vec<String>) -> Result<crate::fetch::TopicIds, Error> {
+    fn topic_ids(
+        &self,
+        topics: Vec<String>,
+    ) -> Result<BTreeMap<String, Result<Option<TopicId>, ErrorCode>>, Error> {
         let id = self.servers.books[0].lock().topic_id();
         reach(Point::Lookup);
         Ok(topics.into_iter().map(|it| (it, Ok(id))).collect())
@@ -447,35 +446,6 @@ impl LeaderConnection for ModelBroker {
 
     fn may_have_tiered_storage(&self) -> bool {
         self.servers.setup.is_tiered
-    }
-}
-
-/// Makes the parts of message sets so small that the sets of the checker have some.
-struct PartsSink<'a> {
-    sink: &'a mut dyn FetchSink,
-    part_size: Option<usize>,
-}
-
-impl FetchSink for PartsSink<'_> {
-    fn buffer(
-        &mut self,
-        topic: &str,
-        number: i32,
-        header: &PartitionHeader,
-        size: usize,
-    ) -> ArrivingSet {
-        let mut set = self.sink.buffer(topic, number, header, size);
-        set.part_size = set.part_size.map(|usual| self.part_size.unwrap_or(usual));
-        set
-    }
-
-    fn part(&mut self, topic: &str, number: i32, header: &PartitionHeader, set: &mut ArrivingSet) {
-        self.sink.part(topic, number, header, set);
-        reach(Point::Part);
-    }
-
-    fn partition(&mut self, topic: &str, number: i32, header: PartitionHeader, set: ArrivingSet) {
-        self.sink.partition(topic, number, header, set);
     }
 }
 

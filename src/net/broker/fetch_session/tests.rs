@@ -12,8 +12,8 @@ use crate::error::Error;
 use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder};
 use crate::net::{Absence, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
 use crate::protocol::{
-    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FetchResponse, FetchSink,
-    FetchedPartition, MessageSet, PartitionHeader, Request,
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FetchResponse, FetchedPartition,
+    MessageSet, PartitionHeader, Request,
 };
 
 use harness::*;
@@ -106,10 +106,7 @@ fn incremental_request_keeps_all_other_fields() {
         ..FetchRequest::default()
     }
     .fetch(orders(0), 10, 1 << 20);
-    let response = harness
-        .consumer
-        .fetch_into(&mut harness.session, &request, &mut SessionSink);
-    response.unwrap();
+    harness.send(&request).unwrap();
     let sent = harness.requests.lock().pop().unwrap();
     let expected = FetchRequest {
         metadata: incremental(1),

@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::cluster::TopicPartition;
 use crate::config::IsolationLevel;
 use crate::error::{Error, ErrorCode};
+use crate::net::broker::fetch_session::FROM_LEADERS;
 use crate::net::broker::simple_consumer::SimpleConsumer;
 use crate::net::broker::simple_consumer::offset_lookup::OffsetLookup;
 use crate::net::broker::simple_consumer::searched_log::SearchedLog;
@@ -43,7 +44,7 @@ impl MessageSearch<'_> {
                 return Ok(());
             };
             let mut has_moved = false;
-            for fetched in self.leader.fetch_from_leader(&request)?.partitions {
+            for fetched in self.leader.fetch_in(&request, FROM_LEADERS)?.partitions {
                 let log = logs.get_mut(&fetched.topic_partition);
                 if let Some(log) = log.filter(|it| !it.is_over()) {
                     has_moved |= self.apply(&fetched, log)?;
@@ -67,7 +68,7 @@ impl MessageSearch<'_> {
         while sync::now() < deadline {
             let request = self.request(wait.min(timeout / 2));
             let request = request.fetch(of.clone(), log.position(), *FETCH_SIZES.end());
-            let response = self.leader.fetch_from_leader(&request)?;
+            let response = self.leader.fetch_in(&request, FROM_LEADERS)?;
             wait = timeout.min(wait * 2);
             let mut partitions = response.partitions.iter();
             let Some(fetched) = partitions.find(|it| it.topic_partition == *of) else {
@@ -134,7 +135,7 @@ impl MessageSearch<'_> {
     }
 
     fn is_local(&self, of: &TopicPartition, offset: i64) -> Result<bool, Error> {
-        if !self.leader.may_have_tiered_storage() {
+        if !self.leader.channel.lock().may_have_tiered_storage() {
             return Ok(true);
         }
         let lookup = OffsetLookup::new(self.leader, IsolationLevel::default());

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::cluster::TopicPartition;
 use crate::config::IsolationLevel;
 use crate::error::{Error, ErrorCode};
-use crate::net::broker::request_channel::RequestChannel;
+use crate::net::broker::request_channel::{Call, RequestChannel};
 use crate::net::broker::simple_consumer::SimpleConsumer;
 use crate::net::broker::simple_consumer::found_offset::{FoundOffset, FoundOffsets};
 use crate::net::broker::simple_consumer::time_evidence::FileTimes;
@@ -246,7 +246,8 @@ impl<'a> OffsetLookup<'a> {
             }
             Ok((version, channel.call(&request, version)?))
         };
-        let (version, response) = self.leader.with_retry(Duration::ZERO, attempt, || true)?;
+        let (version, response) =
+            Call::start(&self.leader.channel, Duration::ZERO).with_retry(attempt, || true)?;
         let found = response.partitions.into_iter();
         let mut found: HashMap<TopicPartition, PartitionOffsets> =
             found.map(|it| (it.topic_partition.clone(), it)).collect();

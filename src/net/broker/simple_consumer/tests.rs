@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use std::{io, thread};
 
-use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
+use crossbeam_channel::{bounded, unbounded};
 
 use super::*;
 use crate::cluster::TopicPartition;
@@ -12,6 +12,7 @@ use crate::net::ProtocolVersion;
 use crate::net::fake_broker::{
     FakeBroker, FakeBrokerBuilder, FullPort, Received, Then, await_hang_up, closed_port,
 };
+use crate::net::{Absence, ArrivingResponse, FetchSession};
 use crate::protocol::{
     ArrivingSet, FetchedPartition, ListOffsetsRequest, ListOffsetsResponse, MessageSet, OffsetTime,
     PartitionHeader, PartitionOffsets, TopicMetadata,
@@ -554,14 +555,6 @@ fn two_partitions() -> FetchRequest {
         .fetch(partition(1), 7, 1000)
 }
 
-fn fetch_into(
-    consumer: &SimpleConsumer,
-    wanted: FetchRequest,
-    sink: &mut Sink,
-) -> Result<Absence, Error> {
-    consumer.fetch_into(&mut FetchSession::new(), &wanted, sink)
-}
-
 fn two_responses() -> FetchResponse {
     FetchResponse {
         partitions: vec![fetched(0, &[1; 600]), fetched(1, &[2; 700])],
@@ -569,53 +562,32 @@ fn two_responses() -> FetchResponse {
     }
 }
 
-/// Sends the number and size of each received partition to a channel.
-struct Sink {
-    part_size: Option<usize>,
-    partitions: Sender<(i32, usize)>,
+/// Returns the number and the size of the next partition.
+fn next_set(response: &mut dyn ArrivingResponse) -> Result<Option<(i32, usize)>, Error> {
+    let Some(next) = response.next_partition()? else {
+        return Ok(None);
+    };
+    let (of, header) = (next.topic_partition, next.header);
+    assert_eq!(
+        (of.topic(), header.error, header.high_watermark),
+        ("topic", None, Some(100))
+    );
+    let mut set = ArrivingSet::default();
+    while response.read_part(&mut set)? {}
+    Ok(Some((of.partition(), set.received().len())))
 }
 
-impl Sink {
-    fn new() -> (Self, Receiver<(i32, usize)>) {
-        let (partitions, received) = unbounded();
-        let part_size = None;
-        (
-            Self {
-                part_size,
-                partitions,
-            },
-            received,
-        )
-    }
-}
-
-impl FetchSink for Sink {
-    fn buffer(&mut self, _: &str, _: i32, _: &PartitionHeader, _: usize) -> ArrivingSet {
-        ArrivingSet {
-            part_size: self.part_size,
-            ..ArrivingSet::default()
-        }
-    }
-
-    fn partition(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        header: PartitionHeader,
-        message_set: ArrivingSet,
-    ) {
-        assert_eq!(
-            (topic, header.error, header.high_watermark),
-            ("topic", None, Some(100))
-        );
-        self.partitions
-            .send((partition, message_set.received().len()))
-            .unwrap();
-    }
+fn assert_both_sets_arrive(consumer: &SimpleConsumer) {
+    let mut session = FetchSession::new();
+    let mut response = consumer
+        .begin_fetch(&mut session, &two_partitions())
+        .unwrap();
+    let sets = Vec::from_iter(iter::from_fn(|| next_set(&mut *response).unwrap()));
+    assert_eq!(sets, [(0, 600), (1, 700)]);
 }
 
 #[test]
-fn passes_partition_to_sink_before_frame_is_complete() {
+fn returns_a_partition_before_the_frame_is_complete() {
     let (proceed, may_proceed) = bounded::<()>(0);
     let broker = FakeBroker::handling::<FetchRequest>(move |received, stream| {
         let frame = received.frame(&two_responses());
@@ -626,15 +598,15 @@ fn passes_partition_to_sink_before_frame_is_complete() {
         Then::Continue
     });
     let consumer = consumer_of(broker.address(), LONG);
-    let (mut sink, received) = Sink::new();
-    thread::scope(|scope| {
-        let fetching = scope.spawn(|| fetch_into(&consumer, two_partitions(), &mut sink));
-        assert_eq!(received.recv_timeout(LONG), Ok((0, 600)));
-        assert!(received.try_recv().is_err(), "the second is incomplete");
-        proceed.send_timeout((), LONG).unwrap();
-        assert_eq!(received.recv_timeout(LONG), Ok((1, 700)));
-        assert_eq!(fetching.join().unwrap().unwrap(), Absence::Failed);
-    });
+    let mut session = FetchSession::new();
+    let mut response = consumer
+        .begin_fetch(&mut session, &two_partitions())
+        .unwrap();
+    assert_eq!(next_set(&mut *response).unwrap(), Some((0, 600)));
+    proceed.send_timeout((), LONG).unwrap();
+    assert_eq!(next_set(&mut *response).unwrap(), Some((1, 700)));
+    assert_eq!(next_set(&mut *response).unwrap(), None);
+    assert_eq!(response.absence(), Absence::Failed);
 }
 
 /// Starts a broker that closes the connection after `bytes` of the first response. Later ones are complete.
@@ -651,38 +623,50 @@ fn broken_off_at(bytes: usize) -> FakeBroker {
 }
 
 #[test]
-fn repeats_fetch_if_sink_received_no_partition() {
-    let broker = broken_off_at(300);
-    let (mut sink, received) = Sink::new();
-    let consumer = consumer_of(broker.address(), LONG);
-    fetch_into(&consumer, two_partitions(), &mut sink).unwrap();
-    let received: Vec<_> = received.try_iter().collect();
-    assert_eq!(received, [(0, 600), (1, 700)]);
+fn repeats_fetch_that_breaks_before_its_first_partition() {
+    let broker = broken_off_at(10);
+    assert_both_sets_arrive(&consumer_of(broker.address(), LONG));
     assert_eq!(broker.received().len(), 2);
 }
 
 #[test]
-fn does_not_repeat_fetch_after_first_partition() {
-    let broker = broken_off_at(800);
-    let (mut sink, received) = Sink::new();
-    let consumer = consumer_of(broker.address(), LONG);
-    let error = fetch_into(&consumer, two_partitions(), &mut sink).unwrap_err();
-    assert_eq!(kind_of(&error), Some(ErrorKind::UnexpectedEof));
-    assert_eq!(received.try_iter().collect::<Vec<_>>(), [(0, 600)]);
-    assert_eq!(broker.received().len(), 1);
-    fetch_into(&consumer, two_partitions(), &mut sink).unwrap();
-    assert_eq!(received.len(), 2, "the next call uses a new connection");
+fn does_not_repeat_fetch_that_breaks_in_a_partition() {
+    // The fetcher may have queued a part, so the offset of the request is out of date.
+    for (bytes, complete) in [(300, None), (800, Some((0, 600)))] {
+        let broker = broken_off_at(bytes);
+        let consumer = consumer_of(broker.address(), LONG);
+        let mut session = FetchSession::new();
+        let mut response = consumer
+            .begin_fetch(&mut session, &two_partitions())
+            .unwrap();
+        if complete.is_some() {
+            assert_eq!(next_set(&mut *response).unwrap(), complete);
+        }
+        let error = next_set(&mut *response).unwrap_err();
+        assert_eq!(kind_of(&error), Some(ErrorKind::UnexpectedEof));
+        assert_eq!(broker.received().len(), 1);
+        drop(response);
+        assert_both_sets_arrive(&consumer);
+    }
 }
 
 #[test]
-fn does_not_repeat_fetch_after_first_part() {
-    // The sink may have queued the part, so the offset of the request is out of date.
-    let broker = broken_off_at(300);
-    let (mut sink, _received) = Sink::new();
-    sink.part_size = Some(100);
+fn response_dropped_before_its_end_closes_the_connection() {
+    let broker = FakeBrokerBuilder::default()
+        .respond(|_: FetchRequest| two_responses())
+        .start();
     let consumer = consumer_of(broker.address(), LONG);
-    fetch_into(&consumer, two_partitions(), &mut sink).unwrap_err();
-    assert_eq!(broker.received().len(), 1);
+    assert_both_sets_arrive(&consumer);
+    assert!(!consumer.needs_connection());
+    let mut session = FetchSession::new();
+    let mut response = consumer
+        .begin_fetch(&mut session, &two_partitions())
+        .unwrap();
+    assert_eq!(next_set(&mut *response).unwrap(), Some((0, 600)));
+    drop(response);
+    assert!(consumer.needs_connection());
+    assert_eq!(consumer.silence(), Duration::ZERO);
+    assert_both_sets_arrive(&consumer);
 }
 
 #[test]
@@ -694,8 +678,10 @@ fn rejects_max_wait_above_socket_timeout() {
     };
     let error = consumer.fetch(&request).unwrap_err();
     assert!(error.to_string().contains("201 ms"), "{error}");
-    let (mut sink, _received) = Sink::new();
-    let error = fetch_into(&consumer, request, &mut sink).unwrap_err();
+    let error = consumer
+        .begin_fetch(&mut FetchSession::new(), &request)
+        .err()
+        .unwrap();
     assert!(matches!(error, Error::InvalidArgument { .. }), "{error:?}");
 }
 

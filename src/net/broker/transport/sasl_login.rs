@@ -12,7 +12,7 @@ use crate::error::{Error, ErrorCode};
 use crate::net::broker::node_api_versions::NodeApiVersions;
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
-use crate::net::broker::transport::{REQUIRES_TLS, ReceiveError, Transport, is_closed, read_frame};
+use crate::net::broker::transport::{REQUIRES_TLS, ReceiveError, Transport, is_closed, open_frame};
 use crate::protocol::sasl::{
     MAX_LOGIN_FRAME, SaslAuthenticateRequest, SaslHandshakeRequest, token_frame,
 };
@@ -255,11 +255,12 @@ impl<'a> SaslLogin<'a> {
         )?;
         self.send(frame)
             .and_then(|()| {
-                read_frame(&mut *self.transport, id, MAX_LOGIN_FRAME, |body| {
-                    Q::Response::decode(version, body)
-                })
+                let mut body = open_frame(&mut *self.transport, id, MAX_LOGIN_FRAME)?;
+                let response = Q::Response::decode(version, &mut body)?;
+                // The next request fails if the connection has.
+                let _ = body.skip_rest();
+                Ok(response)
             })
-            .map(|(response, _)| response)
             .map_err(|error| self.failed(Q::API, error))
     }
 

@@ -8,7 +8,6 @@ use std::{env, process};
 
 use crate::fetch::FetchContext;
 use crate::fetch::tests::{PlannedFetch, unconnected_context};
-use crate::net::Absence;
 use crate::protocol::OuterEntries;
 use crate::support::Random;
 
@@ -45,14 +44,14 @@ fn damage_in_a_log_is_reported_alike_with_parts() {
         let part_size = entries.map(|entry| entry.bytes.len()).sum::<usize>() + random.below(30);
         let is_job = random.is_one_in(4);
         let expected = read(&whole, is_job, 1 << 19, &mut SmallParts::new(usize::MAX));
-        let mut sink = SmallParts::new(part_size);
-        let received = read(&split, is_job, 1 << 19, &mut sink);
+        let mut small = SmallParts::new(part_size);
+        let received = read(&split, is_job, 1 << 19, &mut small);
         assert_eq!(
             received, expected,
             "KZC_DAMAGE_SEED={seed}, {}",
             whole.damage
         );
-        (logs, parts) = (logs + 1, parts + sink.parts);
+        (logs, parts) = (logs + 1, parts + small.parts);
     }
     assert!(parts > logs / 8, "only {parts} parts in {logs} logs");
 }
@@ -217,10 +216,7 @@ fn fetch(
     };
     let most = context.connector.config.fetch_message_max_bytes();
     let (high_watermark, set) = log.fetch(offset, usize::try_from(most).unwrap());
-    let sent = PlannedFetch::new(&[info], context).send(|_, sink| {
-        parts.respond(sink, high_watermark, &set);
-        Ok(Absence::Failed)
-    });
+    let sent = parts.respond(PlannedFetch::new(&[info], context), high_watermark, &set);
     sent.map(drop).map_err(|error| error.to_string())
 }
 

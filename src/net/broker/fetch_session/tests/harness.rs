@@ -1,6 +1,7 @@
 //! The setup that these tests share.
 
 use super::*;
+use crate::net::LeaderConnection;
 use crate::protocol::{ArrivingSet, FullFetchResponse};
 
 pub(super) const SESSION: i32 = 77;
@@ -17,17 +18,6 @@ pub(super) struct SessionHarness {
 
 /// Session, positions, and partitions to forget.
 pub(super) type Summary = (FetchMetadata, Vec<(i32, i64)>, Vec<i32>);
-
-/// Ignores the partitions.
-pub(super) struct SessionSink;
-
-impl FetchSink for SessionSink {
-    fn buffer(&mut self, _: &str, _: i32, _: &PartitionHeader, _: usize) -> ArrivingSet {
-        ArrivingSet::default()
-    }
-
-    fn partition(&mut self, _: &str, _: i32, _: PartitionHeader, _: ArrivingSet) {}
-}
 
 impl SessionHarness {
     /// Starts a broker that supports Fetch up to `most`.
@@ -73,8 +63,16 @@ impl SessionHarness {
         for (partition, offset) in wanted {
             request = request.fetch(orders(*partition), *offset, 1 << 20);
         }
-        self.consumer
-            .fetch_into(&mut self.session, &request, &mut SessionSink)
+        self.send(&request)
+    }
+
+    /// Ignores the partitions of the response.
+    pub(super) fn send(&mut self, request: &FetchRequest) -> Result<Absence, Error> {
+        let mut response = self.consumer.begin_fetch(&mut self.session, request)?;
+        while response.next_partition()?.is_some() {
+            response.read_part(&mut ArrivingSet::default())?;
+        }
+        Ok(response.absence())
     }
 
     pub(super) fn absence(&mut self, wanted: &[(i32, i64)]) -> Absence {

@@ -1,9 +1,11 @@
-//! Processes a fetch response while it arrives.
+//! Turns the message sets of a fetch response into chunks, while they arrive.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::cluster::TopicPartition;
 use crate::error::{ErrorCode, StreamError};
 use crate::fetch::checks::Wanted;
 use crate::fetch::fetch_context::FetchContext;
@@ -17,14 +19,14 @@ use crate::partition::{
     bad_messages,
 };
 use crate::protocol::{
-    AbortedTransaction, AbortedTransactions, Arrival, ArrivingSet, CorruptReason, FetchSink,
-    IsolationLevel, PartitionHeader, SetEnd, known_range,
+    AbortedTransaction, AbortedTransactions, Arrival, ArrivingPartition, ArrivingSet,
+    CorruptReason, IsolationLevel, PartitionHeader, SetEnd, known_range,
 };
 use crate::queue::{Chunk, ChunkQueue, PartitionTopicInfo, PooledBuffer, QueueId, StreamPace};
 use crate::sync::{self, Mutex};
 
-/// Puts the messages of a response into the queues of their streams while they arrive.
-pub(crate) struct ResponseSink<'a> {
+/// Checks the partitions of one response, and records their results.
+pub(crate) struct ResponseCheck<'a> {
     round: &'a Mutex<FetchRound>,
     context: &'a FetchContext,
     meter: Option<&'a LoadMeter>,
@@ -49,23 +51,107 @@ pub(crate) struct ResponseSink<'a> {
 /// What the fetcher needs to know of a whole response.
 pub(crate) struct ResponseSummary {
     pub(crate) has_data: bool,
+    pub(crate) is_throttled: bool,
     pub(crate) took: Duration,
     /// What the partitions without messages require.
     pub(crate) gap_steps: Wanted<(Ticket, GapStep)>,
 }
 
-impl<'a> ResponseSink<'a> {
-    /// Queues the valid entries of a message set, and moves the fetch offset after them.
-    fn fetched(
+impl<'a> ResponseCheck<'a> {
+    /// Returns the buffer for the message set of `partition`.
+    pub(crate) fn buffer(&mut self, partition: &ArrivingPartition) -> ArrivingSet {
+        let (header, size) = (&partition.header, partition.size);
+        self.wait.get_or_insert_with(|| sync::now() - self.sent);
+        self.parts = SetParts::new(size);
+        // An empty set never returns its buffer to the pool.
+        if size == 0 {
+            return ArrivingSet::default();
+        }
+        let mut round = self.round.lock();
+        let Some(requested) = round.request(&partition.topic_partition) else {
+            return ArrivingSet::default();
+        };
+        let (offset, fetch_size) = (requested.ticket.offset, requested.fetch_size);
+        self.current = Some(Arc::clone(&requested.info));
+        let has_damage = requested.info.update(|state| state.damage.is_known());
+        drop(round);
+        let configured = self.context.config().fetch_message_max_bytes();
+        let [fetch_size, configured] =
+            [fetch_size, configured].map(|it| usize::try_from(it).unwrap_or(0));
+        // A later part would not know that an aborted transaction has ended, and skip committed messages.
+        let is_ordinary = header.error.is_none() && self.aborted(header).is_empty() && !has_damage;
+        let part_size = is_ordinary.then_some(PART_SIZE);
+        let capacity = size.min(fetch_size).min(part_size.unwrap_or(usize::MAX));
+        let mut arrival = Arrival::new(offset, header.high_watermark, capacity);
+        arrival.reuse(self.context.pool.take_hints());
+        if fetch_size > configured {
+            // Otherwise it would depend on timing whether a message is too large.
+            arrival.limit_entries(configured);
+        }
+        ArrivingSet {
+            bytes: self.context.pool.take(PADDING + capacity),
+            range: PADDING..PADDING,
+            arrival: Some(arrival),
+            part_size,
+        }
+    }
+
+    /// Splits off the checked front of `set`. If that is not queued, neither are the later parts of the set.
+    pub(crate) fn part(
+        &mut self,
+        partition: &ArrivingPartition,
+        set: &mut ArrivingSet,
+    ) -> Option<Chunk> {
+        self.record_arrival(&partition.topic_partition, set.received().len());
+        let is_first = !self.parts.is_split();
+        let (part, next) = self.parts.split_front(set, &self.context.pool)?;
+        let mut round = self.round.lock();
+        let rest = round.request(&partition.topic_partition)?;
+        if is_first {
+            // Otherwise the first parts would take the room of the later ones, even in an empty queue.
+            self.parts.has_room = rest.charge.extend(self.parts.expected_memory(&part));
+        }
+        let requested = RequestedPartition {
+            info: Arc::clone(&rest.info),
+            charge: rest.charge.split_off(part.bytes_with_hints()),
+            ..*rest
+        };
+        rest.ticket.offset = next;
+        drop(round);
+        self.record_memory(&requested.info, part.bytes_with_hints() - part.len());
+        self.with_room(Chunk {
+            is_continued: true,
+            ..chunk(requested, part, &partition.header, next)
+        })
+    }
+
+    /// Returns the valid entries of a complete set, after its parts. Records any other result of the partition.
+    pub(crate) fn rest(&mut self, partition: ArrivingPartition, set: ArrivingSet) -> Option<Chunk> {
+        let (of, header) = (partition.topic_partition, partition.header);
+        self.current = None;
+        let mut round = self.round.lock();
+        let end = self.end_without_messages(&header, &set);
+        if end.is_some_and(|end| round.confirm_idle(&of, end)) {
+            return None;
+        }
+        let requested = round.take_request(&of);
+        drop(round);
+        match (requested, header.error) {
+            (Some(requested), None) => return self.valid_entries(requested, &header, set),
+            (Some(requested), Some(code)) => self.refused(&requested, code),
+            (None, _) => log::debug!("dropped a response for {of}: moved or not requested"),
+        }
+        None
+    }
+
+    fn valid_entries(
         &mut self,
         mut requested: RequestedPartition,
         header: &PartitionHeader,
         set: ArrivingSet,
-    ) {
+    ) -> Option<Chunk> {
         let received = known_range(&set.bytes, set.range.clone());
-        let Some((ticket, begin)) = self.usable_start(&requested, header, received) else {
-            return;
-        };
+        let (ticket, begin) = self.usable_start(&requested, header, received)?;
         let entries = known_range(received, begin..);
         let unchecked = || {
             Arrival::new(
@@ -83,7 +169,8 @@ impl<'a> ResponseSink<'a> {
         let aborted = AbortedTransactions::new(self.aborted(header).to_vec());
         self.record_memory(&requested.info, checked.bytes() + aborted.bytes());
         let Some(last) = outline.last_offset else {
-            return self.no_valid_entry(requested, outline.end, entries);
+            self.no_valid_entry(requested, outline.end, entries);
+            return None;
         };
         let next = last.saturating_add(1);
         self.record_set(&requested, &outline.end, next);
@@ -91,45 +178,57 @@ impl<'a> ResponseSink<'a> {
         let valid = set.range.start + begin..set.range.start + begin + outline.valid_bytes;
         let entries = PooledBuffer::new(set.bytes, valid, &self.context.pool);
         let chunk = chunk(requested, entries.with_checked(checked), header, next);
-        self.deliver(Chunk { aborted, ..chunk }, next);
+        self.with_room(Chunk { aborted, ..chunk })
     }
 
-    fn deliver(&mut self, mut chunk: Chunk, next: i64) {
+    /// Turns the reservation of `chunk` into the room that it needs.
+    fn with_room(&mut self, mut chunk: Chunk) -> Option<Chunk> {
         self.record_pace(chunk.info.queue());
         if let Some(meter) = self.meter {
-            meter.on_chunk(&chunk, next);
+            meter.on_chunk(&chunk);
         }
         if self.parts.has_room {
             chunk.charge.resize(chunk.bytes());
         } else if !chunk.charge.settle(chunk.bytes()) {
             // There is no room for more than expected. The next request reserves enough.
-            return;
+            return None;
         }
-        let bytes = u64::try_from(chunk.message_set.len()).unwrap_or(0);
-        let (info, first) = (Arc::clone(&chunk.info), chunk.ticket.offset);
-        if !info.enqueue(chunk, next) {
-            return;
-        }
+        Some(chunk)
+    }
+
+    /// Records that a chunk with these `offsets` and `bytes` is in its queue.
+    pub(crate) fn on_enqueued(
+        &mut self,
+        info: &PartitionTopicInfo,
+        offsets: Range<i64>,
+        bytes: usize,
+    ) {
         log::trace!(
-            "{} enqueues {} from {first} to {}, {bytes} bytes",
+            "{} enqueues {} from {} to {}, {bytes} bytes",
             self.context.config().client_id(),
             info.topic_partition(),
-            next.saturating_sub(1)
+            offsets.start,
+            offsets.end.saturating_sub(1)
         );
-        self.context.stats().bytes.add(bytes);
+        let stats = self.context.stats();
+        stats.bytes.add(u64::try_from(bytes).unwrap_or(0));
         if !std::mem::replace(&mut self.parts.is_delivered, true) {
-            self.context.stats().chunks.increment();
-            self.set_result(&info, PartitionResult::Delivered);
+            stats.chunks.increment();
+            self.set_result(info, PartitionResult::Delivered);
         }
     }
 
-    /// Creates the sink for the request that `round` has just planned.
-    pub(crate) fn new(round: &'a Mutex<FetchRound>, context: &'a FetchContext) -> Self {
+    /// Begins before the request that `round` has just planned.
+    pub(crate) fn new(
+        round: &'a Mutex<FetchRound>,
+        context: &'a FetchContext,
+        meter: Option<&'a LoadMeter>,
+    ) -> Self {
         context.stats().fetch_requests.increment();
         Self {
             round,
             context,
-            meter: None,
+            meter,
             parts: SetParts::default(),
             current: None,
             has_data: false,
@@ -139,10 +238,6 @@ impl<'a> ResponseSink<'a> {
             sent: sync::now(),
             wait: None,
         }
-    }
-
-    pub(crate) fn measured_by(self, meter: Option<&'a LoadMeter>) -> Self {
-        Self { meter, ..self }
     }
 
     /// Ends the response. `absence` explains missing partitions, and is `None` if the request failed.
@@ -187,9 +282,12 @@ impl<'a> ResponseSink<'a> {
         let now = Instant::now();
         self.context.pool.shrink(now);
         self.context.offers.pool.shrink(now);
-        let has_data = self.has_data;
+        if let (Some(meter), Some(_)) = (self.meter, absence) {
+            meter.on_response(took, self.round);
+        }
         ResponseSummary {
-            has_data,
+            has_data: self.has_data,
+            is_throttled: absence == Some(Absence::Throttled),
             took,
             gap_steps,
         }
@@ -340,8 +438,8 @@ impl<'a> ResponseSink<'a> {
     }
 
     /// Records that `bytes` of an incomplete message set have arrived, for the timer of a job.
-    fn record_arrival(&self, topic: &str, partition: i32, bytes: usize) {
-        if let Some(requested) = self.round.lock().request(topic, partition) {
+    fn record_arrival(&self, partition: &TopicPartition, bytes: usize) {
+        if let Some(requested) = self.round.lock().request(partition) {
             let (position, time) = ((requested.ticket.offset, bytes), sync::now());
             let arrived = Some(Arrived { position, time });
             requested.info.update(|state| state.arrived = arrived);
@@ -383,114 +481,6 @@ impl<'a> ResponseSink<'a> {
     }
 }
 
-impl FetchSink for ResponseSink<'_> {
-    fn buffer(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        header: &PartitionHeader,
-        size: usize,
-    ) -> ArrivingSet {
-        self.wait.get_or_insert_with(|| sync::now() - self.sent);
-        self.parts = SetParts::new(size);
-        // An empty set never returns its buffer to the pool.
-        if size == 0 {
-            return ArrivingSet::default();
-        }
-        let mut round = self.round.lock();
-        let Some(requested) = round.request(topic, partition) else {
-            return ArrivingSet::default();
-        };
-        let (offset, fetch_size) = (requested.ticket.offset, requested.fetch_size);
-        self.current = Some(Arc::clone(&requested.info));
-        let has_damage = requested.info.update(|state| state.damage.is_known());
-        drop(round);
-        let configured = self.context.config().fetch_message_max_bytes();
-        let [fetch_size, configured] =
-            [fetch_size, configured].map(|it| usize::try_from(it).unwrap_or(0));
-        // A later part would not know that an aborted transaction has ended, and skip committed messages.
-        let is_ordinary = header.error.is_none() && self.aborted(header).is_empty() && !has_damage;
-        let part_size = is_ordinary.then_some(PART_SIZE);
-        let capacity = size.min(fetch_size).min(part_size.unwrap_or(usize::MAX));
-        let mut arrival = Arrival::new(offset, header.high_watermark, capacity);
-        arrival.reuse(self.context.pool.take_hints());
-        if fetch_size > configured {
-            // Otherwise it would depend on timing whether a message is too large.
-            arrival.limit_entries(configured);
-        }
-        ArrivingSet {
-            bytes: self.context.pool.take(PADDING + capacity),
-            range: PADDING..PADDING,
-            arrival: Some(arrival),
-            part_size,
-        }
-    }
-
-    /// Queues the checked front of `set`. If that fails, so do the later parts, which are not at the fetch offset.
-    fn part(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        header: &PartitionHeader,
-        set: &mut ArrivingSet,
-    ) {
-        self.record_arrival(topic, partition, set.received().len());
-        let is_first = !self.parts.is_split();
-        let Some((part, next)) = self.parts.split_front(set, &self.context.pool) else {
-            return;
-        };
-        let mut round = self.round.lock();
-        let Some(rest) = round.request(topic, partition) else {
-            return;
-        };
-        if is_first {
-            // Otherwise the first parts would take the room of the later ones, even in an empty queue.
-            self.parts.has_room = rest.charge.extend(self.parts.expected_memory(&part));
-        }
-        let requested = RequestedPartition {
-            info: Arc::clone(&rest.info),
-            charge: rest.charge.split_off(part.bytes_with_hints()),
-            ..*rest
-        };
-        rest.ticket.offset = next;
-        drop(round);
-        self.record_memory(&requested.info, part.bytes_with_hints() - part.len());
-        let (chunk, is_continued) = (chunk(requested, part, header, next), true);
-        self.deliver(
-            Chunk {
-                is_continued,
-                ..chunk
-            },
-            next,
-        );
-    }
-
-    fn partition(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        header: PartitionHeader,
-        set: ArrivingSet,
-    ) {
-        self.current = None;
-        let mut round = self.round.lock();
-        let end = self.end_without_messages(&header, &set);
-        if end.is_some_and(|end| round.confirm_idle(topic, partition, end)) {
-            return;
-        }
-        let requested = round.take_request(topic, partition);
-        drop(round);
-        let Some(requested) = requested else {
-            log::debug!("dropped a response for {topic}/{partition}: moved or not requested");
-            return;
-        };
-        match header.error {
-            Some(code) => self.refused(&requested, code),
-            None => self.fetched(requested, &header, set),
-        }
-    }
-}
-
 /// Creates the chunk for `entries`, which end before offset `next`.
 fn chunk(
     requested: RequestedPartition,
@@ -501,6 +491,7 @@ fn chunk(
     Chunk {
         // Brokers from 2.4 on read the high watermark before the log, which may have grown since.
         high_watermark: header.high_watermark.map(|end| end.max(next)),
+        next,
         ..Chunk::new(requested.info, requested.ticket, entries, requested.charge)
     }
 }
