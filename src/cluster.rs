@@ -79,6 +79,13 @@ pub struct Broker {
     pub address: BrokerAddress,
 }
 
+impl Broker {
+    /// Whether this is an entry of `bootstrap.servers`, which gets a negative id in place of its real one.
+    pub(crate) fn is_bootstrap(&self) -> bool {
+        self.id < 0
+    }
+}
+
 impl fmt::Display for Broker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({})", self.id, self.address)

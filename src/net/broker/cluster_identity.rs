@@ -62,15 +62,10 @@ impl ClusterIdentity {
         self.0.lock().listed.insert(server.clone(), listed.to_vec());
     }
 
-    /// Returns whether a bootstrap server is another name of the only one of the `listed` brokers.
-    pub(crate) fn is_alias(&self, server: &BrokerAddress, listed: &[Broker]) -> bool {
-        listed.len() == 1
-            && self
-                .0
-                .lock()
-                .listed
-                .get(server)
-                .is_some_and(|it| it == listed)
+    /// Returns whether `server` is a bootstrap server, and another name of the only one of the `listed` brokers.
+    pub(crate) fn is_alias(&self, server: &Broker, listed: &[Broker]) -> bool {
+        let of_server = self.0.lock().listed.get(&server.address).cloned();
+        server.is_bootstrap() && listed.len() == 1 && of_server.is_some_and(|it| it == listed)
     }
 
     /// Fails if the broker at `address` has reported another id. Warns once for each such broker.

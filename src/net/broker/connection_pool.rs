@@ -259,7 +259,7 @@ impl PoolShare {
     pub(super) fn give_back(&mut self, connection: Option<Connection>, dialer: &Dialer) {
         let is_reserved = mem::take(&mut self.has_reserved) || self.tenure == Tenure::Reserved;
         // A bootstrap server can be a load balancer, whose next connection may reach a broker that is not cut off.
-        if let Some(mut connection) = connection.filter(|_| self.broker.id >= 0) {
+        if let Some(mut connection) = connection.filter(|_| !self.broker.is_bootstrap()) {
             // The caller's canceller can hold the owner of this pool, and neither would ever be freed.
             let socket = connection.stream.socket();
             socket.pass_to(&Canceller::new(), &dialer.silence);

@@ -22,8 +22,7 @@ impl BrokerOrder {
         let mut brokers = brokers.to_vec();
         brokers.sort_by_cached_key(|broker| {
             let is_last = unresponsive.contains(&broker.id);
-            let is_bootstrap = broker.id < 0;
-            (is_last, is_bootstrap, sync::random())
+            (is_last, broker.is_bootstrap(), sync::random())
         });
         brokers
     }

@@ -5,7 +5,7 @@ mod quorum;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::cluster::Broker;
+use crate::cluster::{Broker, BrokerAddress};
 use crate::error::Error;
 use crate::net::broker::canceller::CallEnd;
 use crate::net::broker::cluster_identity::ForeignBroker;
@@ -83,16 +83,7 @@ pub(super) struct MetadataRound<'a> {
 impl MetadataRound<'_> {
     /// Returns the response that the [`Quorum`] chooses, or the first one that needs no confirmation.
     pub(super) fn run(&mut self, registered: &RegisteredBrokers) -> Result<FullMetadata, Error> {
-        let mut queue = VecDeque::from(self.order.sort(&registered.brokers));
-        if queue.front().is_some_and(|it| it.id < 0) {
-            // All brokers count as silent, perhaps for one fetch each. A bootstrap server would need a new connection.
-            let pool = self.directory.connections();
-            let listed = Vec::from_iter(queue.iter().filter(|it| it.id >= 0).cloned());
-            let is_alias = |it: &Broker| it.id < 0 && pool.cluster.is_alias(&it.address, &listed);
-            queue
-                .make_contiguous()
-                .sort_by_cached_key(|it| (!pool.has(it), is_alias(it)));
-        }
+        let mut queue = self.first_order(&registered.brokers);
         let (mut tried, mut failures) = (Vec::new(), Vec::new());
         let mut quorum = Quorum::default();
         while let Some(broker) = queue.pop_front().filter(|_| !quorum.is_complete()) {
@@ -116,29 +107,58 @@ impl MetadataRound<'_> {
             if !is_doubtful && self.query.confirmation == Confirmation::IfDoubtful {
                 return Ok(response);
             }
-            let listed = response.basic.brokers.clone();
-            let cluster = self.directory.identity();
-            if broker.id < 0 {
-                cluster.on_listed(&broker.address, &listed);
-            }
-            queue.retain(|it| it.id >= 0 || !cluster.is_alias(&it.address, &listed));
-            // A bootstrap server has no real id.
-            let same = listed.iter().find(|it| it.address == broker.address);
-            let id = Some(same.map_or(broker.id, |it| it.id)).filter(|id| *id >= 0);
-            quorum.add(Opinion::new(id, response, is_doubtful));
-            // The directory may have its list from a broker that is cut off.
-            if !self.directory.is_authoritative() {
-                enqueue(listed, &mut queue);
-            }
-            let is_done = |it: &Broker| quorum.has_heard(it.id) || tried.contains(&it.address);
-            // A silent address that no broker lists would delay each request.
-            let is_hopeless = |it: &Broker| !quorum.lists(it.id) && self.order.is_last(it.id);
-            queue.retain(|it| !is_done(it) && !is_hopeless(it));
-            queue
-                .make_contiguous()
-                .sort_by_key(|it| !quorum.lists(it.id));
+            self.learn_brokers(&broker, &response.basic.brokers, &mut queue);
+            quorum.add(Opinion::new(
+                real_id(&broker, &response),
+                response,
+                is_doubtful,
+            ));
+            self.keep_witnesses(&mut queue, &tried, &quorum);
         }
         self.conclude(quorum, failures, registered)
+    }
+
+    fn first_order(&self, brokers: &[Broker]) -> VecDeque<Broker> {
+        let mut order = self.order.sort(brokers);
+        if order.first().is_some_and(Broker::is_bootstrap) {
+            // All brokers count as silent, perhaps for one fetch each. A bootstrap server would need a new connection.
+            let pool = self.directory.connections();
+            let listed = Vec::from_iter(order.iter().filter(|it| !it.is_bootstrap()).cloned());
+            order.sort_by_cached_key(|it| (!pool.has(it), pool.cluster.is_alias(it, &listed)));
+        }
+        order.into()
+    }
+
+    /// Updates `queue` with the brokers that `source` has listed.
+    fn learn_brokers(&self, source: &Broker, listed: &[Broker], queue: &mut VecDeque<Broker>) {
+        let cluster = self.directory.identity();
+        if source.is_bootstrap() {
+            cluster.on_listed(&source.address, listed);
+        }
+        queue.retain(|it| !cluster.is_alias(it, listed));
+        // A directory without ZooKeeper may have its list from a broker that is cut off.
+        for broker in listed.iter().filter(|_| !self.directory.is_authoritative()) {
+            match queue.iter_mut().find(|it| it.address == broker.address) {
+                Some(queued) => queued.clone_from(broker),
+                None => queue.push_back(broker.clone()),
+            }
+        }
+    }
+
+    /// Keeps the brokers that can add an opinion, the listed ones first.
+    fn keep_witnesses(
+        &self,
+        queue: &mut VecDeque<Broker>,
+        tried: &[BrokerAddress],
+        quorum: &Quorum,
+    ) {
+        let is_done = |it: &Broker| quorum.has_heard(it.id) || tried.contains(&it.address);
+        // A silent address that no broker lists would delay each request.
+        let is_hopeless = |it: &Broker| !quorum.lists(it.id) && self.order.is_last(it.id);
+        queue.retain(|it| !is_done(it) && !is_hopeless(it));
+        queue
+            .make_contiguous()
+            .sort_by_key(|it| !quorum.lists(it.id));
     }
 
     fn conclude(
@@ -230,14 +250,13 @@ impl MetadataRound<'_> {
     }
 }
 
-/// Adds the `listed` brokers. Each takes the place of a bootstrap server with its address.
-fn enqueue(listed: Vec<Broker>, queue: &mut VecDeque<Broker>) {
-    for broker in listed {
-        match queue.iter_mut().find(|it| it.address == broker.address) {
-            Some(queued) => *queued = broker,
-            None => queue.push_back(broker),
-        }
-    }
+/// Returns the id of the broker that sent `response`. `None` for a bootstrap server that it does not list.
+fn real_id(source: &Broker, response: &FullMetadata) -> Option<i32> {
+    let mut listed = response.basic.brokers.iter();
+    let broker = listed
+        .find(|it| it.address == source.address)
+        .unwrap_or(source);
+    (!broker.is_bootstrap()).then_some(broker.id)
 }
 
 /// Requests all topics together, or in smaller parts if the whole request fails.

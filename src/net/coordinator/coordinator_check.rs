@@ -77,7 +77,7 @@ impl CoordinatorCheck {
         // Without a memory of failures. A former coordinator may be the only broker that knows of the next one.
         let mut others = BrokerOrder::default().sort(brokers);
         // An address in `bootstrap.servers`, which has a negative id, can lead to the coordinator itself.
-        others.retain(|it| it.id >= 0 && it.id != coordinator.id);
+        others.retain(|it| !it.is_bootstrap() && it.id != coordinator.id);
         // The first choice stays random, because a connected broker may be cut off together with the coordinator.
         if let Some((_, rest)) = others.split_first_mut() {
             rest.sort_by_cached_key(|it| !self.channel.pool.has(it));
