@@ -69,7 +69,8 @@ impl RequestHandler {
                 fetched(wanted, readable)
             })
             .collect();
-        self.sessions.lock().end(&fetch, &mut partitions);
+        let is_old = self.shared.read(|state| state.version(self.id)) < BrokerVersion::V4_4;
+        self.sessions.lock().end(&fetch, &mut partitions, is_old);
         FetchResponse {
             session_id: fetch.session_id,
             partitions,

@@ -90,27 +90,32 @@ impl FetchSessions {
 
     /// Removes unchanged partitions from an incremental response.
     ///
-    /// Partitions with messages are read last in the next request, so that `max_bytes` starves none.
-    pub(crate) fn end(&mut self, fetch: &SessionFetch, response: &mut Vec<FetchedPartition>) {
+    /// Those with messages are read last in the next request, so that `max_bytes` starves none. An old broker does that
+    /// with all changed ones, also if they got no message (KAFKA-12330).
+    pub(crate) fn end(
+        &mut self,
+        fetch: &SessionFetch,
+        response: &mut Vec<FetchedPartition>,
+        is_old: bool,
+    ) {
         let session = fetch.session_id.and_then(|id| self.open.get_mut(&id));
         let Some(session) = session else {
             return;
         };
-        let mut with_messages = BTreeSet::new();
+        let mut last = BTreeSet::new();
         let indexes = session.indexes();
         response.retain(|fetched| {
             let tp = &fetched.topic_partition;
             let index = indexes.get(tp).copied();
             let partition = index.and_then(|index| session.partitions.get_mut(index));
             let has_changed = partition.is_none_or(|partition| partition.report(fetched));
-            if !fetched.message_set.is_empty() {
-                with_messages.insert(tp.clone());
+            if fetch.is_incremental && (!fetched.message_set.is_empty() || is_old && has_changed) {
+                last.insert(tp.clone());
             }
             has_changed || !fetch.is_incremental
         });
         let partitions = &mut session.partitions;
-        partitions
-            .sort_by_key(|partition| with_messages.contains(&partition.wanted.topic_partition));
+        partitions.sort_by_key(|partition| last.contains(&partition.wanted.topic_partition));
     }
 
     fn open(&mut self, wanted: &[FetchPartition], is_by_id: bool) -> Option<i32> {
