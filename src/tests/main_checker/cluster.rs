@@ -225,8 +225,14 @@ impl Cluster {
             sleep(Duration::from_millis(100));
         }
         let (since, (mut healthy, _)) = (now(), self.servers.by_reach());
+        healthy.retain(|of| of.topic() != OFFSETS_TOPIC);
         healthy.retain(|of| !self.ledger.lock().denied.contains(&of.topic()));
+        // A plain member would have to read the new messages too.
+        let is_written = self.history.is_job && self.history.load.is_some_and(|it| it.is_written);
         while self.ledger.lock().check_shares(&healthy, since) {
+            if is_written && worker.has_ends() {
+                healthy.iter().for_each(|of| self.change().append_short(of));
+            }
             sleep(Duration::from_millis(250));
         }
     }

@@ -1,5 +1,7 @@
 //! Histories of jobs with a name. Each runs in several orders of threads, and must keep all rules.
 
+use std::time::Duration;
+
 use crate::embedded::{AccessRight, Api};
 use crate::tests::main_checker::cluster::run;
 use crate::tests::main_checker::history::Step::{self, *};
@@ -7,6 +9,7 @@ use crate::tests::main_checker::history::{
     BrokerFault, History, Outage, Reaction, Streams, end_lease,
 };
 use crate::tests::main_checker::layout::Layout;
+use crate::tests::main_checker::load::Load;
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 
 const ORDERS: u64 = 3;
@@ -28,6 +31,28 @@ fn job_reads_the_share_of_a_crashed_member() {
     for steps in [before, during] {
         expect_in_both_modes(History::new(2, &steps), &[]);
     }
+}
+
+#[test]
+fn written_partitions_get_turns_in_an_old_fetch_session() {
+    // Each broker leads four partitions, and two of them fill a response.
+    let load = Load {
+        handler: Duration::from_millis(300),
+        link: None,
+        room: 4000,
+        response: 2,
+        is_written: true,
+    };
+    let history = History {
+        messages: 0,
+        layout: Layout {
+            pace: 10,
+            ..Layout::NEAR
+        },
+        load: Some(load),
+        ..History::new(12, &[Fill, Join(0), Consume(0, usize::MAX), Watch])
+    };
+    run(&history, 0).unwrap_or_else(|it| panic!("{it}\n{history}"));
 }
 
 #[test]

@@ -28,6 +28,10 @@ pub(super) struct Load {
     pub(super) link: Option<SharedLink>,
     /// `queued.max.bytes`, in fetches of one partition.
     pub(super) room: usize,
+    /// `fetch.max.bytes`, in the same unit.
+    pub(super) response: usize,
+    /// Whether producers continue to write while a job reads the backlog.
+    pub(super) is_written: bool,
 }
 
 impl Load {
@@ -38,6 +42,8 @@ impl Load {
             handler: Duration::from_millis(pick(random, &[0, 500])),
             link: random.is_one_in(3).then_some(link),
             room: pick(random, &[4, 8, 4000]),
+            response: pick(random, &[2, 4000]),
+            is_written: !random.is_one_in(3),
         }
     }
 

@@ -45,7 +45,7 @@
 //! - `worker`: one connector and its application
 //! - `topics`: the logs, and what has happened to their messages
 //! - `layout`: the brokers and the network of a history
-//! - `load`: its backlog, its slow application and its thin link
+//! - `load`: its backlog, its producers, its slow application and its thin link
 //! - `servers`, `requests`: the changes of topics and brokers, and the faults of single requests
 //! - `old_logs`: the search for the rule `time`, which has its own histories
 //! - `examples`: histories with a name

@@ -8,7 +8,7 @@ use crate::error::{Error, IncompleteReason, StreamError};
 use crate::offsets::Offsets;
 use crate::stream::Message;
 use crate::tests::main_checker::history::{History, Streams};
-use crate::tests::main_checker::load::DISTANCE;
+use crate::tests::main_checker::load::{BACKLOG, DISTANCE};
 use crate::tests::main_checker::topics::{FOREIGN, Log, Topic, Topics, number};
 use crate::tests::simulation::now;
 
@@ -125,7 +125,8 @@ impl Ledger {
         let round_trip = Duration::from_micros(layout.round_trip) + DISTANCE;
         let patience = load.unwrap().patience(logs, round_trip);
         let waiting = healthy.iter().filter_map(|of| {
-            let log = self.topics.log(of).filter(|it| it.has_backlog())?;
+            let log = self.topics.log(of)?;
+            (log.start..log.end.min(BACKLOG)).find(|it| !log.processed.contains(it))?;
             Some((log.served.unwrap_or(since).max(since), of))
         });
         let Some((served, of)) = waiting.min() else {

@@ -133,6 +133,18 @@ impl Servers {
         }
     }
 
+    /// Moves the end of a log by one short message.
+    pub(super) fn append_short(&self, of: &TopicPartition) {
+        let mut ledger = self.ledger.lock();
+        let topic = ledger.topics.find_mut(of.topic()).unwrap();
+        topic.logs[usize::try_from(of.partition()).unwrap()].end += 1;
+        let value = [u8::try_from(topic.index).unwrap()];
+        drop(ledger);
+        self.cluster
+            .produce(of.topic(), of.partition(), [value])
+            .unwrap();
+    }
+
     /// Writes the backlog of a load to each log.
     pub(super) fn fill(&self) {
         let topics = self.ledger.lock().topics.clone();

@@ -370,12 +370,13 @@ impl Worker {
             ("offsets.commit.max.retries", "2"),
         ];
         let sizes = match history.load {
-            Some(load) => [
+            Some(load) => vec![
+                ("fetch.max.bytes", load.response * FETCH),
                 ("fetch.message.max.bytes", FETCH),
                 ("queued.max.bytes", load.room * FETCH),
             ],
             // One message in each response.
-            None => [("fetch.message.max.bytes", 1000), ("fetch.max.bytes", 1)],
+            None => vec![("fetch.message.max.bytes", 1000), ("fetch.max.bytes", 1)],
         };
         // Only this timer shows an added partition to a member, and a leader that is cut off to any worker.
         let needs_timer = !history.is_job || history.layout.is_far();
@@ -398,7 +399,11 @@ impl Worker {
         ConsumerConfig::builder()
             .properties(servers.properties.clone())
             .properties(properties)
-            .properties(sizes.map(|(key, bytes)| (key, bytes.to_string())))
+            .properties(
+                sizes
+                    .into_iter()
+                    .map(|(key, bytes)| (key, bytes.to_string())),
+            )
             .properties(times.map(|(key, time)| (key, (time * history.layout.pace).to_string())))
             .build()
             .unwrap()
