@@ -16,6 +16,8 @@ pub(crate) struct FetchNeeds {
     pub(crate) size: FetchSize,
     /// Whether the log may have readable messages from the fetch offset on.
     pub(crate) has_backlog: bool,
+    /// Whether a response has shown that it has some.
+    pub(crate) is_behind: bool,
     /// The wait that reads of tiered storage need.
     pub(crate) least_wait: Duration,
     pub(crate) leader_epoch: Option<i32>,
@@ -28,16 +30,15 @@ impl FetchNeeds {
         let Next::Fetch(ticket) = next else {
             return None;
         };
+        let end = state.gap.readable_end();
         Some(Self {
             ticket,
             is_idle: state.gap.is_at_end(state.ticket())
                 && !state.gap.is_truncated(state.end.limit())
                 && !state.damage.is_known(),
             size: state.size,
-            has_backlog: state
-                .gap
-                .readable_end()
-                .is_none_or(|end| end > ticket.offset),
+            has_backlog: end.is_none_or(|end| end > ticket.offset),
+            is_behind: end > Some(ticket.offset),
             least_wait: state.gap.least_wait(ticket),
             leader_epoch: state.leaders.epoch(),
             topic_id: state.identity.id_for_fetch(),

@@ -3,6 +3,7 @@
 //! A round visits only the due partitions and the front of each line; [`Place`] has the terms. So its cost depends on
 //! the partitions that have changed, not on the number of all partitions.
 
+use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
@@ -152,20 +153,20 @@ impl FetchRound {
     ///
     /// Those of a full queue need none. The fetcher waits for room instead, which a waiting fetch would not notice.
     fn serve_lines(&mut self, draft: &mut Draft) -> usize {
-        let mut blocked = 0;
-        for queue in self.slots.lines().queues() {
-            let (mut refused, mut next_rank) = (0, 0);
-            while refused < MOST_REFUSALS
-                && let Some((rank, partition)) = self.slots.lines().first_from(queue, next_rank)
-            {
-                refused += usize::from(!self.serve(&partition, draft));
-                next_rank = rank + 1;
-            }
-            if refused > 0 {
-                blocked += self.slots.idle().count_of(queue);
-                draft
-                    .request
-                    .skip(self.slots.lines().length(queue) - refused);
+        let (mut blocked, lines) = (0, self.slots.lines());
+        let front = |queue| lines.first_from(queue, 0).map(|it| (it, (queue, 0)));
+        // By rank over all lines, because they share `fetch.max.bytes`.
+        let mut fronts = BTreeMap::from_iter(lines.queues().into_iter().filter_map(front));
+        while let Some(((rank, partition), (queue, mut refused))) = fronts.pop_first() {
+            refused += usize::from(!self.serve(&partition, draft));
+            let lines = self.slots.lines();
+            match lines.first_from(queue, rank + 1) {
+                Some(next) if refused < MOST_REFUSALS => _ = fronts.insert(next, (queue, refused)),
+                _ if refused > 0 => {
+                    blocked += self.slots.idle().count_of(queue);
+                    draft.request.skip(lines.length(queue) - refused);
+                }
+                _ => {}
             }
         }
         self.slots.idle().count() - blocked
@@ -350,8 +351,8 @@ impl FetchRound {
 
     /// Orders the next request, after a response. Returns the lookup for offsets that are outside their logs.
     ///
-    /// Omitted partitions come first, and those with messages last. Both the room of a queue and `fetch.max.bytes` go
-    /// to the first partitions of a request, and only this order can share the latter.
+    /// Omitted partitions come first, and those with messages last. The room of a queue and of the response goes to
+    /// the first ones.
     pub(crate) fn finish(&mut self, has_data: bool) -> Option<Lookup> {
         debug_assert!(!self.slots.due().any(|it| it.place().has_request()));
         self.slots.rank_requested();

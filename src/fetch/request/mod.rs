@@ -14,7 +14,8 @@
 //! - `failed_lookups`: when a lookup is repeated
 //! - `id_timer`: when topic ids need a check
 //!
-//! A *turn* is one message set. Four rules keep a fault of one partition or broker from taking the turns of the others:
+//! A *turn* is one message set. While a partition with a backlog waits for room, each other partition of its queue gets
+//! at most two turns: one that is under way, and one more. Four rules keep that true during a fault:
 //!
 //! - A fetcher keeps others waiting for one second at most. Then they pass its waiting partitions, and may use the room
 //!   that it has reserved. A partition that was passed may exceed `queued.max.message.chunks` when its fetcher returns,

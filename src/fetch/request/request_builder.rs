@@ -29,6 +29,8 @@ pub(super) struct RequestBuilder<'a> {
     pub(super) now: Instant,
     /// Each with its rank, which orders the request.
     partitions: Vec<(u64, FetchPartition)>,
+    /// The bytes that they are expected to take of the response.
+    expected: usize,
     max_wait: Duration,
     /// The wait that reads of tiered storage need.
     least_wait: Duration,
@@ -56,6 +58,7 @@ impl<'a> RequestBuilder<'a> {
             wake,
             now: sync::now(),
             partitions: Vec::new(),
+            expected: 0,
             max_wait: config.fetch_wait_max(),
             least_wait: Duration::ZERO,
             omitted: 0,
@@ -64,7 +67,7 @@ impl<'a> RequestBuilder<'a> {
         }
     }
 
-    /// Adds a partition if its stream's queue has room.
+    /// Adds a partition if the response and its stream's queue have room.
     ///
     /// Otherwise the request waits no longer than the queue has been full. So a stream that continues soon is served
     /// soon, and one that never reads does not cause a busy loop.
@@ -74,8 +77,17 @@ impl<'a> RequestBuilder<'a> {
         rank: u64,
         needs: FetchNeeds,
     ) -> Option<RequestedPartition> {
-        let charge = self.reserve(info, needs);
+        let configured = self.config.fetch_message_max_bytes();
+        let expected = self.expected + needs.size.share(configured, needs.is_behind);
+        let most = usize::try_from(self.config.fetch_max_bytes()).unwrap_or(0);
+        // An old broker would cut off the same partitions of a fetch session each time (KAFKA-12330).
+        let charge = if expected <= most || self.expected == 0 {
+            self.reserve(info, needs)
+        } else {
+            Err(Full::Reserved)
+        };
         let charge = charge.map_err(|full| self.refuse(full, needs)).ok()?;
+        self.expected = expected;
         let partition = self.partition(info.topic_partition(), needs);
         let fetch_size = partition.max_bytes;
         self.least_wait = self.least_wait.max(needs.least_wait);
