@@ -11,7 +11,7 @@ use crate::protocol::{
 #[test]
 fn within_a_session_a_partition_without_data_has_not_failed() {
     let later = Later::silent_in(1);
-    let harness = start(11, &[Some(0), Some(0)], [], &later);
+    let harness = start(11, &[Some(0), Some(1000)], [], &later);
     for offset in [0, 2, 4, 6] {
         assert_eq!(harness.next_chunk(0), offset);
     }
@@ -25,7 +25,7 @@ fn within_a_session_a_partition_without_data_has_not_failed() {
     assert_eq!(whole.len(), 1);
     assert_eq!(harness.context.stats().snapshot().partition_errors, 0);
     harness.cluster.silent.lock().clear();
-    assert_eq!(harness.next_chunk(1), 0);
+    assert_eq!(harness.next_chunk(1), 1000);
 }
 
 #[test]

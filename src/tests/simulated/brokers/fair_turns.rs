@@ -29,6 +29,23 @@ fn a_denied_topic_does_not_stall_the_others() {
 }
 
 #[test]
+fn large_message_gets_a_turn_in_an_old_fetch_session() {
+    // The broker sends it only as the first of a response, but puts its written partition last each time.
+    simulate(|| {
+        let old = EmbeddedCluster::builder().version(BrokerVersion::V2_3);
+        let cluster = cluster(old, &[0, 0]);
+        fill(&cluster, 0, 60);
+        cluster.produce(TOPIC, 1, [vec![1; 3 * SIZE]]).unwrap();
+        network(|it| it.round_trip = millis(20));
+        let config = small(&cluster).consumer_timeout(Some(millis(5)));
+        let (_connector, stream) = read(config, [orders(0), orders(1)]);
+        let written = stream.inspect(|_| _ = cluster.produce(TOPIC, 1, ["new"]).unwrap());
+        let before = written.flatten().position(|it| it.partition() == 1);
+        assert!(before < Some(12), "{before:?} other messages come first");
+    });
+}
+
+#[test]
 fn a_reset_that_times_out_leaves_time_for_the_others() {
     // The reset needs a second broker, and each attempt takes 45 s.
     simulate(|| {
