@@ -114,7 +114,7 @@ impl ChunkQueue {
         now: Instant,
     ) -> Result<Charge, Full> {
         self.charge(bytes, waiter, now, |room| {
-            room.reserve_in_turn(partition, has_backlog, bytes, now)
+            room.reserve_in_turn(partition, has_backlog, bytes, waiter, now)
         })
     }
 

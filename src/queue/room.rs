@@ -4,6 +4,8 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
+use crossbeam_channel::Sender;
+
 use crate::cluster::TopicPartition;
 
 /// How long a reservation, or a turn without a new request for room, keeps other partitions waiting.
@@ -101,17 +103,22 @@ impl Room {
         partition: &TopicPartition,
         has_backlog: bool,
         bytes: usize,
+        fetcher: &Sender<()>,
         now: Instant,
     ) -> Result<(), Full> {
         let is_open = self.chunks < self.max_chunks;
         let reserved = if self.turns.is_next(partition, now) {
-            self.reserve(bytes, !is_open && self.turns.is_overtaken(partition), now)
+            self.reserve(
+                bytes,
+                !is_open && self.turns.is_overtaken(partition, fetcher),
+                now,
+            )
         } else {
             Err(Full::Reserved)
         };
         match reserved {
             // Fetchers may have left out other partitions because of this one.
-            Ok(()) => self.has_changed |= self.turns.serve(partition, is_open),
+            Ok(()) => self.has_changed |= self.turns.serve(partition, is_open.then_some(fetcher)),
             Err(_) => self.turns.refuse(partition, has_backlog, now),
         }
         reserved
@@ -238,13 +245,14 @@ impl Room {
 /// one request is that of its `FetchRound`.
 ///
 /// The others do not wait for a partition without a known backlog, or whose fetcher is busy. Such a partition can miss
-/// each moment at which the queue is below its limit on message sets. So once it is overtaken, it may exceed that limit.
+/// each moment at which the queue is below its limit on message sets. So once another fetcher has overtaken it, it may
+/// exceed that limit.
 #[derive(Debug, Default)]
 struct Turns {
     /// Numbers the events below.
     clock: u64,
-    /// When a partition last got room within the limit on message sets.
-    opened: u64,
+    /// When a partition last got room within the limit on message sets, and the channel that wakes its fetcher.
+    opened: Option<(u64, Sender<()>)>,
     partitions: HashMap<TopicPartition, Turn>,
     /// The partitions for which others wait, by the number of the first refusal. With the time of the last one.
     waiting: BTreeMap<u64, (TopicPartition, Instant)>,
@@ -275,16 +283,18 @@ impl Turns {
         true
     }
 
-    fn is_overtaken(&self, partition: &TopicPartition) -> bool {
+    fn is_overtaken(&self, partition: &TopicPartition, fetcher: &Sender<()>) -> bool {
         let refused = self.partitions.get(partition).and_then(|it| it.refused);
-        refused.is_some_and(|since| since < self.opened)
+        let overtaking = refused.zip(self.opened.as_ref());
+        // Otherwise the partitions that did not fit into a request would add a second response to a full queue.
+        overtaking.is_some_and(|(since, (at, by))| since < *at && !by.same_channel(fetcher))
     }
 
     /// Records that the partition got room. Returns whether others have waited for it.
-    fn serve(&mut self, partition: &TopicPartition, is_open: bool) -> bool {
+    fn serve(&mut self, partition: &TopicPartition, within_limit: Option<&Sender<()>>) -> bool {
         let tick = self.tick();
-        if is_open {
-            self.opened = tick;
+        if let Some(fetcher) = within_limit {
+            self.opened = Some((tick, fetcher.clone()));
         }
         let turn = self.partitions.entry(partition.clone()).or_default();
         turn.served = tick;
@@ -310,17 +320,19 @@ impl Turns {
 
 #[cfg(test)]
 mod tests {
+    use crossbeam_channel::bounded;
+
     use super::*;
 
     #[test]
     fn no_partition_is_served_twice_while_another_waits() {
         let [large, small, other] = [0, 1, 2].map(|n| TopicPartition::new("t", n));
         let (mut turns, now) = (Turns::default(), Instant::now());
-        turns.serve(&small, true);
+        turns.serve(&small, None);
         turns.refuse(&large, true, now);
         for partition in [&small, &other] {
             assert!(turns.is_next(partition, now));
-            turns.serve(partition, true);
+            turns.serve(partition, None);
             turns.refuse(partition, true, now);
             assert!(
                 !turns.is_next(partition, now),
@@ -328,7 +340,7 @@ mod tests {
             );
         }
         assert!(turns.is_next(&large, now));
-        assert!(turns.serve(&large, true), "it had waited");
+        assert!(turns.serve(&large, None), "it had waited");
         assert!(turns.is_next(&small, now));
     }
 
@@ -337,20 +349,45 @@ mod tests {
         // Its fetcher is in another request during each moment at which the queue has room.
         for (has_backlog, absence) in [(false, Duration::ZERO), (true, TURN_TIMEOUT)] {
             let [absent, busy] = [0, 1].map(|n| TopicPartition::new("t", n));
+            let (far, near) = (bounded(1).0, bounded(1).0);
             let (mut room, mut now) = (Room::new(1, 100), Instant::now());
             room.add_chunk(now);
-            assert!(room.reserve_in_turn(&absent, has_backlog, 1, now).is_err());
+            assert!(
+                room.reserve_in_turn(&absent, has_backlog, 1, &far, now)
+                    .is_err()
+            );
             now += absence;
             for _ in 0..2 {
                 room.remove_entry(true);
-                assert_eq!(room.reserve_in_turn(&busy, true, 1, now), Ok(()));
+                assert_eq!(room.reserve_in_turn(&busy, true, 1, &near, now), Ok(()));
                 room.add_chunk(now);
             }
-            assert_eq!(room.reserve_in_turn(&absent, has_backlog, 1, now), Ok(()));
-            for partition in [&absent, &busy, &absent, &busy] {
-                assert!(room.reserve_in_turn(partition, true, 1, now).is_err());
+            assert_eq!(
+                room.reserve_in_turn(&absent, has_backlog, 1, &far, now),
+                Ok(())
+            );
+            for (partition, fetcher) in [(&absent, &far), (&busy, &near)].repeat(2) {
+                assert!(
+                    room.reserve_in_turn(partition, true, 1, fetcher, now)
+                        .is_err()
+                );
             }
         }
+    }
+
+    #[test]
+    fn a_fetcher_does_not_overtake_its_own_partitions() {
+        let [first, left_out] = [0, 1].map(|n| TopicPartition::new("t", n));
+        let (mut room, fetcher, now) = (Room::new(1, 100), bounded(1).0, Instant::now());
+        let reserve = |room: &mut Room, of| room.reserve_in_turn(of, true, 1, &fetcher, now);
+        room.add_chunk(now);
+        assert!(reserve(&mut room, &first).is_err() && reserve(&mut room, &left_out).is_err());
+        room.remove_entry(true);
+        assert_eq!(reserve(&mut room, &first), Ok(()));
+        room.add_chunk(now);
+        assert_eq!(reserve(&mut room, &left_out), Err(Full::Since(now)));
+        room.remove_entry(true);
+        assert_eq!(reserve(&mut room, &left_out), Ok(()));
     }
 
     #[test]
