@@ -507,6 +507,10 @@ impl Error {
         }
     }
 
+    pub(crate) fn invalid_argument(name: &'static str, reason: String) -> Self {
+        Self::InvalidArgument { name, reason }
+    }
+
     /// Returns the partition whose offset cannot be read because an open transaction holds it.
     pub(crate) fn pending_offset(&self) -> Option<&TopicPartition> {
         match self {

@@ -351,8 +351,5 @@ fn outcome(committed: Offsets, failed: Vec<(TopicPartition, Error)>) -> Result<(
 }
 
 pub(super) fn invalid(reason: &str) -> Error {
-    Error::InvalidArgument {
-        name: "reset",
-        reason: reason.to_owned(),
-    }
+    Error::invalid_argument("reset", reason.to_owned())
 }

@@ -36,10 +36,10 @@ impl FromStr for TopicSelection {
         let numbers = parts.flat_map(|list| list.split(','));
         let partitions = numbers.map(|number| match number.parse() {
             Ok(partition @ 0..) => Ok(partition),
-            _ => Err(Error::InvalidArgument {
-                name: "partition",
-                reason: format!("`{number}` is not a number from 0"),
-            }),
+            _ => Err(Error::invalid_argument(
+                "partition",
+                format!("`{number}` is not a number from 0"),
+            )),
         });
         Ok(Self {
             topic,

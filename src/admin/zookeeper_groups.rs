@@ -261,10 +261,8 @@ fn add_kafka_offsets(
 /// Rejects names that would address a part of another group, or all groups.
 fn path_of(group: &str) -> Result<String, Error> {
     if matches!(group, "" | "." | "..") || group.contains('/') {
-        return Err(Error::InvalidArgument {
-            name: "group",
-            reason: format!("`{group}` is not the name of a znode"),
-        });
+        let reason = format!("`{group}` is not the name of a znode");
+        return Err(Error::invalid_argument("group", reason));
     }
     Ok(format!("{ROOT}/{group}"))
 }

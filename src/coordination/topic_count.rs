@@ -277,17 +277,11 @@ pub(crate) fn check_topic(topic: &str) -> Result<(), Error> {
         "{} use 1 to {MAX_TOPIC_LENGTH} of the characters a-z A-Z 0-9 . _ -, but not `.` or `..`",
         ArgumentFault::TopicName(Some(topic))
     );
-    Err(Error::InvalidArgument {
-        name: "topic",
-        reason,
-    })
+    Err(Error::invalid_argument("topic", reason))
 }
 
 fn invalid(reason: String) -> Error {
-    Error::InvalidArgument {
-        name: "topic count",
-        reason,
-    }
+    Error::invalid_argument("topic count", reason)
 }
 
 #[cfg(test)]

@@ -128,10 +128,7 @@ impl fmt::Display for TopicFilter {
 
 /// Returns the error for an invalid filter.
 pub(super) fn invalid_filter(reason: String) -> Error {
-    Error::InvalidArgument {
-        name: "topic filter",
-        reason,
-    }
+    Error::invalid_argument("topic filter", reason)
 }
 
 /// Converts a list of topics to a regular expression, as Kafka does.

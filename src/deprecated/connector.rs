@@ -54,8 +54,6 @@ impl ConsumerConnector {
 
 /// Returns the error of a seek in another partition.
 pub(super) fn not_owned(topic_partition: &TopicPartition) -> Error {
-    Error::InvalidArgument {
-        name: "seek",
-        reason: format!("{topic_partition} is not owned by this consumer or stream"),
-    }
+    let reason = format!("{topic_partition} is not owned by this consumer or stream");
+    Error::invalid_argument("seek", reason)
 }

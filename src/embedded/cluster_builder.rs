@@ -300,10 +300,7 @@ impl ClusterBuilder {
     fn check_brokers(&self) -> Result<(), Error> {
         if self.brokers < 1 {
             let reason = format!("{} is less than 1", self.brokers);
-            return Err(Error::InvalidArgument {
-                name: "brokers",
-                reason,
-            });
+            return Err(Error::invalid_argument("brokers", reason));
         }
         let stray = self
             .versions
@@ -311,17 +308,13 @@ impl ClusterBuilder {
             .find(|id| !(0..self.brokers).contains(*id));
         if let Some(id) = stray {
             let reason = format!("broker {id} is not one of the {} brokers", self.brokers);
-            return Err(Error::InvalidArgument {
-                name: "broker_version",
-                reason,
-            });
+            return Err(Error::invalid_argument("broker_version", reason));
         }
         let (brokers, port) = (self.brokers, self.first_port);
         if port > 0 && brokers - 1 > i32::from(u16::MAX - port) {
-            return Err(Error::InvalidArgument {
-                name: "broker_port",
-                reason: format!("{brokers} brokers starting at port {port} need ports above 65535"),
-            });
+            let reason =
+                format!("{brokers} brokers starting at port {port} need ports above 65535");
+            return Err(Error::invalid_argument("broker_port", reason));
         }
         Ok(())
     }

@@ -462,10 +462,8 @@ impl EmbeddedCluster {
                 .shared
                 .read(|state| (state.is_alive(broker), state.is_running(broker)));
             if !is_alive {
-                return Err(Error::InvalidArgument {
-                    name: "broker",
-                    reason: format!("{broker} is not running"),
-                });
+                let reason = format!("{broker} is not running");
+                return Err(Error::invalid_argument("broker", reason));
             }
             match (is_connected, is_isolated) {
                 (true, true) => self.controller.broker_isolated(broker),
@@ -544,10 +542,8 @@ impl EmbeddedCluster {
         if self.change(topic, partition, |it| it.corrupt(offset))? {
             Ok(())
         } else {
-            Err(Error::InvalidArgument {
-                name: "offset",
-                reason: format!("{topic}/{partition} has no message at {offset}, or no leader"),
-            })
+            let reason = format!("{topic}/{partition} has no message at {offset}, or no leader");
+            Err(Error::invalid_argument("offset", reason))
         }
     }
 
@@ -634,10 +630,8 @@ impl EmbeddedCluster {
     ) -> Result<(), Error> {
         self.with_broker(id, |server| {
             if self.shared.read(|state| state.is_alive(id)) {
-                return Err(Error::InvalidArgument {
-                    name: "broker",
-                    reason: format!("{id} is running"),
-                });
+                let reason = format!("{id} is running");
+                return Err(Error::invalid_argument("broker", reason));
             }
             change(server)?;
             server.faults().set_connections(None);
@@ -654,10 +648,7 @@ impl EmbeddedCluster {
         brokers
             .get_mut(&id)
             .map(run)
-            .ok_or_else(|| Error::InvalidArgument {
-                name: "broker",
-                reason: format!("{id} does not exist"),
-            })
+            .ok_or_else(|| Error::invalid_argument("broker", format!("{id} does not exist")))
     }
 
     pub(crate) fn handler(&self, id: i32) -> RequestHandler {
@@ -669,9 +660,7 @@ fn check_new(topic: &str, is_new: bool) -> Result<(), Error> {
     if is_new {
         Ok(())
     } else {
-        Err(Error::InvalidArgument {
-            name: "topic",
-            reason: format!("{topic} exists already"),
-        })
+        let reason = format!("{topic} exists already");
+        Err(Error::invalid_argument("topic", reason))
     }
 }

@@ -28,10 +28,7 @@ pub(crate) struct ListenerSecurity {
 impl ListenerSecurity {
     /// Checks that the brokers support their protocol, and generates the certificates for it.
     pub(crate) fn prepare(settings: &mut BrokerSettings) -> Result<(), Error> {
-        let invalid = |reason| Error::InvalidArgument {
-            name: "listener",
-            reason,
-        };
+        let invalid = |reason| Error::invalid_argument("listener", reason);
         let protocol = settings.listener;
         let oldest = match protocol {
             SecurityProtocol::Plaintext => return Ok(()),

@@ -90,10 +90,8 @@ impl Transactions {
             let tp = partition_of(state, &key.group);
             let schema = state.common_version().behaviour().offset_record;
             let set = record_set(transactional(id.producer_id), &[(key, Some(value))], schema);
-            let set = set.ok_or_else(|| Error::InvalidArgument {
-                name: "group",
-                reason: format!("its name has more than {} bytes", i16::MAX),
-            })?;
+            let reason = || format!("its name has more than {} bytes", i16::MAX);
+            let set = set.ok_or_else(|| Error::invalid_argument("group", reason()))?;
             Ok((tp, set))
         });
         appended.map(drop)
@@ -139,13 +137,13 @@ fn check_support(state: &ClusterState) -> Result<(), Error> {
     let mut brokers = state.brokers.keys();
     match brokers.find(|id| state.message_format(**id) < MessageFormat::V2) {
         None => Ok(()),
-        Some(id) => Err(Error::InvalidArgument {
-            name: "message format",
-            reason: format!(
+        Some(id) => Err(Error::invalid_argument(
+            "message format",
+            format!(
                 "broker {id} cannot store transactions; use MessageFormat::V2, \
                  or restart the broker again after an upgrade"
             ),
-        }),
+        )),
     }
 }
 
@@ -154,8 +152,6 @@ fn ended(marker: TransactionMarker) -> Error {
         TransactionMarker::Abort => "aborted",
         TransactionMarker::Commit => "committed",
     };
-    Error::InvalidArgument {
-        name: "transaction",
-        reason: format!("it is {outcome} already; call begin_transaction for a new one"),
-    }
+    let reason = format!("it is {outcome} already; call begin_transaction for a new one");
+    Error::invalid_argument("transaction", reason)
 }

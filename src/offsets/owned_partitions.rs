@@ -175,16 +175,10 @@ impl OwnedPartitions {
             return Err(not_owned(topic_partition, "offset"));
         };
         let allowed = info.update(|it| it.allow_commit(topic_partition, offset));
-        allowed.map_err(|reason| Error::InvalidArgument {
-            name: "offset",
-            reason,
-        })
+        allowed.map_err(|reason| Error::invalid_argument("offset", reason))
     }
 }
 
 fn not_owned(of: &TopicPartition, call: &'static str) -> Error {
-    Error::InvalidArgument {
-        name: call,
-        reason: format!("{of} is not owned by this consumer"),
-    }
+    Error::invalid_argument(call, format!("{of} is not owned by this consumer"))
 }

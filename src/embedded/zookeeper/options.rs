@@ -37,7 +37,7 @@ impl Default for EmbeddedZooKeeperOptions {
 impl EmbeddedZooKeeperOptions {
     pub(crate) fn check(&self) -> Result<(), Error> {
         let (min, max) = (self.min(), self.max());
-        let invalid = |name, reason| Err(Error::InvalidArgument { name, reason });
+        let invalid = |name, reason| Err(Error::invalid_argument(name, reason));
         if self.tick.is_zero() {
             return invalid("tick", String::from("must be more than 0 s"));
         }

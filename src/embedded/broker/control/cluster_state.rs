@@ -112,10 +112,8 @@ impl ClusterState {
         if version >= least {
             return Ok(());
         }
-        Err(Error::InvalidArgument {
-            name: "version",
-            reason: format!("Kafka {version} has no {feature}; use BrokerVersion::{least:?}"),
-        })
+        let reason = format!("Kafka {version} has no {feature}; use BrokerVersion::{least:?}");
+        Err(Error::invalid_argument("version", reason))
     }
 
     pub(crate) fn message_format(&self, broker: i32) -> MessageFormat {
@@ -257,10 +255,7 @@ pub(crate) fn partition_of(state: &ClusterState, group: &str) -> TopicPartition 
 }
 
 pub(crate) fn missing_partition(tp: &TopicPartition) -> Error {
-    Error::InvalidArgument {
-        name: "partition",
-        reason: format!("{tp} does not exist"),
-    }
+    Error::invalid_argument("partition", format!("{tp} does not exist"))
 }
 
 /// Saves a partition. After a failure, the next change tries again.

@@ -73,10 +73,8 @@ impl Controller {
             let present = state.topics.get(topic).ok_or_else(|| unknown(topic))?;
             let count = i32::try_from(present.len()).unwrap_or(i32::MAX);
             if total < count {
-                return Err(Error::InvalidArgument {
-                    name: "partitions",
-                    reason: format!("{topic} has {count}, and cannot shrink to {total}"),
-                });
+                let reason = format!("{topic} has {count}, and cannot shrink to {total}");
+                return Err(Error::invalid_argument("partitions", reason));
             }
             let replicas = present.first().map_or(1, |first| first.replicas.len());
             let assignment = spread(state, total, replicas, present.len())?;
@@ -123,10 +121,10 @@ impl Controller {
         });
         match has_moved {
             None => Err(unknown(&tp.to_string())),
-            Some(false) => Err(Error::InvalidArgument {
-                name: "leader",
-                reason: format!("broker {broker} is not a running replica in sync of {tp}"),
-            }),
+            Some(false) => Err(Error::invalid_argument(
+                "leader",
+                format!("broker {broker} is not a running replica in sync of {tp}"),
+            )),
             Some(true) => {
                 updates.add_partitions([tp.clone()]);
                 updates.write_out(&self.shared);
@@ -300,8 +298,5 @@ impl Controller {
 }
 
 fn unknown(what: &str) -> Error {
-    Error::InvalidArgument {
-        name: "topic",
-        reason: format!("{what} does not exist"),
-    }
+    Error::invalid_argument("topic", format!("{what} does not exist"))
 }

@@ -15,7 +15,7 @@ pub(crate) fn spread(
     replicas: usize,
     first: usize,
 ) -> Result<Vec<Vec<i32>>, Error> {
-    let refused = |name, reason| Err(Error::InvalidArgument { name, reason });
+    let refused = |name, reason| Err(Error::invalid_argument(name, reason));
     let brokers: Vec<i32> = state.registered().iter().map(|broker| broker.id).collect();
     if partitions < 1 {
         return refused("partitions", format!("{partitions} is less than 1"));
@@ -56,10 +56,8 @@ pub(crate) fn checked(
     if !assignment.is_empty() && assignment.iter().all(is_good) {
         Ok(assignment.to_vec())
     } else {
-        Err(Error::InvalidArgument {
-            name: "replicas",
-            reason: format!("{assignment:?} names unknown brokers, or one twice in a partition"),
-        })
+        let reason = format!("{assignment:?} names unknown brokers, or one twice in a partition");
+        Err(Error::invalid_argument("replicas", reason))
     }
 }
 

@@ -7,7 +7,7 @@ const MAX_LENGTH: usize = 255;
 /// Rejects the names that real brokers reject.
 pub(crate) fn check(topic: &str) -> Result<(), Error> {
     let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    let reason = match topic {
+    let fault = match topic {
         "" => "is empty".to_owned(),
         "." | ".." => "is the name of a folder".to_owned(),
         _ if topic.len() > MAX_LENGTH => {
@@ -18,10 +18,8 @@ pub(crate) fn check(topic: &str) -> Result<(), Error> {
         }
         _ => return Ok(()),
     };
-    Err(Error::InvalidArgument {
-        name: "topic",
-        reason: format!("`{topic}` {reason}"),
-    })
+    let reason = format!("`{topic}` {fault}");
+    Err(Error::invalid_argument("topic", reason))
 }
 
 #[cfg(test)]
