@@ -523,6 +523,11 @@ impl Error {
         }
     }
 
+    /// Returns whether a broker has reported a partition as unknown.
+    pub(crate) fn is_unknown_partition(&self) -> bool {
+        matches!(self, Self::Partition { code, .. } if *code == ErrorCode::UnknownTopicOrPartition)
+    }
+
     /// Returns whether the TLS handshake or the login failed.
     pub(crate) fn is_rejection(&self) -> bool {
         matches!(self, Self::Tls { .. } | Self::Authentication { .. })

@@ -9,7 +9,7 @@ use crate::admin::zookeeper_groups::ZooKeeperGroups;
 use crate::cluster::{LogOrigin, TopicPartition};
 use crate::config::OffsetsStorage;
 use crate::coordination::unknown_topic;
-use crate::error::{ArgumentFault, Error, ErrorCode};
+use crate::error::{ArgumentFault, Error};
 use crate::net::{CallEnd, OffsetChannel};
 use crate::offsets::Offsets;
 
@@ -106,10 +106,7 @@ impl ResetPlan {
                     *least = count.min(*least);
                 }
                 // Kafka 0.8.2 responds so for a partition without an offset.
-                Err(Error::Partition {
-                    code: ErrorCode::UnknownTopicOrPartition,
-                    ..
-                }) => {}
+                Err(error) if error.is_unknown_partition() => {}
                 Err(error) if error.is_retriable() => return Err(error),
                 // The commit reports other errors for each partition.
                 Ok(None) | Err(_) => {}

@@ -11,7 +11,7 @@ use crate::config::ConsumerConfig;
 use crate::coordination::{
     ForeignClient, GroupRegistry, TopicCount, TopicRegistry, check_topic, parse_offset,
 };
-use crate::error::{Error, ErrorCode};
+use crate::error::Error;
 use crate::quoting::encode_name;
 use crate::topics::{Sighting, Sightings, partitions_of};
 use crate::zk::{ZkClient, ZkConfig, Znode};
@@ -245,11 +245,8 @@ fn add_kafka_offsets(
         let mut outcome = Ok(());
         for (partition, offset) in partitions.iter().zip(channel.fetch(partitions, end)?) {
             match offset {
-                Ok(None)
-                | Err(Error::Partition {
-                    code: ErrorCode::UnknownTopicOrPartition,
-                    ..
-                }) => {}
+                Ok(None) => {}
+                Err(error) if error.is_unknown_partition() => {}
                 Ok(offset) => group.partition(partition.clone()).kafka_offset = offset,
                 Err(error) => outcome = outcome.and(Err(error)),
             }

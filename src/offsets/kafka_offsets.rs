@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::cluster::{LogOrigin, TopicPartition, topic_names};
 use crate::context::Context;
-use crate::error::{Error, ErrorCode};
+use crate::error::Error;
 use crate::net::{BrokerDirectory, CallEnd, CoordinatorOptions, OffsetChannel, Tenure};
 use crate::offsets::group_session::GroupSession;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
@@ -166,7 +166,7 @@ impl KafkaOffsets {
     ) -> Result<FoundOffsets, Error> {
         let mut unknown = Vec::with_capacity(open.len());
         for (partition, error) in open {
-            if !is_unknown(&error) {
+            if !error.is_unknown_partition() {
                 return Err(error);
             }
             unknown.push(partition);
@@ -179,7 +179,7 @@ impl KafkaOffsets {
         match fetched
             .open
             .into_iter()
-            .find(|(_, error)| !is_unknown(error))
+            .find(|(_, error)| !error.is_unknown_partition())
         {
             Some((_, error)) => Err(error),
             None => Ok(fetched.offsets),
@@ -196,8 +196,9 @@ impl KafkaOffsets {
         call: &OffsetCall,
     ) {
         let mut refused = Vec::from_iter(offsets.iter().zip(results));
-        refused
-            .retain(|((_, offset), result)| *offset == 0 && result.as_ref().is_err_and(is_unknown));
+        refused.retain(|((_, offset), result)| {
+            *offset == 0 && result.as_ref().is_err_and(Error::is_unknown_partition)
+        });
         if refused.is_empty() || call.is_explicit {
             return;
         }
@@ -319,14 +320,6 @@ fn started_partitions(name: &str, topic: &Sighting, found: &FoundOffsets) -> Opt
         .min()
 }
 
-fn is_unknown(error: &Error) -> bool {
-    has_code(error, ErrorCode::UnknownTopicOrPartition)
-}
-
-fn has_code(error: &Error, wanted: ErrorCode) -> bool {
-    matches!(error, Error::Partition { code, .. } if *code == wanted)
-}
-
 impl OffsetStore for KafkaOffsets {
     fn fetch(
         &self,
@@ -356,7 +349,10 @@ impl OffsetStore for KafkaOffsets {
         let topics = self.topics(partitions, true, call)?;
         let Fetched { offsets, open } = self.fetch_once(partitions, call)?;
         // A coordinator that loads its log must not look like a group without offsets.
-        match open.into_iter().find(|(_, error)| !is_unknown(error)) {
+        match open
+            .into_iter()
+            .find(|(_, error)| !error.is_unknown_partition())
+        {
             Some((_, error)) => Err(error),
             None => Ok(start_offsets(partitions, &topics, &offsets)),
         }

@@ -119,11 +119,8 @@ fn read_kafka(
     {
         match result {
             Ok(Some(offset @ 0..)) => found.push(Ok((of.clone(), offset))),
-            Ok(_)
-            | Err(Error::Partition {
-                code: ErrorCode::UnknownTopicOrPartition,
-                ..
-            }) => {}
+            Ok(_) => {}
+            Err(error) if error.is_unknown_partition() => {}
             Err(error) => found.push(Err(error)),
         }
     }
