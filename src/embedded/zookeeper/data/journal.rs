@@ -13,6 +13,12 @@ use crate::embedded::zookeeper::wire::jute::{MalformedRecord, RecordReader, Reco
 
 const MAGIC: &[u8; 8] = b"KZCTREE1";
 
+/// The part of a record for a node that was created or written.
+const NODE: i32 = 1;
+/// The part for a node whose child was created or deleted, even an ephemeral one.
+const CHILDREN: i32 = 2;
+const DELETED: i32 = 3;
+
 /// Size of a length or checksum.
 const WORD: usize = size_of::<u32>();
 
@@ -62,15 +68,12 @@ impl Journal {
         zxid: i64,
         changes: &[Change],
     ) -> io::Result<()> {
-        let mut record = RecordWriter::new().i64(zxid);
-        let mut is_empty = true;
+        let header = || RecordWriter::new().i64(zxid);
+        let mut record = header();
         for change in changes {
-            for part in parts_of(tree, change) {
-                record = part.write(record);
-                is_empty = false;
-            }
+            record = write_change(record, tree, change);
         }
-        if is_empty {
+        if record == header() {
             return Ok(());
         }
         if self.bytes > self.limit {
@@ -107,8 +110,7 @@ fn limit(bytes: u64) -> u64 {
 /// Replaces the file by one that contains only the nodes of `tree`.
 fn rewrite(path: &Path, tree: &DataTree, zxid: i64) -> io::Result<(File, u64)> {
     let mut bytes = MAGIC.to_vec();
-    for part in parts_of_all(tree) {
-        let record = part.write(RecordWriter::new().i64(zxid));
+    for record in node_records(tree, zxid) {
         bytes.extend_from_slice(&frame(record));
     }
     let replacement = path.with_extension("new");
@@ -173,133 +175,70 @@ fn replay(record: &[u8], tree: &mut DataTree) -> Option<i64> {
     let mut record = RecordReader::new(record);
     let zxid = record.i64("zxid").ok()?;
     while !record.is_empty() {
-        let part = Part::read(&mut record).ok()?;
-        if !node_path::is_valid(part.path()) || !part.apply(tree) {
+        let kind = record.i32("kind").ok()?;
+        let path = record.string("path").ok()?;
+        let fits = match kind {
+            _ if !node_path::is_valid(&path) => false,
+            NODE => tree.restore(path, read_node(&mut record).ok()?),
+            CHILDREN => tree.restore_children(&path, read_children(&mut record).ok()?),
+            DELETED => tree.restore_deletion(&path),
+            _ => false,
+        };
+        if !fits {
             return None;
         }
     }
     Some(zxid)
 }
 
-const NODE: i32 = 1;
-const CHILDREN: i32 = 2;
-const DELETED: i32 = 3;
-
-/// A change of one persistent node.
-#[derive(Debug)]
-pub(crate) enum Part {
-    /// The node was created or written.
-    Node {
-        path: String,
-        node: Box<Node>,
-    },
-    /// A child was created or deleted, even an ephemeral one.
-    Children {
-        path: String,
-        children: ChildCounters,
-    },
-    Deleted {
-        path: String,
-    },
-}
-
-/// Returns the records for a change, which `tree` contains already.
-pub(crate) fn parts_of(tree: &DataTree, change: &Change) -> Vec<Part> {
-    let mut parts = Vec::new();
-    match change {
-        Change::Created { path, .. } => {
-            parts.extend(node_at(tree, path));
-            parts.extend(children_of_parent(tree, path));
-        }
-        Change::Deleted { path, node, .. } => {
-            let path = path.clone();
-            parts.extend(children_of_parent(tree, &path));
-            parts.extend(node.owner.is_none().then_some(Part::Deleted { path }));
-        }
-        Change::DataSet { path, .. } | Change::AclSet { path, .. } => {
-            parts.extend(node_at(tree, path));
-        }
-        Change::Checked => {}
-    }
-    parts
-}
-
-/// Returns the records for all persistent nodes, parents before their children.
-pub(crate) fn parts_of_all(tree: &DataTree) -> Vec<Part> {
+/// Returns a record for each persistent node, parents before their children.
+fn node_records(tree: &DataTree, zxid: i64) -> impl Iterator<Item = RecordWriter> {
     let mut paths: Vec<&str> = tree.paths().collect();
+    paths.retain(|path| tree.get(path).is_ok_and(|node| node.owner.is_none()));
     paths.sort_unstable();
-    let nodes = paths.into_iter().filter_map(|path| node_at(tree, path));
-    nodes.collect()
+    let record = move |path| write_node(RecordWriter::new().i64(zxid), tree, path);
+    paths.into_iter().map(record)
 }
 
-fn node_at(tree: &DataTree, path: &str) -> Option<Part> {
-    let node = tree.get(path).ok().filter(|node| node.owner.is_none())?;
-    Some(Part::Node {
-        path: path.to_owned(),
-        node: Box::new(node.clone()),
-    })
+/// Adds the parts of a change, which `tree` contains already.
+fn write_change(record: RecordWriter, tree: &DataTree, change: &Change) -> RecordWriter {
+    match change {
+        Change::Created { path, .. } => write_parent(write_node(record, tree, path), tree, path),
+        Change::Deleted { path, node, .. } if node.owner.is_none() => {
+            write_parent(record, tree, path).i32(DELETED).string(path)
+        }
+        Change::Deleted { path, .. } => write_parent(record, tree, path),
+        Change::DataSet { path, .. } | Change::AclSet { path, .. } => {
+            write_node(record, tree, path)
+        }
+        Change::Checked => record,
+    }
 }
 
-fn children_of_parent(tree: &DataTree, path: &str) -> Option<Part> {
-    let (parent, _) = node_path::split(path).ok()?;
-    let children = tree.get(parent).ok()?.child_counters;
-    Some(Part::Children {
-        path: parent.to_owned(),
-        children,
-    })
+/// Adds the node at `path`, if it exists and is persistent.
+fn write_node(record: RecordWriter, tree: &DataTree, path: &str) -> RecordWriter {
+    let Some(node) = tree.get(path).ok().filter(|node| node.owner.is_none()) else {
+        return record;
+    };
+    let record = record.i32(NODE).string(path).buffer(node.data.as_deref());
+    let record = record.acl(&node.acl).i64(node.czxid).i64(node.ctime);
+    let record = record.i64(node.written.zxid).i64(node.written.time);
+    let record = record.i32(node.written.version).i32(node.aversion);
+    write_children(record, node.child_counters)
 }
 
-impl Part {
-    pub(crate) fn path(&self) -> &str {
-        match self {
-            Self::Node { path, .. } | Self::Children { path, .. } | Self::Deleted { path } => path,
-        }
+/// Adds the counters of the parent of `path`, if that still exists.
+fn write_parent(record: RecordWriter, tree: &DataTree, path: &str) -> RecordWriter {
+    if let Ok((parent, _)) = node_path::split(path)
+        && let Ok(node) = tree.get(parent)
+    {
+        return write_children(record.i32(CHILDREN).string(parent), node.child_counters);
     }
+    record
+}
 
-    pub(crate) fn write(&self, record: RecordWriter) -> RecordWriter {
-        match self {
-            Self::Node { path, node } => {
-                let record = record.i32(NODE).string(path).buffer(node.data.as_deref());
-                let record = record.acl(&node.acl).i64(node.czxid).i64(node.ctime);
-                let record = record.i64(node.written.zxid).i64(node.written.time);
-                let record = record.i32(node.written.version).i32(node.aversion);
-                record
-                    .i32(node.child_counters.creates)
-                    .i64(node.child_counters.pzxid)
-            }
-            Self::Children { path, children } => {
-                let record = record.i32(CHILDREN).string(path);
-                record.i32(children.creates).i64(children.pzxid)
-            }
-            Self::Deleted { path } => record.i32(DELETED).string(path),
-        }
-    }
-
-    pub(crate) fn read(record: &mut RecordReader) -> Result<Self, MalformedRecord> {
-        let kind = record.i32("kind")?;
-        let path = record.string("path")?;
-        match kind {
-            NODE => {
-                let node = Box::new(read_node(record)?);
-                Ok(Self::Node { path, node })
-            }
-            CHILDREN => {
-                let children = read_children(record)?;
-                Ok(Self::Children { path, children })
-            }
-            DELETED => Ok(Self::Deleted { path }),
-            _ => Err(MalformedRecord { field: "kind" }),
-        }
-    }
-
-    /// Repeats the change. Returns `false` if it does not fit the tree.
-    pub(crate) fn apply(self, tree: &mut DataTree) -> bool {
-        match self {
-            Self::Node { path, node } => tree.restore(path, *node),
-            Self::Children { path, children } => tree.restore_children(&path, children),
-            Self::Deleted { path } => tree.restore_deletion(&path),
-        }
-    }
+fn write_children(record: RecordWriter, children: ChildCounters) -> RecordWriter {
+    record.i32(children.creates).i64(children.pzxid)
 }
 
 fn read_node(record: &mut RecordReader) -> Result<Node, MalformedRecord> {
@@ -336,10 +275,7 @@ mod tests {
 
     /// All persistent nodes of a tree.
     fn persistent(tree: &DataTree) -> Vec<Vec<u8>> {
-        let parts = parts_of_all(tree).into_iter();
-        parts
-            .map(|part| part.write(RecordWriter::new()).finish())
-            .collect()
+        node_records(tree, 0).map(RecordWriter::finish).collect()
     }
 
     /// Writes a journal. Returns the persistent nodes and the size of the file after each transaction.

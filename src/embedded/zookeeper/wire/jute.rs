@@ -95,7 +95,7 @@ impl<'a> RecordReader<'a> {
 }
 
 /// Writes a frame in ZooKeeper's encoding, jute. A write to a `Vec` cannot fail, so its result is ignored.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct RecordWriter {
     /// Starts with space for the length.
     bytes: Vec<u8>,
