@@ -8,6 +8,7 @@ use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::cluster_state::{ClusterState, partition_of};
 use crate::embedded::broker::requests::loaded_offsets::LoadedOffsets;
 use crate::embedded::broker::requests::offset_record::{OffsetKey, OffsetValue, record_set};
+use crate::embedded::broker::requests::produce::replication;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
 use crate::protocol::{
@@ -251,9 +252,12 @@ impl RequestHandler {
         let schema = self.behaviour().offset_record;
         let set = record_set(MessageSetBuilder::new(), &records, schema);
         let set = set.ok_or(ErrorCode::InvalidCommitOffsetSize)?;
-        let first = self
-            .append_and_wait(&tp, &set, RequiredAcks::All, COMMIT_TIMEOUT, stop)
-            .map_err(coordinator_error)?;
+        let appended = self.append_set(&tp, &set, RequiredAcks::All);
+        let stored = appended.and_then(|appended| {
+            let check = |state: &_| replication(state, self.id, &tp, appended, RequiredAcks::All);
+            self.shared.wait_for(COMMIT_TIMEOUT, stop, check)
+        });
+        let first = stored.map_err(coordinator_error)?;
         self.with_loaded(group, |loaded| {
             for ((key, stored), position) in records.into_iter().zip(first..) {
                 if stored.is_some_and(|stored| stored.metadata.is_none()) {

@@ -25,12 +25,14 @@ impl RequestHandler {
             })
         };
         let partitions = request.partitions.iter().map(|wanted| {
-            end_of(wanted).unwrap_or_else(|code| EpochEndOffset {
+            let found = end_of(wanted);
+            let (leader_epoch, end_offset) = found.unwrap_or_default();
+            EpochEndOffset {
                 topic_partition: wanted.topic_partition.clone(),
-                error: Some(code),
-                leader_epoch: None,
-                end_offset: None,
-            })
+                error: found.err(),
+                leader_epoch,
+                end_offset,
+            }
         });
         OffsetForLeaderEpochResponse {
             throttle_time: None,
@@ -39,13 +41,13 @@ impl RequestHandler {
     }
 }
 
-/// Returns the end offset of the requested epoch, or of the latest one before it.
+/// Returns the requested epoch, or the latest one before it, and its end offset.
 fn end_offset(
     partition: &Partition,
     broker: i32,
     version: BrokerVersion,
     wanted: &EpochOfPartition,
-) -> Result<EpochEndOffset, ErrorCode> {
+) -> Result<(Option<i32>, Option<i64>), ErrorCode> {
     partition.check_epoch(wanted.current_leader_epoch)?;
     let log = partition.led_by(broker)?;
     let stored = log.entries_from(log.log_start());
@@ -66,10 +68,5 @@ fn end_offset(
     if version >= BrokerVersion::V2_3 && end.is_some() {
         found = found.or(Some(wanted.leader_epoch));
     }
-    Ok(EpochEndOffset {
-        topic_partition: wanted.topic_partition.clone(),
-        error: None,
-        leader_epoch: found,
-        end_offset: end.filter(|_| found.is_some()),
-    })
+    Ok((found, end.filter(|_| found.is_some())))
 }

@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::time::{Duration, SystemTime};
 
 use crate::embedded::access_right::AccessRight;
-use crate::embedded::broker::control::cluster_state::ClusterState;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::log::replica_log::{ReplicaLog, StoredEntry};
 use crate::embedded::broker::log::transaction_batch::TransactionBatch;
@@ -25,36 +24,8 @@ impl RequestHandler {
         request: &ListOffsetsRequest,
         context: &RequestContext<'_>,
     ) -> ListOffsetsResponse {
-        let replica = request.replica;
         let partitions = request.partitions.iter().map(|wanted| {
-            let found = context
-                .check()
-                .and_then(|()| {
-                    self.authorize(AccessRight::DescribeTopic, wanted.topic_partition.topic())
-                })
-                .and_then(|()| {
-                    self.shared.read(|it| {
-                        it.known(&wanted.topic_partition)?
-                            .check_epoch(wanted.current_leader_epoch)
-                    })
-                })
-                .and_then(|()| match (context.version, wanted.time) {
-                    (0, _) => self.shared.read(|state| {
-                        let offsets = before(state, self.id, replica, wanted)?;
-                        Ok((offsets, None))
-                    }),
-                    (..7, OffsetTime::Timestamp(MAX_TIMESTAMP))
-                    | (..8, OffsetTime::EARLIEST_LOCAL) => Err(ErrorCode::UnsupportedVersion),
-                    (_, OffsetTime::Timestamp(time))
-                        if wanted.time != OffsetTime::EARLIEST_LOCAL =>
-                    {
-                        self.first_from(time, request, wanted)
-                    }
-                    _ => self.shared.read(|state| {
-                        let end = end_at(state, self.id, request, wanted)?;
-                        Ok((vec![end], None))
-                    }),
-                });
+            let found = self.offsets_of(request, wanted, context);
             let error = found.as_ref().err().copied();
             let (offsets, timestamp) = found.unwrap_or_default();
             PartitionOffsets {
@@ -68,6 +39,39 @@ impl RequestHandler {
         ListOffsetsResponse {
             partitions: partitions.collect(),
             ..ListOffsetsResponse::default()
+        }
+    }
+
+    /// Returns the offsets of one partition, and the timestamp of the record that a search has found.
+    fn offsets_of(
+        &self,
+        request: &ListOffsetsRequest,
+        wanted: &ListOffsetsPartition,
+        context: &RequestContext<'_>,
+    ) -> Result<(Vec<i64>, Option<i64>), ErrorCode> {
+        let tp = &wanted.topic_partition;
+        context.check()?;
+        self.authorize(AccessRight::DescribeTopic, tp.topic())?;
+        self.shared
+            .read(|state| state.known(tp)?.check_epoch(wanted.current_leader_epoch))?;
+        match (context.version, wanted.time) {
+            (1..7, OffsetTime::Timestamp(MAX_TIMESTAMP)) | (1..8, OffsetTime::EARLIEST_LOCAL) => {
+                Err(ErrorCode::UnsupportedVersion)
+            }
+            (1.., OffsetTime::Timestamp(time)) if wanted.time != OffsetTime::EARLIEST_LOCAL => {
+                self.first_from(time, request, wanted)
+            }
+            (version, time) => self.shared.read(|state| {
+                let partition = state.known(tp)?;
+                let log = readable(partition, self.id, request.replica)?;
+                let offsets = match time {
+                    _ if version == 0 => before(partition, log, request.replica, wanted),
+                    OffsetTime::Earliest => vec![log.log_start()],
+                    OffsetTime::EARLIEST_LOCAL => vec![log.log_start().max(partition.local_start)],
+                    _ => vec![visible_end(partition, log, request)],
+                };
+                Ok((offsets, None))
+            }),
         }
     }
 
@@ -133,38 +137,21 @@ fn visible_end(partition: &Partition, log: &ReplicaLog, request: &ListOffsetsReq
     }
 }
 
-fn end_at(
-    state: &ClusterState,
-    broker: i32,
-    request: &ListOffsetsRequest,
-    wanted: &ListOffsetsPartition,
-) -> Result<i64, ErrorCode> {
-    let partition = state.known(&wanted.topic_partition)?;
-    let log = readable(partition, broker, request.replica)?;
-    Ok(match wanted.time {
-        OffsetTime::Earliest => log.log_start(),
-        OffsetTime::EARLIEST_LOCAL => log.log_start().max(partition.local_start),
-        _ => visible_end(partition, log, request),
-    })
-}
-
 /// Handles version 0: returns the start offsets of segments that are older than a timestamp.
 fn before(
-    state: &ClusterState,
-    broker: i32,
+    partition: &Partition,
+    log: &ReplicaLog,
     replica: Replica,
     wanted: &ListOffsetsPartition,
-) -> Result<Vec<i64>, ErrorCode> {
-    let partition = state.known(&wanted.topic_partition)?;
-    let log = readable(partition, broker, replica)?;
+) -> Vec<i64> {
     let offsets = log.offsets_before(wanted.time, wanted.max_offsets);
     let high_watermark = partition.high_watermark;
     let hidden = offsets.iter().filter(|offset| **offset > high_watermark);
     let hidden = hidden.count();
     // As in Kafka 0.8.2.2: the high watermark replaces all offsets above it.
     if replica != Replica::Consumer || hidden == 0 {
-        return Ok(offsets);
+        return offsets;
     }
     let visible = offsets.into_iter().skip(hidden);
-    Ok(std::iter::once(high_watermark).chain(visible).collect())
+    std::iter::once(high_watermark).chain(visible).collect()
 }

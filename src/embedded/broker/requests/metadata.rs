@@ -115,13 +115,10 @@ impl RequestHandler {
                 self.controller.create_topic(topic, assign)
             }
         };
-        match created {
-            Ok(is_new) => Ok(is_new),
-            Err(error) => {
-                log::warn!("cannot create topic {topic}: {error}");
-                Err(ErrorCode::UnknownServerError)
-            }
-        }
+        created.map_err(|error| {
+            log::warn!("cannot create topic {topic}: {error}");
+            ErrorCode::UnknownServerError
+        })
     }
 }
 

@@ -1,7 +1,5 @@
 //! Responses to produce requests.
 
-use std::time::Duration;
-
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
 use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::cluster_state::ClusterState;
@@ -14,7 +12,6 @@ use crate::protocol::{
     ProducedPartition, RequiredAcks,
 };
 use crate::sync::unix_millis;
-use crate::thread::StopSignal;
 
 impl RequestHandler {
     /// Appends the messages of a request, and waits for the replicas that it requires.
@@ -23,26 +20,35 @@ impl RequestHandler {
         request: &ProduceRequest,
         context: &RequestContext<'_>,
     ) -> ProduceResponse {
-        let mut outcomes: Vec<ProducedPartition> = Vec::new();
-        let mut ends = Vec::new();
-        for wanted in &request.partitions {
-            let tp = &wanted.topic_partition;
-            let appended = self.append(wanted, request.acks, context);
-            ends.extend(appended.map(|appended| (outcomes.len(), tp, appended)));
-            outcomes.push(ProducedPartition {
-                topic_partition: tp.clone(),
-                error: appended.err(),
-                base_offset: appended.ok().and_then(|appended| appended.base_offset),
-                log_append_time: appended.ok().and_then(|appended| appended.log_append_time),
+        let append = |wanted| self.append(wanted, request.acks, context);
+        let appends = Vec::from_iter(request.partitions.iter().map(append));
+        let partitions = self
+            .shared
+            .wait_for(request.timeout, context.stop, |state| {
+                let (mut outcomes, mut is_complete) = (Vec::new(), true);
+                for (wanted, appended) in request.partitions.iter().zip(&appends) {
+                    let tp = &wanted.topic_partition;
+                    let replicated =
+                        appended.and_then(|it| is_replicated(state, self.id, tp, it, request.acks));
+                    let is_late = replicated == Ok(false);
+                    is_complete &= !is_late;
+                    outcomes.push(ProducedPartition {
+                        topic_partition: tp.clone(),
+                        error: replicated
+                            .err()
+                            .or(is_late.then_some(ErrorCode::RequestTimedOut)),
+                        base_offset: appended.ok().and_then(|it| it.base_offset),
+                        log_append_time: appended.ok().and_then(|it| it.log_append_time),
+                    });
+                }
+                if is_complete {
+                    Ok(outcomes)
+                } else {
+                    Err(outcomes)
+                }
             });
-        }
-        for (index, code) in self.await_replicas(request, &ends, context.stop) {
-            if let Some(outcome) = outcomes.get_mut(index) {
-                outcome.error = Some(code);
-            }
-        }
         ProduceResponse {
-            partitions: outcomes,
+            partitions,
             throttle_time: None,
         }
     }
@@ -67,21 +73,8 @@ impl RequestHandler {
         self.append_set(&wanted.topic_partition, &wanted.message_set, acks)
     }
 
-    /// Appends a message set to any topic, even an internal one. Returns the first offset once the replicas have it.
-    pub(super) fn append_and_wait(
-        &self,
-        tp: &TopicPartition,
-        set: &MessageSet,
-        acks: RequiredAcks,
-        timeout: Duration,
-        stop: &StopSignal,
-    ) -> Result<i64, ErrorCode> {
-        let appended = self.append_set(tp, set, acks)?;
-        let check = |state: &_| replication(state, self.id, tp, appended, acks);
-        self.shared.wait_for(timeout, stop, check)
-    }
-
-    fn append_set(
+    /// Appends a message set to any topic, even an internal one.
+    pub(super) fn append_set(
         &self,
         tp: &TopicPartition,
         set: &MessageSet,
@@ -89,30 +82,6 @@ impl RequestHandler {
     ) -> Result<Appended, ErrorCode> {
         self.shared
             .change(|state| append_set(state, self.id, tp, set, acks, AppendOrigin::Producer))
-    }
-
-    /// Waits for the replicas. Returns the index and error code of each failed append.
-    fn await_replicas(
-        &self,
-        request: &ProduceRequest,
-        ends: &[(usize, &TopicPartition, Appended)],
-        stop: &StopSignal,
-    ) -> Vec<(usize, ErrorCode)> {
-        self.shared.wait_for(request.timeout, stop, |state| {
-            let mut is_complete = true;
-            let mut late = Vec::new();
-            for (index, tp, appended) in ends {
-                match is_replicated(state, self.id, tp, *appended, request.acks) {
-                    Ok(true) => (),
-                    Ok(false) => {
-                        is_complete = false;
-                        late.push((*index, ErrorCode::RequestTimedOut));
-                    }
-                    Err(code) => late.push((*index, code)),
-                }
-            }
-            if is_complete { Ok(late) } else { Err(late) }
-        })
     }
 }
 
