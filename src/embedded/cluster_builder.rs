@@ -1,6 +1,5 @@
 //! Configures and starts an embedded cluster.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,9 +21,8 @@ use crate::security::Secret;
 #[derive(Clone, Debug)]
 pub struct ClusterBuilder {
     brokers: i32,
+    /// The version of the brokers that have none in `settings`.
     version: BrokerVersion,
-    /// Versions of single brokers, which override `version`.
-    versions: BTreeMap<i32, BrokerVersion>,
     first_port: u16,
     data_dir: Option<PathBuf>,
     topics: Vec<(String, i32, usize)>,
@@ -37,7 +35,6 @@ impl ClusterBuilder {
         Self {
             brokers: 1,
             version: BrokerVersion::default(),
-            versions: BTreeMap::new(),
             first_port: 0,
             data_dir: None,
             topics: Vec::new(),
@@ -95,7 +92,7 @@ impl ClusterBuilder {
     /// `inter.broker.protocol.version` and `log.message.format.version`. See [`EmbeddedCluster::restart_as`].
     #[must_use]
     pub fn broker_version(mut self, broker: i32, version: BrokerVersion) -> Self {
-        self.versions.insert(broker, version);
+        self.settings.versions.insert(broker, version);
         self
     }
 
@@ -273,8 +270,7 @@ impl ClusterBuilder {
             self.zookeeper.data_dir = Some(folder.join("zookeeper"));
         }
         for id in 0..self.brokers {
-            let version = self.versions.get(&id).copied().unwrap_or(self.version);
-            self.settings.versions.insert(id, version);
+            self.settings.versions.entry(id).or_insert(self.version);
         }
         #[cfg(feature = "security")]
         ListenerSecurity::prepare(&mut self.settings)?;
@@ -302,11 +298,8 @@ impl ClusterBuilder {
             let reason = format!("{} is less than 1", self.brokers);
             return Err(Error::invalid_argument("brokers", reason));
         }
-        let stray = self
-            .versions
-            .keys()
-            .find(|id| !(0..self.brokers).contains(*id));
-        if let Some(id) = stray {
+        let mut ids = self.settings.versions.keys();
+        if let Some(id) = ids.find(|id| !(0..self.brokers).contains(*id)) {
             let reason = format!("broker {id} is not one of the {} brokers", self.brokers);
             return Err(Error::invalid_argument("broker_version", reason));
         }

@@ -8,13 +8,21 @@ use crate::coordination::java_regex::scanner::{Scanner, Token};
 const MAX_LENGTH: usize = 256 * 1024;
 
 /// An expression in the syntax that `regex` and `fancy-regex` share.
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Translation {
     /// The translation. Special characters are written as numbers and classes as sets, which both crates read alike.
     pub(crate) regex: String,
     /// Whether it needs `fancy-regex`.
     pub(crate) backtracks: bool,
+    input: Scanner,
+    /// Start in `regex` of the part that a quantifier repeats. `None` where Java allows no quantifier.
+    atom: Option<usize>,
+    /// Start in `regex` of each open group.
+    groups: Vec<usize>,
+    /// Whether the flag `i` is used.
+    folds_case: bool,
 }
+
+type Outcome = Result<(), String>;
 
 impl Translation {
     /// Fails if the pattern is invalid in Java or cannot be translated.
@@ -22,43 +30,21 @@ impl Translation {
         if pattern.len() > MAX_LENGTH {
             return Err(format!("longer than {MAX_LENGTH} bytes, unsupported"));
         }
-        let mut translator = Translator {
+        let mut translation = Self {
+            regex: String::new(),
+            backtracks: false,
             input: Scanner::new(pattern),
-            out: String::new(),
             atom: None,
             groups: Vec::new(),
-            backtracks: false,
             folds_case: false,
         };
-        match translator.run() {
-            Ok(()) => Ok(Self {
-                regex: translator.out,
-                backtracks: translator.backtracks,
-            }),
-            Err(reason) => Err(format!(
-                "{reason} before character {}",
-                translator.input.position()
-            )),
+        if let Err(reason) = translation.run() {
+            let position = translation.input.position();
+            return Err(format!("{reason} before character {position}"));
         }
+        Ok(translation)
     }
-}
 
-/// The state of a translation.
-struct Translator {
-    input: Scanner,
-    out: String,
-    /// Start in `out` of the part that a quantifier repeats. `None` where Java allows no quantifier.
-    atom: Option<usize>,
-    /// Start in `out` of each open group.
-    groups: Vec<usize>,
-    backtracks: bool,
-    /// Whether the flag `i` is used.
-    folds_case: bool,
-}
-
-type Outcome = Result<(), String>;
-
-impl Translator {
     fn run(&mut self) -> Outcome {
         while let Some(token) = self.input.next() {
             match token {
@@ -80,21 +66,21 @@ impl Translator {
         match c {
             '\\' => self.escape(),
             '[' => {
-                self.atom = Some(self.out.len());
-                translate_class(&mut self.input, &mut self.out)
+                self.atom = Some(self.regex.len());
+                translate_class(&mut self.input, &mut self.regex)
             }
             '(' => self.group(),
             ')' => self.close_group(),
             '*' | '+' | '?' => self.repeat(&c.to_string()),
             '{' => self.repeat_counted(),
             '|' => {
-                self.out.push('|');
+                self.regex.push('|');
                 self.atom = None;
                 Ok(())
             }
             '.' => {
-                self.atom = Some(self.out.len());
-                self.out.push('.');
+                self.atom = Some(self.regex.len());
+                self.regex.push('.');
                 Ok(())
             }
             '^' => self.assertion(r"\A"),
@@ -107,21 +93,21 @@ impl Translator {
     }
 
     fn literal(&mut self, c: char) {
-        self.atom = Some(self.out.len());
-        self.input.write_literal(c, &mut self.out);
+        self.atom = Some(self.regex.len());
+        self.input.write_literal(c, &mut self.regex);
     }
 
     fn assertion(&mut self, text: &str) -> Outcome {
-        self.out.push_str(text);
+        self.regex.push_str(text);
         self.atom = None;
         Ok(())
     }
 
     fn group(&mut self) -> Outcome {
-        let start = self.out.len();
+        let start = self.regex.len();
         self.atom = None;
         if !self.input.next_if('?') {
-            self.out.push('(');
+            self.regex.push('(');
             self.groups.push(start);
             return Ok(());
         }
@@ -137,7 +123,7 @@ impl Translator {
             }
             _ => return self.flags(start),
         };
-        self.out.push_str(&opening);
+        self.regex.push_str(&opening);
         self.groups.push(start);
         Ok(())
     }
@@ -166,7 +152,7 @@ impl Translator {
         };
         self.folds_case |= fold == "i";
         if self.input.next_if(':') {
-            self.out.push_str(&format!("(?{fold}:"));
+            self.regex.push_str(&format!("(?{fold}:"));
             self.groups.push(start);
             return Ok(());
         }
@@ -174,14 +160,14 @@ impl Translator {
             return Err(String::from("unknown or unsupported kind of group"));
         }
         if !fold.is_empty() {
-            self.out.push_str(&format!("(?{fold})"));
+            self.regex.push_str(&format!("(?{fold})"));
         }
         Ok(())
     }
 
     fn close_group(&mut self) -> Outcome {
         let start = self.groups.pop().ok_or("unmatched closing `)`")?;
-        self.out.push(')');
+        self.regex.push(')');
         self.atom = Some(start);
         Ok(())
     }
@@ -208,26 +194,26 @@ impl Translator {
             .atom
             .take()
             .ok_or_else(|| format!("dangling `{quantifier}`"))?;
-        self.out.push_str(quantifier);
+        self.regex.push_str(quantifier);
         if self.input.next_if('?') {
-            self.out.push('?');
+            self.regex.push('?');
         } else if self.input.next_if('+') {
             self.backtracks = true;
-            self.out.insert_str(start, "(?>");
-            self.out.push(')');
+            self.regex.insert_str(start, "(?>");
+            self.regex.push(')');
         }
         Ok(())
     }
 
     fn escape(&mut self) -> Outcome {
-        let start = self.out.len();
+        let start = self.regex.len();
         match Escape::read(&mut self.input, false)? {
-            Escape::Literal(c) => self.input.write_literal(c, &mut self.out),
-            Escape::Set(set) => self.out.push_str(&set),
+            Escape::Literal(c) => self.input.write_literal(c, &mut self.regex),
+            Escape::Set(set) => self.regex.push_str(&set),
             Escape::Assertion(text) => return self.assertion(text),
             Escape::BackReference(text) => {
                 self.backtracks = true;
-                self.out.push_str(&text);
+                self.regex.push_str(&text);
             }
         }
         self.atom = Some(start);

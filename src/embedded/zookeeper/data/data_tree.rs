@@ -189,7 +189,8 @@ impl DataTree {
         }
         let owner = mode.is_ephemeral().then_some(session);
         let node = Node::new(data, acl, owner, moment);
-        let before = self.insert(path.clone(), node);
+        let before = parent.child_counters;
+        self.insert(path.clone(), node);
         self.touch_parent(&path, 1, moment);
         let change = Change::Created {
             path: path.clone(),
@@ -249,14 +250,8 @@ impl DataTree {
         self.nodes.get_mut(path).ok_or(NodeError::NoNode)
     }
 
-    /// Inserts a node, and returns the previous counters of its parent.
-    fn insert(&mut self, path: String, node: Node) -> ChildCounters {
-        let mut before = ChildCounters {
-            creates: 0,
-            pzxid: 0,
-        };
+    fn insert(&mut self, path: String, node: Node) {
         if let Some((parent, name)) = self.parent_mut(&path) {
-            before = parent.child_counters;
             parent.children.insert(name);
         }
         if let Some(owner) = node.owner {
@@ -264,7 +259,6 @@ impl DataTree {
             owned.insert(path.clone());
         }
         self.nodes.insert(path, node);
-        before
     }
 
     fn remove(&mut self, path: &str) -> Option<Node> {

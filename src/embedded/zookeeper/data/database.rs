@@ -101,7 +101,7 @@ impl Database {
         self.sinks.remove(&watcher);
         self.isolated.remove(&watcher);
         if let Some(session) = session.and_then(|id| self.sessions.get_mut(&id))
-            && matches!(session.attached, Some((attached, _)) if attached == watcher)
+            && session.attached == Some(watcher)
         {
             session.attached = None;
         }
@@ -112,8 +112,7 @@ impl Database {
         self.zxid += 1;
         let id = self.next_session;
         self.next_session = id.wrapping_add(1);
-        self.sessions.insert(id, OpenSession::new(timeout));
-        self.attach(id, watcher);
+        self.sessions.insert(id, OpenSession::new(timeout, watcher));
         id
     }
 
@@ -132,37 +131,27 @@ impl Database {
             return None;
         }
         session.expire_after(timeout);
-        let before = session.attached.take();
-        self.attach(id, watcher);
-        Some(before.and_then(|(before, sink)| {
+        let before = session.attached.replace(watcher);
+        Some(before.and_then(|before| {
             self.watches.remove(before);
-            self.sinks.remove(&before);
-            match sink {
+            match self.sinks.remove(&before)? {
                 EventSink::Connection(outbox) => Some(outbox),
                 EventSink::Local(_) => None,
             }
         }))
     }
 
-    fn attach(&mut self, id: i64, watcher: WatcherId) {
-        if let Some(sink) = self.sinks.get(&watcher)
-            && let Some(session) = self.sessions.get_mut(&id)
-        {
-            session.attached = Some((watcher, sink.clone()));
-        }
-    }
-
     pub(crate) fn is_attached(&self, id: i64, watcher: WatcherId) -> bool {
-        let attached = self.sessions.get(&id).and_then(|s| s.attached.as_ref());
-        attached.is_some_and(|(attached, _)| *attached == watcher)
+        self.sessions.get(&id).and_then(|it| it.attached) == Some(watcher)
     }
 
     /// Gives the connection of a session a frozen copy of the tree, as if its server had lost its ensemble.
     ///
     /// Returns `false` if the session has no connection.
     pub(crate) fn isolate(&mut self, id: i64) -> bool {
-        let attached = self.sessions.get(&id).and_then(|s| s.attached.as_ref());
-        let Some(&(watcher, EventSink::Connection(_))) = attached else {
+        let attached = self.sessions.get(&id).and_then(|it| it.attached);
+        let sink = attached.and_then(|it| self.sinks.get_key_value(&it));
+        let Some((&watcher, EventSink::Connection(_))) = sink else {
             return false;
         };
         self.detach(watcher, Some(id));
@@ -196,7 +185,7 @@ impl Database {
         for change in &changes {
             self.publish(change);
         }
-        Some(session.attached.map(|(_, sink)| sink))
+        Some(session.attached.and_then(|it| self.sinks.get(&it).cloned()))
     }
 
     pub(crate) fn write(

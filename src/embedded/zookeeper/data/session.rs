@@ -33,15 +33,15 @@ pub(crate) struct OpenSession {
     pub(crate) timeout: Option<Duration>,
     /// Time of expiry. Each request extends it.
     pub(crate) deadline: Option<Instant>,
-    pub(crate) attached: Option<(WatcherId, EventSink)>,
+    pub(crate) attached: Option<WatcherId>,
 }
 
 impl OpenSession {
-    pub(crate) fn new(timeout: Option<Duration>) -> Self {
+    pub(crate) fn new(timeout: Option<Duration>, watcher: WatcherId) -> Self {
         let mut session = Self {
             timeout,
             deadline: None,
-            attached: None,
+            attached: Some(watcher),
         };
         session.touch();
         session
