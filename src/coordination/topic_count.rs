@@ -92,13 +92,10 @@ impl TopicCount {
         let subscription = subscription
             .as_object()
             .ok_or_else(|| String::from("`subscription` is not an object"))?;
-        let wildcard = match pattern {
-            "white_list" => Some(WildcardPattern::WhiteList),
-            "black_list" => Some(WildcardPattern::BlackList),
-            _ => None,
-        };
-        let Some(pattern) = wildcard else {
-            return fixed_of(subscription);
+        let pattern = match pattern {
+            "white_list" => WildcardPattern::WhiteList,
+            "black_list" => WildcardPattern::BlackList,
+            _ => return fixed_of(subscription),
         };
         // As in Kafka 0.8.2.2: only the first expression counts.
         let in_order: OrderedSubscription = parse_json(registration)?;
@@ -219,7 +216,8 @@ impl TopicCount {
     fn pattern(&self) -> &'static str {
         match self {
             Self::Static(_) => "static",
-            Self::Wildcard { pattern, .. } => pattern.as_str(),
+            Self::Wildcard { .. } if self.is_blacklist() => "black_list",
+            Self::Wildcard { .. } => "white_list",
         }
     }
 }

@@ -52,16 +52,6 @@ pub struct TopicFilter {
     text: String,
 }
 
-impl WildcardPattern {
-    /// Returns the pattern type in a registration.
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::WhiteList => "white_list",
-            Self::BlackList => "black_list",
-        }
-    }
-}
-
 impl TopicFilter {
     /// Selects the topics that match.
     ///

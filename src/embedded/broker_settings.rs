@@ -41,7 +41,6 @@ pub(crate) struct BrokerSettings {
     pub(crate) session_timeout: Duration,
     pub(crate) offsets_topic_partitions: i32,
     pub(crate) offsets_topic_replicas: usize,
-    pub(crate) offset_metadata_max_bytes: usize,
     /// Time that a new coordinator takes to load its offsets.
     pub(crate) offsets_load_time: Duration,
     pub(crate) group_initial_rebalance_delay: Duration,
@@ -70,7 +69,6 @@ impl Default for BrokerSettings {
             session_timeout: Duration::from_millis(300),
             offsets_topic_partitions: 50,
             offsets_topic_replicas: 3,
-            offset_metadata_max_bytes: 4096,
             offsets_load_time: Duration::ZERO,
             group_initial_rebalance_delay: Duration::ZERO,
         }

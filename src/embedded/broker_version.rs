@@ -70,8 +70,8 @@ pub(crate) struct Behaviour {
     caps: &'static [(Api, Versions)],
     /// Version of the registration in ZooKeeper: 2 adds endpoints, 4 adds their security protocols.
     pub(crate) registration: i32,
-    /// The reaction to an unreadable request.
-    pub(crate) unreadable: Unreadable,
+    /// Whether a malformed or unknown request gets no response, instead of closing the connection.
+    pub(crate) ignores_unreadable: bool,
     /// The newest format in which messages are stored.
     pub(crate) message_format: MessageFormat,
     /// Whether producers may compress with zstd (KIP-110).
@@ -104,15 +104,6 @@ pub(crate) struct Behaviour {
     pub(crate) right_to_fetch_offsets: AccessRight,
 }
 
-/// The reaction to a request that is malformed, or of an unknown API or version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unreadable {
-    /// Closes the connection.
-    Close,
-    /// Sends no response, and keeps the connection open.
-    Ignore,
-}
-
 /// The supported versions of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Versions {
@@ -130,7 +121,7 @@ const V0_8_2: Behaviour = Behaviour {
     version: BrokerVersion::V0_8_2,
     caps: &[],
     registration: 1,
-    unreadable: Unreadable::Close,
+    ignores_unreadable: false,
     message_format: MessageFormat::V0,
     has_zstd: false,
     flattens_produced_sets: true,
@@ -151,7 +142,7 @@ const V0_8_2: Behaviour = Behaviour {
 const V0_9_0: Behaviour = Behaviour {
     version: BrokerVersion::V0_9_0,
     registration: 2,
-    unreadable: Unreadable::Ignore,
+    ignores_unreadable: true,
     counts_acks: false,
     lists_brokers_without_topics: true,
     offset_record: 1,
@@ -165,7 +156,7 @@ const V0_9_0: Behaviour = Behaviour {
 const V0_10_2: Behaviour = Behaviour {
     version: BrokerVersion::V0_10_2,
     registration: 4,
-    unreadable: Unreadable::Close,
+    ignores_unreadable: false,
     message_format: MessageFormat::V1,
     flattens_produced_sets: false,
     fails_above_high_watermark: false,

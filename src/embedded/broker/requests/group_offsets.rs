@@ -25,6 +25,9 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// `offsets.retention.minutes`, in milliseconds.
 const RETENTION: i64 = 24 * 60 * 60 * 1000;
 
+/// `offset.metadata.max.bytes`
+const MAX_METADATA: usize = 4096;
+
 /// The first version of OffsetFetch whose response has an error for the whole group.
 const GROUP_ERROR_VERSION: i16 = 2;
 
@@ -128,7 +131,7 @@ impl RequestHandler {
             context.check()?;
             self.authorize(AccessRight::ReadTopic, partition.topic_partition.topic())?;
             self.check_known(&partition.topic_partition)?;
-            self.check_metadata(partition)?;
+            check_metadata(partition)?;
             self.check_connected(ErrorCode::UnknownServerError)?;
             let path = node(&request.group, &partition.topic_partition);
             let text = partition.offset.to_string();
@@ -180,7 +183,7 @@ impl RequestHandler {
             context.check()?;
             self.authorize(AccessRight::ReadTopic, partition.topic_partition.topic())?;
             admitted?;
-            self.check_metadata(partition)?;
+            check_metadata(partition)?;
             if !behaviour.stores_offsets_of_unknown_topics {
                 self.check_known(&partition.topic_partition)?;
             }
@@ -304,16 +307,13 @@ impl RequestHandler {
     fn check_known(&self, tp: &TopicPartition) -> Result<(), ErrorCode> {
         self.shared.read(|state| state.known(tp).map(drop))
     }
+}
 
-    /// Rejects too long metadata. As in Java, its length is in UTF-16 code units.
-    fn check_metadata(&self, partition: &FullCommitPartition) -> Result<(), ErrorCode> {
-        let limit = self
-            .shared
-            .read(|state| state.settings.offset_metadata_max_bytes);
-        let metadata = partition.metadata.as_deref().unwrap_or_default();
-        let fits = metadata.encode_utf16().count() <= limit;
-        fits.then_some(()).ok_or(ErrorCode::OffsetMetadataTooLarge)
-    }
+/// Rejects too long metadata. As in Java, its length is in UTF-16 code units.
+fn check_metadata(partition: &FullCommitPartition) -> Result<(), ErrorCode> {
+    let metadata = partition.metadata.as_deref().unwrap_or_default();
+    let fits = metadata.encode_utf16().count() <= MAX_METADATA;
+    fits.then_some(()).ok_or(ErrorCode::OffsetMetadataTooLarge)
 }
 
 /// Converts an error of the offsets topic to one about the group.

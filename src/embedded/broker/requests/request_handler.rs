@@ -14,7 +14,7 @@ use crate::embedded::broker::control::controller::Controller;
 use crate::embedded::broker::requests::fetch_sessions::FetchSessions;
 use crate::embedded::broker::requests::loaded_offsets::LoadedOffsets;
 use crate::embedded::broker::requests::producer_ids::init_producer_id;
-use crate::embedded::broker_version::{Behaviour, SERVED, Unreadable};
+use crate::embedded::broker_version::{Behaviour, SERVED};
 use crate::embedded::faults::{Api, BrokerFaults, ResponseFault};
 use crate::error::ErrorCode;
 #[cfg(feature = "security")]
@@ -256,9 +256,10 @@ impl RequestHandler {
     /// Returns the reaction to an unknown or unreadable request.
     fn reject(&self, reason: &dyn std::fmt::Display) -> Reaction {
         log::debug!("broker {} rejects a request: {reason}", self.id);
-        match self.behaviour().unreadable {
-            Unreadable::Ignore => Reaction::Ignore,
-            Unreadable::Close => Reaction::Close,
+        if self.behaviour().ignores_unreadable {
+            Reaction::Ignore
+        } else {
+            Reaction::Close
         }
     }
 }

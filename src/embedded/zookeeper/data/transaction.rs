@@ -74,7 +74,8 @@ impl Operation {
             path: path.to_owned(),
             data: Some(data.to_vec()),
             acl: Acl::open(),
-            flags: mode.flags(),
+            // The variants have the order of their flags.
+            flags: mode as i32,
         }
     }
 }
@@ -117,15 +118,6 @@ impl CreateMode {
             2 => Some(Self::PersistentSequential),
             3 => Some(Self::EphemeralSequential),
             _ => None,
-        }
-    }
-
-    pub(crate) fn flags(self) -> i32 {
-        match self {
-            Self::Persistent => 0,
-            Self::Ephemeral => 1,
-            Self::PersistentSequential => 2,
-            Self::EphemeralSequential => 3,
         }
     }
 

@@ -8,23 +8,13 @@ use crate::embedded::zookeeper::data::transaction::Change;
 /// The id of a connection or a local session. Ids are never reused.
 pub(crate) type WatcherId = u64;
 
+/// The type of a watch event, with its code in the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EventKind {
-    NodeCreated,
-    NodeDeleted,
-    DataChanged,
-    ChildrenChanged,
-}
-
-impl EventKind {
-    pub(crate) fn wire_code(self) -> i32 {
-        match self {
-            Self::NodeCreated => 1,
-            Self::NodeDeleted => 2,
-            Self::DataChanged => 3,
-            Self::ChildrenChanged => 4,
-        }
-    }
+    NodeCreated = 1,
+    NodeDeleted = 2,
+    DataChanged = 3,
+    ChildrenChanged = 4,
 }
 
 /// A watch on a node's data and existence, or on its children.

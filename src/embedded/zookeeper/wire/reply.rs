@@ -41,7 +41,7 @@ pub(crate) fn connect(session: Option<(i64, Duration)>, has_read_only: bool) -> 
 
 pub(crate) fn event(kind: EventKind, path: &str) -> Vec<u8> {
     begin(EVENT_XID, -1, OK)
-        .i32(kind.wire_code())
+        .i32(kind as i32)
         .i32(SYNC_CONNECTED)
         .string(path)
         .finish()
