@@ -400,7 +400,7 @@ impl GroupAdmin {
     fn check_members(&self, plan: &ResetPlan) -> Result<(), Error> {
         match &self.zookeeper {
             Some(it) => plan.check_stopped(&it.members(&plan.group)?, plan.changes.keys()),
-            None if plan.is_forced() => Ok(()),
+            None if plan.is_forced => Ok(()),
             None => self.check_migration(&plan.group),
         }
     }

@@ -51,7 +51,7 @@ pub struct ResetPlan {
     /// The topics that a copy from ZooKeeper to a group of the brokers omits, because they were created again.
     pub recreated_topics: Vec<String>,
     writes_to_kafka: bool,
-    is_forced: bool,
+    pub(super) is_forced: bool,
     /// The number of partitions of each topic. The commit stores it, so that a member recognises later ones.
     pub(super) counts: BTreeMap<String, i32>,
 }
@@ -138,10 +138,6 @@ impl ResetPlan {
                 "{name}: an open transaction holds an offset; check the group when it has ended"
             )
         }));
-    }
-
-    pub(super) fn is_forced(&self) -> bool {
-        self.is_forced
     }
 
     /// Stores the new offsets. `zookeeper` is `None` if brokers coordinate the group.

@@ -81,26 +81,12 @@ impl AssignmentContext {
 /// The result for all members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Assignment {
-    owners: BTreeMap<TopicPartition, ConsumerThreadId>,
-    idle: Vec<(String, ConsumerThreadId)>,
+    pub(crate) owners: BTreeMap<TopicPartition, ConsumerThreadId>,
+    /// The threads without a partition, with their topics. Each deserves a warning.
+    pub(crate) idle: Vec<(String, ConsumerThreadId)>,
 }
 
 impl Assignment {
-    /// Assigns a partition to a thread.
-    pub(crate) fn assign(&mut self, partition: TopicPartition, thread: ConsumerThreadId) {
-        self.owners.insert(partition, thread);
-    }
-
-    /// Adds a thread that gets no partition of the given topics.
-    pub(crate) fn add_idle(&mut self, topic: impl Into<String>, thread: ConsumerThreadId) {
-        self.idle.push((topic.into(), thread));
-    }
-
-    /// Returns the owner of each partition in the group.
-    pub(crate) fn owners(&self) -> &BTreeMap<TopicPartition, ConsumerThreadId> {
-        &self.owners
-    }
-
     /// Returns the partitions of one member, sorted by topic and number.
     pub(crate) fn of_member(&self, member: &str) -> Vec<(TopicPartition, ConsumerThreadId)> {
         self.owners
@@ -118,16 +104,6 @@ impl Assignment {
             .filter(|(_, owner)| *owner == thread)
             .map(|(partition, _)| partition.clone())
             .collect()
-    }
-
-    /// Returns the threads that own partitions, once for each partition.
-    pub(crate) fn busy(&self) -> impl Iterator<Item = &ConsumerThreadId> {
-        self.owners.values()
-    }
-
-    /// Returns the threads without a partition, with their topics. Each deserves a warning.
-    pub(crate) fn idle(&self) -> &[(String, ConsumerThreadId)] {
-        &self.idle
     }
 }
 

@@ -27,8 +27,10 @@ impl<'a> ListenerChoice<'a> {
 /// The registration of a live broker, from version 0.8 on. Fields of future versions are ignored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BrokerRegistration {
-    version: i32,
-    address: Result<BrokerAddress, String>,
+    /// From 1 on. It shows which requests the broker supports.
+    pub(super) version: i32,
+    /// The address of the selected listener. An error names the available listeners; such a broker is still alive.
+    pub(super) address: Result<BrokerAddress, String>,
 }
 
 impl BrokerRegistration {
@@ -49,18 +51,6 @@ impl BrokerRegistration {
             version: i32::try_from(version).unwrap_or(i32::MAX),
             address: address(&json, version, listener),
         })
-    }
-
-    /// Returns the version of the registration, from 1 on. It shows which requests the broker supports.
-    pub(crate) fn version(&self) -> i32 {
-        self.version
-    }
-
-    /// Returns the address of the selected listener.
-    ///
-    /// The error names the available listeners. Such a broker is still alive.
-    pub(crate) fn address(&self) -> Result<&BrokerAddress, &str> {
-        self.address.as_ref().map_err(String::as_str)
     }
 }
 
@@ -260,7 +250,7 @@ mod tests {
             },
         )
         .unwrap();
-        let address = broker.address().map_err(str::to_owned)?;
+        let address = broker.address?;
         Ok(address.to_string())
     }
 
@@ -276,14 +266,14 @@ mod tests {
     #[track_caller]
     fn listens(json: &str, version: i32, address: &str) {
         let broker = parsed(json);
-        assert_eq!(broker.version(), version);
-        assert_eq!(broker.address().unwrap().to_string(), address);
+        assert_eq!(broker.version, version);
+        assert_eq!(broker.address.unwrap().to_string(), address);
     }
 
     #[track_caller]
     fn alive_but_not_connectable(json: &str, part: &str) {
         let broker = parsed(json);
-        let reason = broker.address().unwrap_err();
+        let reason = broker.address.unwrap_err();
         assert!(reason.contains(part), "`{reason}` lacks `{part}`");
     }
 
@@ -383,7 +373,7 @@ mod tests {
                 let protocol = protocol.parse().unwrap();
                 let choice = ListenerChoice { name, protocol };
                 let broker = BrokerRegistration::parse(json.as_bytes(), choice).unwrap();
-                assert_eq!(broker.address().unwrap().to_string(), "h:1");
+                assert_eq!(broker.address.unwrap().to_string(), "h:1");
             }
             alive_but_not_connectable(json, "no PLAINTEXT listener");
         }

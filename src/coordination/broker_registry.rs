@@ -116,13 +116,10 @@ impl LiveBrokers {
             Ok(broker) => broker,
             Err(reason) => return skip(reason),
         };
-        self.registration_versions.insert(id, broker.version());
-        match broker.address() {
-            Ok(address) => {
-                let address = address.clone();
-                self.connectable.push(Broker { id, address });
-            }
-            Err(reason) => skip(reason.to_owned()),
+        self.registration_versions.insert(id, broker.version);
+        match broker.address {
+            Ok(address) => self.connectable.push(Broker { id, address }),
+            Err(reason) => skip(reason),
         }
     }
 }

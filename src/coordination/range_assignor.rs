@@ -37,10 +37,11 @@ fn assign_topic(topic: &str, context: &TopicContext, assignment: &mut Assignment
     for (position, thread) in context.consumers.iter().enumerate() {
         let share = least + usize::from(position < one_more);
         if share == 0 {
-            assignment.add_idle(topic, thread.clone());
+            assignment.idle.push((topic.to_owned(), thread.clone()));
         }
         for partition in rest.by_ref().take(share) {
-            assignment.assign(TopicPartition::new(topic, *partition), thread.clone());
+            let partition = TopicPartition::new(topic, *partition);
+            assignment.owners.insert(partition, thread.clone());
         }
     }
 }
@@ -83,7 +84,7 @@ mod tests {
         let assignment = assign(&[("t", 5)], &group);
         assert_eq!(partitions(&assignment, "C1", 2), [vec![0, 1], vec![2]]);
         assert_eq!(partitions(&assignment, "C2", 2), [vec![3], vec![4]]);
-        assert_eq!(assignment.idle(), []);
+        assert_eq!(assignment.idle, []);
     }
 
     #[test]
@@ -100,7 +101,7 @@ mod tests {
         let assignment = assign(&[("t", 1)], &members(&[("m", &[("t", 2)])]));
         assert_eq!(partitions(&assignment, "m", 2), [vec![0], vec![]]);
         let idle = (String::from("t"), ConsumerThreadId::new("m", 1));
-        assert_eq!(assignment.idle(), [idle]);
+        assert_eq!(assignment.idle, [idle]);
     }
 
     #[test]
@@ -113,8 +114,8 @@ mod tests {
             Assignment::default()
         );
         let missing = assign(&[("t", 0)], &group);
-        assert!(missing.owners().is_empty());
-        assert_eq!(missing.idle().len(), 1);
+        assert!(missing.owners.is_empty());
+        assert_eq!(missing.idle.len(), 1);
     }
 
     #[test]
@@ -143,7 +144,7 @@ mod tests {
             }).collect();
             let assignment = assign(&topics, &group);
 
-            let owned: BTreeSet<_> = assignment.owners().keys().cloned().collect();
+            let owned: BTreeSet<_> = assignment.owners.keys().cloned().collect();
             let all: BTreeSet<_> = topics.iter()
                 .flat_map(|(topic, n)| (0..*n).map(|p| TopicPartition::new(*topic, p)))
                 .collect();
@@ -157,14 +158,14 @@ mod tests {
 
             let threads: usize = streams.iter().sum();
             for (topic, partitions) in &topics {
-                let shares = assignment.owners().iter().filter(|(p, _)| p.topic() == *topic);
+                let shares = assignment.owners.iter().filter(|(p, _)| p.topic() == *topic);
                 let mut by_thread = std::collections::BTreeMap::<_, usize>::new();
                 for (_, thread) in shares {
                     *by_thread.entry(thread).or_default() += 1;
                 }
                 let least = usize::try_from(*partitions).unwrap() / threads;
                 prop_assert!(by_thread.values().all(|n| *n == least || *n == least + 1));
-                let idle = assignment.idle().iter().filter(|(t, _)| t == topic).count();
+                let idle = assignment.idle.iter().filter(|(t, _)| t == topic).count();
                 prop_assert_eq!(by_thread.len() + idle, threads);
             }
         }

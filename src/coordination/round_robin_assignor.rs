@@ -94,7 +94,7 @@ impl PartitionAssignor for RoundRobinAssignor {
             // One round finds a thread, because every topic has a subscriber.
             if let Some(thread) = turns.by_ref().take(ring.len()).find(subscribes) {
                 let partition = TopicPartition::new(topic, partition);
-                assignment.assign(partition, (*thread).clone());
+                assignment.owners.insert(partition, (*thread).clone());
             }
         }
         add_idle_threads(&topics, &ring, &mut assignment);
@@ -134,7 +134,7 @@ fn add_idle_threads(
     ring: &BTreeSet<&ConsumerThreadId>,
     assignment: &mut Assignment,
 ) {
-    let busy: BTreeSet<ConsumerThreadId> = assignment.busy().cloned().collect();
+    let busy: BTreeSet<ConsumerThreadId> = assignment.owners.values().cloned().collect();
     for thread in ring.iter().filter(|thread| !busy.contains(thread)) {
         let topics: Vec<&str> = topics
             .iter()
@@ -145,7 +145,7 @@ fn add_idle_threads(
             ..=MAX_LISTED => topics.join(", "),
             many => format!("{many} topics"),
         };
-        assignment.add_idle(named, (*thread).clone());
+        assignment.idle.push((named, (*thread).clone()));
     }
 }
 
@@ -187,7 +187,7 @@ mod tests {
         members: &Members,
     ) -> Vec<String> {
         let assignment = assign(version, topics, members).unwrap();
-        let owners = assignment.owners().iter();
+        let owners = assignment.owners.iter();
         owners
             .map(|(partition, thread)| format!("{partition} {thread}"))
             .collect()
@@ -288,7 +288,7 @@ mod tests {
             String::from("bills, orders"),
             ConsumerThreadId::new("g_a", 2),
         );
-        assert_eq!(assignment.unwrap().idle(), [idle]);
+        assert_eq!(assignment.unwrap().idle, [idle]);
     }
 
     #[test]
@@ -325,16 +325,16 @@ mod tests {
             for version in VERSIONS {
                 let assignment = assign(version, &topics, &group).unwrap();
                 let all: usize = topics.iter().map(|(_, n)| usize::try_from(*n).unwrap()).sum();
-                prop_assert_eq!(assignment.owners().len(), all);
+                prop_assert_eq!(assignment.owners.len(), all);
                 let mut shares = BTreeMap::<_, usize>::new();
-                for thread in assignment.busy() {
+                for thread in assignment.owners.values() {
                     *shares.entry(thread).or_default() += 1;
                 }
                 let threads: usize = streams.iter().sum();
                 let least = all / threads;
                 prop_assert!(shares.values().all(|n| *n == least || *n == least + 1));
                 if !topics.is_empty() {
-                    prop_assert_eq!(shares.len() + assignment.idle().len(), threads);
+                    prop_assert_eq!(shares.len() + assignment.idle.len(), threads);
                 }
             }
         }
@@ -352,8 +352,8 @@ mod tests {
             }).collect();
             for version in [RoundRobinVersion::V0_10_2, RoundRobinVersion::V1_0] {
                 let assignment = assign(version, &topics, &group).unwrap();
-                prop_assert_eq!(assignment.owners().len(), 100);
-                for (partition, thread) in assignment.owners() {
+                prop_assert_eq!(assignment.owners.len(), 100);
+                for (partition, thread) in &assignment.owners {
                     let (_, topics) = group.iter().find(|(id, _)| id == thread.member()).unwrap();
                     prop_assert!(thread.number() < topics.streams(partition.topic()));
                 }

@@ -67,7 +67,7 @@ impl TopicCount {
             return Err(invalid(reason));
         }
         Ok(Self::Wildcard {
-            pattern: filter.pattern(),
+            pattern: filter.pattern,
             regex: filter.regex().to_owned(),
             streams,
         })

@@ -47,7 +47,7 @@ pub(crate) enum WildcardPattern {
 /// member has such a filter, its subscription is reported and counts as empty.
 #[derive(Clone, Debug)]
 pub struct TopicFilter {
-    pattern: WildcardPattern,
+    pub(super) pattern: WildcardPattern,
     regex: JavaRegex,
     text: String,
 }
@@ -89,10 +89,6 @@ impl TopicFilter {
             WildcardPattern::WhiteList => matches,
             WildcardPattern::BlackList => !matches,
         })
-    }
-
-    pub(crate) fn pattern(&self) -> WildcardPattern {
-        self.pattern
     }
 
     /// Creates a filter from a user's expression or a registered one.

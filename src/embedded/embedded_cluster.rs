@@ -27,7 +27,7 @@ use crate::embedded::broker_version::BrokerVersion;
 use crate::embedded::cluster_builder::ClusterBuilder;
 use crate::embedded::cluster_description::ClusterDescription;
 use crate::embedded::faults::{Api, ConnectionFault, ResponseFault};
-use crate::embedded::local_producer::LocalProducer;
+use crate::embedded::local_producer::append;
 use crate::embedded::transactions::{TransactionId, Transactions};
 use crate::embedded::zookeeper::EmbeddedZooKeeper;
 use crate::error::Error;
@@ -60,7 +60,6 @@ pub struct EmbeddedCluster {
     _ticker: ShutdownableThread,
     shared: Arc<SharedState>,
     controller: Arc<Controller>,
-    producer: LocalProducer,
     transactions: Transactions,
     brokers: Mutex<BTreeMap<i32, BrokerServer>>,
     /// Dropped after the brokers, which have sessions.
@@ -100,13 +99,11 @@ impl EmbeddedCluster {
                 ticking.tick();
             }
         })?;
-        let producer = LocalProducer::new(Arc::clone(&shared));
         let cluster = Self {
             _ticker: ticker,
+            transactions: Transactions::new(Arc::clone(&shared)),
             shared,
             controller,
-            transactions: Transactions::new(producer.clone()),
-            producer,
             brokers: Mutex::default(),
             zookeeper,
         };
@@ -250,8 +247,7 @@ impl EmbeddedCluster {
         acks: RequiredAcks,
     ) -> Result<i64, Error> {
         let sets = vec![(topic_partition.clone(), set.clone())];
-        self.producer
-            .append(AppendOrigin::Producer, acks, |_| Ok(sets))
+        append(&self.shared, AppendOrigin::Producer, acks, |_| Ok(sets))
     }
 
     /// Begins a transaction. It stays open until it is committed or aborted, and never times out.
@@ -280,7 +276,7 @@ impl EmbeddedCluster {
     ///
     /// [message format 2]: crate::protocol::MessageFormat::V2
     pub fn begin_transaction(&self) -> Result<TransactionId, Error> {
-        self.shared.read(|state| self.transactions.begin(state))
+        self.transactions.begin()
     }
 
     /// Like [`produce_messages`](Self::produce_messages), in a transaction. Fails if the transaction has ended.
@@ -352,9 +348,8 @@ impl EmbeddedCluster {
             state.check_version(BrokerVersion::V4_4, "simulated expiry of offsets")?;
             Ok(age_groups(state, time))
         };
-        let deleted = self
-            .producer
-            .append(AppendOrigin::Producer, RequiredAcks::All, tombstones);
+        let origin = AppendOrigin::Producer;
+        let deleted = append(&self.shared, origin, RequiredAcks::All, tombstones);
         self.shared.change(delete_unused_groups);
         deleted.map(drop)
     }

@@ -1,6 +1,5 @@
 //! Appends to the logs of the brokers without a connection.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::{BrokerAddress, TopicPartition};
@@ -14,59 +13,47 @@ use crate::thread::Stopper;
 /// Longest wait for the replicas of one partition.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Appends message sets to the current leaders of their partitions.
-#[derive(Clone, Debug)]
-pub(crate) struct LocalProducer {
-    shared: Arc<SharedState>,
+/// Appends the sets that `sets` returns to their leaders, and waits for the replicas.
+///
+/// Returns the first offset of the last set.
+/// The state cannot change between `sets` and the appends. A failed append does not prevent the others.
+pub(crate) fn append(
+    shared: &SharedState,
+    origin: AppendOrigin,
+    acks: RequiredAcks,
+    sets: impl FnOnce(&mut ClusterState) -> Result<Vec<(TopicPartition, MessageSet)>, Error>,
+) -> Result<i64, Error> {
+    let appends = shared.change(|state| {
+        let appends = sets(state)?.into_iter().map(|(tp, set)| {
+            let appended = running_leader(state, &tp).and_then(|leader| {
+                Ok((leader, append_set(state, leader, &tp, &set, acks, origin)?))
+            });
+            (tp, appended)
+        });
+        Ok::<Vec<_>, Error>(appends.collect())
+    })?;
+    let stop = Stopper::new();
+    let mut first_offset = 0;
+    for (tp, appended) in appends {
+        let replicated = appended.and_then(|(leader, appended)| {
+            let check = |state: &_| replication(state, leader, &tp, appended, acks);
+            shared.wait_for(REPLICATION_TIMEOUT, &stop.signal(), check)
+        });
+        first_offset = replicated.map_err(|code| error(shared, tp, code))?;
+    }
+    Ok(first_offset)
 }
 
-impl LocalProducer {
-    pub(crate) fn new(shared: Arc<SharedState>) -> Self {
-        Self { shared }
-    }
-
-    /// Appends the sets that `sets` returns, and waits for the replicas. Returns the first offset of the last set.
-    ///
-    /// The state cannot change between `sets` and the appends. A failed append does not prevent the others.
-    pub(crate) fn append(
-        &self,
-        origin: AppendOrigin,
-        acks: RequiredAcks,
-        sets: impl FnOnce(&mut ClusterState) -> Result<Vec<(TopicPartition, MessageSet)>, Error>,
-    ) -> Result<i64, Error> {
-        let appends = self.shared.change(|state| {
-            let appends = sets(state)?.into_iter().map(|(tp, set)| {
-                let appended = running_leader(state, &tp).and_then(|leader| {
-                    Ok((leader, append_set(state, leader, &tp, &set, acks, origin)?))
-                });
-                (tp, appended)
-            });
-            Ok::<Vec<_>, Error>(appends.collect())
-        })?;
-        let stop = Stopper::new();
-        let mut first_offset = 0;
-        for (tp, appended) in appends {
-            let replicated = appended.and_then(|(leader, appended)| {
-                let check = |state: &_| replication(state, leader, &tp, appended, acks);
-                self.shared
-                    .wait_for(REPLICATION_TIMEOUT, &stop.signal(), check)
-            });
-            first_offset = replicated.map_err(|code| self.error(tp, code))?;
-        }
-        Ok(first_offset)
-    }
-
-    fn error(&self, topic_partition: TopicPartition, code: ErrorCode) -> Error {
-        let address = self.shared.read(|state| {
-            let leader = state.partition(&topic_partition)?.leader?;
-            Some(state.brokers.get(&leader)?.address.clone())
-        });
-        Error::Partition {
-            address: address.unwrap_or_else(|| BrokerAddress::new("embedded", 0)),
-            api: "Produce",
-            topic_partition,
-            code,
-        }
+fn error(shared: &SharedState, topic_partition: TopicPartition, code: ErrorCode) -> Error {
+    let address = shared.read(|state| {
+        let leader = state.partition(&topic_partition)?.leader?;
+        Some(state.brokers.get(&leader)?.address.clone())
+    });
+    Error::Partition {
+        address: address.unwrap_or_else(|| BrokerAddress::new("embedded", 0)),
+        api: "Produce",
+        topic_partition,
+        code,
     }
 }
 

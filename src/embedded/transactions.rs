@@ -1,13 +1,14 @@
 //! The transactions that a test writes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::embedded::broker::control::cluster_state::{
-    ClusterState, missing_partition, partition_of,
+    ClusterState, SharedState, missing_partition, partition_of,
 };
 use crate::embedded::broker::log::append_rules::AppendOrigin;
 use crate::embedded::broker::log::replica_log::ReplicaLog;
@@ -16,7 +17,7 @@ use crate::embedded::broker::log::transaction_batch::{
 };
 use crate::embedded::broker::requests::offset_record::{OffsetKey, OffsetValue, record_set};
 use crate::embedded::broker_version::BrokerVersion;
-use crate::embedded::local_producer::LocalProducer;
+use crate::embedded::local_producer::append;
 use crate::error::Error;
 use crate::protocol::{MessageFormat, MessageSet, NewMessage, RequiredAcks};
 use crate::sync::unix_millis;
@@ -32,25 +33,25 @@ pub struct TransactionId {
 /// Replaces Kafka's transaction coordinator. The logs record in which partitions a transaction is open.
 #[derive(Debug)]
 pub(crate) struct Transactions {
-    producer: LocalProducer,
+    shared: Arc<SharedState>,
     next_producer_id: AtomicI64,
     /// Locked after the state, so that no message follows the marker of its transaction.
     ended: Mutex<BTreeMap<TransactionId, TransactionMarker>>,
 }
 
 impl Transactions {
-    pub(crate) fn new(producer: LocalProducer) -> Self {
+    pub(crate) fn new(shared: Arc<SharedState>) -> Self {
         // The time keeps the ids apart from those of an earlier cluster on the same data folder.
         let first = FIRST_PRODUCER_ID.saturating_add(unix_millis().saturating_mul(1_000_000));
         Self {
-            producer,
+            shared,
             next_producer_id: AtomicI64::new(first),
             ended: Mutex::default(),
         }
     }
 
-    pub(crate) fn begin(&self, state: &ClusterState) -> Result<TransactionId, Error> {
-        check_support(state)?;
+    pub(crate) fn begin(&self) -> Result<TransactionId, Error> {
+        self.shared.read(check_support)?;
         let producer_id = self.next_producer_id.fetch_add(1, Ordering::Relaxed);
         Ok(TransactionId { producer_id })
     }
@@ -111,9 +112,13 @@ impl Transactions {
             let open = partitions.filter(|(_, it)| it.leading_log().is_some_and(is_open));
             Ok(open.map(|(tp, _)| (tp, set.clone())).collect())
         };
-        self.producer
-            .append(AppendOrigin::Marker, RequiredAcks::All, markers)
-            .map(drop)
+        append(
+            &self.shared,
+            AppendOrigin::Marker,
+            RequiredAcks::All,
+            markers,
+        )
+        .map(drop)
     }
 
     fn append(
@@ -121,14 +126,15 @@ impl Transactions {
         id: TransactionId,
         set: impl FnOnce(&ClusterState) -> Result<(TopicPartition, MessageSet), Error>,
     ) -> Result<i64, Error> {
-        self.producer
-            .append(AppendOrigin::Producer, RequiredAcks::All, |state| {
-                check_support(state)?;
-                match self.ended.lock().get(&id) {
-                    Some(marker) => Err(ended(*marker)),
-                    None => Ok(vec![set(state)?]),
-                }
-            })
+        let sets = |state: &mut ClusterState| {
+            check_support(state)?;
+            match self.ended.lock().get(&id) {
+                Some(marker) => Err(ended(*marker)),
+                None => Ok(vec![set(state)?]),
+            }
+        };
+        let origin = AppendOrigin::Producer;
+        append(&self.shared, origin, RequiredAcks::All, sets)
     }
 }
 

@@ -192,15 +192,15 @@ impl Member {
 
     /// Returns whether a job has finished topics that other members may need.
     pub(super) fn must_release(&self) -> bool {
-        self.release.is_due(&self.delivery, self.view.topic_count())
+        self.release.is_due(&self.delivery, &self.view.topic_count)
     }
 
     /// Unsubscribes from the topics that a job has finished.
     fn drop_finished_topics(&mut self) -> Result<(), Error> {
-        if let Some(rest) = unfinished(&self.delivery, self.view.topic_count()) {
+        if let Some(rest) = unfinished(&self.delivery, &self.view.topic_count) {
             // Members on the JVM notice only a new node, not new data.
             self.group.unregister(&self.id)?;
-            self.view.reduce_topics(rest);
+            self.view.topic_count = rest;
         }
         Ok(())
     }
@@ -231,13 +231,10 @@ impl Member {
 
     /// Registers the member, unless its node exists and is unchanged.
     fn ensure_registered(&self) -> Result<(), Error> {
-        if self
-            .group
-            .is_registered(&self.id, self.view.topic_count())?
-        {
+        if self.group.is_registered(&self.id, &self.view.topic_count)? {
             return Ok(());
         }
-        let registration = self.view.topic_count().registration(unix_millis());
+        let registration = self.view.topic_count.registration(unix_millis());
         self.group
             .register(&self.id, &registration, &self.delivery.stop)?;
         self.delivery.context.events.send(Event::Registered {
@@ -268,7 +265,7 @@ impl Member {
             self.zk.while_connected(),
             self.delivery.context.config.group_id(),
         );
-        if !group.is_registered(&self.id, self.view.topic_count())? {
+        if !group.is_registered(&self.id, &self.view.topic_count)? {
             return Ok(Some(group.member_path(&self.id)));
         }
         group.owners.first_lost(&self.delivery.owned().threads())

@@ -39,10 +39,10 @@ pub(super) fn idle_threads(
     topic_count: &TopicCount,
     exists: impl Fn(&str) -> bool,
 ) -> Vec<Event> {
-    let busy: BTreeSet<&str> = assignment.busy().map(|thread| thread.as_str()).collect();
+    let busy: BTreeSet<&str> = assignment.owners.values().map(|it| it.as_str()).collect();
     let mut reported = BTreeSet::new();
     let mut idle = Vec::new();
-    for (topic, thread) in assignment.idle() {
+    for (topic, thread) in &assignment.idle {
         if thread.member() != member {
             continue;
         }

@@ -108,7 +108,7 @@ impl BrokerServer {
             // Fails if the client has closed the connection.
             let _ = connection.stream.shutdown(Shutdown::Both);
         }
-        self.handler.shared.wake();
+        self.handler.shared.cluster.wake();
         self.handler.faults.wake();
         drop(open);
     }

@@ -128,7 +128,8 @@ impl EmbeddedZooKeeper {
 
     /// Damages the first byte of a node's data in the next `count` responses that contain it.
     pub fn damage_reads(&self, path: &str, count: usize) {
-        self.server.faults.damage_reads(path, count);
+        let mut damaged = self.server.faults.damaged.lock();
+        damaged.insert(path.to_owned(), count);
     }
 
     /// Stops the server as a crash does: closes all connections and refuses new ones.

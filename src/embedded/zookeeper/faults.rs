@@ -13,14 +13,10 @@ pub(crate) struct Faults {
     /// Delay of every response and event.
     pub(crate) delay: Mutex<Duration>,
     /// Nodes whose data the next responses damage, and how many responses do so.
-    damaged: Mutex<HashMap<String, usize>>,
+    pub(crate) damaged: Mutex<HashMap<String, usize>>,
 }
 
 impl Faults {
-    pub(crate) fn damage_reads(&self, path: &str, count: usize) {
-        self.damaged.lock().insert(path.to_owned(), count);
-    }
-
     /// Returns `data`, damaged if a fault is due.
     pub(crate) fn data_read(&self, path: &str, mut data: Option<Vec<u8>>) -> Option<Vec<u8>> {
         let mut damaged = self.damaged.lock();

@@ -17,7 +17,7 @@ use crate::topics::{Sighting, Sightings, partition_lists};
 /// Reads members and topics, and remembers what the last assignment was based on.
 pub(crate) struct GroupView {
     id: String,
-    topic_count: TopicCount,
+    pub(super) topic_count: TopicCount,
     topics: TopicRegistry,
     assignor: Box<dyn PartitionAssignor>,
     context: Context,
@@ -106,7 +106,7 @@ impl GroupView {
             .collect::<Result<_, _>>()?;
         let mut found = unusable_members(group, &members);
         let assignment = self.assign_partitions(&members, &mut found, report)?;
-        let owned: BTreeSet<&str> = assignment.owners().keys().map(|of| of.topic()).collect();
+        let owned: BTreeSet<&str> = assignment.owners.keys().map(|of| of.topic()).collect();
         let exists = |topic: &str| owned.contains(topic);
         found.extend(idle_threads(
             &assignment,
@@ -131,15 +131,6 @@ impl GroupView {
             Vec::new()
         };
         Ok(names(&self.own_topics(&all_topics)?))
-    }
-
-    pub(super) fn topic_count(&self) -> &TopicCount {
-        &self.topic_count
-    }
-
-    /// Replaces the subscription by one with fewer topics.
-    pub(super) fn reduce_topics(&mut self, rest: TopicCount) {
-        self.topic_count = rest;
     }
 
     /// Reports that no broker is registered, instead of the problems of an assignment.
@@ -300,7 +291,7 @@ mod tests {
         );
         let report = |it: &Sightings| assert!(it.values().all(Sighting::exists), "{it:?}");
         let mut assign = || view.assign(&group, &[String::from("g_m")], report);
-        assert_eq!(assign().unwrap().owners().len(), 1);
+        assert_eq!(assign().unwrap().owners.len(), 1);
         stopper.stop();
         assert!(matches!(assign(), Err(Error::Closed)));
     }

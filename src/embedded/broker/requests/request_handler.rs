@@ -212,7 +212,7 @@ impl RequestHandler {
         };
         log::debug!("broker {} handles {} v{version}", self.id, Q::API);
         let client_id = header.client_id.as_deref().unwrap_or_default();
-        self.shared.log_request(api, client_id.to_owned());
+        self.shared.cluster.log_request(api, client_id.to_owned());
         let fault = self.faults.take_response(api);
         #[cfg(test)]
         let fault =
@@ -249,7 +249,7 @@ impl RequestHandler {
 
     fn reject_unsupported(&self, name: &str, header: &RequestHeader) -> Reaction {
         let request = format!("{name} v{}", header.api_version);
-        self.shared.log_unsupported(&request);
+        self.shared.cluster.log_unsupported(&request);
         self.reject(&request)
     }
 
