@@ -49,7 +49,14 @@ impl ClusterLeaders {
             GroupCoordination::Kafka => {
                 Arc::new(BootstrapDirectory::connect_with(config, &checked, false)?)
             }
-            GroupCoordination::ZooKeeper => Arc::new(LastRegistered::connect(config)?),
+            GroupCoordination::ZooKeeper => {
+                let (directory, zk) = ZooKeeperDirectory::connect(config)?;
+                Arc::new(LastRegistered {
+                    directory,
+                    zk,
+                    last: Mutex::default(),
+                })
+            }
         };
         let of_metadata = ClusterMetadataOptions {
             connection: checked,
@@ -94,17 +101,6 @@ struct LastRegistered {
     directory: ZooKeeperDirectory,
     zk: Arc<ZkClient>,
     last: Mutex<Option<RegisteredBrokers>>,
-}
-
-impl LastRegistered {
-    fn connect(config: &ConsumerConfig) -> Result<Self, Error> {
-        let (directory, zk) = ZooKeeperDirectory::connect(config)?;
-        Ok(Self {
-            directory,
-            zk,
-            last: Mutex::default(),
-        })
-    }
 }
 
 impl BrokerDirectory for LastRegistered {

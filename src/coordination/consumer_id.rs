@@ -13,10 +13,11 @@ use crate::sync::unix_millis;
 ///
 /// A connector keeps its id across sessions.
 pub(crate) fn member_id(group: &str, consumer_id: Option<&str>) -> String {
-    match consumer_id {
-        Some(id) => format!("{group}_{id}"),
-        None => generated(group, host_name(), unix_millis(), Uuid::new_v4()),
+    if let Some(id) = consumer_id {
+        return format!("{group}_{id}");
     }
+    let host = usable_host(gethostname().to_str());
+    generated(group, host, unix_millis(), Uuid::new_v4())
 }
 
 /// Compares by UTF-16 code unit, as Java does. All members must use the same order.
@@ -85,12 +86,7 @@ fn generated(group: &str, host: String, millis: i64, random: Uuid) -> String {
     format!("{group}_{host}-{millis}-{:08x}", upper >> 32)
 }
 
-/// Unlike Kafka 0.8.2.2: a host without a usable name joins as `localhost` instead of failing.
-fn host_name() -> String {
-    usable_host(gethostname().to_str())
-}
-
-/// Replaces a name that cannot be part of a path.
+/// Unlike Kafka 0.8.2.2: a host whose name cannot be part of a path joins as `localhost` instead of failing.
 fn usable_host(name: Option<&str>) -> String {
     name.filter(|name| !name.is_empty() && !name.contains('/'))
         .filter(|name| !name.contains(char::is_control))

@@ -20,7 +20,9 @@ pub(crate) fn built_in_store(
     directory: &ZooKeeperDirectory,
 ) -> Arc<dyn OffsetStore> {
     let config = &context.config;
-    let zookeeper = zookeeper_offsets(context, zk);
+    // A commit that waits for longer than the lease would delay the release of partitions.
+    let group = GroupRegistry::new(zk.within_lease(), config.group_id());
+    let zookeeper = ZooKeeperOffsets::new(context.clone(), group.offsets);
     let directory = Arc::new(directory.within_lease());
     let kafka = || KafkaOffsets::new(context, directory.clone(), zk.within_lease());
     match (config.offsets_storage(), config.dual_commit_enabled()) {
@@ -33,10 +35,4 @@ pub(crate) fn built_in_store(
             zookeeper,
         }),
     }
-}
-
-fn zookeeper_offsets(context: &Context, zk: &Arc<ZkClient>) -> ZooKeeperOffsets {
-    // A commit that waits for longer than the lease would delay the release of partitions.
-    let group = GroupRegistry::new(zk.within_lease(), context.config.group_id());
-    ZooKeeperOffsets::new(context.clone(), group.offsets)
 }

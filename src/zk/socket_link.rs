@@ -74,7 +74,10 @@ pub(super) async fn open(
     if let Some(info) = info {
         connector = connector.with_session(info);
     }
-    let spawner = Spawner::new(&session.executor);
+    let spawner = Spawner {
+        executor: Arc::clone(&session.executor),
+        spawned: Mutex::default(),
+    };
     let deadline = opened + connect_timeout;
     let late = async {
         session.shutdown_limit.end_of_turn(opened, deadline).await;
@@ -97,7 +100,7 @@ pub(super) async fn open(
         access,
         tunnel,
     } = connected?;
-    let Some(service) = spawner.into_spawned() else {
+    let Some(service) = spawner.spawned.into_inner() else {
         return Err(OpenError::Failed("no service task".into()));
     };
     let link = SocketLink {
@@ -301,13 +304,6 @@ struct Spawner {
 }
 
 impl Spawner {
-    fn new(executor: &Arc<Executor<'static>>) -> Self {
-        Self {
-            executor: Arc::clone(executor),
-            spawned: Mutex::new(None),
-        }
-    }
-
     /// Polls `inner` with this spawner in scope.
     ///
     /// The scope ends with each poll, because it applies to all tasks of the thread.
@@ -318,10 +314,6 @@ impl Spawner {
             inner.as_mut().poll(context)
         })
         .await
-    }
-
-    fn into_spawned(self) -> Option<Task<()>> {
-        self.spawned.into_inner()
     }
 }
 

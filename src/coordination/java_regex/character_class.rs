@@ -3,7 +3,8 @@
 use crate::coordination::java_regex::escape::Escape;
 use crate::coordination::java_regex::scanner::{Scanner, Token};
 
-/// An open character class.
+const NESTED_IN_NEGATED: &str = "a negated character class with a nested one, unsupported";
+
 struct OpenClass {
     negated: bool,
     /// A `]` at the start is a literal.
@@ -24,13 +25,15 @@ pub(super) fn translate_class(input: &mut Scanner, out: &mut String) -> Result<(
                 out.push(']');
                 levels.pop();
             }
+            Token::Plain('[') if level.negated => return Err(NESTED_IN_NEGATED.into()),
             Token::Plain('[') => {
-                level.check_not_negated()?;
                 level.is_empty = false;
                 levels.push(open_level(input, out));
             }
             Token::Plain('&') if input.next_if('&') => {
-                level.check_not_negated()?;
+                if level.negated {
+                    return Err(NESTED_IN_NEGATED.into());
+                }
                 let is_last = matches!(input.peek(0), Some(Token::Plain('&' | ']')));
                 if level.is_empty || is_last {
                     return Err(String::from("`&&` without two operands, unsupported"));
@@ -89,17 +92,5 @@ fn class_escape(input: &mut Scanner, token: Token) -> Result<Escape, String> {
     match token {
         Token::Plain('\\') => Escape::read(input, true),
         Token::Plain(c) | Token::Quoted(c) => Ok(Escape::Literal(c)),
-    }
-}
-
-impl OpenClass {
-    fn check_not_negated(&self) -> Result<(), String> {
-        if self.negated {
-            Err(String::from(
-                "a negated character class with a nested one, unsupported",
-            ))
-        } else {
-            Ok(())
-        }
     }
 }
