@@ -42,17 +42,10 @@ impl AssignmentContext {
         partitions: impl IntoIterator<Item = (String, Vec<i32>)>,
         members: impl IntoIterator<Item = (&'a str, &'a TopicCount)>,
     ) -> Self {
-        let mut topics: BTreeMap<String, TopicContext> = partitions
-            .into_iter()
-            .map(|(topic, partitions)| {
-                let consumers = Vec::new();
-                let context = TopicContext {
-                    partitions,
-                    consumers,
-                };
-                (topic, context)
-            })
-            .collect();
+        let mut topics = BTreeMap::<String, TopicContext>::new();
+        for (topic, numbers) in partitions {
+            topics.entry(topic).or_default().partitions = numbers;
+        }
         for (member, count) in members {
             let member: Arc<str> = member.into();
             for (topic, context) in &mut topics {

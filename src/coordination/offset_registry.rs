@@ -353,19 +353,11 @@ impl OffsetRegistry {
 
 impl SeenOffset {
     fn of(node: Option<&Znode>, topic: TopicStamp) -> Self {
-        match node {
-            None => Self {
-                stored: Ok(None),
-                node: SeenNode::Absent,
-                is_of_earlier_topic: false,
-                topic,
-            },
-            Some(node) => Self {
-                stored: parse(&node.data),
-                node: SeenNode::Version(node.version),
-                is_of_earlier_topic: topic.is_created_after(node.modified),
-                topic,
-            },
+        Self {
+            stored: node.map_or(Ok(None), |it| parse(&it.data)),
+            node: node.map_or(SeenNode::Absent, |it| SeenNode::Version(it.version)),
+            is_of_earlier_topic: node.is_some_and(|it| topic.is_created_after(it.modified)),
+            topic,
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::deprecated::bounded_stream::BoundedStream;
-use crate::deprecated::decoder::{Decoder, DecoderError};
+use crate::deprecated::decoder::Decoder;
 use crate::deprecated::message_and_metadata::MessageAndMetadata;
 use crate::error::StreamError;
 use crate::stream::{Message, MessageStream};
@@ -61,10 +61,8 @@ impl<K, V, S> DecodedStream<K, V, S> {
     }
 
     fn decode(&mut self, raw: Message) -> Result<MessageAndMetadata<K, V>, StreamError> {
-        let key = decode(&mut *self.key, raw.key());
-        let key = key.map_err(|error| undecodable(&raw, "key", &error))?;
-        let value = decode(&mut *self.value, raw.value());
-        let value = value.map_err(|error| undecodable(&raw, "value", &error))?;
+        let key = decode(&mut *self.key, &raw, "key", raw.key())?;
+        let value = decode(&mut *self.value, &raw, "value", raw.value())?;
         Ok(MessageAndMetadata::new(raw, key, value))
     }
 }
@@ -91,16 +89,15 @@ impl<K, V, S: fmt::Debug> fmt::Debug for DecodedStream<K, V, S> {
 
 fn decode<T>(
     decoder: &mut dyn Decoder<T>,
+    message: &Message,
+    part: &'static str,
     bytes: Option<&[u8]>,
-) -> Result<Option<T>, DecoderError> {
-    bytes.map(|bytes| decoder.decode(bytes)).transpose()
-}
-
-fn undecodable(message: &Message, part: &'static str, error: &DecoderError) -> StreamError {
-    StreamError::Undecodable {
+) -> Result<Option<T>, StreamError> {
+    let decoded = bytes.map(|bytes| decoder.decode(bytes)).transpose();
+    decoded.map_err(|error| StreamError::Undecodable {
         topic_partition: message.topic_partition().clone(),
         offset: message.offset(),
         part,
         reason: error.to_string(),
-    }
+    })
 }

@@ -44,11 +44,7 @@ impl Scanner {
     }
 
     pub(super) fn next_if(&mut self, c: char) -> bool {
-        let is_next = self.peek(0) == Some(Token::Plain(c));
-        if is_next {
-            self.position += 1;
-        }
-        is_next
+        self.next_where(|next| next == c).is_some()
     }
 
     /// Returns the next token if it is unquoted and `wanted`.

@@ -64,32 +64,22 @@ impl Translation {
 
     fn plain(&mut self, c: char) -> Outcome {
         match c {
-            '\\' => self.escape(),
+            '\\' => self.escape()?,
             '[' => {
                 self.atom = Some(self.regex.len());
-                translate_class(&mut self.input, &mut self.regex)
+                translate_class(&mut self.input, &mut self.regex)?;
             }
-            '(' => self.group(),
-            ')' => self.close_group(),
-            '*' | '+' | '?' => self.repeat(&c.to_string()),
-            '{' => self.repeat_counted(),
-            '|' => {
-                self.regex.push('|');
-                self.atom = None;
-                Ok(())
-            }
-            '.' => {
-                self.atom = Some(self.regex.len());
-                self.regex.push('.');
-                Ok(())
-            }
-            '^' => self.assertion(r"\A"),
-            '$' => self.assertion(r"\z"),
-            c => {
-                self.literal(c);
-                Ok(())
-            }
+            '(' => self.group()?,
+            ')' => self.close_group()?,
+            '*' | '+' | '?' => self.repeat(&c.to_string())?,
+            '{' => self.repeat_counted()?,
+            '.' => self.repeatable("."),
+            '|' => self.unrepeatable("|"),
+            '^' => self.unrepeatable(r"\A"),
+            '$' => self.unrepeatable(r"\z"),
+            c => self.literal(c),
         }
+        Ok(())
     }
 
     fn literal(&mut self, c: char) {
@@ -97,10 +87,14 @@ impl Translation {
         self.input.write_literal(c, &mut self.regex);
     }
 
-    fn assertion(&mut self, text: &str) -> Outcome {
+    fn repeatable(&mut self, text: &str) {
+        self.atom = Some(self.regex.len());
         self.regex.push_str(text);
+    }
+
+    fn unrepeatable(&mut self, text: &str) {
         self.atom = None;
-        Ok(())
+        self.regex.push_str(text);
     }
 
     fn group(&mut self) -> Outcome {
@@ -206,17 +200,15 @@ impl Translation {
     }
 
     fn escape(&mut self) -> Outcome {
-        let start = self.regex.len();
         match Escape::read(&mut self.input, false)? {
-            Escape::Literal(c) => self.input.write_literal(c, &mut self.regex),
-            Escape::Set(set) => self.regex.push_str(&set),
-            Escape::Assertion(text) => return self.assertion(text),
+            Escape::Literal(c) => self.literal(c),
+            Escape::Set(set) => self.repeatable(&set),
+            Escape::Assertion(text) => self.unrepeatable(text),
             Escape::BackReference(text) => {
                 self.backtracks = true;
-                self.regex.push_str(&text);
+                self.repeatable(&text);
             }
         }
-        self.atom = Some(start);
         Ok(())
     }
 }

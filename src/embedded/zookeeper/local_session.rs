@@ -198,7 +198,8 @@ impl Drop for LocalSession {
     }
 }
 
-fn optional<T>(found: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
+/// Converts [`NodeError::NoNode`] into `None`.
+pub(crate) fn optional<T>(found: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
     match found {
         Ok(found) => Ok(Some(found)),
         Err(NodeError::NoNode) => Ok(None),

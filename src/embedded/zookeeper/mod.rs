@@ -38,6 +38,7 @@ pub use data::session::SessionInfo;
 pub use data::transaction::{CreateMode, NodeError};
 pub use embedded_zookeeper::EmbeddedZooKeeper;
 pub use local_session::LocalSession;
+pub(crate) use local_session::optional;
 pub use options::EmbeddedZooKeeperOptions;
 
 #[cfg(test)]

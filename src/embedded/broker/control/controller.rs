@@ -79,10 +79,8 @@ impl Controller {
             let replicas = present.first().map_or(1, |first| first.replicas.len());
             let assignment = spread(state, total, replicas, present.len())?;
             let added = new_partitions(state, topic, present.len(), assignment)?;
-            let present = state.topics.get_mut(topic);
-            present
-                .into_iter()
-                .for_each(|p| p.extend_from_slice(&added));
+            let partitions = state.topics.entry(topic.to_owned()).or_default();
+            partitions.extend(added);
             Ok(count)
         })?;
         updates.add_topic(topic, first_new..total);

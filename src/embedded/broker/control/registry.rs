@@ -10,7 +10,9 @@ use crate::cluster::TopicPartition;
 use crate::config::SecurityProtocol;
 use crate::embedded::broker::control::cluster_state::BrokerState;
 use crate::embedded::broker::log::partition::Partition;
-use crate::embedded::zookeeper::{CreateMode, EmbeddedZooKeeper, LocalSession, NodeError};
+use crate::embedded::zookeeper::{
+    CreateMode, EmbeddedZooKeeper, LocalSession, NodeError, optional,
+};
 use crate::json_object::JsonObject;
 use crate::sync::unix_millis;
 
@@ -156,19 +158,12 @@ impl Registry {
     }
 
     pub(crate) fn read(&mut self, path: &str) -> Result<Option<Vec<u8>>, NodeError> {
-        match self.session().get(path) {
-            Ok((data, _)) => Ok(Some(data)),
-            Err(NodeError::NoNode) => Ok(None),
-            Err(error) => Err(error),
-        }
+        Ok(optional(self.session().get(path))?.map(|(data, _)| data))
     }
 
     /// Returns the names of a node's children. A missing node has none.
     pub(crate) fn children(&mut self, path: &str) -> Result<Vec<String>, NodeError> {
-        match self.session().children(path) {
-            Err(NodeError::NoNode) => Ok(Vec::new()),
-            children => children,
-        }
+        Ok(optional(self.session().children(path))?.unwrap_or_default())
     }
 
     /// Creates a persistent node and its parents, unless it exists.
@@ -183,10 +178,8 @@ impl Registry {
     }
 
     fn delete(&mut self, path: &str) -> Result<(), NodeError> {
-        let children = match self.session().children(path) {
-            Ok(children) => children,
-            Err(NodeError::NoNode) => return Ok(()),
-            Err(error) => return Err(error),
+        let Some(children) = optional(self.session().children(path))? else {
+            return Ok(());
         };
         for child in children {
             self.delete(&format!("{path}/{child}"))?;
