@@ -41,7 +41,6 @@ pub struct PartitionLog {
     pub end: Option<i64>,
 }
 
-/// The brokers of the configured cluster.
 pub(super) struct Brokers {
     pub(super) config: Arc<ConsumerConfig>,
     directory: Arc<dyn BrokerDirectory>,

@@ -46,12 +46,10 @@ impl ConsumerThreadId {
         }
     }
 
-    /// Returns the text form.
     pub(crate) fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// Returns the id of the member.
     pub(crate) fn member(&self) -> &str {
         &self.member
     }

@@ -39,7 +39,6 @@ pub(crate) struct GroupRegistry {
     pub(crate) offsets: OffsetRegistry,
 }
 
-/// A registered member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RegisteredMember {
     pub(crate) id: String,

@@ -86,7 +86,6 @@ impl OffsetRegistry {
         }
     }
 
-    /// Returns the offset node of a partition.
     pub(crate) fn path_of(&self, partition: &TopicPartition) -> String {
         format!("{}/{partition}", self.path)
     }
@@ -171,7 +170,6 @@ impl OffsetRegistry {
         .collect()
     }
 
-    /// Deletes the offsets of `partitions`.
     pub(crate) fn delete(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
         let paths = Vec::from_iter(partitions.iter().map(|it| self.path_of(it)));
         let mut deleted = self.zk.delete_if(&paths, |_| true).into_iter();

@@ -32,7 +32,6 @@ impl OwnerRegistry {
         }
     }
 
-    /// Returns the owner node of a partition.
     pub(crate) fn path_of(&self, partition: &TopicPartition) -> String {
         format!("{}/{partition}", self.path)
     }

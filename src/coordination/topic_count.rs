@@ -73,7 +73,6 @@ impl TopicCount {
         })
     }
 
-    /// Returns a subscription without topics.
     pub(crate) fn empty() -> Self {
         Self::Static(BTreeMap::new())
     }
@@ -189,7 +188,6 @@ impl TopicCount {
         )
     }
 
-    /// Returns the number of streams for a topic.
     pub(crate) fn streams(&self, topic: &str) -> usize {
         match self {
             Self::Static(topics) => topics.get(topic).copied().unwrap_or_default(),

@@ -112,7 +112,6 @@ impl fmt::Display for TopicFilter {
     }
 }
 
-/// Returns the error for an invalid filter.
 pub(super) fn invalid_filter(reason: String) -> Error {
     Error::invalid_argument("topic filter", reason)
 }

@@ -56,7 +56,6 @@ impl TopicRegistry {
         (!name.is_empty() && !name.contains('/')).then_some(name)
     }
 
-    /// Returns the node of a topic.
     pub(crate) fn path_of(topic: &str) -> String {
         format!("{}/{topic}", Self::PATH)
     }

@@ -69,7 +69,6 @@ impl fmt::Display for ConnectorState {
     }
 }
 
-/// The current state.
 #[derive(Debug)]
 pub(crate) struct StateCell {
     state: Mutex<ConnectorState>,

@@ -16,7 +16,6 @@ use crate::thread::StopSignal;
 /// The result of a call to a [`RebalanceListener`](crate::RebalanceListener).
 pub type ListenerResult = Result<(), Box<dyn StdError + Send + Sync>>;
 
-/// A method of the application's listener.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ListenerMethod {
     Assign,
@@ -159,7 +158,6 @@ pub(crate) fn guarded<T>(call: impl FnOnce() -> Result<T, Failure>) -> Result<T,
         .unwrap_or_else(|panic| Err(format!("panicked: {}", panic_text(&*panic)).into()))
 }
 
-/// Returns the message of a panic.
 fn panic_text(panic: &(dyn Any + Send)) -> &str {
     match (panic.downcast_ref::<&str>(), panic.downcast_ref::<String>()) {
         (Some(text), _) => text,

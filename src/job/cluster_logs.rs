@@ -159,7 +159,6 @@ impl ClusterLogs {
         self.leaders(stop).ranges(&partitions, isolation)
     }
 
-    /// Describes the selected topics.
     pub(crate) fn describe(
         &self,
         stop: &StopSignal,

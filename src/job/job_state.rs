@@ -84,7 +84,6 @@ struct JobStream {
     idle_since: Option<Instant>,
 }
 
-/// Why a stream ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EndCause {
     /// Nothing is left to wait for.

@@ -18,7 +18,6 @@ pub(crate) trait JobLogs: Send + Sync {
     /// Returns the partitions that exist now. Fails if a topic is missing or unusable.
     fn partitions(&self, stop: &StopSignal) -> Result<Vec<TopicPartition>, Error>;
 
-    /// Requests `topics`.
     fn topics(&self, _topics: &[String], _stop: &StopSignal) -> Result<Sightings, Error> {
         Ok(Sightings::new())
     }

@@ -168,7 +168,6 @@ impl Unacknowledged {
         is_abandoned
     }
 
-    /// Returns the offset of the first abandoned message.
     pub(crate) fn first_abandoned(&self) -> Option<i64> {
         let entries = (self.abandoned > 0).then_some(&self.ring)?;
         let is_abandoned = |it: &&Returned| it.at.is_some() && it.holders == 0;

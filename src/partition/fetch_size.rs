@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use crate::config::ConsumerConfig;
 
-/// The largest size.
 const MAX_BYTES: i32 = 8 << 20;
 
 /// The queue must have room for this many message sets, so that the stream reads some while others arrive.

@@ -456,7 +456,6 @@ impl ZkClient {
             .collect()
     }
 
-    /// Another handle of the same session.
     fn handle(&self, caller: Caller) -> Arc<Self> {
         Arc::new(Self {
             session: Arc::clone(&self.session),

@@ -61,7 +61,6 @@ impl ConnectFailures {
         self.0.insert(server.to_string(), diagnosis);
     }
 
-    /// Whether this server has a failure.
     pub(super) fn has(&self, server: &BrokerAddress) -> bool {
         self.0.contains_key(&server.to_string())
     }

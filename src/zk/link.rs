@@ -17,7 +17,6 @@ pub(super) trait Link: Send + Sync {
     /// Returns the number of the link, from 1.
     fn generation(&self) -> u64;
 
-    /// Returns the session that this link belongs to.
     fn session(&self) -> i64;
 
     /// Sends the requests in order. Drops `pipeline` after the last response, or when the link breaks.
@@ -62,7 +61,6 @@ impl Pipeline {
         (pipeline, PendingOutcomes { outcomes, ended })
     }
 
-    /// Records the response to the request at `index`.
     pub(super) fn respond(&self, index: usize, outcome: Outcome) {
         if let Some((_, request)) = self.requests.get(index) {
             (self.on_response)(request, &outcome);

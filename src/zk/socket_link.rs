@@ -22,7 +22,6 @@ use crate::zk::watch_request::WatchRequests;
 use crate::zk::watches::Watches;
 use crate::zk::znode::{CreateOutcome, NodeLifetime, Znode};
 
-/// A [`Link`] over a socket.
 pub(super) struct SocketLink {
     pub(super) client: Client,
     generation: u64,

@@ -34,7 +34,6 @@ impl Znode {
     }
 }
 
-/// How long a node lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeLifetime {
     Persistent,

@@ -2,7 +2,6 @@
 
 use crate::coordination::java_regex::scanner::{Scanner, Token};
 
-/// The meaning of an escape sequence.
 pub(super) enum Escape {
     Literal(char),
     /// A translated character class.

@@ -27,7 +27,6 @@ pub(crate) struct ZkConnection {
     session: Option<i64>,
 }
 
-/// The next step after a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum AfterResponse {
     Continue,

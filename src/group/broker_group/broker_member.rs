@@ -54,7 +54,6 @@ pub(super) struct BrokerMember {
     unstarted: Option<(i64, Vec<ThreadPartition>)>,
 }
 
-/// The result of a check of the topics.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum TopicCheck {
     Unchanged,

@@ -39,7 +39,6 @@ pub(crate) struct RequestHandler {
     pub(crate) sessions: Mutex<FetchSessions>,
 }
 
-/// The circumstances of a request.
 #[derive(Debug)]
 pub(crate) struct RequestContext<'a> {
     /// The version in which the request was decoded.
@@ -264,7 +263,6 @@ impl RequestHandler {
     }
 }
 
-/// Applies a fault to an encoded response.
 fn with_fault(mut frame: Vec<u8>, fault: Option<ResponseFault>) -> Reaction {
     match fault {
         None | Some(ResponseFault::Error(_) | ResponseFault::WrongCorrelationId) => {
