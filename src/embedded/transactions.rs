@@ -112,13 +112,8 @@ impl Transactions {
             let open = partitions.filter(|(_, it)| it.leading_log().is_some_and(is_open));
             Ok(open.map(|(tp, _)| (tp, set.clone())).collect())
         };
-        append(
-            &self.shared,
-            AppendOrigin::Marker,
-            RequiredAcks::All,
-            markers,
-        )
-        .map(drop)
+        let origin = AppendOrigin::Marker;
+        append(&self.shared, origin, RequiredAcks::All, markers).map(drop)
     }
 
     fn append(
