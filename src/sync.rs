@@ -1,6 +1,21 @@
 //! Locks, atomics, threads, sockets and the clock of the code that the checkers run.
 //!
-//! Tests replace them by those of `tests::simulation`, where a seed chooses the order of threads.
+//! Tests replace them by those of `src/tests/simulation`, where a seed chooses the order of threads.
+//!
+//! A thread takes locks in this order, and never holds two alternatives of one line (`embedded` and `cli` have
+//! separate locks):
+//!
+//! 1. `ConnectorCore::shutting_down`, then `ConnectorCore::stage`.
+//! 2. `Committer::writing`, then `Committer::steering`.
+//! 3. A connection: `CoordinatorChannel::coordinator` or `SimpleConsumer::channel`.
+//! 4. `TopicTracker::history`, then `Pauses::paused`, `Job::shared` or `Fetcher::round`.
+//! 5. `LeaderlessPartitions::state`.
+//! 6. `PartitionTopicInfo::state`.
+//! 7. `ClusterMetadata::state`; `Offer::state`; or `Canceller::call`, then `Canceller::reason`.
+//! 8. Any other lock, such as `ChunkQueue::state`, `Committer::owned` or `ZkSession::state`.
+//!
+//! Only lines 1 to 3, except `steering`, are held during requests to brokers or ZooKeeper, and the lock of the Kerberos
+//! cache during those to a KDC. The listener can run under line 1, and the commit hook also under line 2.
 
 #[cfg(test)]
 pub(crate) use crate::tests::simulation::{

@@ -29,11 +29,10 @@
 //!
 //! The session often survives the end of a lease, for example if fetches have filled the link and delayed ZooKeeper's
 //! responses. If it still holds all its owner nodes, no other member has had the partitions. So a member without a
-//! listener continues at its positions, before the next rebalance revokes anything. Only a partition for which it has
-//! refused a `seek` or a commit returns to the stored offset, because the application expects its messages again. A
-//! member with a listener returns to the stored offsets, because `on_lost` may have discarded its results. On a full
-//! link it can repeat the same messages forever, so the second end of a lease logs a warning that names
-//! `socket.receive.buffer.bytes`.
+//! listener continues at its positions, before the next rebalance revokes anything; `offsets` has the exception for a
+//! refused call. A member with a listener returns to the stored offsets, because `on_lost` may have discarded its
+//! results. On a full link it can repeat the same messages forever, so the second end of a lease logs a warning that
+//! names `socket.receive.buffer.bytes`.
 
 mod attempts;
 mod broker_group;

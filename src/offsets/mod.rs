@@ -27,6 +27,10 @@
 //! `Committer` runs one commit at a time, and holds the same lock while partitions are released, so no commit follows a
 //! release. The commit hook runs after the offsets are chosen and before they are sent, so a file that it syncs has all
 //! their messages.
+//!
+//! An application whose seek, pause or commit is refused expects its messages again. So the refusal freezes the
+//! consumed offset, and the partition returns to its stored offset or first start. `Committer::steer` records that for
+//! seeks and pauses, and `OwnedPartitions::on_commit` for a commit that lacks a partition.
 
 mod auto_commit;
 mod built_in_store;

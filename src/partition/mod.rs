@@ -20,7 +20,7 @@
 //! - `end`: the ranges that a job must read and has read
 //! - `offset_ranges`: sets of offset ranges
 //! - `fetch_size`: the size of the next response
-//! - `jump`: the moves that the log has forced, with their events and losses
+//! - `jump`: the moves that a reset, a truncation or a recreated topic has forced, with their events and losses
 //! - `first_start`: the start of a partition without a stored offset
 //! - `gap`: the end of the log, and empty responses before it
 //! - `identity`: the id of the topic, which may be created again

@@ -4,8 +4,9 @@
 //!  rebalancers, job, offset store --- Sighting ---> TopicHistory --- TopicChange ---> partitions, job
 //! ```
 //!
-//! The history returns a change for as long as it holds, to each holder of an earlier stamp. So two threads can report
-//! the same sighting in any order, and a late change cannot end a partition of the next topic.
+//! All sightings pass through `TopicTracker::report`, which also ends the partitions of a deleted topic. The history
+//! returns a change for as long as it holds, to each holder of an earlier stamp. So two threads can report the same
+//! sighting in any order, and a late change cannot end a partition of the next topic.
 //!
 //! - `stamp`: distinguishes topics of the same name, with the only comparison
 //! - `sighting`: what one response shows of a topic
