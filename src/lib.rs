@@ -3,21 +3,33 @@
 //! ```no_run
 //! use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector};
 //!
-//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let config = ConsumerConfig::from_properties_file("consumer.properties")?;
-//! let connector = ConsumerConnector::connect(config)?;
-//! for message in connector.create_message_stream("orders")? {
-//!     let message = message?;
-//!     println!("{}", String::from_utf8_lossy(message.value().unwrap_or_default()));
+//! fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     // The warnings explain a wait, such as for a misspelt topic.
+//!     env_logger::init_from_env(env_logger::Env::new().default_filter_or("warn"));
+//!     let config = ConsumerConfig::from_properties_file("consumer.properties")?;
+//!     let connector = ConsumerConnector::connect(config)?;
+//!     // Ctrl-C commits, leaves the group, and ends the loop.
+//!     let handle = connector.clone();
+//!     ctrlc::set_handler(move || handle.shutdown())?;
+//!     for message in connector.create_message_stream("orders")? {
+//!         println!("{}", String::from_utf8_lossy(message?.value().unwrap_or_default()));
+//!     }
+//!     Ok(())
 //! }
-//! # Ok(())
-//! # }
 //! ```
 //!
-//! A message is consumed when its thread asks the stream for the next one, so a crash repeats messages.
-//! [`process_batch`](MessageStream::process_batch) instead consumes a batch only if its handler succeeds.
-//! Messages that other threads or async tasks process need `consumed.on=ack` and [`Message::ack`].
-//! The [`manual`] has a [guide](manual::guide), and lists [when a message can be lost or repeated](manual::guarantees).
+//! The program also needs the crates `env_logger` and `ctrlc`, whose feature `termination` adds SIGTERM.
+//! A message is consumed when you request the next one, so a crash [repeats messages](manual::guarantees) instead of
+//! losing them. The [guide](manual::guide) explains each of these tasks:
+//!
+//! | to | use |
+//! |---|---|
+//! | handle one message at a time | [`next`](MessageStream::next), as the `for` loop does |
+//! | store batches, and repeat one that fails | [`process_batch`](MessageStream::process_batch) |
+//! | choose the time of a commit | [`commit`](MessageStream::commit) |
+//! | read to the end of the topic and stop | [`stop_at_end`](ConsumerConfigBuilder::stop_at_end) |
+//! | pass messages to other threads or tasks | `consumed.on=ack` and [`Message::ack`] |
+//! | read in an async program | `AsyncMessageStream` |
 //!
 //! ```text
 //!            threads of the connector                      threads of the application
@@ -28,28 +40,6 @@
 //!
 //! ZooKeeper <--> rebalance       shares the partitions among the streams of all members
 //! ```
-//!
-//! | to | use |
-//! |---|---|
-//! | configure the consumer | [`ConsumerConfig`], [`ConsumerConfigBuilder`] |
-//! | use a cluster without ZooKeeper | [`bootstrap_servers`](ConsumerConfigBuilder::bootstrap_servers) |
-//! | use TLS or a login | [`security_protocol`](ConsumerConfigBuilder::security_protocol) |
-//! | read with one thread | [`create_message_stream`](ConsumerConnector::create_message_stream) |
-//! | read with several threads | [`create_message_streams`](ConsumerConnector::create_message_streams) |
-//! | read in an async program | `AsyncMessageStream` |
-//! | store batches, and repeat one that fails | [`process_batch`](MessageStream::process_batch) |
-//! | read batches | [`next_batch`](MessageStream::next_batch) |
-//! | read to the end of the topic and stop | [`stop_at_end`](ConsumerConfigBuilder::stop_at_end), [`StreamError::Incomplete`] |
-//! | read a time window or exact offsets | [`stop_at_time`](ConsumerConfigBuilder::stop_at_time), [`create_message_streams_for_ranges`](ConsumerConnector::create_message_streams_for_ranges) |
-//! | read given partitions without a group | [`create_message_streams_for`](ConsumerConnector::create_message_streams_for) |
-//! | commit manually | [`MessageStream::commit`] |
-//! | change the position | [`seek`](ConsumerConnector::seek), [`offsets_for_times`](ConsumerConnector::offsets_for_times) |
-//! | store results before partitions are revoked | [`RebalanceListener`] |
-//! | sync a file before each commit | [`set_commit_hook`](ConsumerConnector::set_commit_hook) |
-//! | monitor the consumer | [`events`](ConsumerConnector::events), [`stats`](ConsumerConnector::stats), the `log` crate |
-//! | export metrics | [`prometheus_text`] |
-//! | inspect, reset or delete groups | [`admin`] |
-//! | send requests to a single broker | [`net`] |
 //!
 //! The [examples](manual::examples) are programs for thread pools, tokio, databases and batch jobs.
 //!
@@ -65,6 +55,7 @@
 pub mod admin;
 mod cluster;
 mod config;
+pub mod configuration;
 mod consumer;
 mod context;
 mod coordination;
@@ -83,6 +74,7 @@ mod job;
 pub mod json_object;
 #[cfg(all(doc, not(doctest)))]
 pub mod manual;
+pub mod monitoring;
 pub mod net;
 mod offsets;
 mod partition;
@@ -131,26 +123,39 @@ extern crate self as kafka_zk_consumer;
 #[cfg(test)]
 use tests::simulation::runtime;
 
-// Former paths.
-#[doc(hidden)]
-pub use admin::{
-    ClusterLeaders, GroupAdmin, GroupDescription, GroupMember, GroupMonitor, GroupPartition,
-    GroupType, OffsetChange, PartitionHealth, PartitionLog, PartitionStatus, ResetPlan,
-    ResetTarget, TopicSelection,
-};
 pub use cluster::TopicPartition;
-// Only for `kzc`, which is a separate crate.
-#[doc(hidden)]
-pub use config::decode_text;
-pub use config::{
-    AutoOffsetReset, BrokerAddressMap, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder,
-    GroupCoordination, IsolationLevel, OffsetsStorage, OnBadMessage, PartitionAssignmentStrategy,
-    RoundRobinVersion, SecurityProtocol,
-};
+pub use config::{ConsumerConfig, ConsumerConfigBuilder};
 #[cfg(feature = "async")]
 pub use consumer::AsyncMessageStream;
-pub use consumer::{ConsumerConnector, RebalanceListener, Topics};
+pub use consumer::{ConsumerConnector, RebalanceListener};
 pub use coordination::TopicFilter;
+pub use error::{Error, StreamError};
+pub use group::ListenerResult;
+pub use offsets::Offsets;
+pub use stream::{Acker, BatchLimits, Message, MessageStream};
+
+// Only for `kzc`, which is a separate crate.
+#[doc(hidden)]
+pub use {config::decode_text, error::ArgumentFault, topics::is_other_topic};
+
+// Former paths. A deprecated alias would be a second item, and ambiguous in a program that also imports `net::*`.
+// So `registered_brokers` has its present signature, and `BrokerVersion` is only in `embedded`.
+#[doc(hidden)]
+pub use {
+    admin::{
+        ClusterLeaders, GroupAdmin, GroupDescription, GroupMember, GroupMonitor, GroupPartition,
+        GroupType, OffsetChange, PartitionHealth, PartitionLog, PartitionStatus, ResetPlan,
+        ResetTarget, TopicSelection,
+    },
+    configuration::*,
+    monitoring::*,
+    net::{
+        Broker, BrokerAddress, SimpleConsumer, SimpleConsumerOptions, SyncProducer,
+        SyncProducerOptions, java_hash, registered_brokers,
+    },
+    protocol::{ErrorCode, Header, Headers, OffsetTime, Timestamp, TimestampType},
+};
+
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use deprecated::{
@@ -158,27 +163,3 @@ pub use deprecated::{
     DecoderError, IntegerDecoder, LongDecoder, MessageAndMetadata, MessageRef, OffsetCall,
     OffsetStore, OffsetStoreError, Poller, ShortDecoder, StringDecoder, delete_group,
 };
-pub use job::TopicDescription;
-// Only for `kzc`, which is a separate crate.
-#[doc(hidden)]
-pub use error::ArgumentFault;
-pub use error::{Error, ErrorCode, IncompleteReason, StreamError};
-pub use events::{Event, Events};
-pub use group::{ConnectorState, ListenerResult};
-// Former paths. A deprecated alias would be a second item, and ambiguous in a program that also imports `net::*`.
-// So `registered_brokers` has its present signature, and `BrokerVersion` is only in `embedded`.
-#[doc(hidden)]
-pub use net::{
-    Broker, BrokerAddress, SimpleConsumer, SimpleConsumerOptions, SyncProducer,
-    SyncProducerOptions, java_hash, registered_brokers,
-};
-pub use offsets::Offsets;
-pub use protocol::{Header, Headers, OffsetTime, Timestamp, TimestampType};
-#[cfg(feature = "security")]
-pub use security::OauthToken;
-pub use security::Security;
-pub use stats::{PartitionStats, StatsSnapshot, prometheus_text};
-pub use stream::{Acker, BatchLimits, Message, MessageStream};
-// Only for `kzc`, which is a separate crate.
-#[doc(hidden)]
-pub use topics::is_other_topic;

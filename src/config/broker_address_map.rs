@@ -17,7 +17,7 @@ use crate::error::Error;
 /// Host names are case-insensitive. Errors, events and statistics show the advertised address.
 ///
 /// ```
-/// use kafka_zk_consumer::BrokerAddressMap;
+/// use kafka_zk_consumer::configuration::BrokerAddressMap;
 ///
 /// let map: BrokerAddressMap = "kafka1:9092=localhost:19092,[2001:db8::7]:9092=[::1]:19093".parse()?;
 /// assert!(!map.is_empty());

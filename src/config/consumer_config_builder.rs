@@ -58,7 +58,8 @@ impl ConsumerConfigBuilder {
     /// ```
     /// use std::time::{Duration, SystemTime};
     ///
-    /// use kafka_zk_consumer::{ConsumerConfig, OauthToken, SecurityProtocol};
+    /// use kafka_zk_consumer::ConsumerConfig;
+    /// use kafka_zk_consumer::configuration::{OauthToken, SecurityProtocol};
     ///
     /// # fn sign() -> std::io::Result<String> { Ok("token".into()) }
     /// let builder = ConsumerConfig::builder()

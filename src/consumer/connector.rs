@@ -29,32 +29,13 @@ use crate::sync::unix_millis;
 
 /// A member of a consumer group that is coordinated in ZooKeeper, or by a broker.
 ///
-/// [`connect`](Self::connect) creates it without joining the group. It joins once, with
-/// [`create_message_stream`](Self::create_message_stream), [`create_message_streams`](Self::create_message_streams)
-/// or [`create_message_streams_by_filter`](Self::create_message_streams_by_filter), and leaves with
-/// [`shutdown`](Self::shutdown). [`create_message_streams_for`](Self::create_message_streams_for) reads partitions
-/// without joining.
+/// Most programs call [`connect`](Self::connect), join the group with
+/// [`create_message_stream`](Self::create_message_stream), and leave it with [`shutdown`](Self::shutdown), as on the
+/// [first page](crate). A connector creates streams only once.
 ///
 /// Clones are handles of the same member, for any thread. The streams keep the member in the group, so a function
 /// may return a stream without its connector. The member shuts down when the last stream is dropped, or the last
 /// handle if there are no streams. A panic that drops any stream also shuts it down, so that the other threads end.
-///
-/// ```no_run
-/// use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector};
-///
-/// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let config = ConsumerConfig::builder()
-///     .zookeeper_connect("localhost:2181")
-///     .group_id("readers")
-///     .build()?;
-/// let connector = ConsumerConnector::connect(config)?;
-/// for message in connector.create_message_stream("orders")? {
-///     let message = message?;
-///     println!("{} at {}", message.topic_partition(), message.offset());
-/// }
-/// # Ok(())
-/// # }
-/// ```
 #[derive(Clone)]
 pub struct ConsumerConnector {
     pub(crate) core: Arc<ConnectorCore>,
@@ -76,71 +57,10 @@ impl ConsumerConnector {
         Self::connect_to(config, StoreChoice::Configured)
     }
 
-    /// Connects only to read chosen partitions or ranges, from brokers of any version.
-    ///
-    /// The connector neither reads nor stores the offsets of `group.id`: commits stay in its memory. Only
-    /// [`create_message_streams_for`](Self::create_message_streams_for) and
-    /// [`create_message_streams_for_ranges`](Self::create_message_streams_for_ranges) create streams.
-    ///
-    /// # Errors
-    /// As [`connect`](Self::connect), except that `bootstrap.servers` can be older than Kafka 2.4.
-    pub fn connect_without_group(config: ConsumerConfig) -> Result<Self, Error> {
-        Self::connect_to(config, StoreChoice::Unused)
-    }
-
-    /// Sets the listener for rebalances. Replaces an earlier one.
-    ///
-    /// # Errors
-    /// [`Error::MessageStreamsExist`] if the streams exist, because their partitions are assigned already.
-    pub fn set_rebalance_listener(
-        &self,
-        listener: impl RebalanceListener + 'static,
-    ) -> Result<(), Error> {
-        self.core.set_listener(with_connector(listener, &self.core))
-    }
-
-    /// Sets a function that runs before each commit, for example to sync a file. Replaces an earlier one.
-    ///
-    /// Unless the application names the offsets, the commit covers only messages that were consumed before the call.
-    /// `hook` receives the [`ranges_read`](Self::ranges_read) at that time.
-    /// An error or a panic fails the commit with [`Error::CommitHook`].
-    ///
-    /// The calls come one at a time, from the thread that commits. Other commits, rebalances and the shutdown wait for
-    /// the hook, so it must not call the connector or wait for a thread that does. Its time counts towards the three
-    /// seconds that a shutdown waits for the first response to the last commit.
-    pub fn set_commit_hook(
-        &self,
-        hook: impl Fn(&[(TopicPartition, Range<i64>)]) -> ListenerResult + Send + Sync + 'static,
-    ) {
-        // Weak, because the delivery owns the hook.
-        let delivery = Arc::downgrade(&self.core.delivery);
-        self.core
-            .delivery
-            .committer
-            .hook
-            .set(Some(Arc::new(move || {
-                let job = delivery.upgrade().and_then(|it| it.job());
-                let ranges = job.map(|job| job.ranges_read()).unwrap_or_default();
-                guarded(|| hook(&ranges)).map_err(|source| Error::CommitHook { source })
-            })));
-    }
-
     /// Joins the group with one stream for one topic, several topics, or a filter.
     ///
-    /// The partitions take turns. Use [`create_message_streams`](Self::create_message_streams) to read with several
-    /// threads.
-    ///
-    /// ```no_run
-    /// # use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector};
-    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let connector = ConsumerConnector::connect(ConsumerConfig::from_properties_file("consumer.properties")?)?;
-    /// for message in connector.create_message_stream(["orders", "payments"])? {
-    ///     let message = message?;
-    ///     println!("{} at {}", message.topic_partition(), message.offset());
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
+    /// Pass `"orders"`, `["orders", "payments"]` or a [`TopicFilter`]. The partitions take turns. Use
+    /// [`create_message_streams`](Self::create_message_streams) to read with several threads.
     ///
     /// # Errors
     /// As [`create_message_streams`](Self::create_message_streams), and [`Error::InvalidArgument`] without a topic.
@@ -180,12 +100,180 @@ impl ConsumerConnector {
             .collect())
     }
 
+    /// Leaves the group, then ends the streams.
+    ///
+    /// The streams return nothing more. The call waits up to `drain.timeout.ms` until the application has consumed
+    /// the messages that they returned before. Then it calls [`on_revoke`](crate::RebalanceListener::on_revoke),
+    /// commits if `auto.commit.enable`, and closes the session, which releases the member's partitions. The
+    /// next owner repeats messages that were not consumed in time.
+    ///
+    /// Unless `drain.timeout.ms` is set, it waits up to 20 seconds for a running handler of
+    /// [`process_batch`](MessageStream::process_batch). Automatic commits store the finished batches after the usual
+    /// wait, so a kill during a hung handler repeats only its batch.
+    ///
+    /// With `consumed.on=next`, it does not wait for messages of a reading thread that itself calls `shutdown`. If the
+    /// reading thread passes its messages to the thread that calls `shutdown`, it must first commit or drop the stream.
+    /// Otherwise the call waits the whole `drain.timeout.ms`.
+    ///
+    /// Each step runs even if an earlier one failed. [`Event::ShutdownIncomplete`] and [`Event::CommitFailed`]
+    /// report failures. The call takes up to five seconds longer if ZooKeeper does not respond. A second call
+    /// waits for the first. A call from a listener only sends [`Event::ShutdownIncomplete`].
+    ///
+    /// [`Event::ShutdownIncomplete`]: crate::Event::ShutdownIncomplete
+    /// [`Event::CommitFailed`]: crate::Event::CommitFailed
+    pub fn shutdown(&self) {
+        self.core.shut_down();
+    }
+
+    /// Sets the listener for rebalances. Replaces an earlier one.
+    ///
+    /// # Errors
+    /// [`Error::MessageStreamsExist`] if the streams exist, because their partitions are assigned already.
+    pub fn set_rebalance_listener(
+        &self,
+        listener: impl RebalanceListener + 'static,
+    ) -> Result<(), Error> {
+        self.core.set_listener(with_connector(listener, &self.core))
+    }
+
+    /// Moves a partition to `offset`, forwards or backwards. Works from any thread.
+    ///
+    /// Drops fetched messages. Messages that a stream has already returned no longer count as consumed: the next
+    /// commit stores `offset`.
+    ///
+    /// An offset outside the log is corrected by `auto.offset.reset`. A paused partition stays paused. If the
+    /// partition is revoked, the last commit stores `offset`.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] for a negative `offset`, and if this member does not own the partition or is
+    /// releasing it. In the latter case no later request consumes its messages, so they come again from its last commit.
+    pub fn seek(&self, topic_partition: &TopicPartition, offset: i64) -> Result<(), Error> {
+        check_seek(topic_partition, offset)?;
+        self.core.join_if_skipped()?;
+        let seek = |owned: &OwnedPartitions| owned.seek(topic_partition, offset);
+        self.core
+            .delivery
+            .committer
+            .steer(slice::from_ref(topic_partition), seek)?;
+        if let Some(log_start) = self.core.time_warnings.on_seek(topic_partition, offset)
+            && self.core.config().fail_on_data_loss()
+            && let Some(job) = self.core.delivery.job()
+        {
+            job.on_late_start(topic_partition, log_start);
+        }
+        Ok(())
+    }
+
+    /// Pauses all of these partitions until [`resume`](Self::resume).
+    ///
+    /// They are not fetched, and the streams return none of their messages, except in calls that have already begun.
+    ///
+    /// Fetched messages are dropped, so that they do not take the room of other partitions, and fetched again after
+    /// the resume. Commits and seeks work as usual.
+    ///
+    /// A pause survives a change of leader, and every rebalance in which the member keeps the partition, also a
+    /// repeated one. The partition is paused before [`on_assign`](RebalanceListener::on_assign) runs. The pause ends
+    /// when the partition goes to another member, when the session is lost, and when the member notices that
+    /// the topic was deleted.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] if this member does not own one of the partitions, or a rebalance has revoked it.
+    /// Then none is paused, and the messages of each revoked one come again as after a refused [`seek`](Self::seek).
+    pub fn pause(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
+        self.core.join_if_skipped()?;
+        self.core.delivery.pause(partitions)
+    }
+
+    /// Resumes all of these partitions. Has no effect on partitions that are not paused.
+    ///
+    /// A paused partition can also be resumed during a rebalance, while the member owns nothing.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] if one of the partitions is neither paused nor owned. Then none is resumed.
+    pub fn resume(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
+        self.core.join_if_skipped()?;
+        self.core.delivery.resume(partitions)
+    }
+
+    /// Returns the events of the background threads. All handles share one queue.
+    pub fn events(&self) -> Events {
+        self.core.events.clone()
+    }
+
+    /// Returns the counters of the connector, and its position in each owned partition.
+    pub fn stats(&self) -> StatsSnapshot {
+        let mut stats = self.core.delivery.context.stats.snapshot();
+        stats.events_dropped = self.core.delivery.context.events.dropped();
+        let queues = self.core.delivery.queues();
+        stats.is_consuming = matches!(
+            self.state(),
+            ConnectorState::Consuming { .. } | ConnectorState::Disconnected
+        ) && !self.core.delivery.has_denial()
+            && !queues.all().any(|it| it.in_flight().is_blocked());
+        stats.remaining = self.core.delivery.job().and_then(|job| job.remaining());
+        stats.last_metadata_try = self.core.metadata.last_try();
+        stats.last_metadata_success = self.core.metadata.last_success();
+        let owned = self.core.delivery.owned();
+        // After the shutdown, the partitions that were owned last.
+        let former = owned.former.values();
+        let former = former.filter(|_| self.core.delivery.stop.is_stopped());
+        stats.partitions = former
+            .chain(owned.infos())
+            .map(|info| PartitionStats {
+                queued_chunks: info.queue().chunks(),
+                ..info.stats()
+            })
+            .collect();
+        stats
+    }
+}
+
+/// # Less common methods
+impl ConsumerConnector {
+    /// Connects only to read chosen partitions or ranges, from brokers of any version.
+    ///
+    /// The connector neither reads nor stores the offsets of `group.id`: commits stay in its memory. Only
+    /// [`create_message_streams_for`](Self::create_message_streams_for) and
+    /// [`create_message_streams_for_ranges`](Self::create_message_streams_for_ranges) create streams.
+    ///
+    /// # Errors
+    /// As [`connect`](Self::connect), except that `bootstrap.servers` can be older than Kafka 2.4.
+    pub fn connect_without_group(config: ConsumerConfig) -> Result<Self, Error> {
+        Self::connect_to(config, StoreChoice::Unused)
+    }
+
+    /// Sets a function that runs before each commit, for example to sync a file. Replaces an earlier one.
+    ///
+    /// Unless the application names the offsets, the commit covers only messages that were consumed before the call.
+    /// `hook` receives the [`ranges_read`](Self::ranges_read) at that time.
+    /// An error or a panic fails the commit with [`Error::CommitHook`].
+    ///
+    /// The calls come one at a time, from the thread that commits. Other commits, rebalances and the shutdown wait for
+    /// the hook, so it must not call the connector or wait for a thread that does. Its time counts towards the three
+    /// seconds that a shutdown waits for the first response to the last commit.
+    pub fn set_commit_hook(
+        &self,
+        hook: impl Fn(&[(TopicPartition, Range<i64>)]) -> ListenerResult + Send + Sync + 'static,
+    ) {
+        // Weak, because the delivery owns the hook.
+        let delivery = Arc::downgrade(&self.core.delivery);
+        self.core
+            .delivery
+            .committer
+            .hook
+            .set(Some(Arc::new(move || {
+                let job = delivery.upgrade().and_then(|it| it.job());
+                let ranges = job.map(|job| job.ranges_read()).unwrap_or_default();
+                guarded(|| hook(&ranges)).map_err(|source| Error::CommitHook { source })
+            })));
+    }
+
     /// Joins the group with a number of streams for all topics that pass a filter.
     ///
     /// Each stream reads every topic: the first gets the partitions of thread 0 of each topic, and so on.
     ///
     /// New topics that pass the filter are read as soon as they are known, and deleted ones are released. With
-    /// `exclude.internal.topics`, Kafka's own topics do not pass. A connector creates streams only once.
+    /// `exclude.internal.topics`, Kafka's own topics do not pass.
     ///
     /// A topic that is newer than the member starts at its first message. For an older one without offsets,
     /// `auto.offset.reset` applies, and [`BacklogSkipped`](crate::Event::BacklogSkipped) reports a skip in an old group.
@@ -210,8 +298,7 @@ impl ConsumerConnector {
     /// streams in turn. A stream may get none.
     ///
     /// Offsets are still stored for the group, where other consumers of the same partitions overwrite them. The
-    /// streams continue after a lost ZooKeeper session, but commits to ZooKeeper fail until it is back. A connector
-    /// creates streams only once, with this method or another.
+    /// streams continue after a lost ZooKeeper session, but commits to ZooKeeper fail until it is back.
     ///
     /// A broker rejects the commits while it coordinates members of the group, so use another `group.id` there.
     ///
@@ -335,65 +422,6 @@ impl ConsumerConnector {
         let split = |(of, offset, text): (TopicPartition, _, _)| ((of.clone(), offset), (of, text));
         let (offsets, metadata): (Offsets, _) = offsets.into_iter().map(split).unzip();
         self.commit_given(&offsets, &metadata)
-    }
-
-    /// Pauses all of these partitions until [`resume`](Self::resume).
-    ///
-    /// They are not fetched, and the streams return none of their messages, except in calls that have already begun.
-    ///
-    /// Fetched messages are dropped, so that they do not take the room of other partitions, and fetched again after
-    /// the resume. Commits and seeks work as usual.
-    ///
-    /// A pause survives a change of leader, and every rebalance in which the member keeps the partition, also a
-    /// repeated one. The partition is paused before [`on_assign`](RebalanceListener::on_assign) runs. The pause ends
-    /// when the partition goes to another member, when the session is lost, and when the member notices that
-    /// the topic was deleted.
-    ///
-    /// # Errors
-    /// [`Error::InvalidArgument`] if this member does not own one of the partitions, or a rebalance has revoked it.
-    /// Then none is paused, and the messages of each revoked one come again as after a refused [`seek`](Self::seek).
-    pub fn pause(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
-        self.core.join_if_skipped()?;
-        self.core.delivery.pause(partitions)
-    }
-
-    /// Resumes all of these partitions. Has no effect on partitions that are not paused.
-    ///
-    /// A paused partition can also be resumed during a rebalance, while the member owns nothing.
-    ///
-    /// # Errors
-    /// [`Error::InvalidArgument`] if one of the partitions is neither paused nor owned. Then none is resumed.
-    pub fn resume(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
-        self.core.join_if_skipped()?;
-        self.core.delivery.resume(partitions)
-    }
-
-    /// Moves a partition to `offset`, forwards or backwards. Works from any thread.
-    ///
-    /// Drops fetched messages. Messages that a stream has already returned no longer count as consumed: the next
-    /// commit stores `offset`.
-    ///
-    /// An offset outside the log is corrected by `auto.offset.reset`. A paused partition stays paused. If the
-    /// partition is revoked, the last commit stores `offset`.
-    ///
-    /// # Errors
-    /// [`Error::InvalidArgument`] for a negative `offset`, and if this member does not own the partition or is
-    /// releasing it. In the latter case no later request consumes its messages, so they come again from its last commit.
-    pub fn seek(&self, topic_partition: &TopicPartition, offset: i64) -> Result<(), Error> {
-        check_seek(topic_partition, offset)?;
-        self.core.join_if_skipped()?;
-        let seek = |owned: &OwnedPartitions| owned.seek(topic_partition, offset);
-        self.core
-            .delivery
-            .committer
-            .steer(slice::from_ref(topic_partition), seek)?;
-        if let Some(log_start) = self.core.time_warnings.on_seek(topic_partition, offset)
-            && self.core.config().fail_on_data_loss()
-            && let Some(job) = self.core.delivery.job()
-        {
-            job.on_late_start(topic_partition, log_start);
-        }
-        Ok(())
     }
 
     /// Continues after the bad message that stops a partition. Works from any thread.
@@ -540,63 +568,6 @@ impl ConsumerConnector {
     /// Returns the state of the connector.
     pub fn state(&self) -> ConnectorState {
         self.core.delivery.state.get()
-    }
-
-    /// Returns the events of the background threads. All handles share one queue.
-    pub fn events(&self) -> Events {
-        self.core.events.clone()
-    }
-
-    /// Returns the counters of the connector, and its position in each owned partition.
-    pub fn stats(&self) -> StatsSnapshot {
-        let mut stats = self.core.delivery.context.stats.snapshot();
-        stats.events_dropped = self.core.delivery.context.events.dropped();
-        let queues = self.core.delivery.queues();
-        stats.is_consuming = matches!(
-            self.state(),
-            ConnectorState::Consuming { .. } | ConnectorState::Disconnected
-        ) && !self.core.delivery.has_denial()
-            && !queues.all().any(|it| it.in_flight().is_blocked());
-        stats.remaining = self.core.delivery.job().and_then(|job| job.remaining());
-        stats.last_metadata_try = self.core.metadata.last_try();
-        stats.last_metadata_success = self.core.metadata.last_success();
-        let owned = self.core.delivery.owned();
-        // After the shutdown, the partitions that were owned last.
-        let former = owned.former.values();
-        let former = former.filter(|_| self.core.delivery.stop.is_stopped());
-        stats.partitions = former
-            .chain(owned.infos())
-            .map(|info| PartitionStats {
-                queued_chunks: info.queue().chunks(),
-                ..info.stats()
-            })
-            .collect();
-        stats
-    }
-
-    /// Leaves the group, then ends the streams.
-    ///
-    /// The streams return nothing more. The call waits up to `drain.timeout.ms` until the application has consumed
-    /// the messages that they returned before. Then it calls [`on_revoke`](crate::RebalanceListener::on_revoke),
-    /// commits if `auto.commit.enable`, and closes the session, which releases the member's partitions. The
-    /// next owner repeats messages that were not consumed in time.
-    ///
-    /// Unless `drain.timeout.ms` is set, it waits up to 20 seconds for a running handler of
-    /// [`process_batch`](MessageStream::process_batch). Automatic commits store the finished batches after the usual
-    /// wait, so a kill during a hung handler repeats only its batch.
-    ///
-    /// With `consumed.on=next`, it does not wait for messages of a reading thread that itself calls `shutdown`. If the
-    /// reading thread passes its messages to the thread that calls `shutdown`, it must first commit or drop the stream.
-    /// Otherwise the call waits the whole `drain.timeout.ms`.
-    ///
-    /// Each step runs even if an earlier one failed. [`Event::ShutdownIncomplete`] and [`Event::CommitFailed`]
-    /// report failures. The call takes up to five seconds longer if ZooKeeper does not respond. A second call
-    /// waits for the first. A call from a listener only sends [`Event::ShutdownIncomplete`].
-    ///
-    /// [`Event::ShutdownIncomplete`]: crate::Event::ShutdownIncomplete
-    /// [`Event::CommitFailed`]: crate::Event::CommitFailed
-    pub fn shutdown(&self) {
-        self.core.shut_down();
     }
 
     pub(crate) fn commit_consumed(&self, attempts: u32) -> Result<Offsets, Error> {

@@ -8,7 +8,7 @@ use crate::error::Error;
 /// [`create_message_stream`](crate::ConsumerConnector::create_message_stream) converts its argument into this.
 ///
 /// ```
-/// use kafka_zk_consumer::{TopicFilter, Topics};
+/// use kafka_zk_consumer::{TopicFilter, configuration::Topics};
 ///
 /// let one = Topics::from("orders");
 /// let several = Topics::from(["orders", "payments"]);

@@ -102,6 +102,7 @@ pub(crate) use request::{Request, Response, request_frame};
 pub(crate) use request::{RequestHeader, response_frame};
 
 pub use crate::config::IsolationLevel;
+pub use crate::error::ErrorCode;
 pub use api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 pub use fetch::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition, PartitionHeader};
 pub use fetch_metadata::FetchMetadata;

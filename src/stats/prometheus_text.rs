@@ -80,8 +80,8 @@ const OF_PARTITION: [Metric<PartitionStats, Option<i64>>; 10] = [
 /// Prometheus, and differ from `topic` and `partition`. Unknown values have no sample.
 ///
 /// ```
-/// # let stats = kafka_zk_consumer::StatsSnapshot::default();
-/// let text = kafka_zk_consumer::prometheus_text(&[(&[("group", "readers")], &stats)]);
+/// # let stats = kafka_zk_consumer::monitoring::StatsSnapshot::default();
+/// let text = kafka_zk_consumer::monitoring::prometheus_text(&[(&[("group", "readers")], &stats)]);
 /// assert!(text.contains("kzc_messages_total{group=\"readers\"} 0\n"));
 /// ```
 ///

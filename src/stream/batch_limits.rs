@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Limits the time and size of [`MessageStream::next_batch`](crate::MessageStream::next_batch).
+/// Limits the time and size of a batch, as for [`process_batch`](crate::MessageStream::process_batch).
 ///
 /// ```
 /// use std::time::Duration;

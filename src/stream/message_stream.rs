@@ -23,7 +23,9 @@ use crate::sync;
 
 /// A blocking iterator over the messages of a member's partitions.
 ///
-/// Ends when the connector is shut down, or when its [job](crate::ConsumerConfigBuilder::stop_at_end) ends. With
+/// Read it with a `for` loop, which calls [`next`](Self::next), or with [`process_batch`](Self::process_batch).
+///
+/// It ends when the connector is shut down, or when its [job](crate::ConsumerConfigBuilder::stop_at_end) ends. With
 /// `consumed.on=ack`, a job first waits for the last acknowledgement. Errors do not end it. The messages of a
 /// partition are in order, and the partitions of a stream take turns.
 ///
@@ -34,7 +36,6 @@ use crate::sync;
 /// stream or calls its [`commit`](Self::commit). Other messages are delivered again after a crash, a rebalance or a
 /// shutdown. With `consumed.on=return`, a message counts as soon as it is returned, as in Kafka 0.8. Messages
 /// for other threads or async tasks need `consumed.on=ack`, and count once they are [acknowledged](Message::ack).
-/// For batches use [`process_batch`](Self::process_batch); collecting messages causes [`Event::ConsumedMessagesHeld`].
 ///
 /// An async program converts the stream into an `AsyncMessageStream`.
 pub struct MessageStream {
@@ -88,92 +89,23 @@ impl MessageStream {
         }
     }
 
-    /// Borrows the next message without returning it, for ports of `hasNext()`.
-    ///
-    /// Waits as [`next`](Self::next) does, and marks earlier messages as consumed. A commit does not cover the
-    /// borrowed message. Returns `None` after the shutdown, and at the end of a job.
-    ///
-    /// [`Message::ack`] has no effect until the stream has returned the message. From then on, a clone or an `Acker`
-    /// of the borrowed message can acknowledge it. The result of `next` can differ after a seek, a pause or a rebalance.
-    ///
-    /// # Errors
-    /// Returns each error once, as `next` does.
-    pub fn peek(&mut self) -> Result<Option<&Message>, StreamError> {
-        self.reader.mark_consumed();
-        self.reader.check_held(self.last_batch);
-        let mut demand = Demand::new(self.consumer_timeout(), false, self.reader.handover);
-        let found = self
-            .reader
-            .fill(&mut demand, &mut |lent: &mut Message, raw: RawMessage| {
-                lent.move_to(raw);
-                Break(Stop::Left)
-            })?;
-        Ok(found.and(self.reader.left()))
-    }
-
-    /// Consumes everything that the stream has returned, and commits its partitions.
-    ///
-    /// Returns the next offset to read of each partition. Retries up to `offsets.commit.max.retries` times. While
-    /// the member owns nothing, as in a rebalance, it commits and returns nothing, except in a job.
-    ///
-    /// # Errors
-    /// As [`commit_offsets`](crate::ConsumerConnector::commit_offsets), but [`Error::Closed`] only if there is
-    /// something to commit. So a loop that commits each batch ends without an error at a shutdown.
-    pub fn commit(&mut self) -> Result<Offsets, Error> {
-        self.reader.mark_consumed();
-        // A rebalance waits for the commit.
-        let _gate = self.reader.gate.guard();
-        let QueueReader { queue, parts, .. } = &self.reader;
-        parts.commit(queue, self.reader.ending.number)
-    }
-
-    /// Returns the messages that are buffered, up to `max.poll.records`.
-    ///
-    /// Returns `None` after the shutdown, and at the end of a job.
-    /// If there are none, waits for the first one, and returns an empty batch when the time is over.
-    /// [`BatchLimits`] sets other limits, or waits for a full batch. The whole batch counts as consumed when the
-    /// application requests more or calls [`commit`](Self::commit), even if it has failed to store the batch.
-    /// [`process_batch`](Self::process_batch) consumes a batch only after a success.
-    ///
-    /// A [`seek`](crate::ConsumerConnector::seek) by another thread ends the batch, and removes the messages of that
-    /// partition from it. With `consumed.on=return` they stay, because they count as consumed already.
-    ///
-    /// ```no_run
-    /// # use std::time::Duration;
-    /// # use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Message};
-    /// # fn store(_: &[Message]) {}
-    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let connector = ConsumerConnector::connect(ConsumerConfig::from_properties_file("consumer.properties")?)?;
-    /// let mut stream = connector.create_message_stream("orders")?;
-    /// while let Some(rows) = stream.next_batch(Duration::from_secs(1))? {
-    ///     store(&rows);
-    ///     stream.commit()?;
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// An error ends a batch early, and the next call returns it. It is never [`StreamError::Timeout`].
-    pub fn next_batch(
-        &mut self,
-        limits: impl Into<BatchLimits>,
-    ) -> Result<Option<Vec<Message>>, StreamError> {
-        self.take_batch(limits.into(), self.reader.handover)
-    }
-
     /// Passes a batch to `handler`, and consumes it only if that returns `Ok`.
     ///
     /// Waits for the batch as [`next_batch`](Self::next_batch) does, and returns its size. Returns 0 without calling
     /// `handler` if no message arrives in time, and `None` after the shutdown or at the end of a job.
     ///
+    /// A closure needs its return type, because the compiler cannot infer the error. With anyhow, write
+    /// `anyhow::Result<()>`.
+    ///
     /// ```no_run
-    /// # use std::time::Duration;
-    /// # use kafka_zk_consumer::{Message, MessageStream};
-    /// # type Failure = Box<dyn std::error::Error>;
-    /// # fn store(_: &[Message]) -> Result<(), Failure> { Ok(()) }
-    /// # fn run(mut stream: MessageStream) -> Result<(), Failure> {
-    /// while stream.process_batch(Duration::from_secs(1), |rows| store(rows))?.is_some() {}
+    /// # use std::{error::Error, fs::File, io::Write, time::Duration};
+    /// # fn run(mut stream: kafka_zk_consumer::MessageStream, mut file: File) -> Result<(), Box<dyn Error>> {
+    /// while stream.process_batch(Duration::from_secs(1), |rows| -> Result<(), Box<dyn Error>> {
+    ///     for row in rows {
+    ///         file.write_all(row.value().unwrap_or_default())?;
+    ///     }
+    ///     Ok(file.sync_data()?)
+    /// })?.is_some() {}
     /// # Ok(())
     /// # }
     /// ```
@@ -212,6 +144,45 @@ impl MessageStream {
         };
         handler(lent.messages())?;
         Ok(Some(lent.consume()))
+    }
+
+    /// Consumes everything that the stream has returned, and commits its partitions.
+    ///
+    /// Returns the next offset to read of each partition. Retries up to `offsets.commit.max.retries` times. While
+    /// the member owns nothing, as in a rebalance, it commits and returns nothing, except in a job.
+    ///
+    /// # Errors
+    /// As [`commit_offsets`](crate::ConsumerConnector::commit_offsets), but [`Error::Closed`] only if there is
+    /// something to commit. So a loop that commits each batch ends without an error at a shutdown.
+    pub fn commit(&mut self) -> Result<Offsets, Error> {
+        self.reader.mark_consumed();
+        // A rebalance waits for the commit.
+        let _gate = self.reader.gate.guard();
+        let QueueReader { queue, parts, .. } = &self.reader;
+        parts.commit(queue, self.reader.ending.number)
+    }
+}
+
+/// # Less common methods
+impl MessageStream {
+    /// Returns the messages that are buffered, up to `max.poll.records`.
+    ///
+    /// Returns `None` after the shutdown, and at the end of a job.
+    /// If there are none, waits for the first one, and returns an empty batch when the time is over.
+    /// [`BatchLimits`] sets other limits, or waits for a full batch. The whole batch counts as consumed when the
+    /// application requests more or calls [`commit`](Self::commit), even if it has failed to store the batch.
+    /// [`process_batch`](Self::process_batch) consumes a batch only after a success.
+    ///
+    /// A [`seek`](crate::ConsumerConnector::seek) by another thread ends the batch, and removes the messages of that
+    /// partition from it. With `consumed.on=return` they stay, because they count as consumed already.
+    ///
+    /// # Errors
+    /// An error ends a batch early, and the next call returns it. It is never [`StreamError::Timeout`].
+    pub fn next_batch(
+        &mut self,
+        limits: impl Into<BatchLimits>,
+    ) -> Result<Option<Vec<Message>>, StreamError> {
+        self.take_batch(limits.into(), self.reader.handover)
     }
 
     /// Consumes the last batch except for `rest`, whose messages are delivered again.
@@ -280,6 +251,29 @@ impl MessageStream {
         self.returned
             .add(visited.as_ref().map_or(0, |count| count.unwrap_or(0)));
         panic.map_or(visited, |payload| resume_unwind(payload))
+    }
+
+    /// Borrows the next message without returning it, for ports of `hasNext()`.
+    ///
+    /// Waits as [`next`](Self::next) does, and marks earlier messages as consumed. A commit does not cover the
+    /// borrowed message. Returns `None` after the shutdown, and at the end of a job.
+    ///
+    /// [`Message::ack`] has no effect until the stream has returned the message. From then on, a clone or an `Acker`
+    /// of the borrowed message can acknowledge it. The result of `next` can differ after a seek, a pause or a rebalance.
+    ///
+    /// # Errors
+    /// Returns each error once, as `next` does.
+    pub fn peek(&mut self) -> Result<Option<&Message>, StreamError> {
+        self.reader.mark_consumed();
+        self.reader.check_held(self.last_batch);
+        let mut demand = Demand::new(self.consumer_timeout(), false, self.reader.handover);
+        let found = self
+            .reader
+            .fill(&mut demand, &mut |lent: &mut Message, raw: RawMessage| {
+                lent.move_to(raw);
+                Break(Stop::Left)
+            })?;
+        Ok(found.and(self.reader.left()))
     }
 
     pub(crate) fn queue_and_parts(&mut self) -> (&Arc<ChunkQueue>, &mut StreamParts) {

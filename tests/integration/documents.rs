@@ -57,6 +57,16 @@ fn readme_program_shuts_down_and_lists_its_crates() {
 }
 
 #[test]
+fn first_page_of_the_api_has_a_logger_and_a_shutdown() {
+    let page = fs::read_to_string(root().join("src/lib.rs")).unwrap();
+    let program = page.split("```").nth(1).unwrap();
+    let (before_join, _) = program.split_once("create_message_stream").unwrap();
+    for call in ["env_logger::init", ".shutdown()"] {
+        assert!(before_join.contains(call), "{program}");
+    }
+}
+
+#[test]
 fn tour_and_design_name_only_what_exists() {
     let sources = sources();
     let mut violations = Vec::new();

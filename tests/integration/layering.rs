@@ -22,6 +22,16 @@ const LEAVES: [&str; 12] = [
     "topics",
 ];
 
+/// The tool, and the modules that only export or document the layers.
+const ABOVE_ALL: [&str; 6] = [
+    "cli",
+    "configuration",
+    "lib",
+    "main",
+    "manual",
+    "monitoring",
+];
+
 /// Each layer and the layers it may use.
 const LAYERS: [(&str, &str); 15] = [
     ("protocol", ""),
@@ -122,7 +132,7 @@ fn layers_use_only_layers_below_them() {
         let below: Vec<&str> = match LAYERS.iter().find(|(layer, _)| *layer == source.layer) {
             Some((_, below)) => below.split(' ').collect(),
             None if LEAVES.contains(&source.layer.as_str()) => Vec::new(),
-            None if ["cli", "lib", "main", "manual"].contains(&source.layer.as_str()) => continue,
+            None if ABOVE_ALL.contains(&source.layer.as_str()) => continue,
             None => panic!("add `{}` to LAYERS or LEAVES", source.layer),
         };
         for name in source.names() {

@@ -47,3 +47,19 @@ fn former_paths_of_admin_name_the_same_types() {
         PartitionHealth PartitionLog PartitionStatus ResetPlan ResetTarget TopicSelection
     );
 }
+
+#[test]
+#[deny(deprecated)]
+fn former_paths_of_choices_and_events_name_the_same_types() {
+    macro_rules! compare {
+        ($module:ident: $($name:ident)*) => {
+            $(assert_eq!(type_name::<$name>(), type_name::<$module::$name>());)*
+        };
+    }
+    compare!(
+        configuration: AutoOffsetReset BrokerAddressMap ConsumedOn GroupCoordination IsolationLevel OffsetsStorage
+        OnBadMessage PartitionAssignmentStrategy RoundRobinVersion Security SecurityProtocol Topics
+    );
+    compare!(monitoring: ConnectorState Event Events IncompleteReason PartitionStats StatsSnapshot TopicDescription);
+    compare!(protocol: ErrorCode Header Headers OffsetTime Timestamp TimestampType);
+}
