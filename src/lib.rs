@@ -95,16 +95,13 @@ mod zk;
 /// Compiles the examples of the documents.
 #[cfg(doctest)]
 mod documents {
-    #[cfg(feature = "embedded")]
+    #[cfg(all(feature = "async", feature = "embedded"))]
     #[doc = include_str!("../docs/guide.md")]
     struct Guide;
     #[doc = include_str!("../docs/migration.md")]
     struct MigrationGuide;
     #[doc = include_str!("../docs/jobs.md")]
     struct JobsGuide;
-    #[cfg(feature = "async")]
-    #[doc = include_str!("../docs/async.md")]
-    struct AsyncGuide;
     #[doc = include_str!("../docs/labs.md")]
     struct Labs;
     #[doc = include_str!("../README.md")]

@@ -33,14 +33,11 @@ macro_rules! example {
 }
 
 page!(archive, "archive.md");
-page!(r#async, "async.md");
 page!(benchmarks, "benchmarks.md", "speed.svg");
 page!(compatibility, "compatibility.md");
 page!(configuration, "configuration.md");
 page!(design, "design.md");
 page!(drills, "drills.md");
-page!(embedded, "embedded.md");
-page!(failures, "failures.md");
 page!(guarantees, "guarantees.md");
 page!(guide, "guide.md");
 page!(jobs, "jobs.md");

@@ -1,4 +1,4 @@
-//! Reads a topic with one thread for each stream, until Ctrl-C.
+//! Reads a topic to its end, with one thread for each stream. Ctrl-C stops it earlier.
 use std::error::Error;
 use std::process::ExitCode;
 use std::thread;

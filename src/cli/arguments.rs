@@ -183,7 +183,6 @@ mod tests {
             include_str!("../../docs/compatibility.md"),
             include_str!("../../docs/configuration.md"),
             include_str!("../../docs/drills.md"),
-            include_str!("../../docs/failures.md"),
             include_str!("../../docs/guarantees.md"),
             include_str!("../../docs/jobs.md"),
             include_str!("../../docs/kzc.md"),

@@ -115,7 +115,8 @@ keys! {
         /// Start position of a partition without a usable offset.
         ///
         /// With `none` the partition waits for a seek, regardless of `on.bad.message`. With `largest`, a partition that
-        /// was added after the group had begun to read its topic starts at its first message.
+        /// was added after the group had begun to read its topic starts at its first message. It counts as added if it
+        /// is newer than the member, the node `offsets/<topic>`, or the [note of a commit](Self::offsets_storage).
         ///
         /// The text `by_duration:PT6M` is like `largest`, but starts that long before the present time.
         auto_offset_reset("auto.offset.reset"): AutoOffsetReset = "largest", by_duration;
@@ -151,7 +152,13 @@ keys! {
         /// Pause between regular commits; must not be 0 with `auto.commit.enable`.
         auto_commit_interval("auto.commit.interval.ms"): Duration = "60000";
 
-        /// Storage of the group's offsets; `kafka` needs brokers from 0.8.2 on.
+        /// Storage of the group's offsets.
+        ///
+        /// A commit to Kafka stores the note `kzc1 partitions=4 topic=ID cluster=ID`, by which the next member recognises
+        /// added partitions and recreated topics. A reset writes it only where the group has one, because Kafka Streams
+        /// 2.4 to 3.1 cannot read it. If the brokers' `offset.metadata.max.bytes` is too small, the member omits
+        /// `cluster=ID`, so the group reads its topics again after a failover to a mirror. If the rest is too long as
+        /// well, the member warns and commits without a note.
         offsets_storage("offsets.storage"): OffsetsStorage = "zookeeper";
 
         /// Writes offsets to ZooKeeper as well if `offsets.storage` is `kafka`.
@@ -310,13 +317,25 @@ keys! {
         /// then, the worker takes over from members that leave or crash. Otherwise the streams return
         /// [`StreamError::Incomplete`](crate::StreamError::Incomplete) for each partition that is short.
         ///
-        /// Without `auto.commit.enable`, the streams end when the worker has consumed its own partitions. Creating the
-        /// streams fails if a topic does not exist.
+        /// Creating the streams fails if a topic does not exist. The [guarantee](crate::manual::jobs) has these details:
+        ///
+        /// - If a leader is unreachable at the start, the worker notes that end later, so it can read later messages. So
+        ///   can a worker whose topic is [created again](crate::Event::TopicRecreated), before it fails.
+        /// - Messages that `on.bad.message=skip` skips count as read.
+        /// - With `read_committed`, a partition ends at its first [open transaction](crate::Event::OpenTransaction).
+        /// - A `seek` back in `on_assign` repeats messages, unless the stream has ended, or the partition is newer than
+        ///   the job.
+        /// - A worker releases a topic when its streams have ended, except with `roundrobin` of 0.8.2. Without ZooKeeper,
+        ///   it also releases a named topic that an ACL hid at its start, because it has no ends there.
+        /// - Without `auto.commit.enable`, the streams end when the worker has consumed
+        ///   [its own partitions](crate::Event::OnlyShareRead). It continues where it was in a partition that it keeps in
+        ///   a rebalance, except after `on_lost` or a failed `on_revoke`.
         stop_at_end("stop.at.end"): bool = (stop_at_time.is_some(), "`false`; `true` with `stop.at.time`");
 
         /// Makes a job fail if it passes over unread messages, such as expired ones.
         ///
         /// The job first reads and commits all that exists, so the next run succeeds. Without this key, it only warns.
+        /// Only the workers that find a loss report it, so check the status of each.
         /// The key also applies to a seek to a time before the log. If the offsets of the group are only in the other
         /// `offsets.storage`, a job with `largest` fails before it reads. To ignore those offsets, run once without
         /// this key and commit.

@@ -39,15 +39,17 @@ use crate::sync;
 ///
 /// By default a message is consumed when the stream is polled for the next one. So concurrent handlers, as with
 /// `spawn` or `buffer_unordered`, need `consumed.on=ack` and [`Message::ack`]. Batches need
-/// [`process_batch`](Self::process_batch) instead of a `Vec` or `chunks_timeout`.
+/// [`process_batch`](Self::process_batch) instead of a `Vec` or `chunks_timeout`. A rebalance waits for the last
+/// returned message, so call [`commit`](Self::commit) before a long pause.
 ///
-/// Any `MessageStream` converts into this type with `From`. A poll never waits, but it decompresses messages.
+/// Any `MessageStream` converts into this type with `From`. A poll never waits, but it decompresses messages, so a
+/// batch of many megabytes delays the other tasks of its thread.
 ///
 /// Dropping the last stream shuts the member down in another thread, and so does a panic that drops any stream. The
 /// drop does not wait for that, but the end of the dropping thread does, for at most 10 seconds more than
 /// the shutdown waits for messages. So the member leaves before the process exits if the exiting thread has dropped the stream or
-/// has joined that thread, as the end of `#[tokio::main]` does. In other cases, on Windows and with musl, call
-/// [`shutdown`](Self::shutdown).
+/// has joined that thread, as the end of `#[tokio::main]` does. Otherwise call [`shutdown`](Self::shutdown): before
+/// `process::exit`, in the global executor of smol, on Windows and with musl.
 ///
 /// During a backlog the stream yields to other tasks after 128 messages, or after a millisecond at the next batch. The
 /// stream also yields between any two batches.
@@ -116,20 +118,7 @@ impl AsyncMessageStream {
     /// awaits that shutdown in another thread, so call [`shutdown`](Self::shutdown) after the handler has returned.
     ///
     /// `handler` is an async function or an async closure, which can borrow its state: write `async |rows| ..`, and
-    /// not `|rows| async { .. }`.
-    ///
-    /// ```no_run
-    /// # use std::time::Duration;
-    /// # use kafka_zk_consumer::{AsyncMessageStream, Message};
-    /// # type Failure = Box<dyn std::error::Error + Send + Sync>;
-    /// # struct Database;
-    /// # impl Database { async fn insert(&mut self, _: &[Message]) -> Result<(), Failure> { Ok(()) } }
-    /// # async fn run(mut stream: AsyncMessageStream, mut database: Database) -> Result<(), Failure> {
-    /// let wait = Duration::from_secs(1);
-    /// while stream.process_batch(wait, async |rows| database.insert(rows).await).await?.is_some() {}
-    /// # Ok(())
-    /// # }
-    /// ```
+    /// not `|rows| async { .. }`. The [guide](crate::manual::guide#async) has an example.
     ///
     /// # Errors
     /// As [`MessageStream::process_batch`].

@@ -1,7 +1,7 @@
 //! A Kafka cluster with ZooKeeper inside the process, for demos, development and tests without Java.
 //!
 //! The servers speak the real protocols on loopback sockets, so any client can connect. Data is in memory, and in a
-//! folder if one is set. Not for production: ZooKeeper has no authentication.
+//! folder if one is set. Not for production: all clients have the same rights. `kzc dev-cluster` runs such a cluster.
 //!
 //! This test checks that a consumer can read a topic after the loss of a broker:
 //!
@@ -47,6 +47,23 @@
 //! - throttled connections, and slow tiered storage: `set_quota`, `slow_remote_reads`
 //! - open or aborted transactions, and expired offsets: `begin_transaction`, `age_offsets`
 //! - faults of ZooKeeper, the end of a session, and a server without its ensemble: `zookeeper()`
+//!
+//! # Differences from Kafka
+//!
+//! Responses match recorded ones of 0.8.2 and 0.9.0, and the console tools of those versions work. So does `kcat`, which
+//! before 0.10 needs `-X api.version.request=false -X broker.version.fallback=0.8.2.2`.
+//!
+//! - Followers do not fetch: an append reaches all replicas in sync at once, unless `set_replicating` holds one back.
+//!   That replica stays in sync until its broker dies.
+//! - Leadership does not return to the preferred replica, and unclean elections are off by default.
+//! - There is no compaction by key, and messages that are compressed three times over are errors.
+//! - Committed offsets remain when their topic is deleted.
+//! - Retention runs several times a second, and a quota throttles every response with messages but empties none.
+//! - Idempotent producers, the default of Java and kafka-python, need version 4.4. The brokers do not drop repeated
+//!   batches, so a retry after a lost response stores the messages twice.
+//! - Only a test can write transactions, because there is no transaction coordinator for clients.
+//! - With version 4.4, the brokers coordinate groups, also for old clients such as aiokafka, but without static members
+//!   or `group.protocol=consumer`. To rehearse a migration, open ZooKeeper with `zookeeper().refuse_connections(false)`.
 
 //  EmbeddedCluster
 //    |-- EmbeddedZooKeeper <== clients

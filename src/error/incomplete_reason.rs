@@ -30,6 +30,8 @@ pub enum IncompleteReason {
     /// The partition belongs to another member, or to none, and its committed offset is short.
     OtherMember,
     /// The application has dropped a message without an acknowledgement. The next run repeats it.
+    ///
+    /// At its end, the job first waits 10 seconds for a seek, or for a shorter `stop.wait.ms`.
     Abandoned,
     /// An ACL denies READ or DESCRIBE on the topic. The next run continues once the right is granted.
     Denied,

@@ -305,8 +305,15 @@ events! {
 
     /// Partitions without an offset start after their messages, because `auto.offset.reset` is `largest`.
     ///
-    /// Reported in a job, and if the group has offsets for other partitions of the topic. With offsets in Kafka, which
-    /// expire, also if ZooKeeper shows that earlier members have owned the topic.
+    /// Reported in a job, and if there are signs of an old group:
+    ///
+    /// - The group has offsets for other partitions of the topic.
+    /// - Its offsets in Kafka have probably expired, because its node `owners/<topic>` is older than all present
+    ///   members, or unreadable. Earlier members that never committed leave the same node.
+    /// - A filter finds a topic that is older than the member, and the group has offsets for other topics.
+    ///
+    /// A job logs this as a possible loss if the group has other offsets. Without ZooKeeper it always does, because a
+    /// group whose offsets have all expired looks like a new one.
     #[non_exhaustive]
     BacklogSkipped {
         /// The number of skipped offsets of each partition.
@@ -334,7 +341,8 @@ events! {
 
     /// Partitions have an offset only in the storage that this member does not use, so `auto.offset.reset` applies.
     ///
-    /// With `fail.on.data.loss` and `largest`, the rebalance fails instead.
+    /// The member does not use those offsets, because they can be outdated. With `fail.on.data.loss` and `largest`,
+    /// the rebalance fails instead.
     ///
     /// The member searches in Kafka if `__consumer_offsets` exists, and in ZooKeeper if `zookeeper.connect` is set.
     /// With `largest`, it repeats a failed search for 2 seconds, and then warns.
@@ -351,6 +359,8 @@ events! {
     /// The filter of a job matches a deleted topic that the group has read before. It may have had unread messages.
     ///
     /// One run with `fail.on.data.loss` reports it, if the offsets are in ZooKeeper. The job continues.
+    /// A broker deletes or hides the offsets together with their topic. So a filter misses a deleted topic if the
+    /// offsets are only in Kafka, and a denied one if a broker coordinates the group.
     #[non_exhaustive]
     TopicDeleted {
         /// The name of the topic.
@@ -359,12 +369,18 @@ events! {
 
     /// A topic was deleted and created again. The member reads it from its first message.
     ///
-    /// `auto.offset.reset` and the offsets of the earlier topic have no effect.
+    /// `auto.offset.reset` and the offsets of the earlier topic have no effect. If the new topic has fewer partitions,
+    /// the member stops committing the others, and `kzc groups check` ignores their offsets. A copy of ZooKeeper can
+    /// [cause this event too](crate::manual::guarantees#a-topic-is-created-again).
     ///
     /// With ZooKeeper, the member notices that the topic's node has changed, or is newer than the group's offsets.
     /// Without ZooKeeper, each fetch names the topic's id (KIP-516), so the broker rejects the old position. That needs
     /// Kafka 3.1, and a leader that does not redirect the member to a follower. Otherwise the member compares the ids
     /// after an error, and after at most a second without a fetch.
+    ///
+    /// Until it notices, as while ZooKeeper is unreachable, a member that fetches by name can deliver new messages at its
+    /// old position, even in a job. The group repeats what it has read by then. Dual commits can also repeat messages,
+    /// if they find an outdated znode.
     ///
     /// The member misses the change, and skips the start of the new topic, in these cases:
     ///
@@ -381,6 +397,8 @@ events! {
     ///   deleted topics.
     /// - No member was running, and the offsets were only in Kafka. Brokers before 0.10.1 keep the old offsets. Later
     ///   brokers delete them, so `largest` applies.
+    /// - The new topic has fewer partitions, and grows later. Brokers before 0.10.1 have kept the old offsets of the
+    ///   added partitions, and those apply again **without a report**.
     TopicRecreated {
         /// Partitions of the topic that this member owns.
         partitions: Vec<TopicPartition>,
@@ -388,8 +406,8 @@ events! {
 
     /// A new leader lost the end of the log in an unclean leader election.
     ///
-    /// Fetching continues where the log was truncated. Messages that the application is processing can be delivered
-    /// again. Not reported for brokers before 0.11.
+    /// The member compares leader epochs (KIP-320), and continues where the logs diverge. Messages that the application
+    /// is processing can be delivered again. Not reported for brokers before 0.11.
     ///
     /// The member misses the point where the logs diverge, and skips the new messages before its position, in these
     /// cases:
@@ -440,6 +458,8 @@ events! {
                transaction is open; kafka-transactions.sh find-hanging shows whether it hangs";
 
     /// A job without automatic commits has ended, and other members own some of its partitions.
+    ///
+    /// The share of a member that has crashed or ended, also in an earlier run, is left for the next job.
     #[non_exhaustive]
     OnlyShareRead {
         /// The partitions that this worker has not read to their ends.
@@ -539,7 +559,8 @@ events! {
     /// The application has requested more while it holds earlier messages. Reported once for each stream.
     ///
     /// Two messages are allowed, or the last batch and one more. Not reported without automatic commits, or if
-    /// `consumed.on` is set to any value.
+    /// `consumed.on` is set to any value. Nothing reports parsed or copied values, or a single batch of `next_batch`
+    /// that another task is still storing.
     #[non_exhaustive]
     ConsumedMessagesHeld = Warn, "the application still holds messages that count as consumed, so a failure can lose them; \
         use process_batch, finish each batch of next_batch before the next call, or set consumed.on=ack; \

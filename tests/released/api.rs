@@ -67,6 +67,8 @@ impl<'a> Api<'a> {
         let signatures = self.signatures.clone();
         let generics = || signatures.generics(&inner["generics"]);
         let fact = match kind {
+            // It exists only in the documentation, so no program can name it.
+            "module" if path == "crate::manual" => return,
             "module" => {
                 self.add_members(inner, path);
                 String::from("mod")
