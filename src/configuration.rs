@@ -1,6 +1,76 @@
 //! The values of configuration keys, and the keys for TLS and logins.
 //!
 //! [`ConsumerConfigBuilder`](crate::ConsumerConfigBuilder) has a setter for each other key, with its default and limits.
+//! Put the keys below into the property file, or pass them to [`set`](crate::ConsumerConfigBuilder::set). The manual has
+//! the [common set-ups](crate::manual::security). Names in parentheses are those of librdkafka or of ZooKeeper's client.
+//!
+//! # Keys for brokers
+//!
+//! | key | effect |
+//! |---|---|
+//! | `security.protocol` | `PLAINTEXT` (default), `SSL`, `SASL_PLAINTEXT` (at Hortonworks `PLAINTEXTSASL`) or `SASL_SSL`; brokers without such a listener are skipped |
+//! | `ssl.truststore.location` (`ssl.ca.location`), `ssl.truststore.password` | file with the trusted CAs, or a folder after `openssl rehash`; by default, and with `ssl.ca.location=probe`, the system's |
+//! | `ssl.truststore.certificates` (`ssl.ca.pem`) | the same as PEM text |
+//! | `ssl.keystore.location`, `ssl.keystore.password`, `ssl.key.password` | file with the client's certificate and key; of several keys, the CAs that the broker names select one |
+//! | `ssl.keystore.certificate.chain` (`ssl.certificate.pem`), `ssl.keystore.key` (`ssl.key.pem`) | the same as PEM text |
+//! | `ssl.certificate.location`, `ssl.key.location` | the same as two files |
+//! | `ssl.truststore.type`, `ssl.keystore.type` | a warning if the file has another format |
+//! | `ssl.endpoint.identification.algorithm` | `https` (default, unlike in Kafka before 2.0); empty or `none` accepts any host name, with a warning |
+//! | `ssl.enabled.protocols`, `ssl.protocol` | the versions, and the highest one; only `TLSv1.2` and `TLSv1.3` are supported |
+//! | `ssl.cipher.suites` | IANA names; suites with CBC or without forward secrecy are ignored |
+//! | `enable.ssl.certificate.verification` | `false` is an error |
+//! | `sasl.mechanism` (`sasl.mechanisms`) | `PLAIN` (brokers from 0.10 on), `SCRAM-SHA-256` or `SCRAM-SHA-512` (0.10.2), `OAUTHBEARER` (2.0), `GSSAPI` (0.9); only `Krb5LoginModule` needs none |
+//! | `sasl.jaas.config` | one login module; `tokenauth="true"` selects a delegation token |
+//! | `sasl.username`, `sasl.password` | the same without JAAS |
+//! | `java.security.auth.login.config` | path or `file:` URL of a JAAS file with the sections `KafkaClient` and, with `zookeeper.connect`, `Client`; inline logins override it |
+//!
+//! Of Java's system properties, a JAAS file can use only `${user.home}`, `${user.name}`, `${user.dir}` and `${/}`.
+//!
+//! # Keys for ZooKeeper
+//!
+//! | key | effect |
+//! |---|---|
+//! | `zookeeper.ssl.client.enable` (`zookeeper.client.secure`) | `true` connects with TLS, through a loopback port of the process |
+//! | `zookeeper.ssl.truststore.location`, `zookeeper.ssl.truststore.password`, `zookeeper.ssl.truststore.type` (the same with `trustStore`) | as for brokers |
+//! | `zookeeper.ssl.keystore.location`, `zookeeper.ssl.keystore.password`, `zookeeper.ssl.keystore.type` (the same with `keyStore`) | as for brokers |
+//! | `zookeeper.ssl.truststore.passwordPath`, `zookeeper.ssl.keystore.passwordPath` | file whose first line is the password |
+//! | `zookeeper.ssl.endpoint.identification.algorithm` (`zookeeper.ssl.hostnameVerification`), `zookeeper.ssl.enabled.protocols` (`zookeeper.ssl.enabledProtocols`), `zookeeper.ssl.cipher.suites` (`zookeeper.ssl.ciphersuites`) | as for brokers |
+//! | `zookeeper.sasl.jaas.config` | login with Kerberos, or with DIGEST-MD5, which allows only ASCII without `"` and `\` |
+//! | `zookeeper.sasl.clientconfig` | section of the JAAS file; default `Client` |
+//! | `zookeeper.sasl.client` | `false` disables the login, `true` requires one |
+//! | `zookeeper.digest.auth` | `user:password`, like `addauth digest` |
+//! | `zookeeper.set.acl` | protects new nodes; default `true` with a login, or with a client certificate that the server requests |
+//! | `zookeeper.clientCnxnSocket`, `zookeeper.ssl.protocol` | ignored |
+//! | `zookeeper.ssl.crl.enable` (`zookeeper.ssl.crl`), `zookeeper.ssl.ocsp.enable` (`zookeeper.ssl.ocsp`) | `true` is an error |
+//!
+//! If your program calls `CryptoProvider::install_default`, call it before it connects. A connection to ZooKeeper with TLS
+//! or Kerberos needs a default provider of rustls and sets one, so a later call fails.
+//!
+//! # Keys for Kerberos
+//!
+//! | key or JAAS option | effect |
+//! |---|---|
+//! | options `useKeyTab`, `keyTab` | the client gets and replaces its tickets itself; a keytab that exists overrides `useTicketCache` |
+//! | options `useTicketCache`, `ticketCache` | the tickets of `kinit`; another process must renew them, because `renewTGT` has no effect |
+//! | option `principal` | by default the owner of the cache, or the first principal of the keytab |
+//! | `sasl.kerberos.service.name`, option `serviceName` | first part of the brokers' principals; default `kafka` |
+//! | `zookeeper.sasl.client.username` | the same for ZooKeeper; default `zookeeper` |
+//! | `java.security.krb5.conf` | file with the realms and their KDCs; default `/etc/krb5.conf` |
+//!
+//! # Keys for OAuth
+//!
+//! | key or JAAS option | effect |
+//! |---|---|
+//! | `sasl.oauthbearer.token.endpoint.url` | `https:`, without redirects or proxies; `http:` only on loopback; `file:` for a token that another process renews |
+//! | `sasl.oauthbearer.client.credentials.client.id` (`sasl.oauthbearer.client.id`), `sasl.oauthbearer.client.credentials.client.secret` (`sasl.oauthbearer.client.secret`), `sasl.oauthbearer.scope` | override the options `clientId`, `clientSecret` and `scope` |
+//! | `sasl.oauthbearer.header.urlencode` | `true` escapes the id and the secret, which some providers require |
+//! | `sasl.login.connect.timeout.ms`, `sasl.login.read.timeout.ms` | limits for a request to the endpoint; 10 s each by default |
+//! | `sasl.login.retry.backoff.ms`, `sasl.login.retry.backoff.max.ms` | pause after a failed request; doubles from 100 ms to 10 s by default |
+//! | `sasl.login.callback.handler.class`, `sasl.oauthbearer.jwt.retriever.class` | optional; Kafka's classes for secrets and files are accepted, and other classes need a callback; with another mechanism they cause a warning |
+//! | options `ssl.*`, such as `ssl.truststore.location` | TLS to the endpoint, which ignores the keys for brokers; by default the system's CAs; the host name is always verified |
+//! | options `extension_NAME` (`sasl.oauthbearer.extensions`, as `a=1,b=2`) | SASL extensions |
+//! | (`sasl.oauthbearer.method`) | ignored, because the URL selects the source of the tokens |
+//! | options `unsecuredLogin*`, without a URL | Kafka's unsigned tokens, for development |
 
 pub use crate::config::{
     AutoOffsetReset, BrokerAddressMap, ConsumedOn, GroupCoordination, IsolationLevel,

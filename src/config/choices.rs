@@ -154,14 +154,14 @@ choices! {
     /// All members of a group must use the same rule, or they claim the same partitions. The default fits all members
     /// from 0.8.2 to 0.11 if their subscriptions are equal.
     RoundRobinVersion("roundrobin.version") {
-        /// Kafka up to 0.10.1.
+        /// Kafka up to 0.10.1, which orders the partitions by the Java hash of `[topic,partition]`.
         ///
-        /// All members must request the same topics, each with the same number of threads. Otherwise every
-        /// rebalance of the group fails.
+        /// Each member must read all topics of the group with one number of threads, which can differ between members.
+        /// Otherwise every rebalance of the group fails.
         V0_8_2 = "0.8.2",
         /// Kafka 0.10.2 and 0.11, where subscriptions can differ (KAFKA-2434).
         V0_10_2 = "0.10.2",
-        /// Kafka 1.0 and 1.1, which also order the partitions differently (KAFKA-5822).
+        /// Kafka 1.0 and 1.1, which also order the partitions by the hash of `topic-partition` (KAFKA-5822).
         V1_0 = "1.0",
     }
 

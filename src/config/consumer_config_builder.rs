@@ -90,6 +90,14 @@ impl ConsumerConfigBuilder {
 
     /// Returns the text of a property with its variables replaced, or `None` if it is not set.
     ///
+    /// `config.providers` lists the providers of variables. One with another name needs `config.providers.NAME.class`.
+    ///
+    /// | variable | value | class | parameter after `config.providers.NAME.param.` |
+    /// |---|---|---|---|
+    /// | `${file:PATH:KEY}` | a key of a property file | `FileConfigProvider` | `allowed.paths` |
+    /// | `${directory:PATH:FILE}` | the text of a file, without its last line end | `DirectoryConfigProvider` | `allowed.paths` |
+    /// | `${env:NAME}` | an environment variable | `EnvVarConfigProvider` | `allowlist.pattern` |
+    ///
     /// # Errors
     ///
     /// [`Error::InvalidConfig`] if `config.providers` has no value for a variable.

@@ -186,27 +186,21 @@ pub(super) fn rename(properties: &mut BTreeMap<String, String>) -> Result<Vec<Re
 /// Returns the section of the reference page.
 #[cfg(test)]
 pub(super) fn reference() -> String {
-    let all = |wanted| {
-        let keys = KEYS.iter().filter(|(_, effect)| *effect == wanted);
-        Vec::from_iter(keys.map(|(key, _)| format!("`{key}`"))).join(", ")
-    };
     let mut page = String::from("\n## Keys of KafkaConsumer\n\n");
     page += "| key | effect in a group without ZooKeeper |\n|---|---|\n";
-    page += &format!("| {} | as described on this page |\n", all(Same));
-    let rows = KEYS.iter().filter_map(|(key, effect)| match effect {
-        Renamed(own) => Some((0, format!("| `{key}` | sets `{own}` |\n"))),
-        Refused(reason) => Some((
-            1,
-            format!("| `{key}` | an error, except for the default: {reason} |\n"),
-        )),
-        Different(text) => Some((2, format!("| `{key}` | a warning: {text} |\n"))),
-        OfTool(text) => Some((3, format!("| `{key}` | only in `kzc`: {text} |\n"))),
-        Same | Harmless => None,
-    });
-    let mut rows = Vec::from_iter(rows);
-    rows.sort();
-    page.extend(rows.into_iter().map(|(_, row)| row));
-    page + &format!("| {} | none |\n", all(Harmless))
+    let mut unsupported = Vec::new();
+    for (key, effect) in KEYS {
+        match effect {
+            Renamed(own) => page += &format!("| `{key}` | sets `{own}` |\n"),
+            OfTool(text) => page += &format!("| `{key}` | only in `kzc`: {text} |\n"),
+            Refused(_) => page += &format!("| `{key}` | an error, except for the default |\n"),
+            Different(_) => unsupported.push(format!("`{key}`")),
+            Same | Harmless => {}
+        }
+    }
+    let unsupported = unsupported.join(", ");
+    page += &format!("| {unsupported} | not supported; a warning states the difference |\n");
+    page + "| others that this page lacks, such as `key.deserializer` | none |\n"
 }
 
 #[cfg(test)]

@@ -90,14 +90,11 @@ macro_rules! keys {
         pub(super) fn reference() -> String {
             let mut page = String::new();
             $(
-                page += concat!("\n## ", $section, "\n\n| key | default | limits | effect |\n|---|---|---|---|\n");
+                page += concat!("\n## ", $section, "\n\n| key | default | effect |\n|---|---|---|\n");
                 $(
-                    let limits = [
-                        <$type $(<$of>)? as Value>::words(),
-                        $(describe!($limit $(($bound))?).to_owned(),)*
-                    ];
+                    let words = <$type $(<$of>)? as Value>::words();
                     let default = keys!(@describe $type $(<$of>)? $(= $default)?);
-                    page += &row($key, default, &limits, &[$($about),+]);
+                    page += &row($key, default, &words, &[$($about),+]);
                 )+
             )+
             page
@@ -190,16 +187,15 @@ pub(crate) fn trimmed(text: &str) -> &str {
     text.trim_matches(|c: char| c <= ' ')
 }
 
-/// Returns one line of a table, with the first paragraph of the documentation.
+/// Returns one line of a table, with the first paragraph of the documentation and the `words` that are values.
 #[cfg(test)]
-pub(super) fn row(key: &str, default: &str, limits: &[String], about: &[&str]) -> String {
+pub(super) fn row(key: &str, default: &str, words: &str, about: &[&str]) -> String {
     let default = default.trim_start_matches("default ");
-    let limits = limits.join(", ");
-    let limits = limits.trim_start_matches(", ");
-    let about: Vec<&str> = about
-        .iter()
-        .copied()
-        .take_while(|line| !line.is_empty())
-        .collect();
-    format!("| `{key}` | {default} | {limits} |{} |\n", about.concat()).replace("|  |", "| |")
+    let paragraph = about.iter().copied().take_while(|line| !line.is_empty());
+    let mut effect = String::from_iter(paragraph);
+    if !words.is_empty() {
+        let values = words.split(", ").filter_map(|it| it.split(" or ").next());
+        effect += &format!(" Values: {}.", Vec::from_iter(values).join(", "));
+    }
+    format!("| `{key}` | {default} |{effect} |\n")
 }

@@ -38,9 +38,10 @@ use crate::security::{Security, TokenCallback};
 
 keys! {
     "Kafka's keys" {
-        /// ZooKeeper servers, followed by an optional chroot; required unless `bootstrap.servers` is set.
+        /// ZooKeeper servers, followed by an optional chroot.
         ///
-        /// The default port is 2181. IPv6 addresses need brackets. The chroot must exist.
+        /// Required unless `bootstrap.servers` is set. The default port is 2181. IPv6 addresses need brackets. The chroot
+        /// must exist.
         zookeeper_connect("zookeeper.connect"): Option<String>, not_empty, servers;
 
         /// Time without contact after which ZooKeeper expires the session.
@@ -67,16 +68,16 @@ keys! {
         /// Client name in each request, for the logs and quotas of the brokers.
         client_id("client.id"): String = (group_id, "`group.id`"), id(zookeeper_connect.is_some());
 
-        /// Time limit for connecting to a broker, and for a response; each 4 KiB of the response restart it.
+        /// Time limit for connecting to a broker, and for each 4 KiB of a response.
         socket_timeout("socket.timeout.ms"): Duration = "30000", at_least(1);
 
-        /// Receive buffer (`SO_RCVBUF`) of connections that fetch; with -1 the kernel adapts it to the connection.
+        /// Receive buffer of connections that fetch; with -1 the kernel adapts it.
         socket_receive_buffer_bytes("socket.receive.buffer.bytes"): Option<usize> = "-1";
 
-        /// Number of fetcher threads for each broker; if not set, a distant broker gets up to four during a backlog.
+        /// Fetcher threads for each broker; by default more for a distant one during a backlog.
         num_consumer_fetchers("num.consumer.fetchers", fixed_fetchers): usize = (1_usize, "not set: 1 to 4"), at_least(1);
 
-        /// Maximum bytes of each partition in a response; the default grows during a backlog.
+        /// Maximum bytes of each partition in a response.
         ///
         /// Brokers before 0.10.1 cannot send larger messages. Later ones send one message of any size.
         ///
@@ -85,9 +86,9 @@ keys! {
         fetch_message_max_bytes("fetch.message.max.bytes", fixed_fetch_size): i32
             = (1_048_576_i32, "not set: 1048576 or more"), at_least(1);
 
-        /// Maximum bytes of a whole fetch response, except for a single larger message.
+        /// Maximum bytes of a whole response.
         ///
-        /// Has no effect on brokers before 0.10.1 (KIP-74).
+        /// A single message can be larger. Has no effect on brokers before 0.10.1 (KIP-74).
         fetch_max_bytes("fetch.max.bytes"): i32 = "52428800", at_least(1);
 
         /// Bytes that a broker collects before it responds to a fetch.
@@ -95,16 +96,16 @@ keys! {
         /// Below 1 the broker responds at once. After an empty response, the next fetch then waits 10 ms.
         fetch_min_bytes("fetch.min.bytes"): i32 = "1";
 
-        /// Maximum time to collect `fetch.min.bytes`; must not exceed `socket.timeout.ms`.
-        /// A seek or a resume can wait as long for the end of the current fetch.
+        /// Maximum time to collect `fetch.min.bytes`.
         ///
+        /// Must not exceed `socket.timeout.ms`. A seek or a resume can wait as long for the end of the current fetch.
         /// With 0 the broker responds at once. After an empty response, the next fetch then waits 10 ms.
         fetch_wait_max("fetch.wait.max.ms"): Duration = "100";
 
         /// Pause between two searches for partition leaders, and after a failed fetch.
         refresh_leader_backoff("refresh.leader.backoff.ms"): Duration = "200", raised_to(10);
 
-        /// Number of fetched message sets that can wait in the queue of a stream.
+        /// Maximum message sets in the queue of a stream.
         ///
         /// `queued.max.bytes` limits their size.
         queued_max_message_chunks("queued.max.message.chunks"): usize = "2", at_least(1);
@@ -121,7 +122,7 @@ keys! {
         /// The text `by_duration:PT6M` is like `largest`, but starts that long before the present time.
         auto_offset_reset("auto.offset.reset"): AutoOffsetReset = "largest", by_duration;
 
-        /// Excludes Kafka's own topics, such as `__consumer_offsets`, from all topic filters.
+        /// Excludes topics such as `__consumer_offsets` from filters.
         ///
         /// Also applies to the filters of other members, so all members of a group must use the same value. Streams
         /// can still request these topics by name.
@@ -149,7 +150,9 @@ keys! {
         /// Also commits the first position of each partition as soon as it is known.
         auto_commit_enable("auto.commit.enable"): bool = "true";
 
-        /// Pause between regular commits; must not be 0 with `auto.commit.enable`.
+        /// Pause between regular commits.
+        ///
+        /// Must not be 0 with `auto.commit.enable`.
         auto_commit_interval("auto.commit.interval.ms"): Duration = "60000";
 
         /// Storage of the group's offsets.
@@ -168,10 +171,10 @@ keys! {
         dual_commit_enabled("dual.commit.enabled"): bool
             = (offsets_storage == OffsetsStorage::Kafka, "`true` with `offsets.storage=kafka`");
 
-        /// Pause before offsets are read or committed again, and between coordinator searches.
+        /// Pause between retries of offset requests and coordinator searches.
         offsets_channel_backoff("offsets.channel.backoff.ms"): Duration = "1000", raised_to(10);
 
-        /// Time limit for connecting to the offset coordinator, and for a response; each 4 KiB of the response restart it.
+        /// As `socket.timeout.ms`, for the offset coordinator.
         ///
         /// Also applies to requests that search for the coordinator. Has no effect with offsets in ZooKeeper only.
         offsets_channel_socket_timeout("offsets.channel.socket.timeout.ms"): Duration = "10000", at_least(1);
@@ -184,12 +187,12 @@ keys! {
         /// Protocol of the connections to brokers.
         ///
         /// [`set`](Self::set) and property files accept Kafka's `ssl.*`, `sasl.*` and `zookeeper.ssl.*` keys, which
-        /// the [manual](crate::manual::security) describes.
+        /// [`configuration`](crate::configuration) describes.
         security_protocol("security.protocol"): SecurityProtocol = "PLAINTEXT";
     }
 
     "Newer keys" {
-        /// Maximum bytes of fetched and decompressed messages in all queues of a connector.
+        /// Maximum bytes of fetched and decompressed messages in all queues.
         ///
         /// Must not be less than `fetch.message.max.bytes`. Each stream has an equal share, but can always hold one
         /// message set and decompress one message. The messages of a connector, without the ones that the application
@@ -205,11 +208,10 @@ keys! {
         queued_max_bytes("queued.max.bytes"): i64
             = (i64::from(fetch_message_max_bytes).max(67_108_864), "67108864, or `fetch.message.max.bytes` if larger");
 
-        /// Time from which a message counts as consumed: the next request, its delivery, or its acknowledgement.
+        /// Time from which a message counts as consumed.
         ///
-        /// Messages for thread pools and async tasks need `ack`.
-        consumed_on("consumed.on", chosen_consumed_on): ConsumedOn
-            = (ConsumedOn::Next, "not set: `next`, with a warning if the application keeps messages");
+        /// Messages for thread pools and async tasks need `ack`. Unless the key is set, keeping messages causes a warning.
+        consumed_on("consumed.on", chosen_consumed_on): ConsumedOn = "next";
 
         /// Maximum number of unacknowledged messages of a stream with `consumed.on=ack`.
         ///
@@ -217,27 +219,26 @@ keys! {
         /// The application must acknowledge messages before it has received that many.
         ack_max_pending("ack.max.pending"): usize = "10000", at_least(1);
 
-        /// Time that a rebalance or a shutdown waits for messages in flight; 0 does not wait.
+        /// Time that a rebalance or a shutdown waits for messages in flight.
         ///
-        /// A message is in flight from its return until it is consumed. The next owner of the partition repeats messages
-        /// that are still in flight afterwards. Members on the JVM give up a rebalance after `rebalance.max.retries`
-        /// pauses of `rebalance.backoff.ms`, so a long time needs more retries there.
+        /// A message is in flight from its return until it is consumed. With 0 there is no wait. The next owner repeats
+        /// messages that are still in flight afterwards. Members on the JVM give up a rebalance after
+        /// `rebalance.max.retries` pauses of `rebalance.backoff.ms`, so a long time needs more retries there.
         ///
         /// Unless this key is set, a rebalance without ZooKeeper waits for four fifths of `rebalance.timeout.ms` minus
         /// `heartbeat.interval.ms`, and a shutdown waits at least 20 seconds for a running handler of `process_batch`.
         drain_timeout("drain.timeout.ms", fixed_drain_timeout): Duration
-            = (rebalance_backoff, "not set: `rebalance.backoff.ms`; in a rebalance without ZooKeeper, most of `rebalance.timeout.ms`; \
-                at a shutdown, at least 20000 for a handler of `process_batch`");
+            = (rebalance_backoff, "not set: `rebalance.backoff.ms`, or longer");
 
-        /// Action after a corrupt or too large message: wait for the application, or continue.
+        /// Action after a corrupt or too large message.
         on_bad_message("on.bad.message"): OnBadMessage = "fail";
 
-        /// Messages of transactions that are delivered: all, or only committed ones.
+        /// Messages of transactions that are delivered.
         ///
         /// Has no effect on brokers before 0.11. The later Java consumer has the same key (KIP-98).
         isolation_level("isolation.level"): IsolationLevel = "read_uncommitted";
 
-        /// Kafka version whose `roundrobin` rule applies; must be the same in all members.
+        /// Kafka version whose `roundrobin` rule applies.
         round_robin_version("roundrobin.version"): RoundRobinVersion = "0.8.2";
 
         /// Name of the broker listener to connect to, case-insensitive.
@@ -246,22 +247,22 @@ keys! {
         /// without such a listener are skipped and reported. Brokers before 0.9 have only `PLAINTEXT`.
         broker_listener_name("broker.listener.name"): Option<String>, not_empty, name;
 
-        /// Addresses to use instead of advertised ones: `advertised-host:port=reachable-host:port,...`.
+        /// Addresses to use instead of advertised ones.
         ///
-        /// For brokers behind tunnels or in containers. IPv6 addresses need brackets.
+        /// Written `advertised-host:port=reachable-host:port,...`, for tunnels. IPv6 addresses need brackets.
         broker_address_map("broker.address.map"): BrokerAddressMap;
 
-        /// Idle time after which a connection to a broker is replaced before its next use; 0 or less for no limit.
+        /// Idle time after which a connection to a broker is replaced.
         ///
-        /// Set it below the time after which a firewall or a load balancer drops idle connections.
+        /// Set it below the time after which a firewall or a load balancer drops idle connections. 0 or less is no limit.
         connections_max_idle_ms("connections.max.idle.ms"): i64 = "540000";
 
         /// Age after which cached partition leaders are requested again.
         metadata_max_age("metadata.max.age.ms"): Duration = "300000";
 
-        /// Maximum number of messages in a batch, unless `BatchLimits` sets one.
+        /// Maximum number of messages in a batch.
         ///
-        /// Limits each call for a batch, but not `next`. The later Java consumer has the same key (KIP-41).
+        /// `BatchLimits` overrides it, and `next` ignores it. The later Java consumer has the same key (KIP-41).
         max_poll_records("max.poll.records"): usize = "500", at_least(1);
     }
 
@@ -271,7 +272,7 @@ keys! {
         /// Two are enough. IPv6 addresses need brackets.
         bootstrap_servers("bootstrap.servers"): Option<String>, brokers;
 
-        /// Service that tracks the members of the group; `kafka` needs brokers from 2.4 on.
+        /// Service that tracks the members; `kafka` needs brokers from 2.4 on.
         ///
         /// With `kafka`, offsets are stored in Kafka, and `offsets.storage`, `dual.commit.enabled`, `roundrobin.version`
         /// and `broker.listener.name` have no effect. If `zookeeper.connect` is set too, the first rebalance waits until
@@ -288,7 +289,7 @@ keys! {
         /// stops if no other broker has confirmed the coordinator for that long.
         session_timeout("session.timeout.ms"): Duration = "45000", at_least(1);
 
-        /// Pause between heartbeats, and so the time until the member notices a rebalance.
+        /// Pause between heartbeats, which also report a rebalance.
         heartbeat_interval("heartbeat.interval.ms"): Duration = "3000", at_least(1);
 
         /// Time that the group waits for this member to release its partitions in a rebalance.
@@ -298,20 +299,20 @@ keys! {
     }
 
     "Batch jobs" {
-        /// Time before which a job reads, in milliseconds since 1970; `-1` reads to the end of each log.
+        /// End of a job's time window, in milliseconds since 1970; `-1` for none.
         ///
         /// Each partition ends at its first message with this timestamp or a later one. Creating the streams fails
         /// for logs without timestamps, as in brokers before 0.10.1, and if the last message before the end has none,
         /// unless the partition has been quiet since then. On Kafka 4, such a partition causes a warning.
         stop_at_time("stop.at.time"): Option<i64> = "-1";
 
-        /// Makes a job with `stop.at.time` and `read_committed` wait for transactions within its time window.
+        /// Makes a job with `read_committed` wait for transactions within its time window.
         ///
         /// Creating the streams fails if one stays open for `stop.wait.ms`. Otherwise the partition ends at the
         /// transaction, which suits a group whose next run continues there. A connector without a group always waits.
         stop_await_transactions("stop.await.transactions"): bool = "false";
 
-        /// Makes the member a worker of a batch job, whose streams end where the logs ended at its start.
+        /// Runs a job, whose streams end where the logs ended at its start.
         ///
         /// The streams end without an error only when the group has committed all partitions up to these ends. Until
         /// then, the worker takes over from members that leave or crash. Otherwise the streams return
@@ -335,13 +336,12 @@ keys! {
         /// Makes a job fail if it passes over unread messages, such as expired ones.
         ///
         /// The job first reads and commits all that exists, so the next run succeeds. Without this key, it only warns.
-        /// Only the workers that find a loss report it, so check the status of each.
         /// The key also applies to a seek to a time before the log. If the offsets of the group are only in the other
         /// `offsets.storage`, a job with `largest` fails before it reads. To ignore those offsets, run once without
         /// this key and commit.
         fail_on_data_loss("fail.on.data.loss"): bool = "false";
 
-        /// Time without progress of the group after which a waiting stream of a job fails.
+        /// Time without progress after which a waiting job fails.
         ///
         /// Must be longer than other members need for a commit, and than the session of a crashed one lasts. Unless
         /// this key is set, a stream waits without limit for acknowledgements and for its paused partitions.
@@ -350,7 +350,7 @@ keys! {
                 GroupCoordination::ZooKeeper => zookeeper_session_timeout,
                 GroupCoordination::Kafka => session_timeout,
             }),
-            "not set: `auto.commit.interval.ms` + the session timeout + 3000, and no limit for the application"
+            "not set: `auto.commit.interval.ms` + session timeout + 3000"
         ), at_least(1);
     }
 }

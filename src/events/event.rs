@@ -458,8 +458,6 @@ events! {
                transaction is open; kafka-transactions.sh find-hanging shows whether it hangs";
 
     /// A job without automatic commits has ended, and other members own some of its partitions.
-    ///
-    /// The share of a member that has crashed or ended, also in an earlier run, is left for the next job.
     #[non_exhaustive]
     OnlyShareRead {
         /// The partitions that this worker has not read to their ends.

@@ -1,4 +1,4 @@
-//! The names of all keys for TLS and logins. `docs/security.md` describes them.
+//! The names of all keys for TLS and logins. `src/configuration.rs` describes them.
 
 pub(super) const JAAS_FILE: &str = "java.security.auth.login.config";
 pub(super) const KRB5_FILE: &str = "java.security.krb5.conf";

@@ -233,7 +233,7 @@ fn a_jaas_url_needs_no_usable_section_for_zookeeper() {
 
 #[test]
 fn the_page_describes_every_key() {
-    let page = std::fs::read_to_string("docs/security.md").unwrap();
+    let page = include_str!("../configuration.rs");
     for key in keys::all() {
         // One note covers ZooKeeper's spelling of the stores.
         let key = key.replace("Store.", "store.");
