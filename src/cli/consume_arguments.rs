@@ -31,31 +31,28 @@ Examples:
   kzc consume --config consumer.properties --topic orders --offset -10
 
   export ZOOKEEPER=localhost:2181
-  kzc consume --topic orders --from-beginning --exit-at-end \\
-      --fail-on-data-loss > orders.txt
   kzc consume --topic orders --group billing --print partition,offset,value
-  kzc consume --topic orders --from-time 2026-12-17T08:30:00Z
   kzc consume --topic orders --from-time 2026-12-24 --until-time 2026-12-25 \\
       --fail-on-data-loss
   kzc consume --topic orders --group nightly --from-beginning \\
       --exit-at-end --fail-on-data-loss --ranges-out run.csv
   kzc consume --ranges run.csv
   kzc consume --topic orders --partition 3 --offset 1200 --max-messages 1
-  kzc consume --topic orders --offset -10 --exit-at-end --fail-on-data-loss
   kzc consume --topic orders --topic payments --print topic,value
   kzc consume --whitelist 'orders-.*' --streams 2 --print topic,value
 
-A run prints new messages until Ctrl-C.
-With --from-beginning it prints the old ones first.
-The options of kafka-console-consumer work too, such as
---property print.key=true.
+A run prints new messages until Ctrl-C. The options of kafka-console-consumer
+work too, such as --property print.key=true.
 
-A full output pipe delays the exit after a signal; a second signal, at least
-200 ms later, aborts the process.
+On SIGINT, SIGTERM, and on Linux on SIGHUP, kzc commits and leaves the group. A
+full output pipe delays that; a second signal, at least 200 ms later, aborts.
 
-A timeout is a failure if no message was read and the brokers still deny a
-named topic, or all topics that the filter gives this member.
+A run fails at a bad message, after it has committed the earlier ones, unless
+on.bad.message=skip is set. It also fails if the last commit of a permanent
+group does. A timeout is a failure if no message was read and the brokers still
+deny a named topic, or all topics that the filter gives this member.
 
+kzc syncs an output file before each commit of a permanent group.
 A killed run can leave half a line; on Linux, the next run that appends with
 `>>` first adds a line break. A run that commits in a permanent group also adds
 it with `>`, as in `{ job || job; } > file`. Other runs continue the unfinished
@@ -100,7 +97,8 @@ pub(crate) struct CommonArguments {
     /// Group to join; by default a temporary one
     ///
     /// The group continues after the last message of kzc consume; kzc perf commits nothing. This option overrides
-    /// group.id of the file. Without both, the run makes up a group, and deletes it at the end.
+    /// group.id of the file. Without both, the run makes up a group, and deletes it at the end. If the brokers deny
+    /// that group, kzc consume reads without one, and misses partitions that are added later.
     #[arg(long)]
     pub(crate) group: Option<String>,
 

@@ -26,8 +26,12 @@ Examples:
 
 Lines end with `\\n` or `\\r\\n`. kzc removes a byte order mark, converts UTF-16
 text that starts with one, and sends other bytes unchanged. An empty line is an
-empty message, but is skipped if lines need a separator or JSON.
+empty message, but is skipped if lines need a separator or JSON. A message can
+have 16 MiB and 10,000 headers. At an invalid line, kzc sends the earlier ones
+and fails with the line number.
 
+A batch has up to about 1 MB for each partition, and 8 MiB in total. It is
+retried until none of it was acknowledged for 120 seconds.
 Only one request for each partition is under way, so retries keep the order. A
 line above 256 KiB is sent alone, so that no later line is written if the topic
 refuses it. Messages without keys rotate over the partitions; in a batch of
@@ -62,7 +66,8 @@ pub(crate) struct ProduceArguments {
     /// Read objects as `kzc consume --json` prints them
     ///
     /// Copies keys, values, headers and timestamps, also from the files of `kzc archive`. The topic and offset of an
-    /// object are ignored, and so is its partition without --keep-partitions.
+    /// object are ignored, and so is its partition without --keep-partitions. An object without the field
+    /// `timestamp` gets the time of sending.
     #[arg(long, conflicts_with = "key_separator")]
     pub(crate) json: bool,
 

@@ -26,7 +26,9 @@ Examples:
   kzc groups check readers --wait 60
   kzc groups reset-offsets readers --topic orders --by-duration 6h --execute
 
-Nothing changes without --execute.
+`reset-offsets` and `delete` change nothing without --execute. But Kafka's
+flags --delete and --delete-offsets delete at once. Without a name or group.id,
+the commands that only read show all groups.
 
 A space, a control character or `%` in a name is shown as in a URL, such as
 `a%20b`; --json and exports have the exact name. An argument can have either
@@ -37,8 +39,8 @@ members, and share groups only their name. A group with group.protocol=consumer
 shows only offsets if an ACL hides one of its topics. A check of all groups
 skips the types of groups that have no offsets.
 
-The total lag omits deleted partitions, and with a note those without an
-offset.
+The total lag omits deleted partitions, topics that a running group does not
+read, and with a note the partitions without an offset.
 
 All checks of a reset run before the first write, and if a write fails, you can
 repeat the command. The exception is --shift-by, which would shift twice; its
@@ -67,9 +69,10 @@ group on the command line, and a file of several gives each its own lines.
 Without groups on the command line, --from-file resets those of the file, or
 else group.id.
 
-The header of a table is optional, and can reorder the columns or add others.
-If several columns hold offsets, kzc prefers one with a name such as
-`NEW-OFFSET` or `target`.";
+A table for --from-file or --ranges can have 16 MiB in UTF-8 or UTF-16, with
+commas, semicolons or tabs, titles, and comments after `#`. Its header is
+optional, and can reorder the columns or add others. Of several columns with
+offsets, kzc prefers one with a name such as `NEW-OFFSET` or `target`.";
 
 pub(crate) const TOP_EXAMPLE: &str = "\
 Examples:
@@ -78,7 +81,16 @@ Examples:
 
 `READ/S` is the rate between two commits, and `WRITTEN/S` covers 10 seconds. If
 a refresh takes a second longer than the last one, the first line shows the age
-of the rows, and each status becomes `-`.";
+of the rows, and each status becomes `-`.
+
+The first matching status applies. The window is twice auto.commit.interval.ms
+plus 10 seconds.
+  STOP   a missing or denied topic, no leader, or no live owner for 10 seconds
+  OK     the lag was 0 in the window
+  STALL  the offset has not moved in the window
+  WARN   the group is over one commit late, and three have not lowered its lag
+  OK     the offset has moved
+  -      not certain yet";
 
 pub(crate) const TOPICS_EXAMPLE: &str = "\
 Examples:
@@ -98,6 +110,9 @@ pub(crate) enum GroupsCommand {
         format: Format,
     },
     /// Print the offset, lag and owner of each partition
+    ///
+    /// CURRENT-OFFSET is the larger of the offsets in ZooKeeper and Kafka; --json has both. LAST-COMMIT is the age of
+    /// the offset in ZooKeeper, which members write only after progress.
     Describe {
         #[command(flatten)]
         groups: GroupArguments,
@@ -254,7 +269,7 @@ pub(crate) struct CheckArguments {
     pub(super) wait: u32,
     /// Also require progress in each partition with lag
     ///
-    /// This can take twice auto.commit.interval.ms plus 10 seconds.
+    /// This can take twice auto.commit.interval.ms plus 10 seconds. `kzc top --help` explains each status.
     #[arg(long)]
     pub(super) progress: bool,
     #[command(flatten)]

@@ -17,7 +17,13 @@ property file in $CONSUMER_PROPERTIES. When it has processed a message, it must
 print a line with the value, and flush: buffered output counts as lost in a
 crash. Other output is ignored.
 
-The exit status is 3 if a drill fails, and 1 if the command cannot be started.";
+The topic has six partitions on three brokers. The file sets a session of 4 s,
+and a commit every 500 ms. A drill also fails if a copy exits without a signal,
+prints no message in its first 60 s, or later makes no progress for 15 s. It
+waits a minute for the session of a copy that has not closed its consumer.
+
+The exit status is 3 if a drill fails, and 1 if the command cannot be started
+or ended, or the run is interrupted.";
 
 #[derive(Args, Debug)]
 pub(crate) struct DrillArguments {
