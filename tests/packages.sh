@@ -53,6 +53,7 @@ servers() {
     python3 -m pip --version &>/dev/null || lacks pip python3-pip
     program kcat
     program faketime
+    program jq
     program kadmin krb5-user
     if ! PATH=$with_sbin has krb5kdc kdb5_util kadmin.local; then
         if has apt-get; then

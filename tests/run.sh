@@ -63,13 +63,13 @@ simulations() {
     step nice -n 5 cargo test "${features[@]}" --lib --bins -- "${simulated[@]}"
 }
 
-# Runs a longer random run, the ignored tests except that of tests/readme.sh, and some without the default features.
+# Runs a longer random run, the ignored tests, and some without the default features.
 # Only two of those with brokers run at a time, because these JVMs are larger.
 other_versions() {
     KZC_RANDOM_SECONDS=${KZC_RANDOM_SECONDS:-60} step cargo test "${features[@]}" --test integration random_run::
     step cargo test "${features[@]}" --lib --test integration -- --ignored --test-threads=4
     step cargo build --locked --target "$(uname -m)-unknown-linux-musl"
-    installed_brokers --test-threads=2 --ignored --skip readme::
+    installed_brokers --test-threads=2 --ignored
     # These modules have code that replaces a missing feature.
     step cargo test --no-default-features --lib -- config:: net:: protocol::message_set:: security::
 }

@@ -25,6 +25,5 @@ mod kraft_migration;
 mod manual_queries;
 mod moved_topics;
 mod python_clients;
-mod readme;
 mod security;
 mod servers;

@@ -18,6 +18,8 @@ mod output;
 mod produce;
 #[cfg(target_os = "linux")]
 mod pseudo_terminal;
+#[cfg(all(target_os = "linux", feature = "zstd"))]
+mod recipes;
 mod reports;
 mod restore;
 mod running;

@@ -1,0 +1,240 @@
+//! Runs the shell blocks of the manual on logs with a past.
+
+mod old_topic;
+mod recipe;
+
+use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
+
+use crate::source_tree::assert_none;
+use old_topic::{ALICE, ALL, DAY, FROM_DAY};
+use recipe::{Recipe, blocks, check};
+
+const PAGES: [&str; 6] = [README, KZC, JOBS, ARCHIVE, MIGRATION, TROUBLESHOOTING];
+const README: &str = "README.md";
+const KZC: &str = "docs/kzc.md";
+const JOBS: &str = "docs/jobs.md";
+const ARCHIVE: &str = "docs/archive.md";
+const MIGRATION: &str = "docs/migration.md";
+const TROUBLESHOOTING: &str = "docs/troubleshooting.md";
+
+/// The blocks that cannot run here: the page, a part of the block, and the reason.
+#[rustfmt::skip]
+const NOT_RUN: [(&str, &str, &str); 8] = [
+    (README, "--example threads", "installs packages; tests/run.sh runs the example"),
+    (README, "tests/run.sh", "runs this test"),
+    (README, "cargo install", "installs a program, and listens on fixed ports"),
+    (README, "duckdb", "needs DuckDB; real/manual_queries.rs runs it"),
+    (README, "kzc drill", "has its own logs; kzc/drill.rs runs it with all drills"),
+    (KZC, "apt-get", "installs packages; tests/run.sh --all-brokers builds for that target"),
+    (ARCHIVE, "duckdb", "needs DuckDB; real/manual_queries.rs runs it"),
+    (ARCHIVE, "rclone", "needs rclone and a bucket"),
+];
+
+/// Starts a member of `readers`, and waits until it has committed the last message.
+const MEMBER: &str =
+    "kzc consume --config consumer.properties --topic orders --from-beginning >/dev/null &
+    trap \"kill $!; wait\" EXIT
+    until kzc groups describe readers $CLUSTER | grep -E ' 6 +[34] '; do sleep 0.1; done";
+
+/// Leaves `readers` at offset 2 of each partition.
+const STOPPED: &str =
+    "kzc groups reset-offsets readers $CLUSTER --topic orders --to-offset 2 --execute";
+
+/// The messages from offset 2 on.
+const REST: &str = "0.2 1.2 1.3 1.4 3.2 3.3 4.2 4.3 4.4 6.2 \
+    0.2423 0.2500 0.2523 0.2600 1.2423 1.2500 1.2523 1.2600 \
+    3.2423 3.2500 3.2523 3.2600 4.2423 4.2500 4.2523 4.2600";
+
+const ARCHIVED: &str = "kzc archive data/kafka $CLUSTER --topic orders";
+
+#[test]
+fn each_block_is_run_or_listed() {
+    let all = [
+        readme(),
+        consuming(),
+        with_jq(),
+        groups(),
+        jobs(),
+        archive(),
+        migration(),
+    ];
+    let run = all.iter().flatten().map(|it| (it.page, it.part));
+    let listed = NOT_RUN.iter().map(|it| (it.0, it.1));
+    let known = Vec::from_iter(
+        run.chain(listed)
+            .map(|(page, part)| recipe::block(page, part)),
+    );
+    let mut unknown = Vec::from_iter(PAGES.into_iter().flat_map(blocks));
+    unknown.retain(|it| !known.contains(it));
+    assert_none(&unknown);
+}
+
+#[test]
+fn the_readme_and_consume_print_the_right_messages() {
+    check([readme(), consuming()].concat());
+}
+
+#[test]
+#[cfg_attr(not(feature = "real-brokers"), ignore = "needs jq")]
+fn jq_selects_messages_by_key() {
+    check(with_jq());
+}
+
+#[test]
+fn groups_continue_at_the_right_messages() {
+    check(groups());
+}
+
+#[test]
+fn jobs_print_the_right_messages() {
+    check(jobs());
+}
+
+#[test]
+fn archives_hold_the_right_messages() {
+    check(archive());
+}
+
+#[test]
+fn migrated_groups_continue_at_the_right_messages() {
+    check(migration());
+}
+
+fn readme() -> Vec<Recipe> {
+    let values = format!("{ALL} 1 2 3 4 5 6 7 8 9 10");
+    vec![
+        Recipe::new(README, "seq 10")
+            .after("grep -v '^archived 45 messages ' out; kzc archive data --print --topic orders | values")
+            .prints(&format!("{values} {values}")),
+    ]
+}
+
+fn consuming() -> Vec<Recipe> {
+    vec![
+        Recipe::new(KZC, "--fail-on-data-loss\n```").prints(ALL),
+        Recipe::new(KZC, "--offset -10").prints(ALL),
+        Recipe::new(KZC, "--max-messages 10").prints(ALL),
+        Recipe::new(KZC, "line.separator")
+            .after("cat value.bin; echo /end")
+            .prints("0.2/end"),
+        Recipe::new(KZC, "--key-separator")
+            .after("read_all orders --print key,value | grep -v '[.]' | tr '\t' :")
+            .prints("alice:1 bob:2"),
+        Recipe::new(KZC, "--topic copy")
+            .after("read_all copy --print partition,value | sed -E 's/^(.)\t(\\1)/\\2/'")
+            .prints(ALL),
+        Recipe::new(KZC, "dev-cluster")
+            .on(&[V0_8_2])
+            .after("column 2")
+            .prints("0 1 2 3"),
+        Recipe::new(TROUBLESHOOTING, "kzc perf")
+            .after("tail -n 1 out | cut -d, -f5")
+            .prints("35"),
+    ]
+}
+
+fn with_jq() -> Vec<Recipe> {
+    vec![Recipe::new(KZC, "jq -r").prints(ALICE)]
+}
+
+fn groups() -> Vec<Recipe> {
+    vec![
+        Recipe::new(KZC, "--progress")
+            .before(MEMBER)
+            .after("cat out >&2"),
+        Recipe::new(KZC, "--by-duration")
+            .before(STOPPED)
+            .warns("no timestamps")
+            .after("read_all orders --group readers")
+            .prints(REST),
+        Recipe::new(KZC, "--to-datetime")
+            .on(&[V2_3])
+            .after("read_all orders --group nightly")
+            .prints(FROM_DAY),
+        Recipe::new(KZC, "--to-datetime")
+            .on(&[V4_4])
+            .warns("no timestamps")
+            .after("read_all orders --group nightly")
+            .prints(&format!("{FROM_DAY} 5.0 5.1")),
+        Recipe::new(KZC, "export-offsets")
+            .before(STOPPED)
+            .after("read_all orders --group copy")
+            .prints(REST),
+    ]
+}
+
+fn jobs() -> Vec<Recipe> {
+    let day = Recipe::new(JOBS, "yesterday 00:00").prints(DAY);
+    let day = day.warns("the start time is before the log");
+    let cron = Recipe::new(JOBS, "#!/bin/sh").prints(DAY);
+    let cron = cron.after("cat out data/orders-2020-10-25.txt");
+    vec![
+        // The second run has nothing left.
+        Recipe::new(JOBS, "--group nightly")
+            .after("cat out; bash recipe")
+            .prints(ALL),
+        day.clone().on(&[V2_3]),
+        day.on(&[V4_4]).warns("have no timestamps"),
+        cron.clone().on(&[V2_3]),
+        cron.clone().on(&[V4_4]).warns("have no timestamps"),
+        // Retention may have deleted a part of that day.
+        cron.on(&[V2_3])
+            .after(
+                "sh recipe 2020-09-13 2>mail || echo $?; tail -n 1 mail | tr ' ' _; ls data/*.txt",
+            )
+            .prints(
+                "1 export_failed;_repeat_it_with:_recipe_2020-09-13 data/orders-2020-10-25.txt",
+            ),
+        Recipe::new(JOBS, "--ranges-out").prints(&format!("{ALL} {ALL}")),
+    ]
+}
+
+fn archive() -> Vec<Recipe> {
+    vec![
+        Recipe::new(ARCHIVE, "--by-day")
+            .warns("without a usable timestamp")
+            .after("kzc archive data/kafka --print --topic orders | values")
+            .prints(ALL),
+        Recipe::new(ARCHIVE, "--verify\n```")
+            .before(ARCHIVED)
+            .after("cut -d' ' -f1-3 out")
+            .prints("verified 35 messages"),
+        Recipe::new(ARCHIVE, "--topic restored")
+            .before(ARCHIVED)
+            .after("read_all restored")
+            .prints(ALL),
+        Recipe::new(ARCHIVE, "_until-")
+            .before(ARCHIVED)
+            .after(&format!(
+                "{ARCHIVED} --quiet
+                for it in data/kafka data/kafka/_until-*; do kzc archive $it --print --topic orders | values; done"
+            ))
+            .prints(&format!("{ALL} {ALL}")),
+    ]
+}
+
+fn migration() -> Vec<Recipe> {
+    vec![
+        Recipe::new(MIGRATION, "--wait 60")
+            .before(MEMBER)
+            .after("grep '^readers  *orders' out | tr -s ' ' | cut -d' ' -f3")
+            .prints("0 1 2 3 4 5 6"),
+        Recipe::new(MIGRATION, "--zookeeper $ZOOKEEPER --all-topics")
+            .on(&[V0_8_2, V2_3])
+            .before(STOPPED)
+            .after(
+                "read_all orders --group readers --property offsets.storage=kafka --property dual.commit.enabled=false",
+            )
+            .prints(REST),
+        Recipe::new(MIGRATION, "zookeeper.connect=$ZOOKEEPER")
+            .on(&[V4_4])
+            .before(&STOPPED.replace("$CLUSTER", "--zookeeper $ZOOKEEPER"))
+            .after("read_all orders --group readers")
+            .prints(REST),
+        Recipe::new(MIGRATION, "move_topic.sh")
+            .on(&[V2_3])
+            .before(&STOPPED.replace("readers", "billing audit"))
+            .after("CLUSTER=\"--bootstrap-server $NEW_BROKERS\"; read_all orders --group billing")
+            .prints(REST),
+    ]
+}
