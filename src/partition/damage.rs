@@ -1,4 +1,4 @@
-//! Confirms damage in a log, and finds the next valid entry after it.
+//! Confirms damage in a log, and finds the next valid entry after it. So a bad message stops only its partition.
 
 use crate::partition::ticket::Ticket;
 use crate::protocol::{EntryHead, OuterEntries, known_range};

@@ -1,4 +1,6 @@
 //! Finds new leaders for the partitions of brokers that have stopped responding, and reports quotas.
+//!
+//! A hung broker would otherwise keep its partitions until the socket times out.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
