@@ -145,6 +145,7 @@ impl KafkaOffsets {
                         .offsets
                         .extend(offset.map(|offset| (partition.clone(), offset)));
                 }
+                // Unlike Kafka 0.8.2.2, where some errors count as no offset, and restart the partition.
                 Err(error) if error.is_retriable() => {
                     log::debug!("offset not known yet: {}", error.chain());
                     fetched.open.push((partition.clone(), error));

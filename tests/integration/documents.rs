@@ -70,7 +70,7 @@ fn first_page_of_the_api_has_a_logger_and_a_shutdown() {
 fn tour_and_design_name_only_what_exists() {
     let sources = sources();
     let mut violations = Vec::new();
-    for page in ["docs/tour.md", "docs/design.md"] {
+    for page in ["docs/tour.md", "docs/design.md", "src/sync.rs"] {
         let text = fs::read_to_string(root().join(page)).unwrap();
         let prose = text.split("```").step_by(2).flat_map(str::lines);
         let missing = prose.flat_map(|line| missing_names(line, &sources));

@@ -261,6 +261,7 @@ impl EntryCursor {
             Nesting::Inner(parent) => {
                 Ok((parent.base.saturating_add(offset), parent.log_append_time))
             }
+            // Unlike Kafka 0.9, which returns the inner offsets, with which a commit could go back.
             Nesting::Nested(parent) => Ok((parent.offset, parent.log_append_time)),
         }
     }
