@@ -88,7 +88,8 @@ keys! {
 
         /// Maximum bytes of a whole response.
         ///
-        /// A single message can be larger. Has no effect on brokers before 0.10.1 (KIP-74).
+        /// A request names only as many partitions with a backlog as fit, but at least one. A single message can be larger
+        /// (KIP-74).
         fetch_max_bytes("fetch.max.bytes"): i32 = "52428800", at_least(1);
 
         /// Bytes that a broker collects before it responds to a fetch.
