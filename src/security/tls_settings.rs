@@ -8,7 +8,7 @@ use rustls::client::UnbufferedClientConnection;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::ServerName;
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, ClientConnection, SupportedProtocolVersion};
+use rustls::{ClientConfig, SupportedProtocolVersion};
 
 use crate::config::{invalid, mode_warning};
 use crate::error::Error;
@@ -67,8 +67,9 @@ impl TlsSettings {
     }
 
     /// Creates the state of a connection whose peer must have a certificate for `host`.
-    pub(crate) fn connection(&self, host: &str) -> Result<ClientConnection, String> {
-        ClientConnection::new(Arc::clone(self.config(host)), server_name(host)?)
+    #[cfg(any(test, feature = "oauth"))]
+    pub(crate) fn connection(&self, host: &str) -> Result<rustls::ClientConnection, String> {
+        rustls::ClientConnection::new(Arc::clone(self.config(host)), server_name(host)?)
             .map_err(|error| error.to_string())
     }
 
