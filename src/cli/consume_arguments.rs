@@ -68,6 +68,9 @@ Examples:
   kzc perf --zookeeper localhost:2181 --topic orders --streams 4 --json
   kzc perf --zookeeper localhost:2181 --topic orders --show-detailed-stats
 
+A run measures from joining the group to the last message. It commits nothing,
+but takes partitions from the members of a group that you name.
+
 The defaults are auto.offset.reset=smallest and consumer.timeout.ms=1000; a
 configured value replaces them, even `largest` or `-1`. The columns are those
 of `kafka-consumer-perf-test` 1.1.1: one MB is 2^20 bytes of values, and

@@ -200,7 +200,7 @@ pub(super) fn reference() -> String {
     }
     let unsupported = unsupported.join(", ");
     page += &format!("| {unsupported} | not supported; a warning states the difference |\n");
-    page + "| others that this page lacks, such as `key.deserializer` | none |\n"
+    page + "| others except those for security, such as `key.deserializer` | none |\n"
 }
 
 #[cfg(test)]

@@ -18,10 +18,10 @@ macro_rules! describe {
         concat!("less than ", $least, " counts as ", $least)
     };
     (by_duration) => {
-        "or `by_duration:` with a duration of ISO 8601"
+        "also accepts `by_duration:` with a duration of ISO 8601"
     };
     (first_assignor) => {
-        "or a list of Java's classes with `RangeAssignor` or `RoundRobinAssignor`"
+        "also accepts a list of Java's classes with `RangeAssignor` or `RoundRobinAssignor`"
     };
     (not_empty) => {
         "not empty"

@@ -145,7 +145,7 @@ impl Message {
         self.buffer.info.topic_partition()
     }
 
-    /// Returns the offset in the partition. Offsets may have gaps.
+    /// Returns the offset in the partition. Compaction and the markers of transactions leave gaps.
     #[inline]
     pub fn offset(&self) -> i64 {
         self.raw.offset

@@ -81,14 +81,15 @@ Examples:
 
 `READ/S` is the rate between two commits, and `WRITTEN/S` covers 10 seconds. If
 a refresh takes a second longer than the last one, the first line shows the age
-of the rows, and each status becomes `-`.
+of the rows, and each status becomes `-`. The worst partitions come first, and
+times are in UTC.
 
 The first matching status applies. The window is twice auto.commit.interval.ms
 plus 10 seconds.
   STOP   a missing or denied topic, no leader, or no live owner for 10 seconds
   OK     the lag was 0 in the window
   STALL  the offset has not moved in the window
-  WARN   the group is over one commit late, and three have not lowered its lag
+  WARN   the group is behind, and three commits have not lowered its lag
   OK     the offset has moved
   -      not certain yet";
 
@@ -141,6 +142,8 @@ pub(crate) enum GroupsCommand {
     /// Set the offsets of stopped groups
     ResetOffsets(ResetArguments),
     /// Exit with status 3 unless each partition has a leader and an owner
+    ///
+    /// The check also fails if it finds no group.
     Check(CheckArguments),
     /// Delete stopped groups, or their offsets of some topics
     Delete {

@@ -20,7 +20,8 @@ crash. Other output is ignored.
 The topic has six partitions on three brokers. The file sets a session of 4 s,
 and a commit every 500 ms. A drill also fails if a copy exits without a signal,
 prints no message in its first 60 s, or later makes no progress for 15 s. It
-waits a minute for the session of a copy that has not closed its consumer.
+waits a minute for the session of a copy that has not closed its consumer. At
+the end, each copy gets SIGTERM and then SIGKILL. It cannot read the terminal.
 
 The exit status is 3 if a drill fails, and 1 if the command cannot be started
 or ended, or the run is interrupted.";
@@ -50,9 +51,9 @@ pub(super) enum Drill {
     SlowBroker,
     /// A leader dies: no message is lost or repeated
     Leader,
-    /// SIGKILL and a restart: no message is lost
+    /// SIGKILL and a restart: no message is lost, and not all are repeated
     Crash,
-    /// A second copy comes and goes: the copies share the partitions
+    /// A second copy comes and goes: the copies share the partitions, in ZooKeeper with owner nodes
     Join,
     /// SIGSTOP beyond the session: no commit goes back
     Zombie,
