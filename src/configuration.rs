@@ -26,6 +26,18 @@
 //!
 //! Of Java's system properties, a JAAS file can use only `${user.home}`, `${user.name}`, `${user.dir}` and `${/}`.
 //!
+//! # Certificates and stores
+//!
+//! Stores can be PEM, JKS or PKCS12, encrypted with AES, 3DES or RC2, and a single certificate can be DER. Without a trust
+//! store, the client trusts the system's CAs. As in Java, a trust store with a key does not trust the CAs in its chain; add
+//! those with `keytool -importcert`.
+//!
+//! A server's certificate must name the advertised host, even with `broker.address.map`. Old clusters often have
+//! certificates that today's rules refuse, such as X.509 version 1, `CA:TRUE`, or the host only as the common name. These
+//! work with your own trust store, but never with the system's CAs. As in Java, key usages and the extensions of an issuer
+//! must fit; the error names what to renew. RSA below 2048 bits, DSA, signatures with SHA-1 or MD5, CBC suites, JCEKS, and
+//! keys encrypted with DES or RC4 are refused.
+//!
 //! # Keys for ZooKeeper
 //!
 //! | key | effect |
@@ -57,6 +69,9 @@
 //! | `zookeeper.sasl.client.username` | the same for ZooKeeper; default `zookeeper` |
 //! | `java.security.krb5.conf` | file with the realms and their KDCs; default `/etc/krb5.conf` |
 //!
+//! Only a new connection needs a valid ticket; if the KDC is down then, the client continues within about 30 s after its
+//! return.
+//!
 //! # Keys for OAuth
 //!
 //! | key or JAAS option | effect |
@@ -71,6 +86,9 @@
 //! | options `extension_NAME` (`sasl.oauthbearer.extensions`, as `a=1,b=2`) | SASL extensions |
 //! | (`sasl.oauthbearer.method`) | ignored, because the URL selects the source of the tokens |
 //! | options `unsecuredLogin*`, without a URL | Kafka's unsigned tokens, for development |
+//!
+//! All connections share one token, which is replaced before it expires. While the endpoint fails, the client warns and
+//! uses the old token until it expires or a broker rejects it.
 
 pub use crate::config::{
     AutoOffsetReset, BrokerAddressMap, ConsumedOn, GroupCoordination, IsolationLevel,

@@ -468,7 +468,8 @@ events! {
     /// A lookup by time has found a message whose timestamp is probably wrong.
     ///
     /// The timestamp is over a minute in the future, or over an hour after the time while older messages follow. All
-    /// time windows up to that timestamp begin and end at this message.
+    /// time windows up to that timestamp begin and end at this message. After a file that compaction has emptied, an
+    /// end time can miss the message, and the run then reads too much.
     FutureTimestamp {
         /// The partition.
         topic_partition: TopicPartition,
