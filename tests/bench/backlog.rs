@@ -1,4 +1,8 @@
 //! Speed, CPU time and memory of each reader while it catches up with a topic.
+//!
+//! Java's producer writes the topics, except on Kafka 0.8.2.2. The JVMs are warm and have a heap of 1 GiB; `peers.rs` has
+//! their settings, and those of librdkafka 2.14.1 and franz-go 1.22. The threads of the mode `pool` take 100 messages at a
+//! time.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;

@@ -1,4 +1,9 @@
 //! The requests that ZooKeeper receives from an idle group, and when one more member joins.
+//!
+//! The count comes from `srvr`, on the ZooKeeper of Kafka 0.8.2.2, with the default timeouts and the range rule. The idle
+//! group is measured for 30 s. A join lasts until all nodes exist and nothing was written for 5 s, and the idle requests of
+//! that time are subtracted. Its count varies, because a member repeats its attempt if another has not released a partition
+//! yet.
 
 use std::any::Any;
 use std::thread::sleep;

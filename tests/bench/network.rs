@@ -1,4 +1,10 @@
 //! Speed of each reader and of `kzc` on a link with a round trip.
+//!
+//! The link delays the packets of real TCP in its own network namespace, without loss or a limit on the rate. It takes up
+//! to half of a core, and the archive 70 to 90 % of one.
+//!
+//! Each reader runs for 7 s from the start of its join, so the first response and the start of the fetchers count. Its best
+//! average after 3.5 s is the result, because the peers deliver only whole responses.
 
 use std::cell::LazyCell;
 
