@@ -184,7 +184,7 @@ pub(crate) struct ConsumeArguments {
     /// End before the first message of this time
     ///
     /// A time as for --from-time. Implies --exit-at-end. Without another start, the run begins at the oldest message.
-    /// Requires messages with timestamps.
+    /// Requires messages with timestamps. With a future time, the run ends where the logs end now, and warns.
     ///
     /// A run with both times joins no group. With only an end time, auto.offset.reset defaults to `smallest`; a
     /// configured `largest` still applies, also from a file.

@@ -177,6 +177,11 @@ fn jobs() -> Vec<Recipe> {
         day.on(&[V4_4]).warns("have no timestamps"),
         cron.clone().on(&[V2_3]),
         cron.clone().on(&[V4_4]).warns("have no timestamps"),
+        // This day has not ended.
+        cron.clone()
+            .on(&[V2_3])
+            .after("bash recipe 2020-10-26 2>mail || echo $?; head -n 1 mail; ls data/*.txt")
+            .prints("1 2020-10-26 has not ended data/orders-2020-10-25.txt"),
         // Retention may have deleted a part of that day.
         cron.on(&[V2_3])
             .after(
