@@ -41,6 +41,7 @@
 //! ZooKeeper <--> rebalance       shares the partitions among the streams of all members
 //! ```
 //!
+//! [`configuration`] has the values of keys, and [`monitoring`] has events and statistics.
 //! The [examples](manual::examples) are programs for thread pools, tokio, databases and batch jobs.
 //!
 //! Seven features are on by default, and the library works without them: `async` adds the async stream, `cli` builds the
