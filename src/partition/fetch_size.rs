@@ -83,11 +83,11 @@ impl FetchSize {
         expected.max(if is_grown { size } else { 0 })
     }
 
-    /// Returns the bytes to count towards `fetch.max.bytes`. None before the first response, which shows the backlog.
-    pub(crate) fn share(&self, configured: i32, is_behind: bool) -> usize {
+    /// Returns the bytes to count towards `fetch.max.bytes`, for a `backlog` of this many offsets.
+    pub(crate) fn share(&self, configured: i32, backlog: usize) -> usize {
         let full = usize::try_from(self.bytes(configured)).unwrap_or(0);
         let expected = self.expected.map_or(0, |_| self.expected_bytes(configured));
-        expected.max(if is_behind { full } else { 0 })
+        expected.max(full.min(backlog.saturating_mul(MIN_BYTES)))
     }
 
     pub(crate) fn on_response(&mut self, set: SetSize, config: &ConsumerConfig) {

@@ -16,8 +16,8 @@ pub(crate) struct FetchNeeds {
     pub(crate) size: FetchSize,
     /// Whether the log may have readable messages from the fetch offset on.
     pub(crate) has_backlog: bool,
-    /// Whether a response has shown that it has some.
-    pub(crate) is_behind: bool,
+    /// The number of offsets that the next response can have. `None` if the leader may send none.
+    pub(crate) backlog: Option<usize>,
     /// The wait that reads of tiered storage need.
     pub(crate) least_wait: Duration,
     pub(crate) leader_epoch: Option<i32>,
@@ -38,7 +38,7 @@ impl FetchNeeds {
                 && !state.damage.is_known(),
             size: state.size,
             has_backlog: end.is_none_or(|end| end > ticket.offset),
-            is_behind: end > Some(ticket.offset),
+            backlog: state.gap.backlog(ticket),
             least_wait: state.gap.least_wait(ticket),
             leader_epoch: state.leaders.epoch(),
             topic_id: state.identity.id_for_fetch(),

@@ -48,7 +48,7 @@ pub(super) struct UsedBytes {
 pub(crate) enum Full {
     /// The stream is too slow. The queue has been full since then.
     Since(Instant),
-    /// Requests for other partitions have reserved the room, or another partition is next.
+    /// Other partitions have reserved the room of the queue or of the response, or another partition is next.
     Reserved,
 }
 

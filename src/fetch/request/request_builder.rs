@@ -78,16 +78,18 @@ impl<'a> RequestBuilder<'a> {
         needs: FetchNeeds,
     ) -> Option<RequestedPartition> {
         let configured = self.config.fetch_message_max_bytes();
-        let expected = self.expected + needs.size.share(configured, needs.is_behind);
+        let share = needs
+            .backlog
+            .map_or(0, |it| needs.size.share(configured, it));
         let most = usize::try_from(self.config.fetch_max_bytes()).unwrap_or(0);
         // An old broker would cut off the same partitions of a fetch session each time (KAFKA-12330).
-        let charge = if expected <= most || self.expected == 0 {
+        let charge = if self.expected + share <= most || self.expected.min(share) == 0 {
             self.reserve(info, needs)
         } else {
             Err(Full::Reserved)
         };
         let charge = charge.map_err(|full| self.refuse(full, needs)).ok()?;
-        self.expected = expected;
+        self.expected += share;
         let partition = self.partition(info.topic_partition(), needs);
         let fetch_size = partition.max_bytes;
         self.least_wait = self.least_wait.max(needs.least_wait);
@@ -126,10 +128,9 @@ impl<'a> RequestBuilder<'a> {
     ///
     /// Also returns the pause after an empty response, if the broker does not delay that itself.
     pub(super) fn build(&mut self, idle: usize) -> Option<(FetchRequest, Option<Duration>)> {
-        let requested = self.partitions.len() + idle;
-        if requested == 0 {
-            return None;
-        }
+        let requested = [self.partitions.len(), idle]
+            .into_iter()
+            .find(|it| *it > 0)?;
         // It takes this many requests to include every partition once. They share `fetch.wait.max.ms`.
         let requests = u32::try_from(self.omitted.div_ceil(requested) + 1).unwrap_or(u32::MAX);
         let share = (self.max_wait / requests).max(SHORTEST_SHARE.min(self.max_wait));

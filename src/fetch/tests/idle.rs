@@ -57,14 +57,14 @@ fn partitions_at_an_open_transaction_use_long_polls() {
 
 #[test]
 fn only_backlogs_count_towards_the_size_of_a_response() {
-    for (most, fitting) in [("1", 1), ("3500000", 3)] {
+    for (most, end, fitting) in [("1", 9999, 1), ("3500000", 9999, 3), ("1048576", 9, 5)] {
         let mut rounds = Rounds::new(7, 2000, usize::MAX);
         rounds.context = unconnected_context(Context::with(&[("fetch.max.bytes", most)]).0);
         rounds.fetch();
         assert_eq!(rounds.named, 2000);
         for info in &rounds.infos[..5] {
             info.seek(1);
-            info.update(|state| state.on_log_end(state.ticket().at(1), Some(9), Some(9)));
+            info.update(|state| state.on_log_end(state.ticket().at(1), Some(end), Some(end)));
         }
         let plan = rounds.plan();
         assert!(matches!(plan, Plan::Fetch { request, .. } if request.partitions.len() == fitting));

@@ -2,6 +2,7 @@
 
 use crate::embedded::{Api, BrokerVersion, EmbeddedCluster};
 use crate::tests::simulated::members::*;
+use crate::tests::simulation::sleep;
 use crate::{ConsumerConfigBuilder, ConsumerConnector, Event};
 
 /// A remote read that no fetch waits for.
@@ -127,6 +128,25 @@ fn member_checks_a_gap_once_and_continues() {
         produce_numbers(&cluster, "orders", 1, 10..11);
         reader.until_count("orders", 7);
         assert!(!events_so_far(&connector).any(|it| is_stall(&it)));
+        reader.leave(&connector);
+    });
+}
+
+#[test]
+fn gaps_take_no_room_of_a_response() {
+    // Otherwise each request would omit one of them, and shorten its wait for that backlog.
+    simulate(|| {
+        let cluster = cluster_of(BrokerVersion::V2_3, 2);
+        (0..2).for_each(|it| cluster.compact("orders", it, 6..10).unwrap());
+        let config = config(&cluster, BrokerVersion::V2_3).set("fetch.max.bytes", "1");
+        let (connector, reader) = join(config, &["orders"]);
+        reader.until_count("orders", 12);
+        sleep(seconds(1));
+        cluster.take_requests();
+        sleep(seconds(1));
+        let requests = cluster.take_requests();
+        let fetches = requests.iter().filter(|it| it.0 == Api::Fetch).count();
+        assert!(fetches <= 51, "{fetches} fetches wait for 20 ms each");
         reader.leave(&connector);
     });
 }
