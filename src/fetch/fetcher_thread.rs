@@ -22,7 +22,6 @@ use crate::fetch::scaling::LoadMeter;
 use crate::net::{
     Absence, ArrivingResponse, FetchSession, LeaderConnection, ProtocolVersion, SimpleConsumer,
 };
-use crate::partition::GapStep;
 use crate::protocol::FetchRequest;
 use crate::queue::{Chunk, PartitionTopicInfo, TURN_RENEWAL};
 use crate::sync::{self, Mutex};
@@ -151,12 +150,6 @@ impl Fetcher {
         self.report_recovered();
         let resets = self.round.lock().finish(response.has_data);
         let has_failed = self.release_failed();
-        for (info, (_, step)) in &response.gap_steps {
-            // A message above the fetch size must be the first of a response. Only a new session has our order.
-            if *step == GapStep::Locate {
-                self.session.restart_for(info.topic_partition());
-            }
-        }
         if !response.gap_steps.is_empty() {
             let checks = GapChecks {
                 leader: &*self.consumer,

@@ -188,6 +188,10 @@ impl FetchRound {
                 confirmed: 0,
             }
         } else if let Some(request) = draft.request.add(&slot.info, slot.rank(), needs) {
+            if slot.on_request(needs.backlog > Some(0), draft.request.len() == 1) {
+                // Only a full request sets the order of a session.
+                draft.session.restart();
+            }
             Place::requested(request)
         } else {
             return false;
@@ -355,7 +359,7 @@ impl FetchRound {
     /// the first ones.
     pub(crate) fn finish(&mut self, has_data: bool) -> Option<Lookup> {
         debug_assert!(!self.slots.due().any(|it| it.place().has_request()));
-        self.slots.rank_requested();
+        self.slots.rank_requested(has_data);
         let out_of_range = |slot: &Slot| match slot.place().result()? {
             PartitionResult::OutOfRange(it) => {
                 Some((Arc::clone(&slot.info), it.at(Some(it.offset))))
@@ -377,7 +381,7 @@ impl FetchRound {
 
     /// Fails all partitions after a failed request. They return in this order, so the next request begins with others.
     pub(crate) fn fail_all(&mut self, reason: &str) {
-        self.slots.rank_requested();
+        self.slots.rank_requested(false);
         let mut all = Vec::from_iter(self.slots.all());
         all.sort_unstable_by_key(|slot| slot.rank());
         let failed = all.iter().map(|it| (Arc::clone(&it.info), reason.into()));

@@ -102,6 +102,10 @@ impl<'a> RequestBuilder<'a> {
         })
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.partitions.len()
+    }
+
     /// Leaves out `count` more partitions, for the same reason as the last one.
     pub(super) fn skip(&mut self, count: usize) {
         if self.refusal == Some(Full::Reserved) {

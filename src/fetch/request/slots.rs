@@ -38,6 +38,8 @@ pub(super) struct Slot {
     /// Whether the partition has not been requested since it was added.
     pub(super) is_new: bool,
     pub(super) seen: LastSeen,
+    /// How often it was the first of a request since its last message set. `None` without a backlog.
+    leads: Option<u8>,
 }
 
 impl Slots {
@@ -72,6 +74,7 @@ impl Slots {
             place: Place::Due,
             rank: self.last_rank,
             is_new: true,
+            leads: None,
             seen,
         };
         self.slots.insert(partition.clone(), slot);
@@ -84,7 +87,10 @@ impl Slots {
     }
 
     /// Ranks the requested partitions after all others. Those with messages come later, and a broken one last.
-    pub(super) fn rank_requested(&mut self) {
+    ///
+    /// If the response `is_crowded`, a backlog without messages keeps its rank until it has led two requests: a message
+    /// above the fetch size is sent only as the first of a response.
+    pub(super) fn rank_requested(&mut self, is_crowded: bool) {
         let requested = self.due.iter().filter_map(|partition| {
             let (index, _, slot) = self.slots.get_full(partition)?;
             let class = match slot.place.result()? {
@@ -96,10 +102,13 @@ impl Slots {
         });
         let mut order: Vec<_> = requested.collect();
         order.sort_unstable();
-        for (_, _, index) in order {
+        for (class, _, index) in order {
             if let Some((_, slot)) = self.slots.get_index_mut(index) {
-                self.last_rank += 1;
-                slot.rank = self.last_rank;
+                slot.leads.take_if(|_| class > 0);
+                if !is_crowded || slot.leads.is_none_or(|it| it >= 2) {
+                    self.last_rank += 1;
+                    slot.rank = self.last_rank;
+                }
             }
         }
     }
@@ -184,6 +193,13 @@ impl Slot {
 
     pub(super) fn rank(&self) -> u64 {
         self.rank
+    }
+
+    /// Records a request. Returns whether the partition leads it for the second time, so the broker has another order.
+    pub(super) fn on_request(&mut self, has_backlog: bool, is_first: bool) -> bool {
+        let before = self.leads.unwrap_or(0);
+        self.leads = has_backlog.then(|| before.saturating_add(is_first.into()));
+        before == 1 && self.leads == Some(2)
     }
 
     /// Returns the request of a partition that has no response yet.

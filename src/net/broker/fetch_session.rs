@@ -162,7 +162,7 @@ impl FetchSession {
         }
     }
 
-    fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         let closing = self.next.session_id();
         self.next = FetchMetadata::Full { closing };
     }

@@ -52,7 +52,7 @@ fn written_partitions_get_turns_in_an_old_fetch_session() {
         load: Some(load),
         ..History::new(12, &[Fill, Join(0), Consume(0, usize::MAX), Watch])
     };
-    run(&history, 0).unwrap_or_else(|it| panic!("{it}\n{history}"));
+    expect(history, &[]);
 }
 
 #[test]

@@ -29,20 +29,38 @@ fn a_denied_topic_does_not_stall_the_others() {
 }
 
 #[test]
-fn large_message_gets_a_turn_in_an_old_fetch_session() {
-    // The broker sends it only as the first of a response, but puts its written partition last each time.
-    simulate(|| {
-        let old = EmbeddedCluster::builder().version(BrokerVersion::V2_3);
-        let cluster = cluster(old, &[0, 0]);
-        fill(&cluster, 0, 60);
-        cluster.produce(TOPIC, 1, [vec![1; 3 * SIZE]]).unwrap();
-        network(|it| it.round_trip = millis(20));
-        let config = small(&cluster).consumer_timeout(Some(millis(5)));
-        let (_connector, stream) = read(config, [orders(0), orders(1)]);
-        let written = stream.inspect(|_| _ = cluster.produce(TOPIC, 1, ["new"]).unwrap());
-        let before = written.flatten().position(|it| it.partition() == 1);
-        assert!(before < Some(12), "{before:?} other messages come first");
-    });
+fn large_messages_get_turns_beside_other_backlogs() {
+    // A broker sends one only as the first of a response, and an old session puts its written partition last each time.
+    use BrokerVersion::{V0_10_2, V2_3, V4_4};
+    for version in [V0_10_2, V2_3, V4_4] {
+        for (partitions, fitting) in [(2, 50), (4, 3), (5, 2), (6, 4)] {
+            simulate(move || {
+                let builder = EmbeddedCluster::builder().version(version);
+                let cluster = cluster(builder, &vec![0; partitions]);
+                let all = Vec::from_iter((0..).take(partitions));
+                for &partition in &all {
+                    match partition {
+                        1 => (0..3)
+                            .for_each(|_| _ = cluster.produce(TOPIC, 1, [[1; 3 * SIZE]]).unwrap()),
+                        _ => fill(&cluster, partition, 40),
+                    }
+                }
+                network(|it| it.round_trip = millis(20));
+                let config = small(&cluster).set("fetch.max.bytes", (fitting * SIZE).to_string());
+                let config = config.consumer_timeout(Some(millis(5)));
+                let (_connector, stream) = read(config, all.into_iter().map(orders));
+                let written = stream.inspect(|_| _ = cluster.produce(TOPIC, 1, ["new"]).unwrap());
+                let mut delivered = written.flatten().map(|it| it.partition());
+                for _ in 0..3 {
+                    let before = delivered.position(|it| it == 1).unwrap();
+                    assert!(
+                        before <= 4 * partitions,
+                        "{version}: {before} of {partitions} come first"
+                    );
+                }
+            });
+        }
+    }
 }
 
 #[test]
