@@ -53,10 +53,8 @@ impl FromStr for BrokerAddress {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        let invalid = || Error::InvalidArgument {
-            name: "broker address",
-            reason: format!("`{text}` is not host:port"),
-        };
+        let invalid =
+            || Error::invalid_argument("broker address", format!("`{text}` is not host:port"));
         let (host, port) = text.rsplit_once(':').ok_or_else(invalid)?;
         let host = host
             .strip_prefix('[')

@@ -26,10 +26,10 @@ impl ChosenPartitions {
     ) -> Result<Self, Error> {
         let chosen = Self::of_argument("partitions", partitions, streams)?;
         if chosen.partitions.is_empty() {
-            return Err(Error::InvalidArgument {
-                name: chosen.name,
-                reason: String::from("the list is empty"),
-            });
+            return Err(Error::invalid_argument(
+                chosen.name,
+                String::from("the list is empty"),
+            ));
         }
         Ok(chosen)
     }
@@ -103,10 +103,7 @@ impl ChosenPartitions {
                 }
                 _ => continue,
             };
-            return Err(Error::InvalidArgument {
-                name: self.name,
-                reason,
-            });
+            return Err(Error::invalid_argument(self.name, reason));
         }
         Ok(())
     }

@@ -114,8 +114,5 @@ impl ChosenRanges {
 }
 
 fn refused(reason: String) -> Error {
-    Error::InvalidArgument {
-        name: "ranges",
-        reason,
-    }
+    Error::invalid_argument("ranges", reason)
 }

@@ -433,9 +433,11 @@ impl ConsumerConnector {
         let owned = self.core.delivery.owned();
         let info = owned.unrevoked(topic_partition, "skip_bad_message")?;
         let skipped = info.update(|state| state.skip());
-        skipped.map(drop).ok_or_else(|| Error::InvalidArgument {
-            name: "skip_bad_message",
-            reason: format!("no bad message stops {topic_partition}"),
+        skipped.map(drop).ok_or_else(|| {
+            Error::invalid_argument(
+                "skip_bad_message",
+                format!("no bad message stops {topic_partition}"),
+            )
         })
     }
 
@@ -679,10 +681,10 @@ impl fmt::Debug for ConsumerConnector {
 /// Fails for a negative offset.
 pub(crate) fn check_seek(topic_partition: &TopicPartition, offset: i64) -> Result<(), Error> {
     if offset < 0 {
-        return Err(Error::InvalidArgument {
-            name: "seek",
-            reason: format!("offset {offset} of {topic_partition} is negative"),
-        });
+        return Err(Error::invalid_argument(
+            "seek",
+            format!("offset {offset} of {topic_partition} is negative"),
+        ));
     }
     Ok(())
 }
@@ -691,22 +693,17 @@ pub(crate) fn check_seek(topic_partition: &TopicPartition, offset: i64) -> Resul
 fn check_offset((partition, offset): &(TopicPartition, i64)) -> Result<(), Error> {
     check_topic(partition.topic())?;
     if *offset < 0 || partition.partition() < 0 {
-        return Err(Error::InvalidArgument {
-            name: "offset",
-            reason: format!("{offset} of {partition} is negative"),
-        });
+        return Err(Error::invalid_argument(
+            "offset",
+            format!("{offset} of {partition} is negative"),
+        ));
     }
     Ok(())
 }
 
 /// Fails for a negative time, which has another meaning for a broker.
 fn check_time((partition, time): (&TopicPartition, &OffsetTime)) -> Result<(), Error> {
-    let refused = |reason| {
-        Err(Error::InvalidArgument {
-            name: "time",
-            reason,
-        })
-    };
+    let refused = |reason| Err(Error::invalid_argument("time", reason));
     check_topic(partition.topic())?;
     match time {
         _ if partition.partition() < 0 => {

@@ -129,10 +129,10 @@ impl ConnectorCore {
         ending: StreamEnding,
     ) -> Result<(), Error> {
         if !self.has_group {
-            return Err(Error::InvalidArgument {
-                name: "topics",
-                reason: String::from("the connector has no group; use create_message_streams_for"),
-            });
+            return Err(Error::invalid_argument(
+                "topics",
+                String::from("the connector has no group; use create_message_streams_for"),
+            ));
         }
         self.config().check_assignors()?;
         self.start(queues, |backend| {

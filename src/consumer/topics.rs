@@ -29,10 +29,10 @@ impl Topics {
     /// Returns a subscription with one stream for each topic. Fails without a topic, or for an illegal name.
     pub(super) fn with_one_stream(self) -> Result<TopicCount, Error> {
         match self.0 {
-            Selection::Names(names) if names.is_empty() => Err(Error::InvalidArgument {
-                name: "topics",
-                reason: String::from("no topic is named; a stream needs at least one"),
-            }),
+            Selection::Names(names) if names.is_empty() => Err(Error::invalid_argument(
+                "topics",
+                String::from("no topic is named; a stream needs at least one"),
+            )),
             Selection::Names(names) => TopicCount::fixed(names.into_iter().map(|name| (name, 1))),
             Selection::Filter(filter) => TopicCount::by_filter(&filter, 1),
         }

@@ -64,10 +64,10 @@ impl Message {
         set.add(0, content)?;
         let bytes = Bytes::copy_from_slice(set.build()?.as_bytes());
         let Some(Ok(Entry::Message(raw))) = EntryCursor::outer().next(&bytes) else {
-            return Err(Error::InvalidArgument {
-                name: "message",
-                reason: String::from("it does not fit into a record batch"),
-            });
+            return Err(Error::invalid_argument(
+                "message",
+                String::from("it does not fit into a record batch"),
+            ));
         };
         let queue = ChunkQueue::new(1, 1, None);
         let buffer = Arc::new(MessageBuffer {

@@ -70,25 +70,25 @@ impl SimpleConsumerOptions {
         let is_allowed = |it: char| it.is_ascii_alphanumeric() || matches!(it, '.' | '_' | '-');
         if self.broker_version != ProtocolVersion::V0_10 && !self.client_id.chars().all(is_allowed)
         {
-            return Err(Error::InvalidArgument {
-                name: "client id",
-                reason: format!(
+            return Err(Error::invalid_argument(
+                "client id",
+                format!(
                     "{:?} contains other characters than ASCII letters, digits, `.`, `_` and `-`; \
                      for brokers from 0.10.0 on, set broker_version to V0_10",
                     self.client_id
                 ),
-            });
+            ));
         }
         let milliseconds = self.socket_timeout.as_millis();
         if milliseconds == 0 || i32::try_from(milliseconds).is_err() {
-            return Err(Error::InvalidArgument {
-                name: "socket timeout",
-                reason: format!(
+            return Err(Error::invalid_argument(
+                "socket timeout",
+                format!(
                     "{:?} is not within 1 to {} ms",
                     self.socket_timeout,
                     i32::MAX
                 ),
-            });
+            ));
         }
         Ok(())
     }
@@ -99,9 +99,9 @@ impl SimpleConsumerOptions {
             return Ok(());
         }
         let (wait, timeout) = (wait.as_millis(), self.socket_timeout.as_millis());
-        Err(Error::InvalidArgument {
+        Err(Error::invalid_argument(
             name,
-            reason: format!("{wait} ms is longer than the socket timeout of {timeout} ms"),
-        })
+            format!("{wait} ms is longer than the socket timeout of {timeout} ms"),
+        ))
     }
 }

@@ -184,18 +184,15 @@ fn converted(request: &ProduceRequest, version: i16) -> Result<ProduceRequest, E
     for partition in &mut request.partitions {
         let set = &partition.message_set;
         if version < FIRST_WITH_ZSTD && matches!(codec_of(set.as_bytes()), Ok(Some(Codec::Zstd))) {
-            return Err(Error::InvalidArgument {
-                name: "message set",
-                reason: String::from("brokers before Kafka 2.1 do not support zstd"),
-            });
+            return Err(Error::invalid_argument(
+                "message set",
+                String::from("brokers before Kafka 2.1 do not support zstd"),
+            ));
         }
         let converted = convert(set, format_of(version));
         partition.message_set = converted.map_err(|error| match error {
             ConversionError::Refused(error) => error,
-            error => Error::InvalidArgument {
-                name: "message set",
-                reason: error.to_string(),
-            },
+            error => Error::invalid_argument("message set", error.to_string()),
         })?;
     }
     Ok(request)

@@ -48,10 +48,10 @@ pub(crate) fn convert(
     }
     let has_headers = |message: &MessageAndOffset| message.headers().len() > 0;
     if format < MessageFormat::V2 && set.messages().flatten().any(|it| has_headers(&it)) {
-        return Err(ConversionError::Refused(Error::InvalidArgument {
-            name: "message",
-            reason: String::from("brokers before Kafka 0.11 cannot store its headers"),
-        }));
+        return Err(ConversionError::Refused(Error::invalid_argument(
+            "message",
+            String::from("brokers before Kafka 0.11 cannot store its headers"),
+        )));
     }
     let codec = codec_of(set.as_bytes())?;
     let mut offsets = 0..;
