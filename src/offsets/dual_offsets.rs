@@ -5,6 +5,8 @@ use crate::error::Error;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StoredOffsets};
 
 /// The offset store for `dual.commit.enabled`. Lets a group move to another store member by member.
+///
+/// Unlike Kafka 0.8.2.2, the first commit also writes the unchanged offsets, so that both stores have all of them.
 pub(crate) struct DualOffsets<K, Z> {
     pub(crate) kafka: K,
     pub(crate) zookeeper: Z,

@@ -28,7 +28,7 @@ pub(crate) struct KafkaOffsets {
     /// The topics as of the last request for them.
     topics: Mutex<Sightings>,
     stats: Arc<Stats>,
-    /// `offsets.commit.max.retries`.
+    /// `offsets.commit.max.retries`. Unlike in Kafka 0.9 to 1.1, it also applies to the last commit of a shutdown.
     retries: u32,
     /// `offsets.channel.backoff.ms`.
     backoff: Duration,

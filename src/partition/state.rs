@@ -479,6 +479,8 @@ impl PartitionState {
     }
 
     /// Returns the consumed offset, or that of the first unacknowledged message before it.
+    ///
+    /// Unlike Kafka 0.8.2.2, which commits an unknown position as -1.
     pub(crate) fn committable(&self) -> Option<i64> {
         self.acks.before_oldest(self.consumed)
     }

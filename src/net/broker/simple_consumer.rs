@@ -323,7 +323,7 @@ fn largest_response(version: i16, request: &FetchRequest, sizes: RequestedSizes)
     data.saturating_add(overhead)
 }
 
-/// The size of the largest valid message set with more than one message.
+/// The size of the largest valid message set with more than one message. Unlike Kafka, the client refuses a larger one.
 fn largest_set(version: i16, sizes: RequestedSizes) -> usize {
     let most = usize::try_from(sizes.largest_set).unwrap_or(0);
     match version {

@@ -62,6 +62,7 @@ impl Outline {
     /// Creates the outline of a set without checking the offsets.
     pub(crate) fn of(set: &[u8]) -> Self {
         let mut entries = OuterEntries::new(set);
+        // Unlike Kafka 0.8.2.2, which continues after the last entry even if the offsets go back.
         let last_offset = entries.by_ref().map(|entry| entry.last_offset()).max();
         Self {
             valid_bytes: entries.position,
