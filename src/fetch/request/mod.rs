@@ -14,6 +14,9 @@
 //! - `failed_lookups`: when a lookup is repeated
 //! - `id_timer`: when topic ids need a check
 //!
+//! A request names no more backlogs than fit into `fetch.max.bytes`, so that the order of a broker's session does not
+//! matter. If the broker cuts a response nevertheless, the partitions without messages move to the front.
+//!
 //! A *turn* is one message set. While a partition with a backlog waits for room, each other partition of its queue gets
 //! at most two turns: one that is under way, and one more. Four rules keep that true during a fault:
 //!
