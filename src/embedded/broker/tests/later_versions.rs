@@ -389,8 +389,17 @@ fn a_fetch_session_returns_only_changed_partitions() {
 }
 
 #[test]
-fn max_bytes_starves_no_partition_of_a_fetch_session() {
-    let cluster = start(BrokerVersion::V2_3);
+fn max_bytes_starves_only_written_partitions_of_old_sessions() {
+    // A full request does not change the order, so the first partition comes twice.
+    assert_eq!(served(BrokerVersion::V2_3, false), [0, 0, 1, 2]);
+    assert_eq!(served(BrokerVersion::V4_4, true), [0, 0, 1, 2]);
+    // KAFKA-12330
+    assert_eq!(served(BrokerVersion::V2_3, true), [0, 0, 0, 0]);
+}
+
+/// Returns the partition with messages in each response of a session.
+fn served(version: BrokerVersion, is_written: bool) -> Vec<i32> {
+    let cluster = start(version);
     let mut client = Client::of(&cluster, 0);
     let set = new_set(MessageFormat::V2, None, &[&"x".repeat(100)]);
     let mut request = FetchRequest {
@@ -403,7 +412,10 @@ fn max_bytes_starves_no_partition_of_a_fetch_session() {
         request = request.fetch(orders(partition), 0, 1_000);
     }
     let mut seen = Vec::new();
-    for epoch in 1..=3 {
+    for epoch in 1..=4 {
+        for partition in (0..3).filter(|_| is_written) {
+            client.produce(partition, &set, 3);
+        }
         let response = client.call(&request, 11);
         let given = response
             .partitions
@@ -419,7 +431,7 @@ fn max_bytes_starves_no_partition_of_a_fetch_session() {
             ..FetchRequest::default()
         };
     }
-    assert_eq!(seen, [0, 1, 2]);
+    seen
 }
 
 #[test]
