@@ -82,8 +82,9 @@ impl<'a> RequestBuilder<'a> {
             .backlog
             .map_or(0, |it| needs.size.share(configured, it));
         let most = usize::try_from(self.config.fetch_max_bytes()).unwrap_or(0);
+        let is_only_backlog = self.expected == 0;
         // An old broker would cut off the same partitions of a fetch session each time (KAFKA-12330).
-        let charge = if self.expected + share <= most || self.expected.min(share) == 0 {
+        let charge = if share == 0 || is_only_backlog || self.expected + share <= most {
             self.reserve(info, needs)
         } else {
             Err(Full::Reserved)
@@ -132,9 +133,11 @@ impl<'a> RequestBuilder<'a> {
     ///
     /// Also returns the pause after an empty response, if the broker does not delay that itself.
     pub(super) fn build(&mut self, idle: usize) -> Option<(FetchRequest, Option<Duration>)> {
-        let requested = [self.partitions.len(), idle]
-            .into_iter()
-            .find(|it| *it > 0)?;
+        let requested = match self.partitions.len() {
+            0 if idle == 0 => return None,
+            0 => idle,
+            named => named,
+        };
         // It takes this many requests to include every partition once. They share `fetch.wait.max.ms`.
         let requests = u32::try_from(self.omitted.div_ceil(requested) + 1).unwrap_or(u32::MAX);
         let share = (self.max_wait / requests).max(SHORTEST_SHARE.min(self.max_wait));

@@ -64,7 +64,8 @@ impl ClusterIdentity {
 
     /// Returns whether `server` is a bootstrap server, and another name of the only one of the `listed` brokers.
     pub(crate) fn is_alias(&self, server: &Broker, listed: &[Broker]) -> bool {
-        let of_server = self.0.lock().listed.get(&server.address).cloned();
+        let known = self.0.lock();
+        let of_server = known.listed.get(&server.address);
         server.is_bootstrap() && listed.len() == 1 && of_server.is_some_and(|it| it == listed)
     }
 
