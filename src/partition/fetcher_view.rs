@@ -16,7 +16,7 @@ pub(crate) struct FetchNeeds {
     pub(crate) size: FetchSize,
     /// Whether the log may have readable messages from the fetch offset on.
     pub(crate) has_backlog: bool,
-    /// The number of offsets that the next response can have. `None` if the leader may send none.
+    /// The number of offsets that are known to be unfetched. `None` at the end, in a gap, and in tiered storage.
     pub(crate) backlog: Option<usize>,
     /// The wait that reads of tiered storage need.
     pub(crate) least_wait: Duration,

@@ -355,8 +355,8 @@ impl FetchRound {
 
     /// Orders the next request, after a response. Returns the lookup for offsets that are outside their logs.
     ///
-    /// Omitted partitions come first, and those with messages last. The room of a queue and of the response goes to
-    /// the first ones.
+    /// Backlogs that got no messages come first, then omitted partitions, and those with messages last. The room of a
+    /// queue and of the response goes to the first ones.
     pub(crate) fn finish(&mut self, has_data: bool) -> Option<Lookup> {
         debug_assert!(!self.slots.due().any(|it| it.place().has_request()));
         self.slots.rank_requested(has_data);

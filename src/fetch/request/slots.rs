@@ -195,7 +195,9 @@ impl Slot {
         self.rank
     }
 
-    /// Records a request. Returns whether the partition leads it for the second time, so the broker has another order.
+    /// Records a request. Returns `true` if the partition is its first, and got no messages when it last was.
+    ///
+    /// The broker may then read its session in another order. Returns `true` only once for each message set.
     pub(super) fn on_request(&mut self, has_backlog: bool, is_first: bool) -> bool {
         let before = self.leads.unwrap_or(0);
         self.leads = has_backlog.then(|| before.saturating_add(is_first.into()));

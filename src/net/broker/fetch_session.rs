@@ -172,7 +172,7 @@ impl FetchSession {
         self.next.is_incremental()
     }
 
-    /// Whether the last request did.
+    /// Whether the last request contained only changes.
     pub(super) fn was_incremental(&self) -> bool {
         self.request.basic.metadata.is_incremental()
     }
