@@ -23,10 +23,11 @@ macro_rules! print {
 
 /// Makes a module with one test of each example. One program links faster than one for each example.
 macro_rules! examples {
-    ($release:ident: $($name:ident),+) => {
+    ($release:ident: $($(#[$condition:meta])? $name:ident),+) => {
         // A later lint or deprecation must not force a change of released code.
         #[allow(warnings, clippy::all)]
         mod $release {$(
+            $(#[$condition])?
             mod $name {
                 static OUTPUT: parking_lot::Mutex<Vec<String>> = parking_lot::Mutex::new(Vec::new());
 
@@ -49,6 +50,7 @@ examples!(f04287a4: batch_job, classic);
 #[cfg(feature = "async")]
 examples!(e5fa48e2: database, service);
 // The examples of 3955cc92 are identical to those of e5fa48e2.
+examples!(fa1c75d0: batch_job, database, exactly_once, metrics, rebalance_listener, #[cfg(feature = "async")] service, thread_pool);
 
 /// Only compiled, because `fc53fac::threads` sets the signal handler of this process.
 #[allow(warnings, clippy::all)]
@@ -58,17 +60,18 @@ mod df696757_threads {
     include!("df696757/examples/threads.rs");
 }
 
+/// Only compiled, for the same reason.
+#[allow(warnings, clippy::all)]
+mod fa1c75d0_threads {
+    static OUTPUT: parking_lot::Mutex<Vec<String>> = parking_lot::Mutex::new(Vec::new());
+
+    include!("fa1c75d0/examples/threads.rs");
+}
+
 /// Examples whose code in `docs/examples` is still that of a release, with its checksum. `tests/run.sh` runs them.
-const UNCHANGED: [(&str, &str, u32); 9] = [
-    ("batch_job", "e5fa48e2", 0x8f9a8caf),
+const UNCHANGED: [(&str, &str, u32); 2] = [
     ("classic", "e5fa48e2", 0xb16d52b1),
     ("classic_group", "e5fa48e2", 0x7ae62bba),
-    ("database", "df696757", 0x58e6f46b),
-    ("exactly_once", "fc53fac", 0xccdd8402),
-    ("metrics", "fc53fac", 0x35beeb53),
-    ("rebalance_listener", "e5fa48e2", 0xc56f6942),
-    ("service", "df696757", 0x33d1fcfc),
-    ("thread_pool", "e5fa48e2", 0x4ace32d0),
 ];
 
 #[test]
