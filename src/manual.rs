@@ -49,12 +49,13 @@ page!(tour, "tour.md", "threads.svg", "demo.svg");
 page!(troubleshooting, "troubleshooting.md");
 page!(upgrading, "upgrading.md");
 
-/// Programs that need no cluster, and a script that moves a topic.
+/// Programs to [copy](guide#examples), and a script that moves a topic.
 pub mod examples {
     example!(batch_job);
     example!(classic);
     example!(classic_group);
     example!(database);
+    example!(env);
     example!(exactly_once);
     example!(metrics);
     example!(move_topic, ".sh", "sh");

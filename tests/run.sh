@@ -79,6 +79,8 @@ examples() {
     local file name
     for file in docs/examples/*.rs; do
         name=$(basename "$file" .rs)
+        # env is a module of the others. exactly_once needs PostgreSQL, so the real tests run it.
+        [[ $name != env && $name != exactly_once ]] || continue
         echo "$name"
         # With TOPIC, two examples would read from the cluster that other variables name.
         (unset TOPIC && cargo run --quiet "${features[@]}" --example "$name") |

@@ -1,55 +1,62 @@
-//! Reads what the group has not read yet, then ends. Status 0 proves that all of it is read and committed.
-use std::error::Error;
-use std::process::ExitCode;
+//! With `stop.at.end=true`, prints what the group has not read yet. Status 0 proves that all of it is committed.
+//!
+//! Any number of these workers can run at the same time, on any machines. They take over from one that crashes.
 use std::thread;
-use std::time::Duration;
 
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::*;
+use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, Timeout, TooLarge};
+use kafka_zk_consumer::configuration::AutoOffsetReset;
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error};
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
 
-/// One worker of the job. Any number of them can run at the same time, on any machines.
-fn work(config: ConsumerConfig) -> Result<ExitCode, Box<dyn Error>> {
+// Without arguments, this module starts a cluster. In a copy, write `use std::env;` instead.
+mod env;
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    env_logger::init_from_env(env_logger::Env::new().default_filter_or("warn"));
+    let mut args = env::args().skip(1);
+    let (Some(properties), Some(topic), None) = (args.next(), args.next(), args.next()) else {
+        return Err("usage: batch_job PROPERTIES TOPIC".into());
+    };
+    let is_job = ConsumerConfig::from_properties_file(&properties)?.stop_at_end();
+    if !is_job {
+        log::warn!("running as a service; for a job, add stop.at.end=true to {properties}");
+    }
+    let config = ConsumerConfig::builder()
+        // Without these two, skipped or expired messages cause only a warning, which a scheduler does not see.
+        .auto_offset_reset(AutoOffsetReset::Smallest)
+        .fail_on_data_loss(is_job)
+        .load(properties)?
+        .auto_commit_enable(true)
+        .build()?;
+
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     let connector = ConsumerConnector::connect(config)?;
-    let mut status = ExitCode::SUCCESS;
-    for message in connector.create_message_stream("orders")? {
+    let handle = connector.clone();
+    thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    let stream = match connector.create_message_stream(topic) {
+        Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.
+        stream => stream?,
+    };
+
+    let mut result = Ok(());
+    for message in stream {
         match message {
             Ok(message) => {
                 let value = String::from_utf8_lossy(message.value().unwrap_or_default());
                 println!("{value}");
             }
-            // Other errors do not end the job: it reads the remaining partitions first.
+            // The library logs a bad message or offset. Other partitions continue, and a job fails at its end.
+            Err(Corrupt { .. } | TooLarge { .. } | NoOffset { .. } | Timeout) => {}
+            // Each incomplete partition has its own error.
             Err(error) => {
-                eprintln!("{error}");
-                if error.incomplete_reason().is_some() {
-                    status = ExitCode::FAILURE;
-                }
+                log::error!("{error}");
+                result = Err("the job is incomplete".into());
             }
         }
     }
     for (partition, offsets) in connector.ranges_read() {
-        println!("this worker has read {offsets:?} of {partition}");
+        eprintln!("this worker has read {offsets:?} of {partition}");
     }
-    Ok(status)
-}
-
-fn main() -> Result<ExitCode, Box<dyn Error>> {
-    let cluster = EmbeddedCluster::builder().topic("orders", 4, 1).start()?;
-    for number in 1..=20 {
-        cluster.produce("orders", number % 4, [format!("order {number}")])?;
-    }
-    let config = ConsumerConfig::builder()
-        .zookeeper_connect(cluster.connect_string())
-        .group_id("reports")
-        .auto_offset_reset(AutoOffsetReset::Smallest)
-        .stop_at_end(true)
-        .fail_on_data_loss(true)
-        .build()?;
-    // Another worker gets half of the partitions, and fails. Ours waits for it, and then reads that half too.
-    let unread = ConsumerConnector::connect(config.clone())?.create_message_stream("orders")?;
-    thread::spawn(move || {
-        thread::sleep(Duration::from_secs(1));
-        println!("the other worker fails");
-        drop(unread);
-    });
-    work(config)
+    result
 }

@@ -1,13 +1,17 @@
-//! A service on tokio: it handles up to 8 orders at a time, retries a failed one, and ends cleanly at SIGTERM.
-use std::pin::pin;
+//! A service on tokio: it handles up to 8 orders at a time, and retries a failed one.
+use std::thread;
 use std::time::Duration;
 
-use futures_lite::future::poll_once;
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::{AsyncMessageStream, ConsumerConfigBuilder, Message};
+use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
+use kafka_zk_consumer::{AsyncMessageStream, ConsumerConfig, ConsumerConnector, Error, Message};
 use serde::Deserialize;
-use tokio::signal::unix::{SignalKind, signal};
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
+
+// Without arguments, this module starts a cluster. In a copy, write `use std::env;` instead.
+mod env;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
@@ -21,45 +25,48 @@ struct Order {
     failures: u32,
 }
 
-#[tokio::main]
-async fn main() -> Result<(), Failure> {
-    let cluster = EmbeddedCluster::builder().topic("orders", 4, 1).start()?;
-    cluster.produce("orders", 0, ["not JSON", r#"{"id":1,"failures":2}"#])?;
-    for id in 2..=20 {
-        cluster.produce("orders", id % 4, [format!(r#"{{"id":{id}}}"#)])?;
-    }
-    // A service loads its property file, and leaves out `stop_at_end`, which ends the example.
-    let config = cluster.consumer_config("billing").stop_at_end(true);
-    let mut terminate = signal(SignalKind::terminate())?;
-    serve(config, terminate.recv()).await
+fn main() -> Result<(), Failure> {
+    env_logger::init_from_env(env_logger::Env::new().default_filter_or("warn"));
+    let mut args = env::args().skip(1);
+    let (Some(properties), Some(topic), None) = (args.next(), args.next(), args.next()) else {
+        return Err("usage: service PROPERTIES TOPIC".into());
+    };
+    let config = ConsumerConfig::builder()
+        // At most 8 tasks run at a time.
+        .max_poll_records(8)
+        .load(properties)?
+        .build()?;
+    let is_job = config.stop_at_end();
+
+    // These calls block, so they come before the runtime. The shutdown waits for the running batch.
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
+    let connector = ConsumerConnector::connect(config)?;
+    let handle = connector.clone();
+    thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    let stream = match connector.create_message_stream(topic) {
+        Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.
+        stream => stream?,
+    };
+    Runtime::new()?.block_on(serve(stream.into()))
 }
 
-/// Handles orders until `stop` completes or one of them fails.
-async fn serve(config: ConsumerConfigBuilder, stop: impl Future) -> Result<(), Failure> {
-    // At most 8 tasks run at a time.
-    let config = config.max_poll_records(8).build()?;
-    let mut stop = pin!(stop);
-    let mut stream = tokio::select! {
-        // The join can wait long for brokers or other members.
-        stream = AsyncMessageStream::connect(config, "orders") => stream?,
-        _ = &mut stop => return Ok(()),
+/// Handles orders until the stream ends or one of them fails.
+async fn serve(mut stream: AsyncMessageStream) -> Result<(), Failure> {
+    let wait = Duration::from_secs(1);
+    let result = loop {
+        match stream.process_batch(wait, handle_all).await {
+            Ok(Some(_)) => {}
+            Ok(None) => break Ok(()),
+            Err(error) => match error.downcast_ref() {
+                // The library logs a bad message or offset. Other partitions continue, and a job fails at its end.
+                Some(Corrupt { .. } | TooLarge { .. } | NoOffset { .. }) => {}
+                _ => break Err(error),
+            },
+        }
     };
-    let result = read(&mut stream, stop).await;
     // Commits the finished batches, and leaves the group.
     stream.shutdown().await;
     result
-}
-
-async fn read(
-    stream: &mut AsyncMessageStream,
-    mut stop: impl Future + Unpin,
-) -> Result<(), Failure> {
-    let wait = Duration::from_millis(500);
-    // `stop` is checked between two batches, because a cancelled batch is repeated.
-    while poll_once(&mut stop).await.is_none()
-        && stream.process_batch(wait, handle_all).await?.is_some()
-    {}
-    Ok(())
 }
 
 /// Fails if any order fails, which ends the service. The next start repeats the whole batch.
@@ -71,10 +78,10 @@ async fn handle_all(batch: &[Message]) -> Result<(), Failure> {
 async fn handle(message: Message) -> Result<(), Failure> {
     match serde_json::from_slice(message.value().unwrap_or_default()) {
         Ok(order) => charge_with_retries(&order).await?,
-        // A retry would fail again. The example `database` also stores such a message for a later repair.
+        // A retry would fail again. The example `exactly_once` also stores such a message for a later repair.
         Err(error) => {
             let (partition, offset) = (message.topic_partition(), message.offset());
-            eprintln!("skipping message {offset} of {partition}: {error}");
+            log::warn!("skipping message {offset} of {partition}: {error}");
         }
     }
     Ok(())
@@ -84,7 +91,7 @@ async fn charge_with_retries(order: &Order) -> Result<(), Failure> {
     for attempt in 1..ATTEMPTS {
         match charge(order, attempt).await {
             Ok(()) => return Ok(()),
-            Err(error) => eprintln!("{error}; retrying"),
+            Err(error) => log::warn!("{error}; retrying"),
         }
         tokio::time::sleep(Duration::from_millis(50) * attempt).await;
     }
@@ -103,7 +110,7 @@ async fn charge(order: &Order, attempt: u32) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use std::future::pending;
+    use kafka_zk_consumer::embedded::EmbeddedCluster;
 
     use super::*;
 
@@ -113,13 +120,13 @@ mod tests {
         let orders = [r#"{"id":1}"#, "not JSON", r#"{"id":2,"failures":3}"#];
         cluster.produce("orders", 0, orders)?;
 
-        let served = serve(cluster.consumer_config("billing"), pending::<()>()).await;
+        let config = cluster.consumer_config("billing").build()?;
+        let served = serve(AsyncMessageStream::connect(config.clone(), "orders").await?).await;
         assert_eq!(
             served.unwrap_err().to_string(),
             "the payment of 2 has failed"
         );
 
-        let config = cluster.consumer_config("billing").build()?;
         let mut stream = AsyncMessageStream::connect(config, "orders").await?;
         assert_eq!(stream.next().await.unwrap()?.offset(), 0);
         stream.shutdown().await;

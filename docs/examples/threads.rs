@@ -1,58 +1,59 @@
-//! Reads a topic to its end, with one thread for each stream. Ctrl-C stops it earlier.
-use std::error::Error;
-use std::process::ExitCode;
+//! Prints the values of a topic, with one thread for each stream. Each partition stays in order.
 use std::thread;
 
-use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::*;
+use kafka_zk_consumer::StreamError::{self, Corrupt, NoOffset, Timeout, TooLarge};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error, MessageStream};
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
 
-fn main() -> Result<ExitCode, Box<dyn Error>> {
-    let cluster = EmbeddedCluster::builder().topic("orders", 4, 1).start()?;
-    for number in 1..=20 {
-        cluster.produce("orders", number % 4, [format!("order {number}")])?;
-    }
-    let config = ConsumerConfig::builder()
-        .zookeeper_connect(cluster.connect_string())
-        .group_id("printers")
-        .auto_offset_reset(AutoOffsetReset::Smallest)
-        // Ends the example. A service leaves it out.
-        .stop_at_end(true)
-        .fail_on_data_loss(true)
-        .build()?;
+// Without arguments, this module starts a cluster. In a copy, write `use std::env;` instead.
+mod env;
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    env_logger::init_from_env(env_logger::Env::new().default_filter_or("warn"));
+    let mut args = env::args().skip(1);
+    let (Some(properties), Some(topic), None) = (args.next(), args.next(), args.next()) else {
+        return Err("usage: threads PROPERTIES TOPIC".into());
+    };
+    let config = ConsumerConfig::from_properties_file(properties)?;
+    let is_job = config.stop_at_end();
+
+    // The shutdown commits, leaves the group, and ends the streams.
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     let connector = ConsumerConnector::connect(config)?;
     let handle = connector.clone();
-    // Ends the streams, commits what they have read, and leaves the group.
-    ctrlc::set_handler(move || handle.shutdown())?;
+    thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    let streams = match connector.create_message_streams([(topic, 2)]) {
+        Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.
+        streams => streams?.into_values().flatten(),
+    };
 
-    let streams = connector.create_message_streams([("orders", 2)])?;
-    let mut readers = Vec::new();
-    for stream in streams.into_values().flatten() {
-        readers.push(thread::spawn(move || read(stream)));
-    }
-    let mut status = ExitCode::SUCCESS;
-    for reader in readers {
-        if !reader.join().unwrap_or(false) {
-            status = ExitCode::FAILURE;
+    // The scope waits for all threads, also if one has failed.
+    thread::scope(|scope| {
+        let readers = Vec::from_iter(streams.map(|stream| scope.spawn(|| read(stream))));
+        for reader in readers {
+            reader.join().map_err(|_| "a reader has panicked")??;
         }
-    }
-    Ok(status)
+        Ok(())
+    })
 }
 
-/// Returns `false` if the job has not read everything.
-pub(crate) fn read(stream: MessageStream) -> bool {
-    let mut is_complete = true;
+/// Reads the stream to its end, because no other stream would take over its partitions.
+fn read(stream: MessageStream) -> Result<(), StreamError> {
+    let mut result = Ok(());
     for message in stream {
         match message {
             Ok(message) => {
                 let value = String::from_utf8_lossy(message.value().unwrap_or_default());
-                println!("{}: {value}", message.topic_partition());
+                println!("{value}");
             }
-            // The stream continues with the next message or partition.
+            // The library logs a bad message or offset. Other partitions continue, and a job fails at its end.
+            Err(Corrupt { .. } | TooLarge { .. } | NoOffset { .. } | Timeout) => {}
             Err(error) => {
-                eprintln!("{error}");
-                is_complete &= error.incomplete_reason().is_none();
+                log::error!("{error}");
+                result = Err(error);
             }
         }
     }
-    is_complete
+    result
 }

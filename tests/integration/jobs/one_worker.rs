@@ -293,19 +293,3 @@ fn chosen_partition_of_a_deleted_topic_is_incomplete() {
         assert!(texts[0].ends_with("the topic was deleted"), "{texts:?}");
     }
 }
-
-#[allow(dead_code)]
-#[path = "../../../docs/examples/threads.rs"]
-mod first_example;
-
-#[test]
-fn the_first_example_notices_an_incomplete_job() {
-    let cluster = cluster_with_orders(1, 3);
-    let is_complete = |group| {
-        let connector = connect(steady_config(&cluster, group).stop_at_end(true));
-        first_example::read(only_stream(&connector, TOPIC))
-    };
-    assert!(is_complete("whole"));
-    cluster.corrupt(TOPIC, 0, 1).unwrap();
-    assert!(!is_complete("damaged"));
-}
