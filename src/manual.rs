@@ -54,7 +54,6 @@ pub mod examples {
     example!(batch_job);
     example!(classic);
     example!(classic_group);
-    example!(database);
     example!(env);
     example!(exactly_once);
     example!(metrics);
