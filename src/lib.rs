@@ -2,6 +2,8 @@
 //!
 //! ```no_run
 //! use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector};
+//! use signal_hook::consts::{SIGINT, SIGTERM};
+//! use signal_hook::iterator::Signals;
 //!
 //! fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     // The warnings explain a wait, such as for a misspelt topic.
@@ -10,7 +12,8 @@
 //!     let connector = ConsumerConnector::connect(config)?;
 //!     // Ctrl-C commits, leaves the group, and ends the loop.
 //!     let handle = connector.clone();
-//!     ctrlc::set_handler(move || handle.shutdown())?;
+//!     let mut signals = Signals::new([SIGINT, SIGTERM])?;
+//!     std::thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
 //!     for message in connector.create_message_stream("orders")? {
 //!         println!("{}", String::from_utf8_lossy(message?.value().unwrap_or_default()));
 //!     }
@@ -18,7 +21,7 @@
 //! }
 //! ```
 //!
-//! The program also needs the crates `env_logger` and `ctrlc`, whose feature `termination` adds SIGTERM.
+//! The program also needs the crates `env_logger` and `signal-hook`; on Windows, use `ctrlc` for the latter.
 //! A message is consumed when you request the next one, so a crash [repeats messages](manual::guarantees) instead of
 //! losing them. The [guide](manual::guide) explains each of these tasks:
 //!
