@@ -1,6 +1,7 @@
 //! Reports background activity to the application and to the log.
 
 mod event;
+mod loss;
 mod no_offset_text;
 mod reported_losses;
 mod reported_reasons;
@@ -12,19 +13,17 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use parking_lot::Mutex;
 
+use crate::config::ConsumerConfig;
+use crate::events::loss::{EVENTS, Loss};
 use crate::events::reported_losses::{PossibleLoss, ReportedLosses};
+use crate::stats::Stats;
 use crate::sync;
 
 pub use event::Event;
 pub(crate) use event::late_messages;
+pub(crate) use loss::{OMITTED_MESSAGES, POSSIBLE_LOSS};
 pub(crate) use no_offset_text::NoOffsetText;
 pub(crate) use reported_reasons::ReportedReasons;
-
-/// The log target of lost or possibly lost messages. Its records can pass `--quiet` of `kzc`.
-pub(crate) const POSSIBLE_LOSS: &str = "kafka_zk_consumer::events::possible_loss";
-
-/// The log target of a possible loss that a job has even without `fail.on.data.loss`, and that no event reports.
-pub(crate) const OMITTED_MESSAGES: &str = "kafka_zk_consumer::events::possible_loss::omitted";
 
 /// The end of the only warning of a topic.
 const OTHER_PARTITIONS: &str =
@@ -48,28 +47,44 @@ pub(crate) struct EventSender {
     oldest: Receiver<Event>,
     dropped: Arc<AtomicU64>,
     losses: Arc<Mutex<ReportedLosses>>,
+    config: Arc<ConsumerConfig>,
+    stats: Arc<Stats>,
 }
 
 impl EventSender {
+    /// Counts, logs and queues an event. If its entry in the table needs evidence of a loss, this assumes it.
     pub(crate) fn send(&self, event: Event) {
-        self.send_to(module_path!(), event);
+        self.send_with_evidence(event, true);
     }
 
-    /// As [`send`](Self::send), with another `target` of the log.
-    pub(crate) fn send_to(&self, target: &'static str, event: Event) {
+    /// As [`send`](Self::send), with the fact that the event's entry in the table defines.
+    pub(crate) fn send_with_evidence(&self, event: Event, has_evidence: bool) {
+        if event.loss(&self.config, has_evidence) == Loss::Known {
+            self.stats.losses.increment();
+        }
+        self.log(&event, has_evidence);
+        self.send_unlogged(event);
+    }
+
+    /// Only logs an event, as when the evidence is found after the application has received it.
+    pub(crate) fn log(&self, event: &Event, has_evidence: bool) {
         #[cfg(test)]
         LOGGED.set(LOGGED.get() + 1);
+        let target = event.loss(&self.config, has_evidence).target(&self.config);
         let is_first =
-            PossibleLoss::of(&event).map(|it| self.losses.lock().is_new(target, it, sync::now()));
-        match is_first {
-            Some(false) => log::info!("likewise, {event}"),
-            // The text of a recreated topic already applies to all its partitions.
-            Some(true) if !matches!(event, Event::TopicRecreated { .. }) => {
-                log::warn!(target: target, "{event}; {OTHER_PARTITIONS}");
+            PossibleLoss::of(event).map(|it| self.losses.lock().is_new(target, it, sync::now()));
+        match (is_first, event) {
+            // The line is the only record of the offset, but thousands of them must not fill a mail.
+            (Some(false), Event::BadMessage { .. }) => {
+                log::log!(target: EVENTS, event.level(), "{event}");
             }
-            _ => log::log!(target: target, event.level(), "{event}"),
+            (Some(false), _) => log::info!("likewise, {event}"),
+            // The text of a recreated topic already applies to all its partitions.
+            (None, _) | (_, Event::BadMessage { .. } | Event::TopicRecreated { .. }) => {
+                log::log!(target: target, event.level(), "{event}");
+            }
+            (Some(true), _) => log::warn!(target: target, "{event}; {OTHER_PARTITIONS}"),
         }
-        self.send_unlogged(event);
     }
 
     /// Only queues an event, because the log has a line with the same cause.
@@ -135,7 +150,10 @@ impl Iterator for Events {
     }
 }
 
-pub(crate) fn event_channel() -> (EventSender, Events) {
+pub(crate) fn event_channel(
+    config: Arc<ConsumerConfig>,
+    stats: Arc<Stats>,
+) -> (EventSender, Events) {
     let (sender, receiver) = bounded(CAPACITY);
     let events = Events {
         receiver: receiver.clone(),
@@ -145,6 +163,8 @@ pub(crate) fn event_channel() -> (EventSender, Events) {
         oldest: receiver,
         dropped: Arc::default(),
         losses: Arc::default(),
+        config,
+        stats,
     };
     (sender, events)
 }
@@ -153,6 +173,7 @@ pub(crate) fn event_channel() -> (EventSender, Events) {
 mod tests {
     use super::*;
     use crate::cluster::TopicPartition;
+    use crate::context::Context;
     use crate::tests::logged_warnings::warnings_of;
 
     fn reset(topic: &str, partition: i32, to: i64) -> Event {
@@ -183,7 +204,7 @@ mod tests {
             ]
         });
         let all = Vec::from_iter(possible.chain([reset("a", 0, 9), reset("a", 1, 9)]));
-        let (sender, events) = event_channel();
+        let (Context { events: sender, .. }, events) = Context::with(&[]);
         let text = warnings_of(|| all.iter().for_each(|it| sender.send(it.clone())));
         let of_topic = |index: usize| format!("{}; {OTHER_PARTITIONS}", all[index]);
         let plain = |index: usize| all[index].to_string();
@@ -220,7 +241,7 @@ mod tests {
 
     #[test]
     fn drops_the_oldest_events_and_ends_after_the_close() {
-        let (sender, events) = event_channel();
+        let (Context { events: sender, .. }, events) = Context::with(&[]);
         for session in 0..1030 {
             sender.send(Event::SessionEstablished { session });
         }

@@ -432,13 +432,12 @@ impl ConsumerConnector {
     pub fn skip_bad_message(&self, topic_partition: &TopicPartition) -> Result<(), Error> {
         let owned = self.core.delivery.owned();
         let info = owned.unrevoked(topic_partition, "skip_bad_message")?;
-        let skipped = info.update(|state| state.skip());
-        skipped.map(drop).ok_or_else(|| {
-            Error::invalid_argument(
-                "skip_bad_message",
-                format!("no bad message stops {topic_partition}"),
-            )
-        })
+        if info.update(|state| state.skip()).is_none() {
+            let reason = format!("no bad message stops {topic_partition}");
+            return Err(Error::invalid_argument("skip_bad_message", reason));
+        }
+        self.core.delivery.context.stats.losses.increment();
+        Ok(())
     }
 
     /// Finds the offsets for given times, also in partitions that this member does not own.

@@ -16,7 +16,7 @@ use crate::consumer::lost_topics::report_lost_topics;
 use crate::context::Context;
 use crate::coordination::{TopicCount, member_id};
 use crate::error::Error;
-use crate::events::{Event, Events, event_channel};
+use crate::events::{Event, Events};
 use crate::fetch::{FetchContext, FetcherManager, LeaderlessPartitions};
 use crate::group::{Delivery, FixedAssignment, Listener, Rebalancer};
 use crate::job::{
@@ -77,12 +77,7 @@ type Reading = (Box<dyn Rebalancer>, Option<JobStart>);
 impl ConnectorCore {
     pub(super) fn connect(config: ConsumerConfig, offsets: StoreChoice) -> Result<Self, Error> {
         let has_group = offsets.has_group();
-        let (sender, events) = event_channel();
-        let context = Context {
-            config: Arc::new(config),
-            stats: Arc::default(),
-            events: sender,
-        };
+        let (context, events) = Context::new(Arc::new(config));
         let (backend, store, metadata) = GroupBackend::connect(&context, offsets)?;
         let config = &context.config;
         let (found, positions_found) = bounded(1);

@@ -37,9 +37,7 @@ pub(super) fn report_lost_topics(
             // Before the mark, because this run can be killed in between.
             let topic = topic.to_owned();
             reported.push(topic.clone());
-            delivery
-                .context
-                .report_possible_loss(Event::TopicDeleted { topic });
+            delivery.context.events.send(Event::TopicDeleted { topic });
         }
     }
     // Not ended by `stop`, because the first commit can be a part of the shutdown.

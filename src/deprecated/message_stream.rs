@@ -64,7 +64,10 @@ impl MessageStream {
     #[deprecated = "use `ConsumerConnector::skip_bad_message`"]
     pub fn skip_bad_message(&mut self, topic_partition: &TopicPartition) -> Option<i64> {
         let info = self.own_partition(topic_partition)?;
-        info.update(|state| state.skip()).map(|at| at.offset)
+        let skipped = info.update(|state| state.skip())?;
+        let (_, parts) = self.queue_and_parts();
+        parts.context.stats.losses.increment();
+        Some(skipped.offset)
     }
 
     /// Moves a partition of this stream to `offset`.

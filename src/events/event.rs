@@ -2,28 +2,32 @@
 //!
 //! ```text
 //! /// Documentation.
-//! Name { /** Documentation. */ field: Type } = Level, "text with {field} and {}", value;
+//! Name { /** Documentation. */ field: Type } = Level, loss, "text with {field} and {}", value;
 //! ```
 //!
 //! The enum, its `Display` and its log level follow from an entry. `error` loses data or stops a partition, `warn` is
 //! retried or worked around, `info` is a rebalance, a session or a leader change.
+//!
+//! The [`Loss`] of an entry can depend on its fields, on `config`, and on `has_evidence`. That is a fact that only the
+//! sender knows, because a released event cannot get another field. A comment at the entry defines it.
 
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
 use crate::cluster::{Broker, BrokerAddress, TopicPartition};
-use crate::config::OffsetsStorage;
+use crate::config::{AutoOffsetReset, ConsumerConfig, OffsetsStorage, OnBadMessage};
 use crate::error::{AFTER_KRAFT, GRANT_TOPIC, Truncated, did_you_mean};
+use crate::events::loss::Loss;
 use crate::events::no_offset_text::NoOffsetText;
 
 macro_rules! events {
-    ($(
+    (|$config:ident, $has_evidence:ident| $(
         $(#[$about:meta])+
         $event:ident $({$(
             $(#[$field_about:meta])+
             $field:ident: $type:ty,
-        )+})? = $level:ident, $text:literal $(, $value:expr)*;
+        )+})? = $level:ident, $loss:expr, $text:literal $(, $value:expr)*;
     )+) => {
         /// One thing that happened in a background thread of a connector.
         #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +46,14 @@ macro_rules! events {
                     $(Self::$event { .. } => log::Level::$level,)+
                 }
             }
+
+            // Few entries use their fields.
+            #[allow(unused_variables)]
+            pub(super) fn loss(&self, $config: &ConsumerConfig, $has_evidence: bool) -> Loss {
+                match self {
+                    $(Self::$event $({ $($field),+ })? => $loss,)+
+                }
+            }
         }
 
         impl fmt::Display for Event {
@@ -57,70 +69,72 @@ macro_rules! events {
 }
 
 events! {
+    |config, has_evidence|
+
     /// The connection to ZooKeeper broke. The session can still be alive.
-    ZooKeeperDisconnected = Warn, "connection to ZooKeeper lost; reconnecting";
+    ZooKeeperDisconnected = Warn, Loss::None, "connection to ZooKeeper lost; reconnecting";
 
     /// The connection to ZooKeeper is back within the same session.
-    ZooKeeperReconnected = Info, "reconnected to ZooKeeper";
+    ZooKeeperReconnected = Info, Loss::None, "reconnected to ZooKeeper";
 
     /// A ZooKeeper server rejected the TLS handshake or the login. The pause between attempts grows to 60 s.
     ZooKeeperLoginFailed {
         /// The server, the cause and its cure.
         reason: String,
-    } = Warn, "cannot log in to ZooKeeper, retrying: {reason}";
+    } = Warn, Loss::None, "cannot log in to ZooKeeper, retrying: {reason}";
 
     /// The ZooKeeper session expired, and the group's partitions were lost without a commit.
     ///
     /// The member rejoins the group in a new session. Partitions that were chosen without the group are still read.
-    SessionExpired = Warn, "ZooKeeper session expired; starting a new one";
+    SessionExpired = Warn, Loss::None, "ZooKeeper session expired; starting a new one";
 
     /// A new ZooKeeper session was established.
     SessionEstablished {
         /// Session id.
         session: i64,
-    } = Info, "ZooKeeper session {session:#x} established";
+    } = Info, Loss::None, "ZooKeeper session {session:#x} established";
 
     /// Delivery stopped because the member could not renew its session in time.
     ///
     /// Another member can own the partitions soon. If the ZooKeeper session survives with its owner nodes, a member
     /// without a listener continues at its positions.
-    LeaseEnded = Warn, "the session was not renewed in time; delivery stops until the member has rejoined";
+    LeaseEnded = Warn, Loss::None, "the session was not renewed in time; delivery stops until the member has rejoined";
 
     /// The member was registered in `/consumers/<group>/ids`, or got an id from the coordinator.
     Registered {
         /// Member id.
         member: String,
-    } = Info, "registered as {member}";
+    } = Info, Loss::None, "registered as {member}";
 
     /// The coordinator of a group without ZooKeeper has responded.
     CoordinatorFound {
         /// The coordinator.
         broker: Broker,
-    } = Info, "connected to group coordinator {broker}";
+    } = Info, Loss::None, "connected to group coordinator {broker}";
 
     /// The coordinator has failed or moved. Delivery continues until [`LeaseEnded`](Self::LeaseEnded).
     CoordinatorLost {
         /// Cause of the failure.
         reason: String,
-    } = Warn, "group coordinator lost, retrying: {reason}";
+    } = Warn, Loss::None, "group coordinator lost, retrying: {reason}";
 
     /// The group has continued without this member, which lost its partitions without a commit.
     MembershipLost {
         /// Response of the coordinator.
         reason: String,
-    } = Warn, "removed from the group, rejoining: {reason}";
+    } = Warn, Loss::None, "removed from the group, rejoining: {reason}";
 
     /// The first rebalance with `group.coordination=kafka` waits for members in ZooKeeper to stop.
     WaitingForZooKeeperMembers {
         /// Their ids.
         members: Vec<String>,
-    } = Warn, "waiting until the group's members in ZooKeeper have stopped: {}", Truncated(members);
+    } = Warn, Loss::None, "waiting until the group's members in ZooKeeper have stopped: {}", Truncated(members);
 
     /// A rebalance started.
     RebalanceStarted {
         /// Cause of the rebalance.
         trigger: String,
-    } = Info, "rebalance started: {trigger}";
+    } = Info, Loss::None, "rebalance started: {trigger}";
 
     /// A rebalance succeeded.
     RebalanceFinished {
@@ -130,7 +144,8 @@ events! {
         owned: Vec<TopicPartition>,
         /// Time from the trigger to the start of the fetchers.
         took: Duration,
-    } = Info, "rebalance finished: generation {generation}, {} partitions, {} ms", owned.len(), took.as_millis();
+    } = Info, Loss::None,
+        "rebalance finished: generation {generation}, {} partitions, {} ms", owned.len(), took.as_millis();
 
     /// An attempt to rebalance failed, often because another member still owns a partition.
     ///
@@ -140,7 +155,7 @@ events! {
         attempt: u32,
         /// Cause of the failure.
         reason: String,
-    } = Info, "rebalance attempt {attempt} failed: {reason}";
+    } = Info, Loss::None, "rebalance attempt {attempt} failed: {reason}";
 
     /// A background rebalance failed at least `rebalance.max.retries` times, and is still retried.
     ///
@@ -152,7 +167,7 @@ events! {
         attempts: u32,
         /// Cause of the last failure.
         reason: String,
-    } = Warn, "rebalance failed {attempts} times, retrying: {reason}";
+    } = Warn, Loss::None, "rebalance failed {attempts} times, retrying: {reason}";
 
     /// A join waits for another member, which has usually crashed.
     ///
@@ -161,7 +176,7 @@ events! {
     SlowJoin {
         /// The thread that still owns a partition in ZooKeeper. `None` if a broker coordinates the group.
         owner: Option<String>,
-    } = Warn, "still rebalancing: {}; to prevent this wait, shut members down instead of killing them",
+    } = Warn, Loss::None, "still rebalancing: {}; to prevent this wait, shut members down instead of killing them",
         awaited(owner.as_deref());
 
     /// An open transaction has committed an offset of the group. The member reads nothing until it has ended.
@@ -173,8 +188,9 @@ events! {
     PendingOffset {
         /// The first such partition.
         topic_partition: TopicPartition,
-    } = Warn, "an open transaction holds the group's offset of {topic_partition}; waiting until its producer ends it, \
-               or the broker does after transaction.timeout.ms";
+    } = Warn, Loss::None,
+        "an open transaction holds the group's offset of {topic_partition}; waiting until its producer ends it, \
+         or the broker does after transaction.timeout.ms";
 
     /// A stream has no partition, because the group has more streams than partitions.
     IdleThread {
@@ -182,17 +198,18 @@ events! {
         thread: String,
         /// Topic without a partition for the stream, the regular expression of a whitelist, or a phrase for a blacklist.
         topic: String,
-    } = Warn, "other members or streams own all partitions of {topic:.200}; stream {thread} is idle";
+    } = Warn, Loss::None, "other members or streams own all partitions of {topic:.200}; stream {thread} is idle";
 
     /// No topic passes the filter of this member. Topics that are created later are consumed.
     NoTopics {
         /// Regular expression of the filter.
         regex: String,
-    } = Warn, "no topic passes the filter `{regex:.200}`";
+    } = Warn, Loss::None, "no topic passes the filter `{regex:.200}`";
 
     /// No broker is registered in ZooKeeper, as after a move to KRaft. The rebalance waits for one.
-    NoBrokers = Warn, "no broker is registered in ZooKeeper; start one, or correct the chroot of zookeeper.connect; \
-                       {}", AFTER_KRAFT;
+    NoBrokers = Warn, Loss::None,
+        "no broker is registered in ZooKeeper; start one, or correct the chroot of zookeeper.connect; \
+         {}", AFTER_KRAFT;
 
     /// A subscribed topic has no partitions. Once it is created, it is consumed.
     NoPartitions {
@@ -200,7 +217,8 @@ events! {
         topic: String,
         /// The most similar name of a topic that exists.
         nearest: Option<String>,
-    } = Warn, "waiting for topic {topic}, which does not exist or has no partitions{}", did_you_mean(nearest.as_deref());
+    } = Warn, Loss::None,
+        "waiting for topic {topic}, which does not exist or has no partitions{}", did_you_mean(nearest.as_deref());
 
     /// An ACL denies the group's leader access to a subscribed topic.
     ///
@@ -210,7 +228,7 @@ events! {
         topic: String,
         /// The most similar name of an accessible topic.
         nearest: Option<String>,
-    } = Warn, "waiting for topic {topic}, to which the brokers deny access; {GRANT_TOPIC}{}",
+    } = Warn, Loss::None, "waiting for topic {topic}, to which the brokers deny access; {GRANT_TOPIC}{}",
         did_you_mean(nearest.as_deref());
 
     /// The content of a znode is unusable.
@@ -222,13 +240,13 @@ events! {
         path: String,
         /// The defect in the content.
         reason: String,
-    } = Warn, "znode {path} is unusable: {reason}";
+    } = Warn, Loss::None, "znode {path} is unusable: {reason}";
 
     /// Another process deleted or replaced a znode of this member. A rebalance restores it.
     NodesLost {
         /// Path of the first such znode.
         path: String,
-    } = Warn, "another process deleted or replaced znode {path}; rebalancing";
+    } = Warn, Loss::None, "another process deleted or replaced znode {path}; rebalancing";
 
     /// Partitions are fetched from this leader from now on.
     FetchingFrom {
@@ -236,7 +254,7 @@ events! {
         broker: Broker,
         /// Partitions that it leads.
         partitions: Vec<TopicPartition>,
-    } = Info, "fetching {} from broker {broker}", Truncated(partitions);
+    } = Info, Loss::None, "fetching {} from broker {broker}", Truncated(partitions);
 
     /// Partitions could not be fetched. Their leader is looked up again.
     ///
@@ -248,7 +266,7 @@ events! {
         partitions: Vec<TopicPartition>,
         /// Cause of the failure.
         reason: String,
-    } = Warn, "cannot fetch {} from {address}, retrying: {reason}", Truncated(partitions);
+    } = Warn, Loss::None, "cannot fetch {} from {address}, retrying: {reason}", Truncated(partitions);
 
     /// A broker has sent nothing for 3 s after a response was due.
     ///
@@ -259,7 +277,7 @@ events! {
         broker: Broker,
         /// Partitions that are fetched from it.
         partitions: Vec<TopicPartition>,
-    } = Warn, "broker {broker} does not respond; checking the leaders of {}", Truncated(partitions);
+    } = Warn, Loss::None, "broker {broker} does not respond; checking the leaders of {}", Truncated(partitions);
 
     /// The consumer exceeds a quota of a broker, which slows its fetches down.
     ///
@@ -269,7 +287,8 @@ events! {
         broker: Broker,
         /// The throttle time of one response.
         time: Duration,
-    } = Warn, "broker {broker} throttles this client for {time:?}; to read faster, raise its quota with kafka-configs";
+    } = Warn, Loss::None,
+        "broker {broker} throttles this client for {time:?}; to read faster, raise its quota with kafka-configs";
 
     /// The request for partition leaders failed. It is retried after `refresh.leader.backoff.ms`.
     ///
@@ -278,7 +297,7 @@ events! {
     LeaderLookupFailed {
         /// Cause of the failure.
         reason: String,
-    } = Warn, "cannot find partition leaders, retrying: {reason}";
+    } = Warn, Loss::None, "cannot find partition leaders, retrying: {reason}";
 
     /// Partitions have had no known leader for 2 s. The search continues.
     ///
@@ -288,11 +307,12 @@ events! {
         partitions: Vec<TopicPartition>,
         /// The cause that the brokers report.
         reason: String,
-    } = Warn, "no leader of {}: {reason}", Truncated(partitions);
+    } = Warn, Loss::None, "no leader of {}: {reason}", Truncated(partitions);
 
     /// The next offset was outside the log, and `auto.offset.reset` chose another one.
     ///
     /// After a reset backwards, the partition continues at the consumed offset if that is before `to`.
+    // Evidence: the offset was the group's, and not that of a seek.
     OffsetReset {
         /// The partition.
         topic_partition: TopicPartition,
@@ -300,7 +320,8 @@ events! {
         from: i64,
         /// Offset of the next fetch.
         to: i64,
-    } = Warn, "offset {from} of {topic_partition} is outside the log; continuing at {to}, which {}",
+    } = Warn, reset_loss(*from, *to, has_evidence, config),
+        "offset {from} of {topic_partition} is outside the log; continuing at {to}, which {}",
         reset_effect(*from, *to);
 
     /// Partitions without an offset start after their messages, because `auto.offset.reset` is `largest`.
@@ -315,11 +336,13 @@ events! {
     /// A job logs this as a possible loss if the group has other offsets. Without ZooKeeper it always does, because a
     /// group whose offsets have all expired looks like a new one.
     #[non_exhaustive]
+    // Evidence: the group is not known to be new.
     BacklogSkipped {
         /// The number of skipped offsets of each partition.
         counts: Vec<(TopicPartition, u64)>,
-    } = Warn, "the consumer passes over {} messages, because its group has no offset for {}; to read them, use a new \
-               group or reset the offsets, and set auto.offset.reset=smallest or pass --from-beginning",
+    } = Warn, Loss::possible_if(has_evidence),
+        "the consumer passes over {} messages, because its group has no offset for {}; to read them, use a new \
+         group or reset the offsets, and set auto.offset.reset=smallest or pass --from-beginning",
         counts.iter().map(|it| it.1).fold(0, u64::saturating_add),
         Truncated(&Vec::from_iter(counts.iter().map(|(of, count)| format!("{of} ({count})"))));
 
@@ -331,12 +354,14 @@ events! {
     /// If the member keeps a partition in a rebalance, it continues at its position, and so does `kzc`. With a
     /// listener, it reads again from where it began, because `on_revoke` may have discarded the results.
     #[non_exhaustive]
+    // The next owner reports what it skips.
     StartNotStored {
         /// The offset at which this member has started each partition.
         offsets: Vec<(TopicPartition, i64)>,
-    } = Warn, "partitions were given up without a stored offset, so their next owner skips to the end of the log; \
-               if it needs those messages, give it auto.offset.reset=smallest, or commit these offsets first, for \
-               example with kzc groups reset-offsets: {}",
+    } = Warn, Loss::None,
+        "partitions were given up without a stored offset, so their next owner skips to the end of the log; \
+         if it needs those messages, give it auto.offset.reset=smallest, or commit these offsets first, for \
+         example with kzc groups reset-offsets: {}",
         positions(offsets).join(", ");
 
     /// Partitions have an offset only in the storage that this member does not use, so `auto.offset.reset` applies.
@@ -347,13 +372,15 @@ events! {
     /// The member searches in Kafka if `__consumer_offsets` exists, and in ZooKeeper if `zookeeper.connect` is set.
     /// With `largest`, it repeats a failed search for 2 seconds, and then warns.
     #[non_exhaustive]
+    // Even with `smallest`, messages after those offsets can have expired.
     OffsetsInOtherStorage {
         /// The storage that has the offsets.
         storage: OffsetsStorage,
         /// The ignored offsets.
         offsets: Vec<(TopicPartition, i64)>,
-    } = Warn, "the group has committed with offsets.storage={storage}, and this consumer ignores those offsets: {}; \
-               to continue there, stop the group, and copy them with kzc groups reset-offsets --from-storage {storage}",
+    } = Warn, Loss::Possible,
+        "the group has committed with offsets.storage={storage}, and this consumer ignores those offsets: {}; \
+         to continue there, stop the group, and copy them with kzc groups reset-offsets --from-storage {storage}",
         Truncated(&positions(offsets));
 
     /// The filter of a job matches a deleted topic that the group has read before. It may have had unread messages.
@@ -365,7 +392,7 @@ events! {
     TopicDeleted {
         /// The name of the topic.
         topic: String,
-    } = Warn, "topic {topic} was deleted, with any messages since the last run";
+    } = Warn, Loss::Possible, "topic {topic} was deleted, with any messages since the last run";
 
     /// A topic was deleted and created again. The member reads it from its first message.
     ///
@@ -402,7 +429,8 @@ events! {
     TopicRecreated {
         /// Partitions of the topic that this member owns.
         partitions: Vec<TopicPartition>,
-    } = Warn, "topic was deleted and created again: reading {} from the first message", Truncated(partitions);
+    } = Warn, Loss::Possible,
+        "topic was deleted and created again: reading {} from the first message", Truncated(partitions);
 
     /// A new leader lost the end of the log in an unclean leader election.
     ///
@@ -427,7 +455,7 @@ events! {
         from: i64,
         /// First lost offset.
         to: i64,
-    } = Warn, "the new leader of {topic_partition} lost {} messages; continuing at {to}",
+    } = Warn, Loss::Known, "the new leader of {topic_partition} lost {} messages; continuing at {to}",
         from.saturating_sub(*to);
 
     /// The log has no message of the leader epoch with which the stored offset was committed.
@@ -441,12 +469,14 @@ events! {
         offset: i64,
         /// The leader epoch that was committed with it.
         leader_epoch: i32,
-    } = Warn, "the leader of {topic_partition} lacks epoch {leader_epoch} of the stored offset {offset}; after an \
-               unclean election, the group skips messages before it; reset the offset to read them";
+    } = Warn, Loss::Possible,
+        "the leader of {topic_partition} lacks epoch {leader_epoch} of the stored offset {offset}; after an \
+         unclean election, the group skips messages before it; reset the offset to read them";
 
     /// A job with `isolation.level=read_committed` ends before the end of a log, at an open transaction.
     ///
     /// If the transaction hangs, each later job reads nothing there and succeeds.
+    // Evidence: an earlier run has ended at the same offset. A busy producer nearly always has an open transaction.
     OpenTransaction {
         /// The partition.
         topic_partition: TopicPartition,
@@ -454,22 +484,26 @@ events! {
         offset: i64,
         /// End of the log.
         high_watermark: i64,
-    } = Warn, "the job ends at offset {offset} of {topic_partition} instead of {high_watermark}, because a \
-               transaction is open; kafka-transactions.sh find-hanging shows whether it hangs";
+    } = Warn, Loss::possible_if(has_evidence),
+        "the job ends at offset {offset} of {topic_partition} instead of {high_watermark}, because a \
+         transaction is open; kafka-transactions.sh find-hanging shows whether it hangs";
 
     /// A job without automatic commits has ended, and other members own some of its partitions.
     #[non_exhaustive]
+    // The other workers read the rest.
     OnlyShareRead {
         /// The partitions that this worker has not read to their ends.
         partitions: Vec<TopicPartition>,
-    } = Warn, "the job has read only its share, because other members of its group own {}; use another group to read \
-               all partitions, or set auto.commit.enable=true to wait for those members", Truncated(partitions);
+    } = Warn, Loss::None,
+        "the job has read only its share, because other members of its group own {}; use another group to read \
+         all partitions, or set auto.commit.enable=true to wait for those members", Truncated(partitions);
 
     /// A lookup by time has found a message whose timestamp is probably wrong.
     ///
     /// The timestamp is over a minute in the future, or over an hour after the time while older messages follow. All
     /// time windows up to that timestamp begin and end at this message. After a file that compaction has emptied, an
     /// end time can miss the message, and the run then reads too much.
+    // Evidence: the message ends a window. At its start, the run only reads more.
     FutureTimestamp {
         /// The partition.
         topic_partition: TopicPartition,
@@ -477,21 +511,24 @@ events! {
         offset: i64,
         /// Its timestamp in milliseconds since 1970.
         timestamp: i64,
-    } = Warn, "the message at offset {offset} of {topic_partition} has the timestamp {timestamp}, which is in the \
-               future or far after the next ones; earlier time windows end there, so read the rest by offset";
+    } = Warn, Loss::possible_if(has_evidence),
+        "the message at offset {offset} of {topic_partition} has the timestamp {timestamp}, which is in the \
+         future or far after the next ones; earlier time windows end there, so read the rest by offset";
 
     /// Reading begins at a time before the first message of a log whose older messages were deleted.
     ///
     /// The times of deleted messages are unknown, so an empty log causes this event too.
     /// With `fail.on.data.loss`, a job then fails, unless the log is empty and the same lookup has found an older
     /// message in another partition of its topic.
+    // Evidence: nothing shows that retention has spared the time.
     TimeBeforeLog {
         /// The partition.
         topic_partition: TopicPartition,
         /// First offset of the log.
         log_start: i64,
-    } = Warn, "the start time is before the log of {topic_partition}: the messages before offset {log_start} were \
-               deleted, and some may have been of that time or later";
+    } = Warn, Loss::possible_if(has_evidence),
+        "the start time is before the log of {topic_partition}: the messages before offset {log_start} were \
+         deleted, and some may have been of that time or later";
 
     /// The leader sends no messages although the partition has not reached its end. Fetching continues.
     ///
@@ -503,7 +540,7 @@ events! {
         offset: i64,
         /// The cause, as far as it is known.
         reason: String,
-    } = Warn, "no messages from {topic_partition} at offset {offset}: {reason}";
+    } = Warn, Loss::None, "no messages from {topic_partition} at offset {offset}: {reason}";
 
     /// A partition has no usable offset. It waits for a seek. Reported every minute.
     ///
@@ -515,7 +552,7 @@ events! {
         offset: Option<i64>,
         /// First and next offset of the log. `None` if unknown.
         log: Option<Range<i64>>,
-    } = Error, "waiting for a seek: {}", NoOffsetText(topic_partition, *offset, log.as_ref());
+    } = Error, Loss::None, "waiting for a seek: {}", NoOffsetText(topic_partition, *offset, log.as_ref());
 
     /// The rebalance listener returned an error from `on_revoke`, or panicked. The rebalance continues.
     ///
@@ -526,7 +563,7 @@ events! {
         call: &'static str,
         /// Text of the error or panic.
         reason: String,
-    } = Error, "rebalance listener failed in {call}: {reason}";
+    } = Error, Loss::None, "rebalance listener failed in {call}: {reason}";
 
     /// The application dropped one of several streams, so nothing reads its partitions. Reported every minute.
     ///
@@ -534,7 +571,7 @@ events! {
     StreamDropped {
         /// Partitions of the stream.
         partitions: Vec<TopicPartition>,
-    } = Warn, "stream dropped; until the shutdown, nothing reads {}", unread(partitions);
+    } = Warn, Loss::None, "stream dropped; until the shutdown, nothing reads {}", unread(partitions);
 
     /// A message was corrupt or too large.
     ///
@@ -553,7 +590,7 @@ events! {
         offset: i64,
         /// Text of the error that the stream returns.
         reason: String,
-    } = Error, "{reason}";
+    } = Error, bad_message_loss(config), "{reason}";
 
     /// The application has requested more while it holds earlier messages. Reported once for each stream.
     ///
@@ -561,7 +598,8 @@ events! {
     /// `consumed.on` is set to any value. Nothing reports parsed or copied values, or a single batch of `next_batch`
     /// that another task is still storing.
     #[non_exhaustive]
-    ConsumedMessagesHeld = Warn, "the application still holds messages that count as consumed, so a failure can lose them; \
+    ConsumedMessagesHeld = Warn, Loss::None,
+        "the application still holds messages that count as consumed, so a failure can lose them; \
         use process_batch, finish each batch of next_batch before the next call, or set consumed.on=ack; \
         if they are finished, set consumed.on=next";
 
@@ -575,7 +613,8 @@ events! {
         offset: i64,
         /// Time since the stream returned it.
         age: Duration,
-    } = Warn, "message {offset} of {topic_partition} has not been acknowledged for {} s, and no commit passes it; \
+    } = Warn, Loss::None,
+        "message {offset} of {topic_partition} has not been acknowledged for {} s, and no commit passes it; \
         acknowledge it, or seek to repeat it", age.as_secs();
 
     /// With `consumed.on=ack`, a stream has waited 8 seconds for any acknowledgement. Reported once for each stream.
@@ -587,7 +626,8 @@ events! {
         messages: usize,
         /// Whether the stream is at `ack.max.pending`. If not, it is at the end of its job.
         is_at_limit: bool,
-    } = Warn, "a stream waits for acknowledgements ({messages} missing); if a handler is only slow, the stream \
+    } = Warn, Loss::None,
+        "a stream waits for acknowledgements ({messages} missing); if a handler is only slow, the stream \
         continues when it is done; otherwise note that it waits {}; read batches with next_batch or process_batch; set \
         stop.wait.ms to limit the wait at the end of a job", ack_wait_cause(*is_at_limit);
 
@@ -601,13 +641,14 @@ events! {
         topic_partition: TopicPartition,
         /// Offset of the message.
         offset: i64,
-    } = Error, "message {offset} of {topic_partition} was dropped without an acknowledgement, and no commit passes it; \
+    } = Error, Loss::None,
+        "message {offset} of {topic_partition} was dropped without an acknowledgement, and no commit passes it; \
         seek or restart to repeat it";
 
     /// A rebalance or the shutdown stopped waiting for messages in flight after `drain.timeout.ms`.
     ///
     /// With `consumed.on=next`, the last message of a stream stays in flight until the next call of that stream.
-    DrainTimedOut = Warn, "{}; call MessageStream::commit or acknowledge them when you stop reading",
+    DrainTimedOut = Warn, Loss::None, "{}; call MessageStream::commit or acknowledge them when you stop reading",
         late_messages(Duration::from_secs(2), 500);
 
     /// A commit by the timer, a rebalance or the shutdown failed.
@@ -616,7 +657,7 @@ events! {
         partitions: Vec<TopicPartition>,
         /// Cause of the first failure.
         reason: String,
-    } = Warn, "commit of {} failed: {reason}", Truncated(partitions);
+    } = Warn, Loss::None, "commit of {} failed: {reason}", Truncated(partitions);
 
     /// A commit replaced an offset that another process had stored for an owned partition.
     ///
@@ -628,14 +669,32 @@ events! {
         found: Option<i64>,
         /// The committed offset.
         stored: i64,
-    } = Warn, "another process set the offset of {topic_partition} to {}, and a commit replaced it with {stored}; \
+    } = Warn, Loss::None,
+        "another process set the offset of {topic_partition} to {}, and a commit replaced it with {stored}; \
         stop the group before changing offsets", or_none(*found);
 
     /// A step of the shutdown failed. The other steps were done.
     ShutdownIncomplete {
         /// The step and its failure.
         reason: String,
-    } = Warn, "shutdown incomplete: {reason}";
+    } = Warn, Loss::None, "shutdown incomplete: {reason}";
+}
+
+fn reset_loss(from: i64, to: i64, is_stored: bool, config: &ConsumerConfig) -> Loss {
+    let has_expired = from < to;
+    let skips_log = is_stored && to > 0 && config.auto_offset_reset() == AutoOffsetReset::Largest;
+    if has_expired || skips_log {
+        Loss::Known
+    } else {
+        Loss::Possible
+    }
+}
+
+fn bad_message_loss(config: &ConsumerConfig) -> Loss {
+    match config.on_bad_message() {
+        OnBadMessage::Skip => Loss::Known,
+        OnBadMessage::Fail => Loss::None,
+    }
 }
 
 fn awaited(owner: Option<&str>) -> String {

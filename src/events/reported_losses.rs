@@ -43,7 +43,7 @@ impl ReportedLosses {
 }
 
 impl PossibleLoss {
-    /// Returns `None` for other events. That includes a known loss, whose warning is the record of its offsets.
+    /// Returns `None` for other events. That includes expired offsets, whose warning is their only record.
     pub(super) fn of(event: &Event) -> Option<Self> {
         let partition = match event {
             Event::OffsetReset { from, to, .. } if from < to => return None,
@@ -60,6 +60,9 @@ impl PossibleLoss {
                 topic_partition, ..
             }
             | Event::FutureTimestamp {
+                topic_partition, ..
+            }
+            | Event::BadMessage {
                 topic_partition, ..
             }
             | Event::TimeBeforeLog {

@@ -149,11 +149,14 @@ pub(super) fn find_ends(
 
 /// Reports a partition whose limit an open transaction has lowered.
 fn report_transaction(of: &TopicPartition, ends: &LogEnds, context: &Context) {
-    context.events.send(Event::OpenTransaction {
-        topic_partition: of.clone(),
-        offset: ends.limit,
-        high_watermark: ends.highest,
-    });
+    context.events.send_with_evidence(
+        Event::OpenTransaction {
+            topic_partition: of.clone(),
+            offset: ends.limit,
+            high_watermark: ends.highest,
+        },
+        false,
+    );
 }
 
 #[cfg(test)]

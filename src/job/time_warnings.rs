@@ -1,20 +1,22 @@
 //! Reports lookups by time whose results can lose messages.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, HashSet};
 
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::error::Truncated;
 use crate::events::{EventSender, OMITTED_MESSAGES};
-use crate::net::{FoundOffset, FoundOffsets};
+use crate::net::{FoundOffset, FoundOffsets, TimeBound};
 use crate::protocol::OffsetTime;
 
 /// The warnings of a connector about both ends of its time windows.
 pub(crate) struct TimeWarnings {
     events: EventSender,
     /// The offsets with wrong or missing timestamps that were reported. Both ends of a window can find the same one.
-    reported: Mutex<BTreeSet<(TopicPartition, i64)>>,
+    ///
+    /// Each has whether it was reported as an end.
+    reported: Mutex<BTreeMap<(TopicPartition, i64), bool>>,
     /// The last results for times before the logs. Only a seek shows that such a time is the start of a window.
     ///
     /// Each has whether its partition was probably only quiet.
@@ -36,7 +38,7 @@ impl TimeWarnings {
         times: &BTreeMap<TopicPartition, OffsetTime>,
         found: &FoundOffsets,
     ) {
-        self.check(found.iter().map(|(of, it)| (of, *it)));
+        self.check(found.iter().map(|(of, it)| (of, *it)), TimeBound::Start);
         // All partitions of a topic have the same retention, so one older message shows that it has spared the time.
         let older = found.iter().filter(|(_, it)| it.has_older);
         let spared: HashSet<_> = older.map(|(of, _)| (of.topic(), times.get(of))).collect();
@@ -54,19 +56,30 @@ impl TimeWarnings {
     pub(crate) fn on_seek(&self, of: &TopicPartition, offset: i64) -> Option<i64> {
         let found = self.late_starts.lock().remove(of);
         let (found, is_quiet) = found.filter(|(it, _)| it.offset == offset)?;
-        self.events.send(found.time_before_log(of)?);
+        self.events
+            .send_with_evidence(found.time_before_log(of)?, !is_quiet);
         found.late_start.filter(|_| !is_quiet)
     }
 
     /// Reports the results that rest on wrong or missing timestamps.
-    pub(crate) fn check<'a>(&self, found: impl Iterator<Item = (&'a TopicPartition, FoundOffset)>) {
+    pub(crate) fn check<'a>(
+        &self,
+        found: impl Iterator<Item = (&'a TopicPartition, FoundOffset)>,
+        bound: TimeBound,
+    ) {
         let mut untimed = Vec::new();
-        for (of, found) in found {
-            let is_new = || self.reported.lock().insert((of.clone(), found.offset));
-            if let Some(event) = found.future_timestamp(of).filter(|_| is_new()) {
-                self.events.send(event);
+        let is_end = matches!(bound, TimeBound::End);
+        for (partition, found) in found {
+            let event = found.future_timestamp(partition);
+            if event.is_none() && !found.is_assumed {
+                continue;
             }
-            untimed.extend((found.is_assumed && is_new()).then_some(of));
+            match (event, self.record(partition, found.offset, is_end)) {
+                (Some(event), None) => self.events.send_with_evidence(event, is_end),
+                (Some(event), Some(false)) if is_end => self.events.log(&event, is_end),
+                (None, None) => untimed.push(partition),
+                (_, Some(_)) => {}
+            }
         }
         if !untimed.is_empty() {
             log::warn!(
@@ -76,5 +89,13 @@ impl TimeWarnings {
                 Truncated(&untimed)
             );
         }
+    }
+
+    /// Records a report. Returns whether an earlier one was that of an end, or `None` if this is the first.
+    fn record(&self, partition: &TopicPartition, offset: i64, is_end: bool) -> Option<bool> {
+        let mut reported = self.reported.lock();
+        let key = (partition.clone(), offset);
+        let was_end = reported.get(&key) == Some(&true);
+        reported.insert(key, is_end || was_end)
     }
 }

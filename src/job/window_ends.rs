@@ -107,7 +107,7 @@ impl WindowEnds {
         let found = partitions
             .iter()
             .filter_map(|of| Some((of, ends.get(of)?.found)));
-        self.warnings.check(found.clone());
+        self.warnings.check(found.clone(), TimeBound::End);
         let found = found.map(|(of, it)| (of.clone(), it.offset)).collect();
         *self.known.lock() = ends;
         Ok(PartitionResults { found, failed })

@@ -191,8 +191,7 @@ impl<S> ComparedOffsets<S> {
                 ),
             });
         }
-        // Messages after those offsets can have expired.
-        self.context.report_possible_loss(event);
+        self.context.events.send(event);
         Ok(())
     }
 }

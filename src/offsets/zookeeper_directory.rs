@@ -12,7 +12,7 @@ use crate::config::ConsumerConfig;
 use crate::context::Context;
 use crate::coordination::{BrokerRegistry, ListenerChoice, TopicRegistry};
 use crate::error::Error;
-use crate::events::{Event, event_channel};
+use crate::events::Event;
 use crate::net::{
     BrokerDirectory, ConnectionPool, ForeignBroker, ProtocolVersion, RegisteredBrokers,
 };
@@ -46,11 +46,7 @@ impl ZooKeeperDirectory {
     /// Opens a session for a client that is no member. Returns it too.
     pub(crate) fn connect(config: &ConsumerConfig) -> Result<(Self, Arc<ZkClient>), Error> {
         let (zk, _events) = ZkClient::connect(ZkConfig::of(config))?;
-        let context = Context {
-            config: Arc::new(config.clone()),
-            stats: Arc::default(),
-            events: event_channel().0,
-        };
+        let (context, _) = Context::new(Arc::new(config.clone()));
         Ok((Self::new(context, Arc::clone(&zk)), zk))
     }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::config::AutoOffsetReset;
 use crate::context::Context;
 use crate::events::Event;
-use crate::partition::SkipReport;
+use crate::partition::{JumpCause, SkipReport};
 use crate::queue::partition_topic_info::PartitionTopicInfo;
 
 /// Reports each jump once. A commit calls this too, because no later run could find a loss that it has passed.
@@ -19,14 +19,17 @@ pub(crate) fn report_jumps<'a>(
         for jump in info.update(|state| state.jumps.take_unreported()) {
             match jump.event(info.topic_partition().clone()) {
                 Event::TopicRecreated { partitions: more } => partitions.extend(more),
-                event => others.push(event),
+                event => others.push((event, jump.cause)),
             }
         }
     }
     partitions.sort();
-    let recreated = (!partitions.is_empty()).then_some(Event::TopicRecreated { partitions });
-    for event in recreated.into_iter().chain(others) {
-        context.report_possible_loss(event);
+    if !partitions.is_empty() {
+        context.events.send(Event::TopicRecreated { partitions });
+    }
+    for (event, cause) in others {
+        let is_stored = cause == JumpCause::PastEnd { is_stored: true };
+        context.events.send_with_evidence(event, is_stored);
     }
 }
 
@@ -54,13 +57,13 @@ pub(crate) fn report_skipped<'a>(
         return;
     }
     let (mut unreported, mut times, mut is_complete) = (Vec::new(), Vec::new(), true);
-    let mut is_loss = false;
+    let mut may_be_old = false;
     for info in infos {
         let start = info.update(|state| state.first_start).unwrap_or_default();
         is_complete &= !start.needs_count();
         if let Some((_, time)) = start.skipped {
             unreported.push(info);
-            is_loss |= start.report == Some(SkipReport::AsLoss);
+            may_be_old |= start.report == Some(SkipReport::AsLoss);
             let soon = start.report.filter(|it| *it != SkipReport::AtEnd);
             times.extend(soon.map(|_| time));
         }
@@ -81,9 +84,5 @@ pub(crate) fn report_skipped<'a>(
         return;
     }
     let event = Event::BacklogSkipped { counts };
-    if is_loss {
-        context.report_possible_loss(event);
-    } else {
-        context.events.send(event);
-    }
+    context.events.send_with_evidence(event, may_be_old);
 }

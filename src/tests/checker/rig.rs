@@ -11,7 +11,7 @@ use crate::config::IsolationLevel;
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
-use crate::events::{Events, event_channel};
+use crate::events::Events;
 use crate::fetch::tests::unconnected_context;
 use crate::fetch::{FetchContext, FetchRound, Fetcher, Fetchers};
 use crate::group::Delivery;
@@ -41,12 +41,7 @@ impl Rig {
     /// Creates a member that owns nothing yet. With `has_threads`, its fetchers run by themselves.
     pub(super) fn new(servers: Servers, has_threads: bool) -> (Self, Vec<MessageStream>) {
         let servers = Arc::new(servers);
-        let (sender, events) = event_channel();
-        let context = Context {
-            config: servers.setup.settings.config(),
-            stats: Arc::default(),
-            events: sender,
-        };
+        let (context, events) = Context::new(servers.setup.settings.config());
         let (found, positions_found) = bounded(1);
         let fetchers = Arc::new(ModelFetchers {
             context: FetchContext {

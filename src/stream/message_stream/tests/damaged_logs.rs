@@ -167,7 +167,7 @@ fn read(
     ];
     let mut harness = StreamHarness::with_end(0, is_job.then_some(log.end), &properties);
     let connector = Context {
-        events: event_channel().0,
+        events: Context::with(&properties).0.events,
         ..harness.stream.reader.parts.context.clone()
     };
     let context = unconnected_context(connector);

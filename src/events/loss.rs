@@ -1,0 +1,41 @@
+//! Whether an event means that messages were left out.
+
+use crate::config::ConsumerConfig;
+
+/// The log target of all other events.
+pub(super) const EVENTS: &str = "kafka_zk_consumer::events";
+
+/// The log target of lost or possibly lost messages. Its records can pass `--quiet` of `kzc`.
+pub(crate) const POSSIBLE_LOSS: &str = "kafka_zk_consumer::events::possible_loss";
+
+/// The log target of a possible loss that a job has even without `fail.on.data.loss`, and that no event reports.
+pub(crate) const OMITTED_MESSAGES: &str = "kafka_zk_consumer::events::possible_loss::omitted";
+
+/// A column of the table of events. The log target and the counter `losses` follow from it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loss {
+    /// The consumer passes over nothing: it continues, waits or fails.
+    None,
+    /// Messages may have been left out.
+    Possible,
+    /// Messages are gone, or were skipped.
+    Known,
+}
+
+impl Loss {
+    pub(super) fn possible_if(has_evidence: bool) -> Self {
+        if has_evidence {
+            Self::Possible
+        } else {
+            Self::None
+        }
+    }
+
+    pub(super) fn target(self, config: &ConsumerConfig) -> &'static str {
+        if self != Self::None && config.fail_on_data_loss() {
+            POSSIBLE_LOSS
+        } else {
+            EVENTS
+        }
+    }
+}
