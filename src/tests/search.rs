@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::ops::Range;
 use std::time::Instant;
 
-use crate::support::Random;
+use crate::support::{Random, is_log_printed};
 
 /// Orders of threads to try for each shorter history, because the same seed chooses another order there.
 const ORDERS: u64 = 8;
@@ -40,14 +40,61 @@ pub(super) fn search<H: Clone + Display, S: Clone>(
 }
 
 /// Returns `count` seeds, times `KZC_CHECKER_FACTOR`, from `KZC_CHECKER_SEED` on.
-pub(super) fn seeds(count: u64) -> Range<u64> {
+pub(super) fn seeds(count: u64) -> Seeds {
     let setting = |name, default| std::env::var(name).map_or(default, |it| it.parse().expect(name));
     let first = setting("KZC_CHECKER_SEED", 0);
-    first..first + count * setting("KZC_CHECKER_FACTOR", 1)
+    Seeds {
+        remaining: first..first + count * setting("KZC_CHECKER_FACTOR", 1),
+        current: None,
+    }
+}
+
+/// The seeds of a test. A panic in a loop over them prints the command that replays the seed with its log.
+#[derive(Clone)]
+pub(super) struct Seeds {
+    remaining: Range<u64>,
+    current: Option<u64>,
+}
+
+impl Iterator for Seeds {
+    type Item = u64;
+
+    fn next(&mut self) -> Option<u64> {
+        self.current = self.remaining.next();
+        self.current
+    }
+}
+
+impl Drop for Seeds {
+    fn drop(&mut self) {
+        if let Some(seed) = self.current
+            && std::thread::panicking()
+        {
+            eprintln!("replay it with its log:\n{}", replay_command(seed));
+        }
+    }
+}
+
+fn replay_command(seed: u64) -> String {
+    // Other features would need another build.
+    let features = if cfg!(feature = "real-brokers") {
+        " --features real-brokers"
+    } else {
+        ""
+    };
+    let thread = std::thread::current();
+    let test = thread.name().unwrap_or_default();
+    format!(
+        "KZC_LOG=debug KZC_CHECKER_SEED={seed} cargo test{features} --lib -- --include-ignored --exact {test}"
+    )
 }
 
 /// Removes steps as long as the rest `fails`.
 pub(super) fn shrink<T: Clone>(mut steps: Vec<T>, mut fails: impl FnMut(&[T]) -> bool) -> Vec<T> {
+    // The lines of all shorter runs would hide those of the failure.
+    if is_log_printed() {
+        return steps;
+    }
     loop {
         let length = steps.len();
         for width in [8, 2, 1] {
@@ -65,4 +112,11 @@ pub(super) fn shrink<T: Clone>(mut steps: Vec<T>, mut fails: impl FnMut(&[T]) ->
             return steps;
         }
     }
+}
+
+#[test]
+fn the_replay_command_names_its_seed_and_test() {
+    let command = replay_command(76);
+    assert!(command.starts_with("KZC_LOG=debug KZC_CHECKER_SEED=76 cargo test "));
+    assert!(command.ends_with(" tests::search::the_replay_command_names_its_seed_and_test"));
 }

@@ -28,6 +28,7 @@
 
 mod clients;
 mod cluster;
+mod logger;
 mod random;
 mod relay;
 mod servers;
@@ -36,6 +37,7 @@ mod wait;
 
 pub use clients::*;
 pub use cluster::{Cluster, PartitionState, Version};
+pub use logger::{init_logger, is_log_printed, observe_log};
 pub use random::{Random, from_environment, random_seed};
 pub use relay::Relay;
 pub use servers::*;

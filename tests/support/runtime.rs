@@ -16,3 +16,11 @@ pub(crate) fn now() -> Instant {
 pub(crate) fn receive_within<T>(from: &Receiver<T>, time: Duration) -> Result<T, RecvTimeoutError> {
     from.recv_timeout(time)
 }
+
+pub(crate) fn simulated_time_and_thread() -> Option<(Duration, String)> {
+    None
+}
+
+pub(crate) fn without_steps(call: impl FnOnce()) {
+    call();
+}

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use crate::support::Random;
+use crate::support::{Random, is_log_printed};
 use crate::tests::checker::log::Content;
 use crate::tests::checker::operation::{Op, random_log_changes, random_sequence};
 use crate::tests::checker::servers::Reply;
@@ -79,7 +79,9 @@ fn search(
 
 /// Shrinks a sequence that breaks a rule, and describes the result.
 fn describe(mut setup: Setup, mut ops: Vec<Op>) -> String {
-    for _ in 0..2 {
+    // The lines of all simpler runs would hide those of the failure.
+    let rounds = if is_log_printed() { 0 } else { 2 };
+    for _ in 0..rounds {
         ops = shrink(ops, |ops| run(setup, ops).is_err());
         setup = setup.simplified(|setup| run(setup, &ops).is_err());
     }

@@ -69,7 +69,7 @@ impl Cluster {
     }
 
     fn apply(&mut self, step: Step) {
-        log::trace!("{step:?}");
+        log::debug!("{step:?}");
         let layout = self.history.layout;
         let millis = |time| layout.time(time);
         match step {
@@ -239,7 +239,7 @@ impl Cluster {
 
     /// Lets all workers read to the end.
     fn settle(&mut self) {
-        log::trace!("the faults end");
+        log::debug!("the faults end");
         self.ledger.lock().calm_since = Some(now());
         self.live()
             .for_each(|it| it.state.lock().credit = usize::MAX);

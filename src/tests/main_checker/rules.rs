@@ -156,7 +156,7 @@ impl Ledger {
         let (of, offset) = (message.topic_partition(), message.offset());
         let (index, partition) = (usize::from(message.value().unwrap()[0]), number(of));
         let delivery = format!("worker {process} delivers offset {offset} of {of}");
-        log::trace!("{delivery}");
+        log::debug!("{delivery}");
         if index == usize::from(FOREIGN) {
             return self.fail(format!("foreign: {delivery} of another cluster"));
         }
@@ -217,7 +217,7 @@ impl Ledger {
         log.stored = offset;
         log.skipped.extend(unread.iter().map(|it| (*it, process)));
         let commit = format!("worker {process} commits {offset:?} of {name}/{partition}");
-        log::trace!("{commit}");
+        log::debug!("{commit}");
         match unread.last() {
             _ if offset.unwrap_or(0) < before.unwrap_or(0) => {
                 self.fail(format!("back: {commit}, after {before:?}"));
@@ -303,14 +303,14 @@ impl Ledger {
 
     /// Records the error of a stream.
     pub(super) fn on_error(&mut self, process: usize, error: StreamError) {
-        log::trace!("worker {process}: {error}");
+        log::debug!("worker {process}: {error}");
         self.errors.push(error.to_string());
         self.workers[process].errors.push(error);
     }
 
     /// Checks the result of a worker whose last stream has ended.
     pub(super) fn on_end(&mut self, process: usize, is_leaving: bool) {
-        log::trace!("worker {process} ends");
+        log::debug!("worker {process} ends");
         let errors = self.workers[process].errors.clone();
         if !self.history.is_job {
             if !is_leaving || !errors.is_empty() {
@@ -379,7 +379,7 @@ impl Ledger {
 
     /// Records a broken rule. The history continues, so that its threads end in the usual way.
     pub(super) fn fail(&mut self, failure: String) {
-        log::trace!("{failure}");
+        log::debug!("{failure}");
         self.failure.get_or_insert(failure);
     }
 

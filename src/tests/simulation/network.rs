@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use crate::cluster::BrokerAddress;
 use crate::cluster::address_order::Ranks;
 use crate::tests::search::seeds;
-use crate::tests::simulation::scheduler::{explore, host, now, sleep};
+use crate::tests::simulation::scheduler::{explore, host, now, restart_log_time, sleep};
 use crate::tests::simulation::shared_link::SharedLink;
 use crate::tests::simulation::wire::{CLIENT, SERVER, Wire};
 
@@ -106,6 +106,7 @@ pub(crate) fn simulate_seed<T: Send + 'static>(
     explore(seed, move || {
         // Puts deadlines from the real clock into the past, or a seed would not repeat its order.
         sleep(FOREVER);
+        restart_log_time();
         body()
     })
 }

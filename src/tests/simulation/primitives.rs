@@ -11,7 +11,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError};
 use crate::sync::real;
 use crate::tests::simulation::network::in_network;
 use crate::tests::simulation::scheduler::{
-    has_threads, is_simulated, sleep_until, sleep_while, spawn, switch, wait_for,
+    has_threads, is_simulated, set_thread_name, sleep_until, sleep_while, spawn, switch, wait_for,
 };
 
 #[derive(Debug, Default)]
@@ -178,7 +178,9 @@ impl RawThread {
         let running = Arc::new(());
         let of_thread = Arc::clone(&running);
         in_network(|it| it.threads.push((name.to_owned(), Arc::downgrade(&running))));
+        let name = name.to_owned();
         let handle = spawn(move || {
+            set_thread_name(name);
             body();
             drop(of_thread);
         });

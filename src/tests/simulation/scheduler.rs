@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use shuttle::scheduler::{Schedule, Scheduler, Task, TaskId};
 use shuttle::thread::JoinHandle;
 
-use crate::support::Random;
+use crate::support::{Random, init_logger};
 use crate::sync::{ThreadId, real};
 
 /// More steps than this count as a busy loop.
@@ -20,9 +20,11 @@ const MAX_STEPS: u64 = 5_000_000;
 thread_local! {
     /// `None` outside a simulation.
     static CLOCK: Cell<Option<Instant>> = const { Cell::new(None) };
+    /// The time from which the log counts.
+    static LOG_START: Cell<Option<Instant>> = const { Cell::new(None) };
     /// `None` unless there are several threads.
     static ORDER: RefCell<Option<Order>> = const { RefCell::new(None) };
-    /// Whether the thread checks the condition of a wait, which is no step.
+    /// Whether the thread checks the condition of a wait or logs a line, which is no step.
     static IS_POLLING: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -37,8 +39,37 @@ pub(crate) fn alone<T>(body: impl FnOnce() -> T) -> T {
         }
     }
     let _reset = Reset;
+    init_logger();
     CLOCK.set(Some(Instant::now()));
+    restart_log_time();
     body()
+}
+
+pub(super) fn restart_log_time() {
+    LOG_START.set(CLOCK.get());
+}
+
+/// Returns the time and the thread for a line of the log. `None` outside a simulation.
+pub(crate) fn simulated_time_and_thread() -> Option<(Duration, String)> {
+    let time = CLOCK.get()? - LOG_START.get()?;
+    let thread = with_order(|order| {
+        let ThreadState { name, host, .. } = &order.threads[order.current];
+        let name = name.as_deref().unwrap_or("test");
+        format!("{name} #{} on host {host}", order.current)
+    });
+    Some((time, thread.unwrap_or_else(|| "test".to_owned())))
+}
+
+/// Runs `call` so that its locks and atomics do not change the order of the threads.
+pub(crate) fn without_steps(call: impl FnOnce()) {
+    struct Restore(bool);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            IS_POLLING.set(self.0);
+        }
+    }
+    let _restore = Restore(IS_POLLING.replace(true));
+    call();
 }
 
 /// Runs `body` and the threads that it [spawns](spawn), in the order that `seed` chooses.
@@ -92,6 +123,10 @@ pub(crate) fn host() -> usize {
 
 pub(crate) fn set_host(host: usize) {
     with_order(|order| order.threads[order.current].host = host);
+}
+
+pub(super) fn set_thread_name(name: String) {
+    with_order(|order| order.threads[order.current].name = Some(name));
 }
 
 pub(super) fn is_simulated() -> bool {
@@ -207,6 +242,7 @@ type Condition = Rc<dyn Fn() -> bool>;
 
 #[derive(Default)]
 struct ThreadState {
+    name: Option<String>,
     host: usize,
     priority: Option<u64>,
     /// The step after which the condition of its wait was last false.
@@ -333,7 +369,8 @@ mod tests {
     use std::collections::BTreeSet;
     use std::sync::atomic::Ordering::SeqCst;
 
-    use crate::tests::simulation::{AtomicU64, Condvar, Mutex};
+    use crate::tests::logged_warnings::warnings_of;
+    use crate::tests::simulation::{AtomicU64, Condvar, Mutex, RawThread};
 
     use super::*;
 
@@ -357,6 +394,33 @@ mod tests {
         let sums = || (0..200).map(racy_sum).collect::<Vec<_>>();
         assert_eq!(BTreeSet::from_iter(sums()), BTreeSet::from([1, 2]));
         assert_eq!(sums(), sums());
+    }
+
+    #[test]
+    fn formatting_a_line_of_the_log_is_no_step() {
+        struct Locked(Mutex<u8>);
+        impl std::fmt::Display for Locked {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                write!(f, "{}", self.0.lock())
+            }
+        }
+        explore(0, || {
+            let before = with_order(|order| order.steps);
+            assert_eq!(warnings_of(|| log::warn!("{}", Locked(Mutex::new(7)))), "7");
+            assert_eq!(with_order(|order| order.steps), before);
+        });
+    }
+
+    #[test]
+    fn the_log_has_the_simulated_time_and_thread() {
+        explore(0, || {
+            let thread = RawThread::spawn("rebalance", || {
+                sleep(Duration::from_secs(90));
+                let (time, thread) = simulated_time_and_thread().unwrap();
+                assert_eq!((time.as_secs(), &*thread), (90, "rebalance #1 on host 0"));
+            });
+            thread.unwrap().join().unwrap();
+        });
     }
 
     #[test]

@@ -12,6 +12,7 @@ use crate::support::{Cluster, KafkaVersion, Version};
 
 /// Configures a cluster whose ZooKeeper grants the session timeouts that the real one of the tests grants.
 pub(crate) fn quick_cluster() -> ClusterBuilder {
+    crate::support::init_logger();
     EmbeddedCluster::builder().zookeeper(EmbeddedZooKeeperOptions {
         tick: Duration::from_millis(500),
         min_session_timeout: Some(Duration::from_secs(1)),

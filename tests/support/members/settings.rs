@@ -7,7 +7,7 @@ use kafka_zk_consumer::{
     AutoOffsetReset, ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, OffsetsStorage,
 };
 
-use crate::support::LIMIT;
+use crate::support::{LIMIT, init_logger};
 
 /// Group and topic of the tests with a [`Journal`](super::Journal).
 pub(crate) const GROUP: &str = "g";
@@ -21,6 +21,7 @@ pub(crate) const SHORT_SESSION: Duration = Duration::from_secs(8);
 
 /// No test reaches the auto-commit interval of one minute.
 pub(crate) fn config(zookeeper: &str, group: &str) -> ConsumerConfigBuilder {
+    init_logger();
     ConsumerConfig::builder()
         .zookeeper_connect(zookeeper)
         .zookeeper_session_timeout(Duration::from_secs(4))
@@ -70,5 +71,6 @@ pub(crate) fn steady_config(cluster: &EmbeddedCluster, group: &str) -> ConsumerC
 }
 
 pub(crate) fn connect(config: ConsumerConfigBuilder) -> ConsumerConnector {
+    init_logger();
     ConsumerConnector::connect(config.build().unwrap()).unwrap()
 }

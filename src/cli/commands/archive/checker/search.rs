@@ -32,7 +32,9 @@ fn no_history_breaks_the_guarantee() {
     let first = number("KZC_CHECKER_SEED", 0);
     for seed in first..first + HISTORIES * number("KZC_CHECKER_FACTOR", 1) {
         if let Some(story) = history(seed, None) {
-            panic!("KZC_CHECKER_SEED={seed}: {story}");
+            panic!(
+                "{story}\nreplay it:\nKZC_CHECKER_SEED={seed} cargo test --bin kzc no_history_breaks"
+            );
         }
     }
 }
