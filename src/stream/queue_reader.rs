@@ -150,32 +150,55 @@ impl QueueReader {
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> Result<Option<usize>, StreamError> {
         loop {
-            let mut waited = self.pass_gate(demand.wait(true), demand.handover);
-            if waited.is_ok() {
-                demand.begin(self.queue.entries(), self.queue.interruptions());
-                match self.visit_chunk(demand.handover, visit) {
-                    Continue(0) => {}
-                    Continue(count) => return Ok(Some(self.take_more(count, demand, visit))),
-                    Break(count) => return Ok(Some(count)),
-                }
-                if let Some(deferred) = self.deferred.take() {
-                    let ended = deferred.ends_chunk().then(|| self.leave_chunk()).flatten();
-                    match deferred.report(ended, &self.parts.context) {
-                        Some(error) => return Err(error),
-                        None => continue,
-                    }
-                }
-                waited = match self.current {
-                    Some(_) if demand.has_time_to_unpack(true) => Ok(()),
-                    Some(_) => Err(NoEntry::TimedOut),
-                    None => self.open_first(demand.wait(true), demand.handover),
-                };
+            if let Err(no_entry) = self.pass_gate(demand.wait(true), demand.handover) {
+                return self.end_without_messages(no_entry);
             }
-            match waited {
-                Ok(()) => {}
-                Err(NoEntry::TimedOut) => return Err(StreamError::Timeout),
-                Err(NoEntry::Closed) => return self.ending.next_unread(&self.parts),
+
+            demand.begin(self.queue.entries(), self.queue.interruptions());
+            match self.visit_chunk(demand.handover, visit) {
+                Break(count) => return Ok(Some(count)),
+                Continue(count @ 1..) => return Ok(Some(self.take_more(count, demand, visit))),
+                Continue(0) => {}
             }
+
+            // No message came, so a problem is next, or the stream needs more data.
+            if let Some(deferred) = self.deferred.take() {
+                self.report(deferred)?;
+            } else if let Err(no_entry) = self.wait_for_data(demand) {
+                return self.end_without_messages(no_entry);
+            }
+        }
+    }
+
+    /// Handles a problem once all earlier messages are returned. Fails if the application must know of it.
+    fn report(&mut self, deferred: Deferred) -> Result<(), StreamError> {
+        let ended = if deferred.ends_chunk() {
+            self.leave_chunk()
+        } else {
+            None
+        };
+        match deferred.report(ended, &self.parts.context) {
+            Some(error) => Err(error),
+            None => Ok(()),
+        }
+    }
+
+    /// Waits for the next entry of the queue, unless the current chunk has more to unpack.
+    fn wait_for_data(&mut self, demand: &mut Demand) -> Result<(), NoEntry> {
+        if self.current.is_none() {
+            self.open_first(demand.wait(true), demand.handover)
+        } else if demand.has_time_to_unpack(true) {
+            Ok(())
+        } else {
+            Err(NoEntry::TimedOut)
+        }
+    }
+
+    /// Ends a call that got no message: with a timeout, the next final error, or the end of the stream.
+    fn end_without_messages(&mut self, no_entry: NoEntry) -> Result<Option<usize>, StreamError> {
+        match no_entry {
+            NoEntry::TimedOut => Err(StreamError::Timeout),
+            NoEntry::Closed => self.ending.next_unread(&self.parts),
         }
     }
 
