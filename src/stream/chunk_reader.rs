@@ -224,7 +224,7 @@ impl ChunkReader {
                     return (count, Rest::Stopped);
                 }
             };
-            if let Some(rest) = self.enter_or_leave(other) {
+            if let Break(rest) = self.enter_or_leave(other) {
                 return (count, rest);
             }
         }
@@ -301,45 +301,68 @@ impl ChunkReader {
         Rest::Again
     }
 
-    /// Opens a compressed message, or leaves a finished one. Returns a reason to end the visit.
-    fn enter_or_leave(&mut self, entry: Option<Result<Entry, CorruptMessage>>) -> Option<Rest> {
+    /// Handles the `entry` that follows a run of plain messages. It is `None` at the end of a level.
+    fn enter_or_leave(
+        &mut self,
+        entry: Option<Result<Entry, CorruptMessage>>,
+    ) -> ControlFlow<Rest> {
         if self.position >= self.end {
             let Some(range) = self.later.enter(self.position) else {
-                return Some(Rest::End);
+                return Break(Rest::End);
             };
-            (self.position, self.end) = (self.position.max(range.start), range.end);
+            self.position = self.position.max(range.start);
+            self.end = range.end;
         }
         match entry {
-            Some(Ok(Entry::Wrapper(wrapper))) if wrapper.offset >= self.position => {
-                if !self.info.is_current(self.epoch) {
-                    return Some(self.held_back());
-                }
-                let corrupt = self.open(&wrapper).err()?;
-                Some(Rest::Corrupt(self.corrupt(&corrupt)))
-            }
+            Some(Ok(Entry::Wrapper(wrapper))) => self.enter_wrapper(&wrapper),
+            Some(Ok(_)) => Continue(()),
+            Some(Err(corrupt)) => self.on_corrupt_entry(&corrupt),
+            None => Break(self.leave_level()),
+        }
+    }
+
+    /// Unpacks a compressed message as the next level, unless all its messages are before the position.
+    fn enter_wrapper(&mut self, wrapper: &RawWrapper) -> ControlFlow<Rest> {
+        if wrapper.offset < self.position {
+            return Continue(());
+        }
+        if !self.info.is_current(self.epoch) {
+            return Break(self.held_back());
+        }
+        match self.open(wrapper) {
+            Ok(()) => Continue(()),
+            Err(corrupt) => Break(Rest::Corrupt(self.corrupt(&corrupt))),
+        }
+    }
+
+    /// Ends the visit at a damaged entry, unless that entry is before the position.
+    fn on_corrupt_entry(&mut self, corrupt: &CorruptMessage) -> ControlFlow<Rest> {
+        if self.later.is_skipping(self.position) {
             // The offsets of a damaged entry are unreliable. The broker knows whether the next range needs it.
-            Some(Err(_)) if self.later.is_skipping(self.position) => Some(Rest::Again),
-            Some(Err(corrupt)) if corrupt.concerns(self.position) => {
-                Some(Rest::Corrupt(self.corrupt(&corrupt)))
-            }
-            Some(_) => None,
-            None => {
-                let Some(left) = self.inner.pop() else {
-                    // After control records, and after records that were compacted or aborted.
-                    let after = self.outer.cursor.after_batches();
-                    self.position = self.position.max(after.min(self.end));
-                    return Some(Rest::End);
-                };
-                self.held.add(&left.buffer);
-                if let Some(offset) = left.shared_offset {
-                    self.position = self.position.max(offset.saturating_add(1));
-                }
-                self.charge_for_levels();
-                Some(match left.cursor.v0_wrapper_offset() {
-                    Some(claimed) if claimed >= self.position => self.after_high_offset(claimed),
-                    _ => Rest::More,
-                })
-            }
+            Break(Rest::Again)
+        } else if corrupt.concerns(self.position) {
+            Break(Rest::Corrupt(self.corrupt(corrupt)))
+        } else {
+            Continue(())
+        }
+    }
+
+    /// Leaves the level that was read to its end: a compressed message, or the whole chunk.
+    fn leave_level(&mut self) -> Rest {
+        let Some(finished) = self.inner.pop() else {
+            // After control records, and after records that were compacted or aborted.
+            let after = self.outer.cursor.after_batches();
+            self.position = self.position.max(after.min(self.end));
+            return Rest::End;
+        };
+        self.held.add(&finished.buffer);
+        if let Some(offset) = finished.shared_offset {
+            self.position = self.position.max(offset.saturating_add(1));
+        }
+        self.charge_for_levels();
+        match finished.cursor.v0_wrapper_offset() {
+            Some(claimed) if claimed >= self.position => self.after_high_offset(claimed),
+            _ => Rest::More,
         }
     }
 
