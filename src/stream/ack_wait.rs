@@ -24,12 +24,20 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct AckWait {
     /// The time for a seek while a partition with abandoned messages is paused: an explicit `stop.wait.ms`, or forever.
     pause_wait: Duration,
-    /// The counts and the number of resumes at the last check, and since when they are the same.
-    unchanged: Option<((AckCounts, usize), Instant)>,
+    /// `None` until the first check of a wait.
+    standstill: Option<Standstill>,
     /// Whether this wait has caused its error.
     has_failed: bool,
     /// Whether any wait has caused the warning. A slow handler would repeat it for each message.
     has_warned: bool,
+}
+
+/// The application's state at the last check, and since when it is the same.
+#[derive(Clone, Copy)]
+struct Standstill {
+    counts: AckCounts,
+    resumes: usize,
+    since: Instant,
 }
 
 /// The result of [`AckWait::check`].
@@ -53,7 +61,7 @@ impl AckWait {
             } else {
                 Duration::MAX
             },
-            unchanged: None,
+            standstill: None,
             has_failed: false,
             has_warned: false,
         }
@@ -62,7 +70,7 @@ impl AckWait {
     /// Records that the stream has returned a message.
     #[inline]
     pub(super) fn restart(&mut self) {
-        self.unchanged = None;
+        self.standstill = None;
     }
 
     /// Continues the wait of a stream, and warns if it is long. `None` without unacknowledged messages.
@@ -74,33 +82,52 @@ impl AckWait {
     ) -> Option<AckCheck> {
         let counts = queue.in_flight().counts();
         if counts.held + counts.abandoned == 0 {
-            self.unchanged = None;
+            self.standstill = None;
             return None;
         }
         let now = sync::now();
         // Only a long wait needs the search through all partitions.
-        let is_long = |(_, since)| now >= since + SEEK_WAIT;
-        let is_paused =
-            counts.abandoned > 0 && self.unchanged.is_some_and(is_long) && has_pause(queue, parts);
+        let is_long = self
+            .standstill
+            .is_some_and(|it| now >= it.since + SEEK_WAIT);
+        let is_paused = counts.abandoned > 0 && is_long && has_pause(queue, parts);
         // After the search, so that a resume during it is counted.
-        let seen = (counts, queue.in_flight().resumes());
-        self.unchanged.take_if(|(before, _)| *before != seen);
-        self.has_failed &= self.unchanged.is_some();
-        let (_, since) = *self.unchanged.get_or_insert((seen, now));
-        if counts.held > 0 && now >= since + WARNING_WAIT && !self.has_warned {
+        let resumes = queue.in_flight().resumes();
+
+        let waited = match self.standstill {
+            Some(before) if before.counts == counts && before.resumes == resumes => {
+                now - before.since
+            }
+            // The first check, or the application has acted: a new wait begins.
+            _ => {
+                self.standstill = Some(Standstill {
+                    counts,
+                    resumes,
+                    since: now,
+                });
+                self.has_failed = false;
+                Duration::ZERO
+            }
+        };
+        if counts.held > 0 && waited >= WARNING_WAIT && !self.has_warned {
             self.warn(counts.held, queue, ending, parts);
         }
-        let limit = if is_paused {
+
+        let time_for_seek = if is_paused {
             self.pause_wait
         } else {
             self.pause_wait.min(SEEK_WAIT)
         };
-        let left = Some(limit.saturating_sub(now - since))
-            .filter(|it| counts.abandoned > 0 && !it.is_zero());
+        let awaits_seek = counts.abandoned > 0 && waited < time_for_seek;
+        let interval = if awaits_seek {
+            CHECK_INTERVAL.min(time_for_seek - waited)
+        } else {
+            CHECK_INTERVAL
+        };
         Some(AckCheck {
-            next: now + left.map_or(CHECK_INTERVAL, |it| it.min(CHECK_INTERVAL)),
-            awaits_seek: left.is_some(),
-            gives_up: left.is_none() && counts.held == 0,
+            next: now + interval,
+            awaits_seek,
+            gives_up: !awaits_seek && counts.held == 0,
         })
     }
 
