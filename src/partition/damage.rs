@@ -33,23 +33,49 @@ impl Damage {
     }
 
     /// Evaluates the response to `ticket`, which may begin with the skipped entry. The last message is before `end`.
-    pub(super) fn pass(&mut self, ticket: Ticket, set: &[u8], end: Option<i64>) -> Passed {
-        let (position, begin) = (ticket.offset, 0);
-        let passage = self.skipped.as_mut().map(|it| it.pass(position, set, end));
-        let passage = passage.unwrap_or(Passage::Open { position, begin });
-        if matches!(passage, Passage::Open { begin: 0, .. }) {
-            self.skipped = None;
-        }
-        let (fetched, begin) = match passage {
-            Passage::Open { position, begin } => (position, Some(begin)),
-            Passage::End { end, .. } => (end, (end == ticket.offset).then_some(0)),
-            Passage::Search(next) => (next, None),
+    pub(super) fn on_response(
+        &mut self,
+        ticket: Ticket,
+        set: &[u8],
+        end: Option<i64>,
+    ) -> Continuation {
+        let step = match &mut self.skipped {
+            Some(skipped) => skipped.search_in(ticket.offset, set, end),
+            None => SearchStep::Found {
+                position: ticket.offset,
+                begin: 0,
+            },
         };
-        let start = begin.map(|begin| self.start_at(ticket.at(fetched), set, begin));
-        Passed {
-            fetched,
-            is_jump: matches!(passage, Passage::End { position, end } if position != end),
-            start: start.unwrap_or(SetStart::Searching),
+        match step {
+            SearchStep::Found { position, begin } => {
+                if begin == 0 {
+                    // Responses have stopped beginning with the skipped entry.
+                    self.skipped = None;
+                }
+                Continuation {
+                    fetched: position,
+                    is_jump: false,
+                    start: self.start_at(ticket.at(position), set, begin),
+                }
+            }
+            SearchStep::LogEnd { position, end } => {
+                // Only the response to a fetch at the end is usable there.
+                let start = if end == ticket.offset {
+                    self.start_at(ticket.at(end), set, 0)
+                } else {
+                    SetStart::Searching
+                };
+                Continuation {
+                    fetched: end,
+                    is_jump: position != end,
+                    start,
+                }
+            }
+            SearchStep::FetchAt(next) => Continuation {
+                fetched: next,
+                is_jump: false,
+                start: SetStart::Searching,
+            },
         }
     }
 
@@ -110,8 +136,8 @@ impl Damage {
     }
 }
 
-/// The effect of a response on a partition with damage.
-pub(super) struct Passed {
+/// Where a partition continues after a response.
+pub(super) struct Continuation {
     /// The new fetch offset.
     pub(super) fetched: i64,
     /// Whether the log has no messages from the position to that offset.
@@ -151,41 +177,41 @@ struct Search {
     after: i64,
 }
 
-/// The result of a response.
+/// The result of one response in the search for the end of a skipped entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Passage {
+enum SearchStep {
     /// The part from byte `begin` on is a valid response to a fetch at `position`.
-    Open { position: i64, begin: usize },
+    Found { position: i64, begin: usize },
     /// There are no messages from `position` to `end`, where the messages of the log end.
-    End { position: i64, end: i64 },
+    LogEnd { position: i64, end: i64 },
     /// The response is not usable. Fetch at this offset next.
-    Search(i64),
+    FetchAt(i64),
 }
 
 impl SkippedEntry {
     /// Evaluates the response to a fetch at `offset`. The last message is before `end`.
-    fn pass(&mut self, offset: i64, set: &[u8], end: Option<i64>) -> Passage {
+    fn search_in(&mut self, offset: i64, set: &[u8], end: Option<i64>) -> SearchStep {
         let mut search = self.search.take().unwrap_or_else(|| Search::at(offset));
         let position = search.position;
         if EntryHead::of(set) == self.head {
             if let Some(begin) = after_damaged(set, position, end) {
-                return Passage::Open { position, begin };
+                return SearchStep::Found { position, begin };
             }
             search.inside = search.inside.max(offset);
         } else if !set.is_empty() {
             search.after = search.after.min(offset);
             if search.is_over() {
-                return Passage::Open { position, begin: 0 };
+                return SearchStep::Found { position, begin: 0 };
             }
         }
         if let Some(end) = end.filter(|end| *end > search.inside && *end <= search.after) {
             search.after = end;
             if search.is_over() {
-                return Passage::End { position, end };
+                return SearchStep::LogEnd { position, end };
             }
         }
         self.search = Some(search);
-        Passage::Search(search.next())
+        SearchStep::FetchAt(search.next())
     }
 }
 

@@ -194,12 +194,12 @@ impl PartitionState {
             return SetStart::At(ticket, 0);
         }
         let end = end.map(|end| end.min(self.end.limit_at(ticket.offset)));
-        let passed = self.damage.pass(ticket, set, end);
-        self.fetched = Some(passed.fetched);
-        if passed.is_jump {
-            self.marker = Some(Marker::Reposition(passed.fetched));
+        let continuation = self.damage.on_response(ticket, set, end);
+        self.fetched = Some(continuation.fetched);
+        if continuation.is_jump {
+            self.marker = Some(Marker::Reposition(continuation.fetched));
         }
-        passed.start
+        continuation.start
     }
 
     /// Stops before a bad message. The stream reports it after the queued messages. Returns whether it applied.
