@@ -41,7 +41,7 @@ type FoundOffsets = HashMap<TopicPartition, (i64, LogOrigin)>;
 struct Fetched {
     offsets: FoundOffsets,
     /// Partitions without a final result, with the reason.
-    open: Vec<(TopicPartition, Error)>,
+    unresolved: Vec<(TopicPartition, Error)>,
 }
 
 impl KafkaOffsets {
@@ -92,33 +92,35 @@ impl KafkaOffsets {
         others: Vec<TopicPartition>,
         call: &OffsetCall,
     ) -> Result<Fetched, Error> {
-        let mut fetched = Fetched::default();
-        let mut wanted = [partitions.to_vec(), others].concat();
+        let mut offsets = FoundOffsets::new();
+        let mut requested = [partitions.to_vec(), others].concat();
         let mut retries = self.retries;
         loop {
-            let failure = match self.fetch_once(&wanted, call) {
-                Ok(some) => {
-                    fetched.offsets.extend(some.offsets);
-                    fetched.open = some.open;
-                    if partitions.iter().all(|it| fetched.offsets.contains_key(it)) {
-                        fetched.open.clear();
+            let may_retry = retries > 0;
+            match self.fetch_once(&requested, call) {
+                Ok(response) => {
+                    offsets.extend(response.offsets);
+                    let has_all = partitions.iter().all(|it| offsets.contains_key(it));
+                    let unresolved = if has_all {
+                        Vec::new()
+                    } else {
+                        fail_at_pending_offset(response.unresolved)?
+                    };
+                    if unresolved.is_empty() || !may_retry {
+                        return Ok(Fetched {
+                            offsets,
+                            unresolved,
+                        });
                     }
-                    wanted = fetched.open.iter().map(|(of, _)| of.clone()).collect();
-                    None
+                    requested = unresolved
+                        .into_iter()
+                        .map(|(partition, _)| partition)
+                        .collect();
                 }
-                Err(error) => Some(error),
-            };
-            let is_settled = failure.is_none() && wanted.is_empty();
-            // A transaction can stay open for minutes. The caller must notice rebalances and timers during that time.
-            let mut open = fetched.open.iter();
-            if let Some(held) = open.position(|(_, error)| error.pending_offset().is_some()) {
-                return Err(fetched.open.swap_remove(held).1);
-            }
-            if is_settled || retries == 0 || failure.as_ref().is_some_and(|it| !it.is_retriable()) {
-                return failure.map_or(Ok(fetched), Err);
-            }
-            if let Some(error) = failure {
-                log::debug!("offset not known yet: {}", error.chain());
+                Err(error) if error.is_retriable() && may_retry => {
+                    log::debug!("offset not known yet: {}", error.chain());
+                }
+                Err(error) => return Err(error),
             }
             retries -= 1;
             if !call.stop.pause(self.backoff) {
@@ -148,7 +150,7 @@ impl KafkaOffsets {
                 // Unlike Kafka 0.8.2.2, where some errors count as no offset, and restart the partition.
                 Err(error) if error.is_retriable() => {
                     log::debug!("offset not known yet: {}", error.chain());
-                    fetched.open.push((partition.clone(), error));
+                    fetched.unresolved.push((partition.clone(), error));
                 }
                 Err(error) => return Err(error),
             }
@@ -162,11 +164,11 @@ impl KafkaOffsets {
     /// the partition exists and the coordinator was looked up again, this means that no offset is stored.
     fn fetch_unknown_again(
         &self,
-        open: Vec<(TopicPartition, Error)>,
+        unresolved: Vec<(TopicPartition, Error)>,
         call: &OffsetCall,
     ) -> Result<FoundOffsets, Error> {
-        let mut unknown = Vec::with_capacity(open.len());
-        for (partition, error) in open {
+        let mut unknown = Vec::with_capacity(unresolved.len());
+        for (partition, error) in unresolved {
             if !error.is_unknown_partition() {
                 return Err(error);
             }
@@ -178,7 +180,7 @@ impl KafkaOffsets {
         self.channel.forget();
         let fetched = self.fetch_once(&unknown, call)?;
         match fetched
-            .open
+            .unresolved
             .into_iter()
             .find(|(_, error)| !error.is_unknown_partition())
         {
@@ -335,9 +337,12 @@ impl OffsetStore for KafkaOffsets {
         let own: HashSet<_> = partitions.iter().collect();
         let mut others = partitions_of(&topics);
         others.retain(|it| !own.contains(it));
-        let Fetched { mut offsets, open } = self.fetch_repeatedly(partitions, others, call)?;
-        if !open.is_empty() {
-            offsets.extend(self.fetch_unknown_again(open, call)?);
+        let Fetched {
+            mut offsets,
+            unresolved,
+        } = self.fetch_repeatedly(partitions, others, call)?;
+        if !unresolved.is_empty() {
+            offsets.extend(self.fetch_unknown_again(unresolved, call)?);
         }
         Ok(start_offsets(partitions, &topics, &offsets))
     }
@@ -348,9 +353,12 @@ impl OffsetStore for KafkaOffsets {
         call: &OffsetCall,
     ) -> Result<StoredOffsets, Error> {
         let topics = self.topics(partitions, true, call)?;
-        let Fetched { offsets, open } = self.fetch_once(partitions, call)?;
+        let Fetched {
+            offsets,
+            unresolved,
+        } = self.fetch_once(partitions, call)?;
         // A coordinator that loads its log must not look like a group without offsets.
-        match open
+        match unresolved
             .into_iter()
             .find(|(_, error)| !error.is_unknown_partition())
         {
@@ -387,6 +395,21 @@ impl OffsetStore for KafkaOffsets {
 
     fn disconnect(&self) {
         self.channel.disconnect();
+    }
+}
+
+/// Fails if the offset of one of these partitions is in an open transaction. Otherwise returns them for a retry.
+///
+/// A transaction can stay open for minutes. The caller must notice rebalances and timers during that time.
+fn fail_at_pending_offset(
+    mut unresolved: Vec<(TopicPartition, Error)>,
+) -> Result<Vec<(TopicPartition, Error)>, Error> {
+    match unresolved
+        .iter()
+        .position(|(_, error)| error.pending_offset().is_some())
+    {
+        Some(pending) => Err(unresolved.swap_remove(pending).1),
+        None => Ok(unresolved),
     }
 }
 
