@@ -11,7 +11,7 @@ use crate::coordination::ConsumerThreadId;
 use crate::events::Event;
 use crate::offsets::owned_partitions::{OwnedPartition, OwnedPartitions};
 use crate::offsets::start::{Keeping, KeptPosition, Start, StartFacts};
-use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
+use crate::offsets::stored_offsets::StoredOffsets;
 use crate::partition::{FirstStart, PartitionState, SkipReport};
 use crate::queue::{ChunkQueue, PartitionTopicInfo, report_jumps};
 use crate::topics::{TopicHistory, TopicStamp};
@@ -73,70 +73,99 @@ impl StartingPositions<'_> {
     /// Creates the state of a partition at its [`Start`]. `with_offsets` are the topics of the stored offsets.
     fn state_of(
         &self,
-        of: &TopicPartition,
+        partition: &TopicPartition,
         stored: &StoredOffsets,
         with_offsets: &BTreeSet<&str>,
     ) -> PartitionState {
-        let (stamp, is_added) = (self.topics.stamp(of.topic()), stored.added.contains(of));
-        let earlier = self
-            .before
-            .last(of)
-            .and_then(|it| Unstored::of(it, self.keeping));
-        // The fetchers of other partitions can have followed the topic already.
-        let is_behind = earlier.is_some_and(|it| TopicStamp::differ(it.stamp, stamp));
-        let earlier = earlier.filter(|_| !is_behind).unwrap_or_default();
+        let topic = partition.topic();
+        let stamp = self.topics.stamp(topic);
+        let released = self.before.last(partition);
+        let mut is_recreated = self.topics.is_recreated(topic);
+        let earlier = match released.and_then(|it| Unstored::of(it, self.keeping)) {
+            // The fetchers of other partitions have followed the topic already, but this position is in the old one.
+            Some(unstored) if TopicStamp::differ(unstored.stamp, stamp) => {
+                is_recreated = true;
+                Unstored::default()
+            }
+            Some(unstored) => unstored,
+            None => Unstored::default(),
+        };
+
+        let is_newer_than_offsets = stored.added.contains(partition);
         let facts = StartFacts {
-            stored: stored.offsets.get(of).copied(),
+            stored: stored.offsets.get(partition).copied(),
             kept: earlier.kept,
             chosen: earlier.first.and_then(|it| it.chosen()),
             keeping: self.keeping,
             // With a current offset, another member has already read a part of the new topic.
-            is_recreated: (is_behind || self.topics.is_recreated(of.topic()))
-                && !stored.current.contains(of),
-            is_added: is_added || self.topics.is_new(of),
+            is_recreated: is_recreated && !stored.current.contains(partition),
+            is_added: is_newer_than_offsets || self.topics.is_new(partition),
         };
-        let (start, offset) = (facts.start(), facts.stored.and_then(StartOffset::number));
-        let origin = stored.origins.get(of).copied().unwrap_or_default();
-        let at = |offset, rule| PartitionState::new(offset).with_origin(origin, rule);
-        // The partition must know these rules, because `largest` applies even during a pause.
-        let is_largest = self.context.config.auto_offset_reset() == Largest;
-        let mut state = match start {
-            Start::Stored(offset) => at(Some(offset), None),
-            Start::Kept(position) => {
-                let leader_epoch = earlier.leader_epoch;
-                let origin = LogOrigin {
-                    leader_epoch,
-                    ..origin
-                };
-                PartitionState::new(offset)
-                    .at(Some(position))
-                    .with_origin(origin, None)
-            }
-            Start::Chosen(first) => at(None, None).at(Some(first)),
-            Start::NewTopic => {
-                let mut state = at(None, Some(Smallest));
-                state.on_recreated(offset);
-                state
-            }
-            Start::AddedPartition => {
-                let mut state = at(None, is_largest.then_some(Smallest));
-                state.reset.needs_all = is_added;
-                state
-            }
-            Start::Reset => at(None, is_largest.then_some(Largest)),
-            Start::Unusable => at(None, Some(AutoOffsetReset::None)),
-        };
+        let start = facts.start();
+        let mut state = self.state_at(start, partition, stored, &earlier);
+
         // Outside a job, only the store knows whether an id is still current.
         if self.is_job || stamp.id().is_none() {
             state.identity.expect(stamp);
         }
-        if facts.stored.is_none() && !is_added {
-            let first = earlier.first.filter(|_| start != Start::NewTopic);
-            let report = self.skip_report(of.topic(), with_offsets);
-            state.first_start.insert(first.unwrap_or_default()).report =
-                report.filter(|_| is_largest && start == Start::Reset);
+        if facts.stored.is_none() && !is_newer_than_offsets {
+            let mut first = match start {
+                Start::NewTopic => FirstStart::default(),
+                _ => earlier.first.unwrap_or_default(),
+            };
+            let starts_at_end = start == Start::Reset && self.resets_to_largest();
+            first.report = if starts_at_end {
+                self.skip_report(topic, with_offsets)
+            } else {
+                None
+            };
+            state.first_start = Some(first);
         }
         state
+    }
+
+    /// Creates a state with the position of `start`, or with the rule that finds that position.
+    fn state_at(
+        &self,
+        start: Start,
+        partition: &TopicPartition,
+        stored: &StoredOffsets,
+        earlier: &Unstored,
+    ) -> PartitionState {
+        let stored_offset = stored.offsets.get(partition).and_then(|it| it.number());
+        let origin = stored.origins.get(partition).copied().unwrap_or_default();
+        let without_offset = |rule| PartitionState::new(None).with_origin(origin, rule);
+        // The partition must know these rules, because `largest` applies even during a pause.
+        let is_largest = self.resets_to_largest();
+        match start {
+            Start::Stored(offset) => PartitionState::new(Some(offset)).with_origin(origin, None),
+            Start::Kept(position) => {
+                let origin = LogOrigin {
+                    leader_epoch: earlier.leader_epoch,
+                    ..origin
+                };
+                PartitionState::new(stored_offset)
+                    .at(Some(position))
+                    .with_origin(origin, None)
+            }
+            Start::Chosen(position) => without_offset(None).at(Some(position)),
+            Start::NewTopic => {
+                let mut state = without_offset(Some(Smallest));
+                state.on_recreated(stored_offset);
+                state
+            }
+            Start::AddedPartition => {
+                let mut state = without_offset(is_largest.then_some(Smallest));
+                state.reset.needs_all = stored.added.contains(partition);
+                state
+            }
+            Start::Reset => without_offset(is_largest.then_some(Largest)),
+            Start::Unusable => without_offset(Some(AutoOffsetReset::None)),
+        }
+    }
+
+    fn resets_to_largest(&self) -> bool {
+        self.context.config.auto_offset_reset() == Largest
     }
 
     /// Returns when to report a start at the end of a log. `with_offsets` are the topics of the stored offsets.
