@@ -15,6 +15,9 @@ use crate::protocol::writer::Writer;
 /// The first version that has the ids of topics in place of their names, from Kafka 3.1 on.
 pub(crate) const FETCH_BY_ID: i16 = 13;
 
+/// The highest version that this client supports.
+pub(crate) const HIGHEST_FETCH: i16 = 13;
+
 /// A request or a response, with the ids of its topics.
 #[derive(Debug, Default)]
 pub(crate) struct FullFetch<T> {

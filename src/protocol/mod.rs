@@ -110,7 +110,7 @@ pub(crate) use fetch_stream::{
     ArrivingPartition, ArrivingSet, FIRST_WITH_ONE_MESSAGE, FetchDecoder,
 };
 pub use find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-pub(crate) use full_fetch::{FETCH_BY_ID, FullFetchRequest, FullFetchResponse};
+pub(crate) use full_fetch::{FETCH_BY_ID, FullFetchRequest, FullFetchResponse, HIGHEST_FETCH};
 pub use list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, OffsetTime, PartitionOffsets,
 };

@@ -13,8 +13,8 @@ use crate::net::broker::simple_consumer::{
 };
 use crate::protocol::{
     FETCH_BY_ID, FIRST_WITH_TOPIC_IDS, FetchDecoder, FetchRequest, FetchResponse,
-    FullMetadataRequest, IsolationLevel, MetadataRequest, OffsetForLeaderEpochRequest,
-    OffsetForLeaderEpochResponse, OffsetTime, Reader, Request,
+    FullMetadataRequest, HIGHEST_FETCH, IsolationLevel, MetadataRequest,
+    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetTime, Reader, Request,
 };
 use crate::sync;
 
@@ -161,7 +161,7 @@ impl LeaderConnection for SimpleConsumer {
 /// Returns the version for the next request of a session. Never 12, which adds nothing for a consumer.
 fn fetch_version(channel: &mut RequestChannel, session: &FetchSession) -> Result<i16, Error> {
     if session.allows_ids() {
-        match channel.common_version::<FetchRequest>(FETCH_BY_ID..=FETCH_BY_ID) {
+        match channel.common_version::<FetchRequest>(FETCH_BY_ID..=HIGHEST_FETCH) {
             Err(Error::UnsupportedVersion { .. }) => {}
             result => return result,
         }
