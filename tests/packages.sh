@@ -2,6 +2,7 @@
 # Installs the system packages that the given purposes lack, as root or through sudo. Otherwise lists them, and fails.
 #
 # compiler     a build with the default features, and its tests
+# features     a build with all features
 # servers      the tests on real servers
 # all-brokers  those of tests/run.sh --all-brokers
 # lints        .ci/run
@@ -16,13 +17,17 @@ main() {
     for purpose in "${@:-}"; do
         case $purpose in
         compiler) compiler ;;
+        features) all_features ;;
         servers) servers ;;
         all-brokers)
             servers
             program musl-gcc musl-tools
             has apt-get || program promtool prometheus
             ;;
-        lints) program shellcheck ;;
+        lints)
+            program git
+            program shellcheck
+            ;;
         bench)
             program ip iproute2
             program kcat
@@ -30,7 +35,7 @@ main() {
             program zstd
             ;;
         *)
-            echo "usage: tests/packages.sh (compiler | servers | all-brokers | lints | bench)..." >&2
+            echo "usage: tests/packages.sh (compiler | features | servers | all-brokers | lints | bench)..." >&2
             exit 2
             ;;
         esac
@@ -43,11 +48,16 @@ compiler() {
     has_header stdio.h || lacks "a C compiler" gcc libc6-dev
 }
 
-servers() {
+# The feature `kerberos` generates its bindings during the build.
+all_features() {
     compiler
     program pkg-config
     pkg-config --exists mit-krb5-gssapi 2>/dev/null || has_header gssapi/gssapi.h || lacks "the GSSAPI headers" libkrb5-dev
     [ -n "${LIBCLANG_PATH:-}" ] || has_library 'libclang[-0-9]*\.so ' || has clang || lacks libclang libclang-dev
+}
+
+servers() {
+    all_features
     program java default-jre-headless
     program mvn maven
     python3 -m pip --version &>/dev/null || lacks pip python3-pip

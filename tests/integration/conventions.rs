@@ -127,34 +127,6 @@ fn sources_are_ascii_and_named_after_their_content() {
 }
 
 #[test]
-fn top_level_has_only_known_files() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let allowed = [
-        "Cargo.toml",
-        // In an unpacked package.
-        "Cargo.toml.orig",
-        "Cargo.lock",
-        "README.md",
-        "LICENSE-APACHE",
-        "LICENSE-MIT",
-        "src",
-        "tests",
-        "docs",
-        "target",
-    ];
-    let mut violations = Vec::new();
-    for entry in fs::read_dir(root).unwrap() {
-        let name = entry.unwrap().file_name().to_string_lossy().into_owned();
-        // The caller of the tests can redirect their output to these files.
-        let is_output = name == "nohup.out" || name.ends_with(".log");
-        if !name.starts_with('.') && !is_output && !allowed.contains(&name.as_str()) {
-            violations.push(format!("{name} at the top level"));
-        }
-    }
-    assert_none(&violations);
-}
-
-#[test]
 fn every_scenario_is_on_a_list() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
     let lists = fs::read_to_string(folder.join("mod.rs")).unwrap();

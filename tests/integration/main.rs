@@ -14,7 +14,6 @@ mod import_graph;
 mod layering;
 #[cfg(target_os = "linux")]
 mod packages;
-mod plain_english;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod runner;
 mod source_tree;

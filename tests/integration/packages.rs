@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-const INSTALL: &str = "apt-get install -y --no-install-recommends gcc libc6-dev shellcheck";
+const INSTALL: &str = "apt-get install -y --no-install-recommends gcc libc6-dev git shellcheck";
 
 const ROOT: (&str, &str) = ("id", "echo 0");
 const USER: (&str, &str) = ("id", "echo 1000");
@@ -12,7 +12,7 @@ const APT: (&str, &str) = ("apt-get", "echo apt-get $* >>calls");
 
 #[test]
 fn a_user_with_the_tools_needs_no_package_manager() {
-    let outcome = run(&[USER, ("cc", ""), ("shellcheck", "")]);
+    let outcome = run(&[USER, ("cc", ""), ("git", ""), ("shellcheck", "")]);
     assert_eq!(outcome, Ok(String::new()));
 }
 
@@ -39,7 +39,7 @@ fn a_user_installs_through_sudo() {
 #[test]
 fn lists_once_what_it_cannot_install() {
     let list = format!(
-        "missing: a C compiler, shellcheck\n\
+        "missing: a C compiler, git, shellcheck\n\
          On Debian or Ubuntu, run this as root, and try again:\n    apt-get update; {INSTALL}\n"
     );
     for host in [&[ROOT][..], &[USER, APT], &[USER, APT, ("sudo", "exit 1")]] {

@@ -67,12 +67,6 @@ pub(crate) fn sources() -> Vec<Source> {
     sources.collect()
 }
 
-/// All pages of the project.
-pub(crate) fn markdown() -> Vec<PathBuf> {
-    let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
-    [vec![readme], files("docs", "md"), files("tests", "md")].concat()
-}
-
 /// Files below a folder of the project.
 pub(crate) fn files(folder: &str, extension: &str) -> Vec<PathBuf> {
     let mut folders = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)];

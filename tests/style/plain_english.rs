@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use crate::source_tree::{assert_none, files, markdown};
+use crate::pages::markdown;
+use crate::source_tree::{assert_none, files};
 
 /// Each phrase with its replacement.
 const PHRASES: [(&str, &str); 22] = [
