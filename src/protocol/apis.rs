@@ -46,7 +46,7 @@ apis! {
     ListOffsets = 2 { ListOffsetsRequest => ListOffsetsResponse, 0..=8, flexible = 6, prompt = true; }
     Metadata = 3 {
         MetadataRequest => MetadataResponse, 0..=5, prompt = true;
-        FullMetadataRequest => FullMetadata, 0..=FIRST_WITH_TOPIC_IDS, flexible = 9, prompt = true;
+        FullMetadataRequest => FullMetadata, 0..=metadata::HIGHEST_METADATA, flexible = 9, prompt = true;
     }
     OffsetCommit = 8 {
         OffsetCommitRequest => OffsetCommitResponse, 0..=3;

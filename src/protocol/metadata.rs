@@ -96,6 +96,9 @@ pub(crate) struct FullMetadata {
 /// The first version with topic ids.
 pub(crate) const FIRST_WITH_TOPIC_IDS: i16 = 10;
 
+/// The highest version that this client supports.
+pub(super) const HIGHEST_METADATA: i16 = 10;
+
 fields! {
     struct RequestedTopic {
         id: Option<TopicId> where version >= 10,
