@@ -147,6 +147,17 @@ impl ConsumerConnector {
     /// # Errors
     /// [`Error::InvalidArgument`] for a negative `offset`, and if this member does not own the partition or is
     /// releasing it. In the latter case no later request consumes its messages, so they come again from its last commit.
+    ///
+    /// # Examples
+    /// Reads a message again, and all later ones of its partition:
+    ///
+    /// ```
+    /// # use kafka_zk_consumer::{ConsumerConnector, Message};
+    /// # fn example(connector: &ConsumerConnector, message: Message) -> Result<(), Box<dyn std::error::Error>> {
+    /// connector.seek(message.topic_partition(), message.offset())?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn seek(&self, topic_partition: &TopicPartition, offset: i64) -> Result<(), Error> {
         check_seek(topic_partition, offset)?;
         self.core.join_if_skipped()?;
@@ -179,6 +190,23 @@ impl ConsumerConnector {
     /// # Errors
     /// [`Error::InvalidArgument`] if this member does not own one of the partitions, or a rebalance has revoked it.
     /// Then none is paused, and the messages of each revoked one come again as after a refused [`seek`](Self::seek).
+    ///
+    /// # Examples
+    /// Postpones one partition, while the stream returns the others:
+    ///
+    /// ```
+    /// # use kafka_zk_consumer::{ConsumerConnector, Message};
+    /// # fn example(connector: &ConsumerConnector, message: Message) -> Result<(), Box<dyn std::error::Error>> {
+    /// let partitions = [message.topic_partition().clone()];
+    /// // Without the seek, the partition would continue after this message.
+    /// connector.seek(message.topic_partition(), message.offset())?;
+    /// connector.pause(&partitions)?;
+    ///
+    /// // Later, in any thread:
+    /// connector.resume(&partitions)?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn pause(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
         self.core.join_if_skipped()?;
         self.core.delivery.pause(partitions)
@@ -196,6 +224,26 @@ impl ConsumerConnector {
     }
 
     /// Returns the events of the background threads. All handles share one queue.
+    ///
+    /// # Examples
+    /// The loop blocks until the shutdown, so it needs its own thread:
+    ///
+    /// ```
+    /// # use kafka_zk_consumer::ConsumerConnector;
+    /// # fn example(connector: &ConsumerConnector) -> Result<(), Box<dyn std::error::Error>> {
+    /// use kafka_zk_consumer::monitoring::Event;
+    ///
+    /// let events = connector.events();
+    /// std::thread::spawn(move || {
+    ///     for event in events {
+    ///         if let Event::CommitFailed { partitions, reason } = event {
+    ///             eprintln!("{} partitions are not committed: {reason}", partitions.len());
+    ///         }
+    ///     }
+    /// });
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn events(&self) -> Events {
         self.core.events.clone()
     }
@@ -397,6 +445,18 @@ impl ConsumerConnector {
     /// As [`commit_offsets`](Self::commit_offsets). [`Error::CommitFailed`] also for partitions that this member
     /// does not own and for offsets before the committed ones; the others are committed. [`Error::InvalidArgument`]
     /// for a negative offset or partition and for an illegal topic; then nothing is committed.
+    ///
+    /// # Examples
+    /// With `auto.commit.enable=false`, commits a finished message and all earlier ones of its partition:
+    ///
+    /// ```
+    /// # use kafka_zk_consumer::{ConsumerConnector, Message};
+    /// # fn example(connector: &ConsumerConnector, message: Message) -> Result<(), Box<dyn std::error::Error>> {
+    /// let next = message.offset() + 1;
+    /// connector.commit_offsets_for([(message.topic_partition().clone(), next)])?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn commit_offsets_for(
         &self,
         offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
@@ -474,6 +534,23 @@ impl ConsumerConnector {
     /// [`Error::InvalidArgument`] for an illegal topic, and for a negative partition or time. [`Error::NoLeader`]
     /// if a partition has no leader or its topic does not exist. [`Error::Broker`] and [`Error::Partition`] if the
     /// request fails, [`Error::TopicDenied`] if an ACL hides a topic. [`Error::Closed`] after the shutdown.
+    ///
+    /// # Examples
+    /// Moves the member's partitions to the start of 2026:
+    ///
+    /// ```
+    /// # use kafka_zk_consumer::ConsumerConnector;
+    /// # fn example(connector: &ConsumerConnector) -> Result<(), Box<dyn std::error::Error>> {
+    /// use kafka_zk_consumer::protocol::OffsetTime;
+    ///
+    /// let time = OffsetTime::Timestamp(1_767_225_600_000); // Milliseconds since 1970.
+    /// let times = connector.owned_partitions().into_iter().map(|partition| (partition, time));
+    /// for (partition, offset) in connector.offsets_for_times(times)? {
+    ///     connector.seek(&partition, offset)?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn offsets_for_times(
         &self,
         times: impl IntoIterator<Item = (TopicPartition, OffsetTime)>,

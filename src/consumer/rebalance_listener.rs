@@ -26,6 +26,37 @@ use crate::group::{Listener, ListenerMethod, ListenerResult};
 /// the group.
 ///
 /// A panic counts as an error.
+///
+/// # Examples
+/// Forgets what the member has cached for a partition, once another member can change it:
+///
+/// ```
+/// use std::collections::HashMap;
+/// use std::sync::{Arc, Mutex};
+///
+/// use kafka_zk_consumer::{ConsumerConnector, ListenerResult, RebalanceListener, TopicPartition};
+///
+/// #[derive(Clone, Default)]
+/// struct Cache(Arc<Mutex<HashMap<TopicPartition, Vec<String>>>>);
+///
+/// impl RebalanceListener for Cache {
+///     fn on_revoke(&mut self, _: &ConsumerConnector, partitions: &[TopicPartition]) -> ListenerResult {
+///         self.on_lost(partitions);
+///         Ok(())
+///     }
+///
+///     fn on_lost(&mut self, partitions: &[TopicPartition]) {
+///         self.0.lock().unwrap().retain(|partition, _| !partitions.contains(partition));
+///     }
+/// }
+///
+/// # fn example(connector: &ConsumerConnector) -> Result<(), Box<dyn std::error::Error>> {
+/// let cache = Cache::default();
+/// connector.set_rebalance_listener(cache.clone())?;
+/// let stream = connector.create_message_stream("orders")?;
+/// # Ok(())
+/// # }
+/// ```
 pub trait RebalanceListener: Send {
     /// Called when the member owns `partitions`, before it fetches any message. There may be none.
     ///

@@ -15,6 +15,23 @@ pub(crate) const LEAST_UNPACKED_LIMIT: usize = 64 << 20;
 /// An error that a stream returns instead of a message. The stream remains usable.
 ///
 /// `Debug` prints the same text as `Display`, for a `main` that returns the error.
+///
+/// # Examples
+/// Handle the errors that you expect, and return all others, because they can mean that messages are missing:
+///
+/// ```
+/// # use kafka_zk_consumer::{MessageStream, StreamError};
+/// # fn example(stream: MessageStream) -> Result<(), StreamError> {
+/// for result in stream {
+///     match result {
+///         Ok(message) => println!("offset {}", message.offset()),
+///         Err(StreamError::Timeout) => eprintln!("the topic is quiet"),
+///         Err(error) => return Err(error),
+///     }
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StreamError {
