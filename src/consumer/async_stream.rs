@@ -267,7 +267,7 @@ impl Drop for AsyncMessageStream {
             }
             drop(stream);
             // The drop does not wait for a shutdown that another thread has begun.
-            if connector.core.delivery.stop.is_stopped() {
+            if connector.core.delivery.shutdown_begun.is_stopped() {
                 connector.shutdown();
             }
         });

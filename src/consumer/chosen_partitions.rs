@@ -108,10 +108,10 @@ impl ChosenPartitions {
         Ok(())
     }
 
-    /// Assigns the partitions to the streams in turn.
+    /// Assigns the partitions to the streams round-robin.
     pub(super) fn threads(&self, member: &str) -> Vec<ThreadPartition> {
-        let in_turn = (0..self.streams).cycle();
-        let partitions = self.partitions.iter().cloned().zip(in_turn);
+        let round_robin = (0..self.streams).cycle();
+        let partitions = self.partitions.iter().cloned().zip(round_robin);
         partitions
             .map(|(partition, number)| (partition, ConsumerThreadId::new(member, number)))
             .collect()
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn assigns_partitions_to_streams_in_turn() {
+    fn assigns_partitions_to_streams_round_robin() {
         let partitions = (0..3).rev().map(|it| TopicPartition::new("orders", it));
         let chosen = ChosenPartitions::new(partitions, 2).unwrap();
         let threads = chosen.threads("m");

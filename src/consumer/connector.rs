@@ -264,7 +264,7 @@ impl ConsumerConnector {
         let owned = self.core.delivery.owned();
         // After the shutdown, the partitions that were owned last.
         let former = owned.former.values();
-        let former = former.filter(|_| self.core.delivery.stop.is_stopped());
+        let former = former.filter(|_| self.core.delivery.shutdown_begun.is_stopped());
         stats.partitions = former
             .chain(owned.infos())
             .map(|info| PartitionStats {
@@ -343,7 +343,7 @@ impl ConsumerConnector {
     /// Reads these partitions with a number of streams, without joining the group.
     ///
     /// There are no rebalances, and the [`RebalanceListener`] is not called. The partitions are assigned to the
-    /// streams in turn. A stream may get none.
+    /// streams round-robin. A stream may get none.
     ///
     /// Offsets are still stored for the group, where other consumers of the same partitions overwrite them. The
     /// streams continue after a lost ZooKeeper session, but commits to ZooKeeper fail until it is back.

@@ -153,7 +153,7 @@ impl ConnectorCore {
         ending: StreamEnding,
     ) -> Result<(), Error> {
         self.start(queues, |backend| {
-            let Delivery { session, stop, .. } = &*self.delivery;
+            let (session, stop) = (&self.delivery.session, &self.delivery.shutdown_begun);
             // A job reports a hidden topic at its end. The group's offsets of such a topic could not be read.
             let goes_without = ranges.is_some() || (self.config().stop_at_end() && !self.has_group);
             chosen.check_existence(&**session, stop, |error, has_others| {
@@ -254,7 +254,7 @@ impl ConnectorCore {
         let skips = may_skip
             && job
                 .as_ref()
-                .is_some_and(|it| it.skips_join(&self.delivery.stop));
+                .is_some_and(|it| it.skips_join(&self.delivery.shutdown_begun));
         // Start the threads first, because nothing may fail after the member has joined.
         let (thread, handed_over) = bounded(1);
         let mut threads = vec![start_rebalance(handed_over)?];
@@ -280,7 +280,7 @@ impl ConnectorCore {
         queues: &StreamQueues,
         ending: StreamEnding,
     ) -> Result<Option<JobStart>, Error> {
-        let (config, stop) = (self.config(), &self.delivery.stop);
+        let (config, stop) = (self.config(), &self.delivery.shutdown_begun);
         let proof = match ending {
             StreamEnding::Configured if !config.stop_at_end() => return Ok(None),
             StreamEnding::Configured if config.auto_commit_enable() => proof,

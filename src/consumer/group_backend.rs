@@ -94,7 +94,7 @@ impl GroupBackend {
         let directory = ZooKeeperDirectory::new(context.clone(), Arc::clone(&zk));
         let store = built_in_store(context, &zk, &directory);
         let metadata = metadata(context, Arc::new(directory));
-        metadata.check_security(&zk.cancel_signal())?;
+        metadata.check_security(&zk.requests_cancelled())?;
         Ok((Self::ZooKeeper(zk, events), store, metadata))
     }
 

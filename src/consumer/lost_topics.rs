@@ -18,7 +18,7 @@ pub(super) fn report_lost_topics(
     filter: &TopicCount,
     delivery: &Delivery,
 ) -> Result<(), Error> {
-    let (config, stop) = (&delivery.context.config, &delivery.stop);
+    let (config, stop) = (&delivery.context.config, &delivery.shutdown_begun);
     let (GroupBackend::ZooKeeper(zk, _), Some(_), true) =
         (backend, filter.regex(), config.fail_on_data_loss())
     else {

@@ -65,7 +65,7 @@ impl ConsumerConnector {
             }
             select! {
                 recv(refreshed.receiver()) -> _ => {}
-                recv(self.core.delivery.stop.receiver()) -> _ => return None,
+                recv(self.core.delivery.shutdown_begun.receiver()) -> _ => return None,
                 recv(timer) -> _ => return None,
             }
         }

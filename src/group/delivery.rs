@@ -48,7 +48,7 @@ pub(crate) struct Delivery {
     pub(crate) listener: ListenerCalls,
     pub(crate) state: Arc<StateCell>,
     /// Stopped when a shutdown begins. Ends the waits of a rebalance.
-    pub(crate) stop: StopSignal,
+    pub(crate) shutdown_begun: StopSignal,
     pub(super) pauses: Pauses,
     pub(crate) topics: Arc<TopicTracker>,
     /// The last assignment, from its loss until the member [recovers](Self::recover) or revokes it.
@@ -58,10 +58,10 @@ pub(crate) struct Delivery {
     queues: Mutex<Arc<StreamQueues>>,
     job: Mutex<Option<Arc<Job>>>,
     drain: Drain,
-    /// Stops `stop`.
-    closing: Stopper,
+    /// Stops `shutdown_begun`.
+    begin_shutdown: Stopper,
     /// Stopped when the shutdown has waited for messages in flight. Ends calls of the application.
-    closed: Stopper,
+    calls_ended: Stopper,
 }
 
 impl Delivery {
@@ -102,7 +102,7 @@ impl Delivery {
         self.stop_fetching(PartitionTopicInfo::stop_delivery);
         // Other members can own these partitions once their owner nodes are deleted.
         *self.lost.lock() = None;
-        self.committer.reset_recreated(&self.stop);
+        self.committer.reset_recreated(&self.shutdown_begun);
         self.drain_for_rebalance(&self.owned())?;
         self.commit_and_release(|| ())
             .inspect_err(|_| self.context.events.send(Event::LeaseEnded))
@@ -121,7 +121,7 @@ impl Delivery {
         if !self.owned().partitions.is_empty() {
             self.context.stats.sessions_lost.increment();
         }
-        self.abandon();
+        self.lose_partitions();
         self.pauses.clear();
         self.state.set(ConnectorState::SessionLost);
     }
@@ -130,7 +130,7 @@ impl Delivery {
     ///
     /// The caller then joins the member's threads, and calls [`shut_down`](Self::shut_down).
     pub(crate) fn begin_shutdown(&self) -> bool {
-        if !self.closing.stop() {
+        if !self.begin_shutdown.stop() {
             return false;
         }
         // Also wakes a rebalance that waits for messages in flight.
@@ -146,16 +146,16 @@ impl Delivery {
     pub(crate) fn shut_down(&self) {
         self.stop_fetching(PartitionTopicInfo::stop_delivery);
         // The application may commit during the wait.
-        self.session.cancel_later();
+        self.session.lift_limit();
         let committing = self.drain_for_shutdown(&self.owned());
-        self.closed.stop();
+        self.calls_ended.stop();
         self.limit_requests();
         // Only the time limit ends a commit to a silent ZooKeeper.
         drop(committing);
-        let cancelled = self.session.cancel_signal();
+        let cancelled = self.session.requests_cancelled();
         while !self.session.is_connected() && cancelled.pause(Duration::from_millis(20)) {}
         // The time limit must not cut the commits of a slow listener short.
-        self.session.cancel_later();
+        self.session.lift_limit();
         let owned = self.owned();
         if let Err(error) = self.commit_and_release(|| self.limit_requests())
             && self.commits_automatically()
@@ -180,22 +180,22 @@ impl Delivery {
         let of_committer = Arc::clone(&session);
         let session_id = Box::new(move || of_committer.id());
         let committer = Arc::new(Committer::new(context.clone(), store, session_id));
-        let (state, closing) = (Arc::new(StateCell::new()), Stopper::new());
+        let (state, begin_shutdown) = (Arc::new(StateCell::new()), Stopper::new());
         Self {
             session,
             topics: Arc::new(TopicTracker::new(Arc::clone(&committer))),
             committer,
             listener: ListenerCalls::new(Arc::clone(&state), context.events.clone()),
             state,
-            stop: closing.signal(),
+            shutdown_begun: begin_shutdown.signal(),
             pauses: Pauses::default(),
             lost: Mutex::default(),
             fetchers,
             queues: Mutex::new(Arc::new(StreamQueues::new(&[], &context.config))),
             job: Mutex::default(),
             drain: Drain::new(),
-            closing,
-            closed: Stopper::new(),
+            begin_shutdown,
+            calls_ended: Stopper::new(),
             context,
         }
     }
@@ -255,7 +255,7 @@ impl Delivery {
         if !is_largest || is_settled || self.job().is_some() {
             return;
         }
-        match list().and_then(|topics| self.committer.begun_topics(&topics, &self.stop)) {
+        match list().and_then(|topics| self.committer.begun_topics(&topics, &self.shutdown_begun)) {
             Ok(found) => self.topics.with(|it| {
                 it.has_begun_filter = has_filter && !found.is_empty();
                 it.begun = Some(found);
@@ -284,8 +284,8 @@ impl Delivery {
             committer: Arc::clone(&self.committer),
             offers: self.fetchers.offers(),
             is_leased: Arc::new(move |id| session.is_leased(id)),
-            closing: self.stop.clone(),
-            closed: self.closed.signal(),
+            shutdown_begun: self.shutdown_begun.clone(),
+            calls_ended: self.calls_ended.signal(),
         }
     }
 
@@ -304,7 +304,7 @@ impl Delivery {
 
     /// Returns the signal that ends the waits of a call. After the shutdown, only the listener may call.
     pub(crate) fn stop_of_caller(&self) -> Result<StopSignal, Error> {
-        let open = || Some(self.closed.signal()).filter(|stop| !stop.is_stopped());
+        let open = || Some(self.calls_ended.signal()).filter(|stop| !stop.is_stopped());
         let stop = self.listener.stop_of_caller().or_else(open);
         stop.ok_or(Error::Closed)
     }
@@ -333,7 +333,7 @@ impl Delivery {
         if self.listener.is_set() && !lost.partitions.is_empty() {
             discard_uncommitted(lost);
         }
-        self.listener.lose(lost, &self.stop);
+        self.listener.lose(lost, &self.shutdown_begun);
     }
 
     /// Starts at the stored offsets, or at the positions of the last assignment if that `is_recovered`.
@@ -371,7 +371,7 @@ impl Delivery {
         });
         self.call_on_assign(owned)
             .and_then(|()| self.fetchers.start(owned.infos().cloned().collect()))
-            .inspect_err(|_| self.abandon())?;
+            .inspect_err(|_| self.lose_partitions())?;
         self.with_job(|job| job.on_assign(owned));
         Ok(())
     }
@@ -389,7 +389,7 @@ impl Delivery {
             return Ok(StoredOffsets::default());
         }
         self.committer
-            .stored_offsets(partitions, session, &self.stop)
+            .stored_offsets(partitions, session, &self.shutdown_begun)
     }
 
     /// Returns the next assignment, with the pauses of the last one.
@@ -455,7 +455,7 @@ impl Delivery {
             }
         };
         set_assigning(true);
-        let called = self.listener.assign(owned, &self.stop);
+        let called = self.listener.assign(owned, &self.shutdown_begun);
         set_assigning(false);
         called?;
         if !self.is_leased(owned) {
@@ -483,10 +483,10 @@ impl Delivery {
     /// Fails at a shutdown, which waits for the messages itself.
     fn drain_for_rebalance(&self, owned: &OwnedPartitions) -> Result<(), Error> {
         let timeout = self.context.config.rebalance_drain_timeout();
-        if self.drain(owned, timeout, || self.stop.is_stopped()) {
+        if self.drain(owned, timeout, || self.shutdown_begun.is_stopped()) {
             self.report_late_messages(timeout);
         }
-        if self.stop.is_stopped() {
+        if self.shutdown_begun.is_stopped() {
             return Err(Error::Closed);
         }
         Ok(())
@@ -571,7 +571,7 @@ impl Delivery {
         // Seeks must fail from here on, because the last commit could miss them.
         owned.infos().for_each(|info| info.revoke());
         // The start of a shutdown must not cut these commits short, because it finds nothing left to commit.
-        let stop = self.session.cancel_signal();
+        let stop = self.session.requests_cancelled();
         let is_ready = self.listener.revoke(&owned, &stop);
         before_commit();
         if !is_ready {
@@ -589,7 +589,7 @@ impl Delivery {
     }
 
     /// Releases all partitions without a commit, and calls `on_lost`.
-    fn abandon(&self) {
+    fn lose_partitions(&self) {
         let lost = self.owned();
         // All stop before the first is revoked, so that a refused pause applies to each partition that it names.
         lost.infos().for_each(PartitionTopicInfo::stop_delivery);
@@ -609,7 +609,7 @@ impl Delivery {
 
     /// Cancels all requests to ZooKeeper or the coordinator after [`SHUTDOWN_GRACE`] without progress.
     fn limit_requests(&self) {
-        self.session.cancel_at(sync::now() + SHUTDOWN_GRACE);
+        self.session.start_limit(sync::now() + SHUTDOWN_GRACE);
     }
 
     /// Names the service whose requests [`limit_requests`](Self::limit_requests) has cancelled.
@@ -626,7 +626,7 @@ impl Delivery {
 
     /// Closes the session, the events and the streams.
     fn close(&self) {
-        if self.session.cancel_signal().is_stopped() {
+        if self.session.requests_cancelled().is_stopped() {
             let reason =
                 self.cancel_reason() + "; the member can stay in its group until its session ends";
             let event = Event::ShutdownIncomplete { reason };

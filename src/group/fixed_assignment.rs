@@ -27,7 +27,7 @@ impl Rebalancer for FixedAssignment {
 
     fn run(mut self: Box<Self>) {
         let events = self.zk_events.take().unwrap_or_else(never);
-        while let Some(event) = self.delivery.stop.receive(&events) {
+        while let Some(event) = self.delivery.shutdown_begun.receive(&events) {
             if let ZkEvent::Session(event) = event {
                 self.report(&event);
             }

@@ -53,7 +53,7 @@ impl Member {
         zk: &ZkClient,
         delivery: Arc<Delivery>,
     ) -> Self {
-        let (context, stop) = (delivery.context.clone(), delivery.stop.clone());
+        let (context, stop) = (delivery.context.clone(), delivery.shutdown_begun.clone());
         // A rebalance must stop the delivery when the lease ends, so it must not wait for longer.
         let zk = zk.observing(&stop).within_lease();
         let topics = TopicRegistry::new(Arc::clone(&zk));
@@ -176,7 +176,7 @@ impl Member {
     pub(super) fn has_new_right(&self) -> bool {
         let Delivery {
             committer,
-            stop,
+            shutdown_begun: stop,
             topics,
             ..
         } = &*self.delivery;
@@ -236,7 +236,7 @@ impl Member {
         }
         let registration = self.view.topic_count.registration(unix_millis());
         self.group
-            .register(&self.id, &registration, &self.delivery.stop)?;
+            .register(&self.id, &registration, &self.delivery.shutdown_begun)?;
         self.delivery.context.events.send(Event::Registered {
             member: self.id.clone(),
         });

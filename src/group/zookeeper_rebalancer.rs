@@ -48,7 +48,7 @@ pub(crate) struct ZooKeeperRebalancer {
     context: Context,
     delivery: Arc<Delivery>,
     zk: Arc<ZkClient>,
-    stop: StopSignal,
+    shutdown_begun: StopSignal,
     zk_events: Receiver<ZkEvent>,
     attempts: Attempts,
     /// The list of topics has changed, which may not affect this member.
@@ -69,11 +69,11 @@ impl Rebalancer for ZooKeeperRebalancer {
         self.trigger("streams were created");
         loop {
             self.wait();
-            let outcome = self.turn();
+            let outcome = self.step();
             if !self.is_pending() {
                 return Ok(());
             }
-            if self.stop.is_stopped() {
+            if self.shutdown_begun.is_stopped() {
                 return Err(Error::Closed);
             }
             let mut owner = None;
@@ -93,7 +93,7 @@ impl Rebalancer for ZooKeeperRebalancer {
     }
 
     fn run(mut self: Box<Self>) {
-        while !self.stop.is_stopped() {
+        while !self.shutdown_begun.is_stopped() {
             self.wait();
             if !self.is_pending() && self.member.must_release() {
                 self.trigger(STREAMS_ENDED);
@@ -104,7 +104,7 @@ impl Rebalancer for ZooKeeperRebalancer {
             if self.is_pending() && self.delivery.release_after_job() {
                 return self.leave_after_job();
             }
-            if self.turn().is_err() {
+            if self.step().is_err() {
                 self.attempts.report_repeated_failure();
             }
         }
@@ -117,7 +117,7 @@ impl ZooKeeperRebalancer {
             context: member.delivery.context.clone(),
             delivery: Arc::clone(&member.delivery),
             zk: Arc::clone(&member.zk),
-            stop: member.delivery.stop.clone(),
+            shutdown_begun: member.delivery.shutdown_begun.clone(),
             attempts: Attempts::new(Arc::clone(&member.delivery)),
             member,
             zk_events,
@@ -156,7 +156,7 @@ impl ZooKeeperRebalancer {
         let left = self.delete_nodes();
         // A shutdown cancels the requests, and deletes the nodes by closing the session.
         if let Err(error) = &left
-            && !self.stop.is_stopped()
+            && !self.shutdown_begun.is_stopped()
         {
             log::warn!(
                 "member {} could not leave: {}",
@@ -172,7 +172,7 @@ impl ZooKeeperRebalancer {
     fn leave_after_job(&mut self) {
         let backoff = self.context.config.rebalance_backoff();
         let mut has_left = self.leave();
-        while !has_left && self.stop.pause(backoff.max(SHORTEST_BACKOFF)) {
+        while !has_left && self.shutdown_begun.pause(backoff.max(SHORTEST_BACKOFF)) {
             has_left = self.delete_nodes().is_ok();
         }
     }
@@ -183,8 +183,8 @@ impl ZooKeeperRebalancer {
     }
 
     /// Does what is due after a wait. Fails if an attempt to rebalance fails.
-    fn turn(&mut self) -> Result<(), Error> {
-        if self.stop.is_stopped() {
+    fn step(&mut self) -> Result<(), Error> {
+        if self.shutdown_begun.is_stopped() {
             return Ok(());
         }
         let now = sync::now();
@@ -217,10 +217,10 @@ impl ZooKeeperRebalancer {
                 .max(sync::now() + SHORTEST_BACKOFF)
                 .min(self.lease_end());
         }
-        match sync::receive_or_stop(&self.zk_events, &[self.stop.receiver()], until) {
+        match sync::receive_or_stop(&self.zk_events, &[self.shutdown_begun.receiver()], until) {
             Ok(event) => self.handle(event),
             // A closed client must not cause a busy loop.
-            Err(RecvTimeoutError::Disconnected) => _ = self.stop.pause_until(until),
+            Err(RecvTimeoutError::Disconnected) => _ = self.shutdown_begun.pause_until(until),
             Err(RecvTimeoutError::Timeout) => {}
         }
         while let Ok(event) = self.zk_events.try_recv() {
@@ -357,7 +357,7 @@ impl ZooKeeperRebalancer {
                 self.succeeded(outcome);
                 Ok(())
             }
-            Err(_) if self.stop.is_stopped() => Err(Error::Closed),
+            Err(_) if self.shutdown_begun.is_stopped() => Err(Error::Closed),
             Err(error) => {
                 let retry = match error {
                     // While members join faster than an attempt takes, each one meets another change.

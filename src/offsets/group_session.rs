@@ -41,17 +41,17 @@ pub(crate) trait GroupSession: Send + Sync {
         true
     }
 
-    /// Stops the [`cancel_signal`](Self::cancel_signal) at that time.
-    fn cancel_at(&self, when: Instant);
+    /// Starts the time limit of a shutdown, which stops [`requests_cancelled`](Self::requests_cancelled) at `when`.
+    fn start_limit(&self, when: Instant);
 
-    /// Postpones a pending [`cancel_at`](Self::cancel_at), because a commit of several requests makes progress.
+    /// Extends a running time limit, because a commit of several requests makes progress.
     fn on_progress(&self) {}
 
-    /// Revokes a pending [`cancel_at`](Self::cancel_at).
-    fn cancel_later(&self);
+    /// Removes the time limit. Requests stay cancelled if it has passed.
+    fn lift_limit(&self);
 
     /// Returns the signal that ends the last calls of a shutdown.
-    fn cancel_signal(&self) -> StopSignal;
+    fn requests_cancelled(&self) -> StopSignal;
 
     /// Ends the session, so that other members get the partitions at once.
     fn close(&self);
@@ -78,20 +78,20 @@ impl GroupSession for ZkClient {
         self.is_connected()
     }
 
-    fn cancel_at(&self, when: Instant) {
-        self.cancel_at(when);
+    fn start_limit(&self, when: Instant) {
+        self.start_limit(when);
     }
 
     fn on_progress(&self) {
         self.on_progress();
     }
 
-    fn cancel_later(&self) {
-        self.cancel_later();
+    fn lift_limit(&self) {
+        self.lift_limit();
     }
 
-    fn cancel_signal(&self) -> StopSignal {
-        self.cancel_signal()
+    fn requests_cancelled(&self) -> StopSignal {
+        self.requests_cancelled()
     }
 
     fn close(&self) {

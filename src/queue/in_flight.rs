@@ -203,7 +203,7 @@ impl InFlight {
     /// Reports an abandoned message, except during a shutdown. Logs only the first one of a partition.
     pub(super) fn report(&self, event: Event, is_first: bool) {
         let reports = self.state.lock().reports.clone();
-        match reports.filter(|(_, closing)| !closing.is_stopped()) {
+        match reports.filter(|(_, shutdown_begun)| !shutdown_begun.is_stopped()) {
             Some((events, _)) if is_first => events.send(event),
             Some((events, _)) => events.send_unlogged(event),
             None => {}

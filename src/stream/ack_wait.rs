@@ -161,7 +161,7 @@ impl AckWait {
         let is_at_end = ending.has_all(parts);
         let is_at_limit = queue.in_flight().is_full();
         self.has_warned = is_at_limit || is_at_end;
-        if self.has_warned && !parts.closing.is_stopped() {
+        if self.has_warned && !parts.shutdown_begun.is_stopped() {
             parts.context.events.send(Event::WaitingForAcks {
                 messages,
                 is_at_limit,

@@ -446,7 +446,7 @@ impl Drop for MessageStream {
         }
         // Shuts the member down if this was the last stream.
         drop(parts.member.take());
-        if parts.closing.is_stopped() || ending.has_ended() {
+        if parts.shutdown_begun.is_stopped() || ending.has_ended() {
             return;
         }
         queue.set_dropped(sync::now());

@@ -55,7 +55,7 @@ impl Drop for GateGuard {
 
 impl StreamGate {
     pub(super) fn new(queue: &Arc<ChunkQueue>, parts: &StreamParts) -> Self {
-        let reports = (parts.context.events.clone(), parts.closing.clone());
+        let reports = (parts.context.events.clone(), parts.shutdown_begun.clone());
         queue.in_flight().set_reports(Some(reports));
         Self {
             queue: Arc::clone(queue),

@@ -29,9 +29,9 @@ pub(crate) struct StreamParts {
     /// Returns whether no other member can own the partitions of a session.
     pub(crate) is_leased: Arc<dyn Fn(i64) -> bool + Send + Sync>,
     /// Stopped when a shutdown begins.
-    pub(crate) closing: StopSignal,
+    pub(crate) shutdown_begun: StopSignal,
     /// Stopped when the shutdown has waited for messages in flight. From then on, commits fail.
-    pub(crate) closed: StopSignal,
+    pub(crate) calls_ended: StopSignal,
 }
 
 impl StreamParts {
@@ -49,11 +49,11 @@ impl StreamParts {
         let is_own = |info: &Arc<PartitionTopicInfo>| Arc::ptr_eq(info.queue(), queue);
         let commit = || {
             self.committer
-                .commit_manually(attempts, &self.closed, is_own)
+                .commit_manually(attempts, &self.calls_ended, is_own)
         };
         let committed = match &self.end {
-            _ if self.closed.is_stopped() => Err(Error::Closed),
-            Some(end) => end.commit(Some(number), &self.closed, &commit),
+            _ if self.calls_ended.is_stopped() => Err(Error::Closed),
+            Some(end) => end.commit(Some(number), &self.calls_ended, &commit),
             None => commit(),
         };
         let owned = self.committer.owned();
@@ -63,7 +63,7 @@ impl StreamParts {
                 .all(|it| it.update(|state| state.committable() == state.commits.stored()))
         };
         match committed {
-            Err(_) if self.closed.is_stopped() && is_stored() => Ok(Offsets::new()),
+            Err(_) if self.calls_ended.is_stopped() && is_stored() => Ok(Offsets::new()),
             committed => committed,
         }
     }

@@ -159,7 +159,7 @@ fn wait(
     caller: &Caller,
     deadline: Instant,
 ) -> Result<(), AbortReason> {
-    let cancelled = session.cancel_signal();
+    let cancelled = session.requests_cancelled();
     let stops = [cancelled.receiver(), caller.stop.receiver()];
     let _ = sync::receive_or_stop(&pending.ended, &stops, deadline);
     if cancelled.is_stopped() || caller.stop.is_stopped() {

@@ -57,7 +57,7 @@ impl ZkClient {
     /// Creates the first handle of a session, which `thread` supervises.
     pub(super) fn new(session: Arc<ZkSession>, thread: Option<ShutdownableThread>) -> Arc<Self> {
         let caller = Caller {
-            stop: session.cancel_signal(),
+            stop: session.requests_cancelled(),
             within_lease: false,
             needs_link: false,
             is_progress: false,
@@ -394,23 +394,23 @@ impl ZkClient {
     /// Calls [`cancel`](Self::cancel) at that time, unless the client is closed earlier.
     ///
     /// Until then, the client leaves a silent server early.
-    pub(crate) fn cancel_at(&self, when: Instant) {
+    pub(crate) fn start_limit(&self, when: Instant) {
         self.session.shutdown_limit.set(Some(when));
     }
 
-    /// Postpones a [`cancel_at`](Self::cancel_at) to [`SHUTDOWN_GRACE`](super::SHUTDOWN_GRACE) from now.
+    /// Extends the time of [`start_limit`](Self::start_limit) to [`SHUTDOWN_GRACE`](super::SHUTDOWN_GRACE) from now.
     pub(crate) fn on_progress(&self) {
         self.session.shutdown_limit.on_progress();
     }
 
-    /// Revokes a pending [`cancel_at`](Self::cancel_at).
-    pub(crate) fn cancel_later(&self) {
+    /// Undoes [`start_limit`](Self::start_limit).
+    pub(crate) fn lift_limit(&self) {
         self.session.shutdown_limit.set(None);
     }
 
     /// Returns a signal that stops when all calls are cancelled.
-    pub(crate) fn cancel_signal(&self) -> StopSignal {
-        self.session.cancel_signal()
+    pub(crate) fn requests_cancelled(&self) -> StopSignal {
+        self.session.requests_cancelled()
     }
 
     /// Cancels all calls and ends the session, so that the servers delete its ephemeral nodes.

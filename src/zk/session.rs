@@ -32,7 +32,7 @@ pub(super) struct ZkSession {
     /// Whether a server could not list the identities of the client.
     #[cfg(feature = "security")]
     pub(super) lacks_who_am_i: std::sync::atomic::AtomicBool,
-    cancelled: Stopper,
+    requests_cancelled: Stopper,
     state: Mutex<LinkState>,
     /// Notified when the link or session changes, and on cancel.
     changed: Condvar,
@@ -113,7 +113,7 @@ impl ZkSession {
             shutdown_limit: ShutdownLimit::default(),
             #[cfg(feature = "security")]
             lacks_who_am_i: false.into(),
-            cancelled: Stopper::new(),
+            requests_cancelled: Stopper::new(),
             state: Mutex::new(state),
             changed: Condvar::new(),
         };
@@ -142,12 +142,12 @@ impl ZkSession {
 
     pub(super) fn cancel(&self) {
         self.state.lock().cancelled = true;
-        self.cancelled.stop();
+        self.requests_cancelled.stop();
         self.changed.notify_all();
     }
 
-    pub(super) fn cancel_signal(&self) -> StopSignal {
-        self.cancelled.signal()
+    pub(super) fn requests_cancelled(&self) -> StopSignal {
+        self.requests_cancelled.signal()
     }
 
     /// Waits for a link other than `failed`. If none appears soon, returns the same one again.

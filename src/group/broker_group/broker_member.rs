@@ -112,7 +112,7 @@ impl BrokerMember {
         if let Some(rest) = unfinished(&self.delivery, &self.topic_count) {
             self.topic_count = rest;
         }
-        let end = CallEnd::at(&self.delivery.stop);
+        let end = CallEnd::at(&self.delivery.shutdown_begun);
         let membership = Arc::clone(&self.session.membership);
         self.subscribed = self.resolve_filter(&end)?;
         let topics: Vec<String> = self.subscribed.topics().map(str::to_owned).collect();
@@ -184,7 +184,7 @@ impl BrokerMember {
     pub(super) fn check_topics(&self) -> Result<TopicCheck, Error> {
         // A silent broker must not delay a rebalance or the end of the lease.
         let membership = Arc::clone(&self.session.membership);
-        let end = CallEnd::unless(&self.delivery.stop, move || {
+        let end = CallEnd::unless(&self.delivery.shutdown_begun, move || {
             matches!(membership.status(), MemberStatus::Stable(_))
         });
         if self.check_surplus(&end)? {
@@ -290,7 +290,7 @@ impl BrokerMember {
         let owned = self.delivery.owned();
         let topics = topic_names(owned.partitions.keys());
         let (session, session_id) = (Arc::clone(&self.session), owned.session);
-        let end = CallEnd::unless(&self.delivery.stop, move || {
+        let end = CallEnd::unless(&self.delivery.shutdown_begun, move || {
             session_id.is_some_and(|session_id| session.is_leased(session_id))
         });
         // A failed request proves no deletion.
@@ -349,7 +349,10 @@ impl BrokerMember {
         let read = BTreeSet::from_iter(partitions.iter().map(TopicPartition::topic));
         let mut unread = Vec::from_iter(self.topic_count.topics().map(str::to_owned));
         unread.retain(|it| !read.contains(it.as_str()) && !self.assigned.contains_key(it));
-        let hidden = self.session.metadata.denied(&unread, &self.delivery.stop);
+        let hidden = self
+            .session
+            .metadata
+            .denied(&unread, &self.delivery.shutdown_begun);
         self.assigned.extend(
             hidden
                 .into_iter()
@@ -368,7 +371,10 @@ impl BrokerMember {
         if !missing.is_empty() {
             let patience = self.delivery.context.config.rebalance_backoff();
             self.delivery.report_topics(&missing, patience);
-            let existing = self.session.topics(&self.delivery.stop).unwrap_or_default();
+            let existing = self
+                .session
+                .topics(&self.delivery.shutdown_begun)
+                .unwrap_or_default();
             found.extend(missing.into_iter().map(|(topic, sighting)| {
                 let nearest = nearest_topic(&topic, &existing);
                 match sighting {

@@ -33,7 +33,7 @@ pub(crate) struct BrokerRebalancer {
 
 impl Rebalancer for BrokerRebalancer {
     fn first(&mut self) -> Result<(), Error> {
-        await_zookeeper_members(&self.context, &self.delivery.stop)?;
+        await_zookeeper_members(&self.context, &self.delivery.shutdown_begun)?;
         self.begin("streams were created");
         let Err(error) = self.retry() else {
             return Ok(());
@@ -48,7 +48,7 @@ impl Rebalancer for BrokerRebalancer {
                 return self.leave();
             }
             self.begin(trigger);
-            while self.retry().is_err() && !self.delivery.stop.is_stopped() {
+            while self.retry().is_err() && !self.delivery.shutdown_begun.is_stopped() {
                 if self.delivery.release_after_job() {
                     return self.leave();
                 }
@@ -76,7 +76,7 @@ impl BrokerRebalancer {
 
     /// Waits for the reason of the next rebalance. `None` at the shutdown.
     fn await_trigger(&mut self) -> Option<&'static str> {
-        let (config, stop) = (&self.context.config, &self.delivery.stop);
+        let (config, stop) = (&self.context.config, &self.delivery.shutdown_begun);
         let usual_pause = config
             .metadata_max_age()
             .max(config.refresh_leader_backoff());
@@ -135,7 +135,7 @@ impl BrokerRebalancer {
     /// Repeats attempts until one succeeds, or the application needs to know of the failure.
     fn retry(&mut self) -> Result<(), Error> {
         while let Some(due) = self.attempts.schedule.next_attempt()
-            && self.delivery.stop.pause_until(due)
+            && self.delivery.shutdown_begun.pause_until(due)
         {
             match self.member.rebalance() {
                 Ok(()) => {
@@ -143,7 +143,7 @@ impl BrokerRebalancer {
                     self.attempts.succeeded();
                     return Ok(());
                 }
-                Err(_) if self.delivery.stop.is_stopped() => break,
+                Err(_) if self.delivery.shutdown_begun.is_stopped() => break,
                 Err(error) if is_superseded(&error) => self
                     .attempts
                     .schedule

@@ -25,9 +25,9 @@ pub(crate) struct BrokerSession {
     heartbeat: Mutex<Option<ShutdownableThread>>,
     /// A separate thread, because a silent broker must not delay the heartbeats.
     coordinator_check: Mutex<Option<ShutdownableThread>>,
-    cancel: Stopper,
-    cancel_timer: Mutex<Option<ShutdownableThread>>,
-    /// When that timer stops `cancel`.
+    requests_cancelled: Stopper,
+    limit_timer: Mutex<Option<ShutdownableThread>>,
+    /// When that timer stops `requests_cancelled`.
     deadline: Arc<Mutex<Instant>>,
 }
 
@@ -52,8 +52,8 @@ impl BrokerSession {
             metadata,
             heartbeat: Mutex::new(Some(heartbeat)),
             coordinator_check: Mutex::new(Some(coordinator_check)),
-            cancel: Stopper::new(),
-            cancel_timer: Mutex::default(),
+            requests_cancelled: Stopper::new(),
+            limit_timer: Mutex::default(),
             deadline: Arc::new(Mutex::new(sync::now())),
         })
     }
@@ -97,9 +97,9 @@ impl GroupSession for BrokerSession {
             .sightings(Some(topics), confirmation, &CallEnd::at(stop))
     }
 
-    fn cancel_at(&self, when: Instant) {
+    fn start_limit(&self, when: Instant) {
         *self.deadline.lock() = when;
-        let (cancel, deadline) = (self.cancel.clone(), Arc::clone(&self.deadline));
+        let (cancel, deadline) = (self.requests_cancelled.clone(), Arc::clone(&self.deadline));
         let timer = ShutdownableThread::start("shutdown-timer", move |stop| {
             let deadline = || *deadline.lock();
             while !cancel.signal().is_stopped() && stop.pause_until(deadline()) {
@@ -109,24 +109,24 @@ impl GroupSession for BrokerSession {
             }
         });
         // Without the timer, the calls still end at their socket timeouts.
-        replace(&self.cancel_timer, timer.ok());
+        replace(&self.limit_timer, timer.ok());
     }
 
     fn on_progress(&self) {
         *self.deadline.lock() = sync::now() + SHUTDOWN_GRACE;
     }
 
-    fn cancel_later(&self) {
-        replace(&self.cancel_timer, None);
+    fn lift_limit(&self) {
+        replace(&self.limit_timer, None);
     }
 
-    fn cancel_signal(&self) -> StopSignal {
-        self.cancel.signal()
+    fn requests_cancelled(&self) -> StopSignal {
+        self.requests_cancelled.signal()
     }
 
     fn close(&self) {
-        self.cancel_later();
-        self.cancel.stop();
+        self.lift_limit();
+        self.requests_cancelled.stop();
         replace(&self.heartbeat, None);
         replace(&self.coordinator_check, None);
         self.membership.leave();

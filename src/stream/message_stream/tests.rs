@@ -151,7 +151,7 @@ fn a_commit_covers_all_returned_messages() {
     let stored = [(harness.info.topic_partition().clone(), 2)];
     assert_eq!(harness.stream.commit().unwrap(), stored);
     assert_eq!(*harness.store.0.lock(), stored);
-    harness.closed.stop();
+    harness.calls_ended.stop();
     assert_eq!(harness.stream.commit().unwrap(), [], "nothing is left");
     assert_eq!(harness.next(), Some(Ok(2)));
     assert!(matches!(harness.stream.commit(), Err(Error::Closed)));
@@ -163,7 +163,7 @@ fn a_stream_that_is_dropped_during_a_shutdown_is_not_reported() {
     for is_closing in [false, true] {
         let harness = StreamHarness::new(0);
         if is_closing {
-            harness.closing.stop();
+            harness.shutdown_begun.stop();
         }
         drop(harness.stream);
         let event = harness.events.next_timeout(Duration::ZERO);

@@ -102,22 +102,28 @@ impl Rig {
 
     pub(super) fn commit(&self) {
         // Commits can fail on purpose.
-        let _ = self.delivery.committer.commit_owned(2, &self.delivery.stop);
+        let _ = self
+            .delivery
+            .committer
+            .commit_owned(2, &self.delivery.shutdown_begun);
     }
 
     /// Calls the watcher of a job, unless it is within a call.
     pub(super) fn with_watcher(&self, call: impl FnOnce(&mut JobWatcher, &StopSignal)) {
         let watcher = self.watcher.lock().take();
         if let Some(mut watcher) = watcher {
-            watcher.0.attempt(&self.delivery.stop).unwrap();
-            call(&mut watcher.1, &self.delivery.stop);
+            watcher.0.attempt(&self.delivery.shutdown_begun).unwrap();
+            call(&mut watcher.1, &self.delivery.shutdown_begun);
             *self.watcher.lock() = Some(watcher);
         }
     }
 
     /// Starts the thread `job`, if there is a job. It finds the ends before or after the first assignment.
     pub(super) fn spawn_watcher(&self) {
-        let (watcher, stop) = (self.watcher.lock().take(), self.delivery.stop.clone());
+        let (watcher, stop) = (
+            self.watcher.lock().take(),
+            self.delivery.shutdown_begun.clone(),
+        );
         *self.watcher_thread.lock() = watcher.map(|(mut finder, watcher)| {
             spawn(move || {
                 finder.attempt(&stop).unwrap();
@@ -172,7 +178,7 @@ fn set_streams(
 ) -> Option<(EndFinder, JobWatcher)> {
     let (context, logs) = (&delivery.context, ModelLogs(Arc::clone(servers)));
     let job = servers.setup.settings.stops_at_end.then(|| {
-        let partitions = logs.partitions(&delivery.stop).unwrap();
+        let partitions = logs.partitions(&delivery.shutdown_begun).unwrap();
         Arc::new(match servers.setup.offset_ranges() {
             None => Job::new(Proof::GroupCommitted, partitions, queues, context),
             Some(ranges) => {

@@ -242,11 +242,11 @@ impl GroupSession for Servers {
         Ok(Sightings::default())
     }
 
-    fn cancel_at(&self, _: Instant) {}
+    fn start_limit(&self, _: Instant) {}
 
-    fn cancel_later(&self) {}
+    fn lift_limit(&self) {}
 
-    fn cancel_signal(&self) -> StopSignal {
+    fn requests_cancelled(&self) -> StopSignal {
         self.cancel.signal()
     }
 

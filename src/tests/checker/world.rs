@@ -354,7 +354,7 @@ impl World {
             &[(partition(p), offset)],
             &Default::default(),
             1,
-            &delivery.stop,
+            &delivery.shutdown_begun,
         );
         let mut book = self.servers().books[p].lock();
         if offset <= book.replaced_until {

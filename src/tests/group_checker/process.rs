@@ -185,7 +185,7 @@ impl Process {
     pub(super) fn commit(self: &Arc<Self>) {
         self.spawn(|process| {
             let delivery = process.delivery();
-            let _ = delivery.committer.commit_owned(1, &delivery.stop);
+            let _ = delivery.committer.commit_owned(1, &delivery.shutdown_begun);
         });
     }
 

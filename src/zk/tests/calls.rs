@@ -26,7 +26,7 @@ scenarios! {
     a_call_ends_at_the_timeout_of_its_handle,
     cancel_ends_a_call_without_connection,
     cancel_ends_a_call_without_response,
-    cancel_at_ends_calls_at_the_given_time,
+    start_limit_ends_calls_at_the_given_time,
     progress_postpones_a_cancel,
     [timed]
     a_call_without_server_ends_at_its_deadline,
@@ -382,18 +382,18 @@ fn cancel_ends_a_call_without_response(mut server: Box<dyn TestZooKeeper>) {
     server.resume();
 }
 
-fn cancel_at_ends_calls_at_the_given_time(mut server: Box<dyn TestZooKeeper>) {
+fn start_limit_ends_calls_at_the_given_time(mut server: Box<dyn TestZooKeeper>) {
     // Otherwise a shutdown waits for a commit, and the commit for a dead ZooKeeper.
     let (client, _events) = connect(&*server, 20_000);
     let (closed, _events) = connect(&*server, 20_000);
-    closed.cancel_at(Instant::now() + LIMIT);
+    closed.start_limit(Instant::now() + LIMIT);
     let begun = Instant::now();
     closed.close();
     assert!(begun.elapsed() < SOON, "close does not wait for the timer");
 
     server.pause();
     let time = Instant::now() + Duration::from_millis(300);
-    client.cancel_at(time);
+    client.start_limit(time);
     assert!(matches!(client.get("/a"), Err(ZkError::Cancelled)));
     let now = Instant::now();
     server.resume();
@@ -405,7 +405,7 @@ fn progress_postpones_a_cancel(mut server: Box<dyn TestZooKeeper>) {
     let begun = Instant::now();
     client.with_progress().get("/a").unwrap();
     server.pause();
-    client.cancel_at(begun);
+    client.start_limit(begun);
     assert!(matches!(client.get("/a"), Err(ZkError::Cancelled)));
     let took = begun.elapsed();
     server.resume();

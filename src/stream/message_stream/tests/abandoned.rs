@@ -89,7 +89,7 @@ fn a_message_that_comes_again_anyway_is_not_reported() {
     let causes: [fn(&StreamHarness); 3] = [
         |it| assert!(it.info.seek(0)),
         |it| it.info.stop_delivery(),
-        |it| assert!(it.closing.stop()),
+        |it| assert!(it.shutdown_begun.stop()),
     ];
     for cause in causes {
         let mut harness = harness(None, "10");

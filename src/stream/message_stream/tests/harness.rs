@@ -10,8 +10,8 @@ pub(super) struct StreamHarness {
     pub(super) events: Events,
     pub(super) pool: Arc<BufferPool>,
     pub(super) store: Arc<Store>,
-    pub(super) closing: Stopper,
-    pub(super) closed: Stopper,
+    pub(super) shutdown_begun: Stopper,
+    pub(super) calls_ended: Stopper,
 }
 
 /// A store that keeps the committed offsets.
@@ -85,7 +85,7 @@ impl StreamHarness {
         });
         committer.publish(|_| owned);
         job.iter().for_each(|job| job.on_assign(&committer.owned()));
-        let (closing, closed) = (Stopper::new(), Stopper::new());
+        let (shutdown_begun, calls_ended) = (Stopper::new(), Stopper::new());
         let parts = StreamParts {
             commits_automatically: context.config.auto_commit_enable(),
             context,
@@ -94,8 +94,8 @@ impl StreamHarness {
             committer: Arc::new(committer),
             offers: crate::queue::Offers::new(),
             is_leased: Arc::new(|_| true),
-            closing: closing.signal(),
-            closed: closed.signal(),
+            shutdown_begun: shutdown_begun.signal(),
+            calls_ended: calls_ended.signal(),
         };
         Self {
             info,
@@ -103,8 +103,8 @@ impl StreamHarness {
             events,
             pool: BufferPool::new(1_000_000),
             store,
-            closing,
-            closed,
+            shutdown_begun,
+            calls_ended,
         }
     }
 
