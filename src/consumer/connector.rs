@@ -18,7 +18,7 @@ use crate::consumer::topics::Topics;
 use crate::coordination::{TopicCount, TopicFilter, check_topic};
 use crate::error::Error;
 use crate::events::Events;
-use crate::group::{ConnectorState, ListenerResult, guarded};
+use crate::group::{ConnectorState, ListenerResult, check_job_topics, guarded, has_denial};
 use crate::job::{JobSelection, TopicDescription};
 use crate::net::{FoundOffset, LeaderRequests, PartitionResults, TimeBound};
 use crate::offsets::{Offsets, OwnedPartitions};
@@ -122,7 +122,7 @@ impl ConsumerConnector {
     /// [`Event::ShutdownIncomplete`]: crate::Event::ShutdownIncomplete
     /// [`Event::CommitFailed`]: crate::Event::CommitFailed
     pub fn shutdown(&self) {
-        self.core.shut_down();
+        self.core.lifecycle.shut_down();
     }
 
     /// Sets the listener for rebalances. Replaces an earlier one.
@@ -133,7 +133,9 @@ impl ConsumerConnector {
         &self,
         listener: impl RebalanceListener + 'static,
     ) -> Result<(), Error> {
-        self.core.set_listener(with_connector(listener, &self.core))
+        self.core
+            .lifecycle
+            .set_listener(with_connector(listener, &self.core))
     }
 
     /// Moves a partition to `offset`, forwards or backwards. Works from any thread.
@@ -160,7 +162,7 @@ impl ConsumerConnector {
     /// ```
     pub fn seek(&self, topic_partition: &TopicPartition, offset: i64) -> Result<(), Error> {
         check_seek(topic_partition, offset)?;
-        self.core.join_if_skipped()?;
+        self.core.lifecycle.join_if_skipped()?;
         let seek = |owned: &OwnedPartitions| owned.seek(topic_partition, offset);
         self.core
             .delivery
@@ -208,7 +210,7 @@ impl ConsumerConnector {
     /// # }
     /// ```
     pub fn pause(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
-        self.core.join_if_skipped()?;
+        self.core.lifecycle.join_if_skipped()?;
         self.core.delivery.pause(partitions)
     }
 
@@ -219,7 +221,7 @@ impl ConsumerConnector {
     /// # Errors
     /// [`Error::InvalidArgument`] if one of the partitions is neither paused nor owned. Then none is resumed.
     pub fn resume(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
-        self.core.join_if_skipped()?;
+        self.core.lifecycle.join_if_skipped()?;
         self.core.delivery.resume(partitions)
     }
 
@@ -256,7 +258,7 @@ impl ConsumerConnector {
         stats.is_consuming = matches!(
             self.state(),
             ConnectorState::Consuming { .. } | ConnectorState::Disconnected
-        ) && !self.core.delivery.has_denial()
+        ) && !has_denial(&self.core.delivery)
             && !queues.all().any(|it| it.in_flight().is_blocked());
         stats.remaining = self.core.delivery.job().and_then(|job| job.remaining());
         stats.last_metadata_try = self.core.metadata.last_try();
@@ -576,7 +578,7 @@ impl ConsumerConnector {
             .starts(&times, bound, config.isolation_level())?
             .into_complete()?;
         self.core.time_warnings.on_lookup(&times, &found);
-        self.core.delivery.check_job_topics(found.keys(), &stop);
+        check_job_topics(&self.core.delivery, found.keys(), &stop);
         let reach = |it: FoundOffset| (it.has_older || it.is_exact).then_some(it.has_older);
         Ok(found
             .into_iter()
@@ -635,7 +637,7 @@ impl ConsumerConnector {
 
     /// Returns the partitions that this member owns, sorted.
     pub fn owned_partitions(&self) -> Vec<TopicPartition> {
-        if let Err(error) = self.core.join_if_skipped() {
+        if let Err(error) = self.core.lifecycle.join_if_skipped() {
             // The streams then end with errors.
             log::warn!("the job cannot join its group: {}", error.chain());
         }
@@ -669,7 +671,7 @@ impl ConsumerConnector {
     ) -> Result<Offsets, Error> {
         let stop = self.core.delivery.stop_of_caller()?;
         offsets.iter().try_for_each(check_offset)?;
-        self.core.join_if_skipped()?;
+        self.core.lifecycle.join_if_skipped()?;
         let attempts = self.core.config().commit_attempts();
         let committer = &self.core.delivery.committer;
         committer.commit(offsets, metadata, attempts, &stop)

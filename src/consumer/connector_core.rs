@@ -1,33 +1,28 @@
-//! The state that all handles of a member share, and its threads.
-//!
-//! The commit of a shutdown is cancelled after three seconds without progress. Each successful request of the offset
-//! store is progress, so a commit of thousands of partitions can take longer, while a silent server cannot.
+//! The state that all handles of a member share, and the plans for its start.
 
-use std::mem;
 use std::sync::Arc;
 
-use crossbeam_channel::{Receiver, Sender, bounded};
+use crossbeam_channel::bounded;
 
 use crate::config::ConsumerConfig;
 use crate::consumer::chosen_partitions::ChosenPartitions;
 use crate::consumer::chosen_ranges::ChosenRanges;
 use crate::consumer::group_backend::{GroupBackend, StoreChoice};
+use crate::consumer::lifecycle::{Lifecycle, StartPlan};
 use crate::consumer::lost_topics::report_lost_topics;
 use crate::context::Context;
 use crate::coordination::{TopicCount, member_id};
 use crate::error::Error;
-use crate::events::{Event, Events};
+use crate::events::Events;
 use crate::fetch::{FetchContext, FetcherManager, LeaderlessPartitions};
-use crate::group::{Delivery, FixedAssignment, Listener, Rebalancer};
+use crate::group::{Delivery, FixedAssignment};
 use crate::job::{
     ClusterLogs, Job, JobClient, JobSelection, JobStart, Proof, TimeWarnings, WindowEnds,
 };
 use crate::net::ClusterMetadata;
-use crate::offsets::AutoCommit;
 use crate::queue::{BufferPool, Offers};
 use crate::stream::StreamQueues;
-use crate::sync::{self, Mutex, MutexGuard};
-use crate::thread::ShutdownableThread;
+use crate::sync;
 
 /// The state that all handles of a member share. Its threads hold only the `Delivery`, so that it can be dropped.
 pub(crate) struct ConnectorCore {
@@ -37,12 +32,7 @@ pub(crate) struct ConnectorCore {
     pub(super) events: Events,
     pub(super) time_warnings: Arc<TimeWarnings>,
     has_group: bool,
-    /// Receives a message when fetchers have found positions that are not stored yet.
-    positions_found: Receiver<()>,
-    /// Held during a shutdown, so that a second call waits for the first.
-    shutting_down: Mutex<()>,
-    /// Locked while streams are created and during the shutdown.
-    stage: Mutex<ConnectorStage>,
+    pub(crate) lifecycle: Arc<Lifecycle>,
 }
 
 /// When the streams of a member end.
@@ -53,26 +43,6 @@ pub(super) enum StreamEnding {
     /// When the member has consumed its own partitions. It ignores missing topics, and outlives its streams.
     Bounded,
 }
-
-enum ConnectorStage {
-    /// There are no streams yet.
-    Connected(GroupBackend),
-    Started {
-        /// The threads `rebalance`, `auto-commit`, `job` and `job-ends`. Empty after the shutdown.
-        threads: Vec<ShutdownableThread>,
-        /// The join that a job with nothing to do has skipped.
-        skipped: Option<FirstRebalance>,
-    },
-}
-
-/// A rebalancer that has not run, and the way to its thread.
-struct FirstRebalance {
-    rebalancer: Box<dyn Rebalancer>,
-    thread: Sender<Box<dyn Rebalancer>>,
-}
-
-/// The source of a member's partitions, and their job.
-type Reading = (Box<dyn Rebalancer>, Option<JobStart>);
 
 impl ConnectorCore {
     pub(super) fn connect(config: ConsumerConfig, offsets: StoreChoice) -> Result<Self, Error> {
@@ -90,30 +60,26 @@ impl ConnectorCore {
             leaderless: LeaderlessPartitions::new(),
             positions_found: found,
         }));
+        let delivery = Arc::new(Delivery::new(
+            context.clone(),
+            backend.session(),
+            store,
+            fetchers,
+        ));
+        let lifecycle = Lifecycle::new(backend, &delivery, &metadata, positions_found);
         Ok(Self {
             member_id: member_id(config.group_id(), config.consumer_id()),
             time_warnings: Arc::new(TimeWarnings::new(context.events.clone())),
-            delivery: Arc::new(Delivery::new(context, backend.session(), store, fetchers)),
+            delivery,
             metadata,
             events,
             has_group,
-            positions_found,
-            shutting_down: Mutex::default(),
-            stage: Mutex::new(ConnectorStage::Connected(backend)),
+            lifecycle: Arc::new(lifecycle),
         })
     }
 
     pub(super) fn config(&self) -> &ConsumerConfig {
         &self.delivery.context.config
-    }
-
-    /// Sets the listener, unless the streams exist.
-    pub(super) fn set_listener(&self, listener: Box<Listener>) -> Result<(), Error> {
-        self.check_caller()?;
-        let stage = self.stage.lock();
-        stage.backend()?;
-        self.delivery.listener.set(listener);
-        Ok(())
     }
 
     /// Registers the member, runs the first rebalance, and starts the background threads.
@@ -130,7 +96,7 @@ impl ConnectorCore {
             ));
         }
         self.config().check_assignors()?;
-        self.start(queues, |backend| {
+        self.lifecycle.start(queues, |backend| {
             let selection = JobSelection::Topics {
                 topic_count: topic_count.clone(),
                 ignores_missing: ending == StreamEnding::Bounded,
@@ -140,7 +106,8 @@ impl ConnectorCore {
                 report_lost_topics(backend, &topic_count, &self.delivery)?;
             }
             let (id, delivery) = (self.member_id.clone(), Arc::clone(&self.delivery));
-            Ok((backend.rebalancer(id, topic_count, delivery), job))
+            let rebalancer = backend.rebalancer(id, topic_count, delivery);
+            Ok(StartPlan { rebalancer, job })
         })
     }
 
@@ -152,7 +119,7 @@ impl ConnectorCore {
         queues: &StreamQueues,
         ending: StreamEnding,
     ) -> Result<(), Error> {
-        self.start(queues, |backend| {
+        self.lifecycle.start(queues, |backend| {
             let (session, stop) = (&self.delivery.session, &self.delivery.shutdown_begun);
             // A job reports a hidden topic at its end. The group's offsets of such a topic could not be read.
             let goes_without = ranges.is_some() || (self.config().stop_at_end() && !self.has_group);
@@ -179,97 +146,9 @@ impl ConnectorCore {
                 delivery: Arc::clone(&self.delivery),
                 zk_events: backend.zk_events(),
             };
-            Ok((Box::new(assignment), job))
+            let rebalancer = Box::new(assignment);
+            Ok(StartPlan { rebalancer, job })
         })
-    }
-
-    /// Joins the group after all, if a job had nothing to do and its streams have not ended.
-    ///
-    /// Called when the application needs its partitions, for example to read them again.
-    pub(crate) fn join_if_skipped(&self) -> Result<(), Error> {
-        if !self.delivery.job().is_some_and(|job| job.end_idleness()) {
-            return Ok(());
-        }
-        match &mut *self.stage.lock() {
-            ConnectorStage::Started { skipped, .. } => {
-                skipped.take().map_or(Ok(()), FirstRebalance::run)
-            }
-            ConnectorStage::Connected(_) => Ok(()),
-        }
-    }
-
-    /// Shuts the member down, or waits for the thread that does.
-    pub(super) fn shut_down(&self) {
-        if self.delivery.listener.is_caller() {
-            // It would wait for itself.
-            let reason = String::from("called by the rebalance listener, nothing was done");
-            let event = Event::ShutdownIncomplete { reason };
-            self.delivery.context.events.send(event);
-            return;
-        }
-        self.delivery.ignore_caller();
-        self.stop(&self.shutting_down.lock());
-    }
-
-    /// Shuts the member down, unless another thread does. That thread may be waiting for this one, in a listener.
-    pub(super) fn try_shut_down(&self) {
-        if let Some(turn) = self.shutting_down.try_lock() {
-            self.stop(&turn);
-        }
-    }
-
-    fn stop(&self, _turn: &MutexGuard<'_, ()>) {
-        if !self.delivery.begin_shutdown() {
-            return;
-        }
-        // Locked to the end, so that no streams are created.
-        let mut stage = self.stage.lock();
-        if let ConnectorStage::Started { threads, skipped } = &mut *stage {
-            *skipped = None;
-            // Dropping a thread joins it.
-            drop(mem::take(threads));
-        }
-        self.delivery.shut_down();
-        self.metadata.connections().close();
-        // The hook may hold a clone of the connector, and neither would ever be freed.
-        self.delivery.committer.hook.set(None);
-    }
-
-    /// Starts to fetch the partitions of a rebalancer into `queues`. Succeeds only once.
-    fn start(
-        &self,
-        queues: &StreamQueues,
-        reading: impl FnOnce(&GroupBackend) -> Result<Reading, Error>,
-    ) -> Result<(), Error> {
-        self.check_caller()?;
-        let mut stage = self.stage.lock();
-        self.delivery.stop_of_caller()?;
-        let (rebalancer, job) = reading(stage.backend()?)?;
-        self.delivery.set_streams(
-            queues.clone(),
-            job.as_ref().map(|it| Arc::clone(&it.client.job)),
-        );
-        // A listener can seek, which the stored offsets do not show.
-        let may_skip = !self.delivery.listener.is_set();
-        let skips = may_skip
-            && job
-                .as_ref()
-                .is_some_and(|it| it.skips_join(&self.delivery.shutdown_begun));
-        // Start the threads first, because nothing may fail after the member has joined.
-        let (thread, handed_over) = bounded(1);
-        let mut threads = vec![start_rebalance(handed_over)?];
-        if self.delivery.commits_automatically() {
-            threads.push(self.start_auto_commit()?);
-        }
-        if let Some(job) = job {
-            threads.extend(job.start_threads()?);
-        }
-        let mut skipped = Some(FirstRebalance { rebalancer, thread });
-        skipped
-            .take_if(|_| !skips)
-            .map_or(Ok(()), FirstRebalance::run)?;
-        *stage = ConnectorStage::Started { threads, skipped };
-        Ok(())
     }
 
     /// Creates the job for `stop.at.end`, and tries to find its ends. Without commits, it cannot have that `proof`.
@@ -316,52 +195,4 @@ impl ConnectorCore {
             began: sync::now(),
         }
     }
-
-    fn start_auto_commit(&self) -> Result<ShutdownableThread, Error> {
-        let commits = AutoCommit {
-            committer: Arc::clone(&self.delivery.committer),
-            interval: self.config().auto_commit_interval(),
-            all_attempts: self.config().commit_attempts(),
-            positions_found: self.positions_found.clone(),
-        };
-        ShutdownableThread::start("auto-commit", move |stop| commits.run(&stop))
-    }
-
-    /// Fails in a call from the listener, which would wait for itself.
-    fn check_caller(&self) -> Result<(), Error> {
-        if self.delivery.listener.is_caller() {
-            return Err(Error::MessageStreamsExist);
-        }
-        Ok(())
-    }
-}
-
-impl ConnectorStage {
-    /// Returns the backend, unless the streams exist.
-    fn backend(&self) -> Result<&GroupBackend, Error> {
-        match self {
-            Self::Connected(backend) => Ok(backend),
-            Self::Started { .. } => Err(Error::MessageStreamsExist),
-        }
-    }
-}
-
-impl FirstRebalance {
-    fn run(mut self) -> Result<(), Error> {
-        self.rebalancer.first()?;
-        // Cannot fail, because the thread waits for it.
-        let _ = self.thread.send(self.rebalancer);
-        Ok(())
-    }
-}
-
-/// Starts the thread `rebalance`, which waits until the rebalancer is handed over.
-fn start_rebalance(
-    handed_over: Receiver<Box<dyn Rebalancer>>,
-) -> Result<ShutdownableThread, Error> {
-    ShutdownableThread::start("rebalance", move |stop| {
-        if let Some(rebalancer) = stop.receive(&handed_over) {
-            rebalancer.run();
-        }
-    })
 }

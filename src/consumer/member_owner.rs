@@ -33,7 +33,7 @@ impl MemberOwner {
 
 impl StreamOwner for MemberOwner {
     fn shut_down(&self) {
-        self.core.try_shut_down();
+        self.core.lifecycle.try_shut_down();
     }
 }
 

@@ -9,7 +9,9 @@
 //! - `connector`: the handle and its public methods
 //! - `async_stream`: the stream for async programs
 //! - `background_shutdown`: shuts its member down without blocking the runtime
-//! - `connector_core`: the state that all handles share; starts and joins the member's threads
+//! - `connector_core`: the state that all handles share; plans the rebalancer and the job
+//! - `lifecycle`: starts the member once, and shuts it down once
+//! - `member_threads`: the threads that run in between
 //! - `group_backend`: chooses the implementations for ZooKeeper or for a coordinating broker
 //! - `chosen_partitions`: reads partitions without a group
 //! - `chosen_ranges`: checks ranges of offsets
@@ -27,8 +29,10 @@ mod chosen_ranges;
 mod connector;
 mod connector_core;
 mod group_backend;
+mod lifecycle;
 mod lost_topics;
 mod member_owner;
+mod member_threads;
 mod rebalance_listener;
 mod topics;
 

@@ -36,7 +36,7 @@ impl ConsumerConnector {
         time: OffsetTime,
     ) -> Result<i64, Error> {
         // First, because the lookup would report a missing topic as a retriable error.
-        self.core.join_if_skipped()?;
+        self.core.lifecycle.join_if_skipped()?;
         let committer = &self.core.delivery.committer;
         committer.steer(std::slice::from_ref(topic_partition), |owned| {
             owned

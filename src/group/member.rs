@@ -13,6 +13,7 @@ use crate::events::Event;
 use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::group::job_release::{JobRelease, unfinished};
 use crate::group::member::group_view::GroupView;
+use crate::group::topic_checks::find_begun_topics;
 use crate::sync::unix_millis;
 use crate::topics::{Sighting, TopicHistory};
 use crate::zk::ZkClient;
@@ -219,7 +220,7 @@ impl Member {
                 .topics
                 .with(|it| it.formerly_owned.extend(old));
         }
-        self.delivery.find_begun_topics(self.view.has_filter(), || {
+        find_begun_topics(&self.delivery, self.view.has_filter(), || {
             // The search for a coordinator would delay the report that there is no broker.
             if is_in_kafka && self.brokers.is_empty()? {
                 return Err(Error::GroupChanged);

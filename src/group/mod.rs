@@ -14,6 +14,11 @@
 //! - `rebalance_schedule`: when the next attempt is due, as a plain state; `attempts` reports the results
 //! - `member`: the steps of one attempt
 //! - `delivery`: starts and stops the delivery of partitions, and commits
+//!   - `assignment_start`: from the stored offsets to running fetchers
+//!   - `message_wait`: waits for the messages in flight
+//!   - `release`: the four ways to release partitions
+//!   - `shutdown`: the phases of a shutdown, its signals and its time limit
+//! - `topic_checks`: finds replaced, begun and denied topics
 //! - `topic_tracker`: applies the changes of topics to the owned partitions, and to the job if there is one
 //! - `pauses`: keeps partitions paused across rebalances
 //! - `listener_calls`: calls the application's listener
@@ -46,6 +51,7 @@ mod pauses;
 mod rebalance_schedule;
 mod rebalancer;
 mod reported_problems;
+mod topic_checks;
 mod topic_tracker;
 mod zookeeper_rebalancer;
 
@@ -54,10 +60,12 @@ mod tests;
 
 pub(crate) use broker_group::{BrokerRebalancer, BrokerSession};
 pub use connector_state::ConnectorState;
+pub(crate) use delivery::shutdown::MemberShutdown;
 pub(crate) use delivery::{Delivery, ThreadPartition};
 pub(crate) use fixed_assignment::FixedAssignment;
 pub use listener_calls::ListenerResult;
 pub(crate) use listener_calls::{Listener, ListenerMethod, guarded};
 pub(crate) use member::Member;
 pub(crate) use rebalancer::Rebalancer;
+pub(crate) use topic_checks::{check_job_topics, has_denial};
 pub(crate) use zookeeper_rebalancer::ZooKeeperRebalancer;

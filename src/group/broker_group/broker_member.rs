@@ -19,6 +19,7 @@ use crate::group::broker_group::subscriptions::{Partitions, Subscriptions};
 use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::group::job_release::{JobRelease, unfinished};
 use crate::group::reported_problems::{ReportedProblems, idle_threads};
+use crate::group::topic_checks::find_begun_topics;
 use crate::net::{CallEnd, Confirmation};
 use crate::offsets::GroupSession;
 use crate::sync;
@@ -119,8 +120,7 @@ impl BrokerMember {
         self.record_first_topics(&topics, &end)?;
         membership.prepare_join(&end.stop)?;
         let has_filter = self.topic_count.regex().is_some();
-        self.delivery
-            .find_begun_topics(has_filter, || self.sightings(&topics, &end));
+        find_begun_topics(&self.delivery, has_filter, || self.sightings(&topics, &end));
         let timer = self.start_join_timer();
         let joined = membership.join(&topics, &end.stop)?;
         if mem::replace(&mut self.joined_as, joined.member.clone()) != joined.member {

@@ -15,6 +15,7 @@ use crate::events::Events;
 use crate::fetch::tests::unconnected_context;
 use crate::fetch::{FetchContext, FetchRound, Fetcher, Fetchers};
 use crate::group::Delivery;
+use crate::group::MemberShutdown;
 use crate::job::{EndFinder, Job, JobClient, JobLogs, JobWatcher, Proof};
 use crate::net::PartitionResults;
 use crate::protocol::OffsetTime;
@@ -133,10 +134,10 @@ impl Rig {
     }
 
     pub(super) fn shut_down(&self) {
-        self.delivery.begin_shutdown();
-        let thread = self.watcher_thread.lock().take();
-        thread.into_iter().for_each(|it| it.join().unwrap());
-        self.delivery.shut_down();
+        MemberShutdown::of(&self.delivery).run(|| {
+            let thread = self.watcher_thread.lock().take();
+            thread.into_iter().for_each(|it| it.join().unwrap());
+        });
     }
 
     /// Checks that a job has committed a partition, or that it has read exactly its ranges there.

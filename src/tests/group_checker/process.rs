@@ -12,7 +12,9 @@ use crate::coordination::{GroupRegistry, TopicCount};
 use crate::error::Error;
 use crate::events::Events;
 use crate::fetch::Fetchers;
-use crate::group::{ConnectorState, Delivery, Member, Rebalancer, ZooKeeperRebalancer};
+use crate::group::{
+    ConnectorState, Delivery, Member, MemberShutdown, Rebalancer, ZooKeeperRebalancer,
+};
 use crate::offsets::ZooKeeperOffsets;
 use crate::queue::PartitionTopicInfo;
 use crate::stream::StreamQueues;
@@ -140,7 +142,7 @@ impl Process {
                 self.begin_shutdown();
             }
         }
-        delivery.shut_down();
+        MemberShutdown::of(delivery).run(|| ());
         self.check_given_up(&[]);
         self.zookeeper.with(|server| server.close(self.number));
     }
@@ -151,7 +153,7 @@ impl Process {
 
     fn begin_shutdown(&self) {
         self.state.lock().is_leaving = true;
-        self.delivery().begin_shutdown();
+        MemberShutdown::of(self.delivery()).interrupt_rebalance();
     }
 
     /// Cuts the process off. Its threads then end without any effect on the group.

@@ -1,0 +1,170 @@
+//! Starts a member once, and shuts it down once.
+
+use std::sync::Arc;
+
+use crossbeam_channel::Receiver;
+
+use crate::consumer::group_backend::GroupBackend;
+use crate::consumer::member_threads::{FirstRebalance, MemberThreads};
+use crate::error::Error;
+use crate::events::Event;
+use crate::group::{Delivery, Listener, MemberShutdown, Rebalancer};
+use crate::job::JobStart;
+use crate::net::ClusterMetadata;
+use crate::stream::StreamQueues;
+use crate::sync::{Mutex, MutexGuard};
+
+/// Orders the start and the shutdown of a member, which any thread can request.
+pub(crate) struct Lifecycle {
+    delivery: Arc<Delivery>,
+    metadata: Arc<ClusterMetadata>,
+    /// Receives a message when fetchers have found positions that are not stored yet.
+    positions_found: Receiver<()>,
+    /// Whether a shutdown has run. Locked during it, so that a second call waits for the first.
+    shutting_down: Mutex<bool>,
+    /// Locked during the start, so that a shutdown finds all threads.
+    stage: Mutex<ConnectorStage>,
+    /// The join that a job with nothing to do has skipped. Locked while that join runs.
+    skipped_join: Mutex<Option<FirstRebalance>>,
+}
+
+/// The source of a member's partitions, and their job.
+pub(super) struct StartPlan {
+    pub(super) rebalancer: Box<dyn Rebalancer>,
+    pub(super) job: Option<JobStart>,
+}
+
+enum ConnectorStage {
+    /// There are no streams yet.
+    Connected(GroupBackend),
+    Started(MemberThreads),
+}
+
+impl Lifecycle {
+    /// Starts to fetch the partitions of a plan into `queues`. Succeeds only once.
+    pub(super) fn start(
+        &self,
+        queues: &StreamQueues,
+        plan: impl FnOnce(&GroupBackend) -> Result<StartPlan, Error>,
+    ) -> Result<(), Error> {
+        let mut stage = self.lock_stage()?;
+        if self.delivery.shutdown_begun.is_stopped() {
+            return Err(Error::Closed);
+        }
+        let StartPlan { rebalancer, job } = plan(stage.backend()?)?;
+        let job_of_streams = job.as_ref().map(|it| Arc::clone(&it.client.job));
+        self.delivery.set_streams(queues.clone(), job_of_streams);
+        let skips_join = job.as_ref().is_some_and(|job| self.try_skip_join(job));
+
+        // The threads come first, because nothing may fail after the member has joined.
+        let (threads, first_rebalance) =
+            MemberThreads::start(&self.delivery, &self.positions_found, rebalancer, job)?;
+        if skips_join {
+            *self.skipped_join.lock() = Some(first_rebalance);
+        } else {
+            first_rebalance.run()?;
+        }
+        *stage = ConnectorStage::Started(threads);
+        Ok(())
+    }
+
+    /// Shuts the member down, or waits for the thread that does.
+    pub(super) fn shut_down(&self) {
+        if self.delivery.listener.is_caller() {
+            // It would wait for itself.
+            let reason = String::from("called by the rebalance listener, nothing was done");
+            let event = Event::ShutdownIncomplete { reason };
+            self.delivery.context.events.send(event);
+            return;
+        }
+        self.delivery.ignore_caller();
+        self.shut_down_once(&mut self.shutting_down.lock());
+    }
+
+    /// Shuts the member down, unless another thread does. That thread may be waiting for this one, in a listener.
+    pub(super) fn try_shut_down(&self) {
+        if let Some(mut has_run) = self.shutting_down.try_lock() {
+            self.shut_down_once(&mut has_run);
+        }
+    }
+
+    pub(super) fn new(
+        backend: GroupBackend,
+        delivery: &Arc<Delivery>,
+        metadata: &Arc<ClusterMetadata>,
+        positions_found: Receiver<()>,
+    ) -> Self {
+        Self {
+            delivery: Arc::clone(delivery),
+            metadata: Arc::clone(metadata),
+            positions_found,
+            shutting_down: Mutex::new(false),
+            stage: Mutex::new(ConnectorStage::Connected(backend)),
+            skipped_join: Mutex::default(),
+        }
+    }
+
+    /// Sets the listener, unless the streams exist.
+    pub(super) fn set_listener(&self, listener: Box<Listener>) -> Result<(), Error> {
+        let stage = self.lock_stage()?;
+        stage.backend()?;
+        self.delivery.listener.set(listener);
+        Ok(())
+    }
+
+    /// Joins the group after all, if a job had nothing to do and its streams have not ended.
+    ///
+    /// Called when the application needs its partitions, for example to read them again.
+    pub(crate) fn join_if_skipped(&self) -> Result<(), Error> {
+        if !self.delivery.job().is_some_and(|job| job.end_idleness()) {
+            return Ok(());
+        }
+        let _stage = self.stage.lock();
+        let mut skipped_join = self.skipped_join.lock();
+        skipped_join.take().map_or(Ok(()), FirstRebalance::run)
+    }
+
+    /// Makes the job idle if the group has committed everything already. Returns whether it has.
+    fn try_skip_join(&self, job: &JobStart) -> bool {
+        // A listener can seek, which the stored offsets do not show.
+        !self.delivery.listener.is_set() && job.skips_join(&self.delivery.shutdown_begun)
+    }
+
+    /// Fails in a call from the listener, which would wait for itself.
+    fn lock_stage(&self) -> Result<MutexGuard<'_, ConnectorStage>, Error> {
+        if self.delivery.listener.is_caller() {
+            return Err(Error::MessageStreamsExist);
+        }
+        Ok(self.stage.lock())
+    }
+
+    fn shut_down_once(&self, has_run: &mut bool) {
+        if *has_run {
+            return;
+        }
+        *has_run = true;
+        MemberShutdown::of(&self.delivery).run(|| self.stop_threads());
+        self.metadata.connections().close();
+        // The hook may hold a clone of the connector, and neither would ever be freed.
+        self.delivery.committer.hook.set(None);
+    }
+
+    /// Waits for a first rebalance in a thread of the application, and stops the member's own threads.
+    fn stop_threads(&self) {
+        let mut stage = self.stage.lock();
+        *self.skipped_join.lock() = None;
+        if let ConnectorStage::Started(threads) = &mut *stage {
+            threads.stop();
+        }
+    }
+}
+
+impl ConnectorStage {
+    /// Returns the backend, unless the streams exist.
+    fn backend(&self) -> Result<&GroupBackend, Error> {
+        match self {
+            Self::Connected(backend) => Ok(backend),
+            Self::Started(_) => Err(Error::MessageStreamsExist),
+        }
+    }
+}

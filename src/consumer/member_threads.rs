@@ -1,0 +1,79 @@
+//! The threads that a member runs from the creation of its streams until its shutdown.
+
+use std::sync::Arc;
+
+use crossbeam_channel::{Receiver, Sender, bounded};
+
+use crate::error::Error;
+use crate::group::{Delivery, Rebalancer};
+use crate::job::JobStart;
+use crate::offsets::AutoCommit;
+use crate::thread::ShutdownableThread;
+
+/// The threads `rebalance`, `auto-commit`, `job` and `job-ends`.
+pub(super) struct MemberThreads(Vec<ShutdownableThread>);
+
+/// A rebalancer that has not run, and the way to its thread.
+pub(super) struct FirstRebalance {
+    rebalancer: Box<dyn Rebalancer>,
+    thread: Sender<Box<dyn Rebalancer>>,
+}
+
+impl MemberThreads {
+    /// Starts the threads. The thread `rebalance` waits until the first rebalance has succeeded.
+    pub(super) fn start(
+        delivery: &Delivery,
+        positions_found: &Receiver<()>,
+        rebalancer: Box<dyn Rebalancer>,
+        job: Option<JobStart>,
+    ) -> Result<(Self, FirstRebalance), Error> {
+        let (thread, handed_over) = bounded(1);
+        let mut threads = vec![start_rebalance(handed_over)?];
+        if delivery.commits_automatically() {
+            threads.push(start_auto_commit(delivery, positions_found)?);
+        }
+        if let Some(job) = job {
+            threads.extend(job.start_threads()?);
+        }
+        Ok((Self(threads), FirstRebalance { rebalancer, thread }))
+    }
+
+    /// Stops the threads, and waits for their ends.
+    pub(super) fn stop(&mut self) {
+        self.0.iter_mut().for_each(ShutdownableThread::stop);
+    }
+}
+
+impl FirstRebalance {
+    /// Rebalances in the calling thread, and passes the rebalancer to the thread `rebalance`.
+    pub(super) fn run(mut self) -> Result<(), Error> {
+        self.rebalancer.first()?;
+        // Cannot fail, because the thread waits for it.
+        let _ = self.thread.send(self.rebalancer);
+        Ok(())
+    }
+}
+
+fn start_rebalance(
+    handed_over: Receiver<Box<dyn Rebalancer>>,
+) -> Result<ShutdownableThread, Error> {
+    ShutdownableThread::start("rebalance", move |stop| {
+        if let Some(rebalancer) = stop.receive(&handed_over) {
+            rebalancer.run();
+        }
+    })
+}
+
+fn start_auto_commit(
+    delivery: &Delivery,
+    positions_found: &Receiver<()>,
+) -> Result<ShutdownableThread, Error> {
+    let context = &delivery.context;
+    let commits = AutoCommit {
+        committer: Arc::clone(&delivery.committer),
+        interval: context.config.auto_commit_interval(),
+        all_attempts: context.config.commit_attempts(),
+        positions_found: positions_found.clone(),
+    };
+    ShutdownableThread::start("auto-commit", move |stop| commits.run(&stop))
+}

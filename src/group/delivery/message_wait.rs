@@ -1,0 +1,64 @@
+//! Waits for the messages in flight of an assignment, and reports late ones.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::config::ConsumedOn;
+use crate::context::Context;
+use crate::events::{Event, late_messages};
+use crate::stream::{Drain, StreamQueues};
+
+/// The wait for the messages of one assignment, whose delivery has stopped.
+pub(super) struct MessageWait<'a> {
+    pub(super) context: &'a Context,
+    pub(super) drain: &'a Drain,
+    pub(super) queues: Arc<StreamQueues>,
+    /// Returns whether a commit can still cover the messages. Otherwise the wait has no use, and ends.
+    pub(super) can_commit: Box<dyn Fn() -> bool + 'a>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Waited {
+    InTime,
+    TimedOut,
+}
+
+impl MessageWait<'_> {
+    /// Waits until no message is in flight.
+    pub(super) fn for_messages(&self, timeout: Duration) -> Waited {
+        self.until(timeout, || false)
+    }
+
+    /// Waits until no handler of `process_batch` runs.
+    pub(super) fn for_handlers(&self, timeout: Duration) -> Waited {
+        self.until(timeout, || !self.has_handler())
+    }
+
+    /// Waits until no message is in flight, or until `is_over`.
+    pub(super) fn until(&self, timeout: Duration, is_over: impl Fn() -> bool) -> Waited {
+        let is_over = || is_over() || !(self.can_commit)();
+        if self.drain.wait(self.queues.all(), timeout, is_over) {
+            Waited::TimedOut
+        } else {
+            Waited::InTime
+        }
+    }
+
+    /// Sends [`Event::DrainTimedOut`], and logs only the cures that the program can use.
+    pub(super) fn report_late_messages(&self, wait: Duration) {
+        // A program that sets `consumed.on=next`, such as `kzc`, knows when its messages are consumed.
+        let cure = match self.context.config.chosen_consumed_on() {
+            _ if self.has_handler() => "",
+            None => "; call MessageStream::commit when you stop reading",
+            Some(ConsumedOn::Ack) => "; acknowledge each message when it is finished",
+            Some(ConsumedOn::Next | ConsumedOn::Return) => "",
+        };
+        let text = late_messages(wait, self.context.config.max_poll_records());
+        log::warn!(target: "kafka_zk_consumer::events", "{text}{cure}");
+        self.context.events.send_unlogged(Event::DrainTimedOut);
+    }
+
+    fn has_handler(&self) -> bool {
+        self.drain.has_handler(self.queues.all())
+    }
+}

@@ -1,0 +1,178 @@
+//! The phases of a member's shutdown.
+//!
+//! **The time limit runs while the member waits for servers, and rests while it waits for the application.** It cancels
+//! all requests permanently after [`SHUTDOWN_GRACE`] without progress. Each successful request of the offset store is
+//! progress, so a commit of thousands of partitions can take longer, while a silent server cannot.
+//!
+//! | signal | stopped | ends |
+//! |---|---|---|
+//! | `shutdown_begun` | first | the waits of a rebalance |
+//! | `calls_ended` | after the wait for the application | the calls of the application, except those of its listener |
+//! | `requests_cancelled` | by the time limit, or when the member leaves | all requests, also the last commit |
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::events::Event;
+use crate::group::connector_state::ConnectorState;
+use crate::group::delivery::Delivery;
+use crate::group::delivery::message_wait::Waited;
+use crate::group::delivery::release::Release;
+use crate::net::PATIENCE;
+use crate::offsets::report_unstored;
+use crate::queue::PartitionTopicInfo;
+use crate::sync;
+use crate::thread::ShutdownableThread;
+use crate::zk::SHUTDOWN_GRACE;
+
+// A silent connection must leave time for a new one.
+const _: () = assert!(2 * PATIENCE.as_millis() < SHUTDOWN_GRACE.as_millis());
+
+/// The shortest wait that finds late messages. A timeout of 0 would disable the check.
+const ONE_CHECK: Duration = Duration::from_millis(1);
+
+/// Pause between two checks for a connection to ZooKeeper.
+const CONNECTION_PAUSE: Duration = Duration::from_millis(20);
+
+/// The shutdown of a [`Delivery`].
+pub(crate) struct MemberShutdown<'a> {
+    delivery: &'a Delivery,
+}
+
+impl<'a> MemberShutdown<'a> {
+    /// Runs all phases. Called once; no rebalance may run after `stop_threads` has returned.
+    pub(crate) fn run(&self, stop_threads: impl FnOnce()) {
+        let delivery = self.delivery;
+
+        // Stop. A running listener may still commit, so it returns first.
+        self.interrupt_rebalance();
+        self.with_time_limit(|| {
+            stop_threads();
+            delivery.stop_fetching(PartitionTopicInfo::stop_delivery);
+        });
+
+        // Let the application finish its messages. Afterwards its calls fail.
+        let early_commit = self.wait_for_application();
+        delivery.calls_ended.stop();
+        self.with_time_limit(|| self.wait_for_servers(early_commit));
+
+        // Call the listener, commit, and leave. Closing a session reads the limit too.
+        let release = delivery.call_on_revoke();
+        self.with_time_limit(|| {
+            self.release_and_report(&release);
+            self.leave_group();
+        });
+
+        // Last, because a program can exit when its streams have ended.
+        self.end_streams();
+    }
+
+    pub(crate) fn of(delivery: &'a Delivery) -> Self {
+        Self { delivery }
+    }
+
+    /// Ends the waits of a running rebalance, and waits for its listener. Any thread may call it, also repeatedly.
+    pub(crate) fn interrupt_rebalance(&self) {
+        self.delivery.begin_shutdown.stop();
+        // Also wakes a rebalance that waits for messages in flight.
+        self.delivery.ignore_caller();
+        self.delivery.listener.await_return();
+    }
+
+    /// Runs `phase` under the time limit, which also applies to the running requests of other threads.
+    fn with_time_limit(&self, phase: impl FnOnce()) {
+        let session = &self.delivery.session;
+        session.start_limit(sync::now() + SHUTDOWN_GRACE);
+        phase();
+        session.lift_limit();
+    }
+
+    /// Waits for the messages in flight, and longer for a handler of `process_batch`. Returns the early commit.
+    fn wait_for_application(&self) -> Option<ShutdownableThread> {
+        let (delivery, config) = (self.delivery, &self.delivery.context.config);
+        let usual_time = config.drain_timeout();
+        let extra_time = config.handler_timeout().saturating_sub(usual_time);
+        let is_manual = !delivery.commits_automatically();
+        let manual_commit_follows = is_manual && delivery.has_handler();
+        let owned = delivery.owned();
+        let wait = delivery.message_wait(&owned);
+
+        let mut outcome = wait.for_messages(usual_time);
+        let mut early_commit = None;
+        let needs_extra_time = manual_commit_follows || delivery.has_handler();
+        if needs_extra_time && !extra_time.is_zero() {
+            if !is_manual {
+                // The process can be killed during the long wait.
+                early_commit = self.start_early_commit();
+            }
+            outcome = wait.for_handlers(extra_time);
+            if outcome == Waited::InTime {
+                // A manual commit needs its own time. Otherwise only check for other late messages.
+                let commit_time = usual_time.min(extra_time);
+                outcome = wait.for_messages(if is_manual { commit_time } else { ONE_CHECK });
+            }
+        }
+        match outcome {
+            Waited::InTime => {}
+            Waited::TimedOut if delivery.has_handler() => {
+                wait.report_late_messages(usual_time + extra_time)
+            }
+            Waited::TimedOut => wait.report_late_messages(usual_time),
+        }
+        early_commit
+    }
+
+    /// Commits the finished batches in another thread. If that fails, the last commit still follows.
+    fn start_early_commit(&self) -> Option<ShutdownableThread> {
+        let committer = Arc::clone(&self.delivery.committer);
+        let attempts = self.delivery.context.config.commit_attempts();
+        let commit = move |stop| _ = committer.commit_changed(attempts, &stop, |_| true);
+        ShutdownableThread::start("auto-commit", commit).ok()
+    }
+
+    /// Waits for the end of the early commit, and for a connection that can carry the last one.
+    fn wait_for_servers(&self, early_commit: Option<ShutdownableThread>) {
+        drop(early_commit);
+        let session = &self.delivery.session;
+        let requests_cancelled = session.requests_cancelled();
+        while !session.is_connected() && requests_cancelled.pause(CONNECTION_PAUSE) {}
+    }
+
+    /// Releases the partitions, and reports the offsets that their next owner will not find.
+    fn release_and_report(&self, release: &Release) {
+        let delivery = self.delivery;
+        if let Err(error) = delivery.release(release)
+            && delivery.commits_automatically()
+            && !release.owned.partitions.is_empty()
+        {
+            delivery.committer.report(&release.owned, Err(error));
+        }
+        // Outside the group, a partition has no next owner.
+        if delivery.topics.with(|it| it.has_joined()) {
+            report_unstored(delivery.owned().former.values(), &delivery.context);
+        }
+    }
+
+    fn leave_group(&self) {
+        let delivery = self.delivery;
+        if delivery.session.requests_cancelled().is_stopped() {
+            let reason = delivery.cancel_reason()
+                + "; the member can stay in its group until its session ends";
+            let event = Event::ShutdownIncomplete { reason };
+            delivery.context.events.send(event);
+        }
+        delivery.session.close();
+        delivery.committer.disconnect();
+    }
+
+    /// Sets the final state, and ends the events and the streams.
+    fn end_streams(&self) {
+        let delivery = self.delivery;
+        delivery.pauses.clear();
+        delivery.state.set(ConnectorState::ShutDown);
+        delivery.context.events.close();
+        delivery.queues().all().for_each(|queue| queue.close());
+        // The listener may hold a clone of the connector, and neither would ever be freed.
+        delivery.listener.clear();
+    }
+}
