@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use kafka_zk_consumer::{ConsumerConfigBuilder, Error};
 
 use crate::cli::ending::Ending;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 const KEY: &str = "default.api.timeout.ms";
 
@@ -47,10 +48,17 @@ impl BrokerWait {
             if !is_reported {
                 is_reported = true;
                 if self.limit.is_none() {
-                    log::warn!("property {KEY} is ignored; set it to 0 or more milliseconds");
+                    warning!(
+                        WarningKind::Setting,
+                        "property {KEY} is ignored; set it to 0 or more milliseconds"
+                    );
                 }
                 let millis = limit.as_millis();
-                log::warn!("{}; retrying for {millis} ms ({KEY})", error.chain());
+                warning!(
+                    WarningKind::Retry,
+                    "{}; retrying for {millis} ms ({KEY})",
+                    error.chain()
+                );
             }
             if !ending.pause(BACKOFF.min(limit.saturating_sub(began.elapsed()))) {
                 return Err(error);

@@ -302,8 +302,8 @@ pub(crate) struct ConsumeArguments {
     /// Print nothing on standard error unless the run fails
     ///
     /// Messages still go to standard output. A failed run prints its warnings at the end. With --fail-on-data-loss, a
-    /// possible loss is printed too, such as a topic that was deleted since the last run. A run that reaches no
-    /// leader within --timeout-ms prints that warning.
+    /// possible loss is printed too, such as a deleted topic, a skipped message or a hanging transaction. A run that
+    /// reaches no leader within --timeout-ms prints that warning.
     #[arg(short, long, help_heading = headings::OUTPUT)]
     pub(crate) quiet: bool,
 

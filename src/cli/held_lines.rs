@@ -59,7 +59,7 @@ pub(crate) fn pass_if(is_urgent: bool, print: impl FnOnce()) {
     IS_URGENT.set(before);
 }
 
-/// Sets whether the library's warnings of possible losses are urgent, as they are by default.
+/// Sets whether warnings of possible losses are urgent. They are by default, as in an archive.
 pub(crate) fn pass_losses(are_urgent: bool) {
     PASSES_LOSSES.store(are_urgent, Ordering::Relaxed);
 }

@@ -4,6 +4,8 @@ use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::quoting::encode_name;
 use kafka_zk_consumer::{ConsumerConfig, Error};
 
+use crate::cli::warning_kind::{WarningKind, warning};
+
 /// Replaces each listed form, such as `a%20b`, by the name of its group, unless a group has exactly that name.
 pub(crate) fn exact_names(
     config: &ConsumerConfig,
@@ -35,7 +37,11 @@ pub(crate) fn exact_names(
             // The command would create a second group beside one that is missing in the list.
             return Err(error);
         } else if let Some(error) = failures.first() {
-            log::warn!("group {name} is taken as an exact name: {}", error.chain());
+            warning!(
+                WarningKind::Setting,
+                "group {name} is taken as an exact name: {}",
+                error.chain()
+            );
         }
     }
     Ok(names)

@@ -30,6 +30,7 @@
 //! - `message_progress`, `status_line`: the progress bar, and other lines on standard error
 //! - `terminal_log`, `warnings`: print the log, and keep its warnings
 //! - `held_lines`: holds all these lines back for `--quiet`
+//! - `warning_kind`: which warnings of the tool pass `--quiet`
 //! - `keyboard`, `key_decoder`: read keys, and restore the terminal
 //! - `printable`: encodes control characters for the terminal, and writes plurals
 //! - `files`: the files that options name
@@ -68,6 +69,7 @@ mod terminal_log;
 mod tests;
 mod value_parsers;
 mod wait_report;
+mod warning_kind;
 mod warnings;
 
 pub(crate) use run::run;

@@ -20,8 +20,8 @@ use crate::cli::left_out::LeftOut;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::missing_topics::with_missing_topics;
 use crate::cli::settings::Settings;
-use crate::cli::terminal_log::warn_despite_quiet;
 use crate::cli::wait_report::WaitReport;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 /// Longest wait for an event before the watching thread checks everything else.
 const SLICE: Duration = Duration::from_millis(50);
@@ -150,7 +150,10 @@ pub(crate) fn run(
                     .config
                     .group_id()
                     .trim_end_matches(char::is_numeric);
-                log::warn!("{WITHOUT_GROUP} names with the prefix {prefix}");
+                warning!(
+                    WarningKind::Setting,
+                    "{WITHOUT_GROUP} names with the prefix {prefix}"
+                );
             }
             attempt(false)
         }
@@ -216,7 +219,11 @@ fn close_group(settings: &Settings, uncommitted: Option<Event>, has_ended: bool,
     match uncommitted {
         // The servers are usually down, and deleting the group would wait for the connection timeout.
         Some(Event::ShutdownIncomplete { .. }) if settings.is_temporary => {
-            log::warn!("temporary group {} stays", settings.config.group_id());
+            warning!(
+                WarningKind::Remnant,
+                "temporary group {} stays",
+                settings.config.group_id()
+            );
         }
         _ if settings.is_temporary => delete(settings),
         // The streams of a job end after its commits, and report each failed one.
@@ -394,7 +401,7 @@ impl<'a> ConnectorRun<'a> {
             && is_hidden
             && let Some(outage) = self.outage.lock().take()
         {
-            warn_despite_quiet(&outage.to_string());
+            warning!(WarningKind::Outage, "{outage}");
         }
     }
 
@@ -414,6 +421,10 @@ fn delete(settings: &Settings) {
     let group = settings.config.group_id();
     match GroupAdmin::connect(&settings.config).and_then(|admin| admin.delete(group, None)) {
         Ok(()) => log::info!("temporary group {group} deleted"),
-        Err(error) => log::warn!("temporary group {group} stays: {}", error.chain()),
+        Err(error) => warning!(
+            WarningKind::Remnant,
+            "temporary group {group} stays: {}",
+            error.chain()
+        ),
     }
 }

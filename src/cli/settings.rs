@@ -19,6 +19,7 @@ use crate::cli::listed_names::exact_names;
 use crate::cli::printable::printable;
 use crate::cli::restart::build_or_restart;
 use crate::cli::value_parsers::OffsetArgument;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 const ZOOKEEPER: &str = "zookeeper.connect";
 const AUTO_COMMIT: &str = "auto.commit.enable";
@@ -326,7 +327,10 @@ fn common(
     let mut groups = Vec::new();
     for (key, value) in &arguments.properties {
         if ConsumerConfigBuilder::is_secret(key) {
-            log::warn!("--property {key} is visible in the process list; use --config");
+            warning!(
+                WarningKind::Setting,
+                "--property {key} is visible in the process list; use --config"
+            );
         }
         builder = builder.set(key, value);
         if key == GROUP {

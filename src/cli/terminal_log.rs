@@ -15,6 +15,7 @@ use crate::cli::arguments::Command;
 use crate::cli::held_lines::{self, StandardError};
 use crate::cli::message_progress::suspend_bar;
 use crate::cli::printable::printable;
+use crate::cli::warning_kind::{WarningKind, warning};
 use crate::cli::warnings;
 
 /// The target of the library's warnings that neither the status nor a later run shows.
@@ -55,29 +56,14 @@ impl Log for TerminalLog {
     }
 }
 
-/// Reports possibly lost, delayed or repeated messages, which the status does not show.
-pub(crate) fn warn_despite_quiet(text: &str) {
-    // With the library's target, `RUST_LOG=kzc=info` would hide the line.
-    held_lines::pass_if(true, || log::warn!("{text}"));
-}
-
-/// Warns of the first partition of each topic with this `cause`, and logs the others at level info.
-///
-/// An urgent warning passes `--quiet`.
-pub(crate) fn warn_once_for_topic(
-    of: &TopicPartition,
-    cause: &'static str,
-    is_urgent: bool,
-    text: &str,
-) {
-    static REPORTED: Mutex<BTreeSet<(String, &str, bool)>> = Mutex::new(BTreeSet::new());
-    if REPORTED
-        .lock()
-        .insert((of.topic().to_owned(), cause, is_urgent))
-    {
-        held_lines::pass_if(is_urgent, || {
-            log::warn!("{text}; -v lists any other such partitions of the topic")
-        });
+/// Warns of the first partition of each topic with this `kind`, and logs the others at level info.
+pub(crate) fn warn_once_for_topic(partition: &TopicPartition, kind: WarningKind, text: &str) {
+    static REPORTED: Mutex<BTreeSet<(String, WarningKind)>> = Mutex::new(BTreeSet::new());
+    if REPORTED.lock().insert((partition.topic().to_owned(), kind)) {
+        warning!(
+            kind,
+            "{text}; -v lists any other such partitions of the topic"
+        );
     } else {
         log::info!("likewise, {text}");
     }
@@ -122,6 +108,6 @@ pub(crate) fn start_log(arguments: &Arguments) {
     // Fails only if there is a logger already.
     let _ = log::set_boxed_logger(Box::new(TerminalLog(logger)));
     for text in warnings::recorded().texts {
-        log::warn!("{text}");
+        warning!(WarningKind::Setting, "{text}");
     }
 }

@@ -26,6 +26,20 @@ fn no_two_types_have_the_same_name() {
 }
 
 #[test]
+fn each_warning_of_the_tool_has_a_kind() {
+    let mut violations = Vec::new();
+    for source in sources() {
+        let path = source.path.display().to_string();
+        // `kzc produce` has no `--quiet`.
+        let is_exempt = path.contains("/produce") || path.ends_with("warning_kind.rs");
+        if path.contains("cli/") && !is_exempt && source.text.contains("warn!(") {
+            violations.push(format!("{path} must use `warning!` instead of `warn!`"));
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
 fn mod_files_describe_each_module() {
     let mut violations = Vec::new();
     for source in sources().iter().filter(|it| it.path.ends_with("mod.rs")) {

@@ -20,6 +20,7 @@ use crate::cli::limits::IdleTimeout;
 use crate::cli::message_progress::{MessageProgress, suspend_bar};
 use crate::cli::session::Subscription;
 use crate::cli::settings::Settings;
+use crate::cli::warning_kind::{WarningKind, warning};
 use crate::cli::{session, standard_output};
 
 /// Maximum number of messages that a stream reads before it updates the shared counters.
@@ -132,7 +133,8 @@ impl Measurement<'_> {
 
     fn time_out(&self) {
         if self.stops_at_end && !self.ending.is_due() {
-            log::warn!(
+            warning!(
+                WarningKind::Content,
                 "timed out before the end of the topic; to wait longer, raise consumer.timeout.ms"
             );
         }

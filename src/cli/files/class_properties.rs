@@ -6,6 +6,7 @@ use std::path::Path;
 use kafka_zk_consumer::ConsumerConfig;
 
 use crate::cli::exit_error::ExitError;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 /// The values of the keys that the class knows.
 #[derive(Debug)]
@@ -27,7 +28,10 @@ impl ClassProperties {
         }
         for (key, _) in own.iter().filter(|(key, _)| !keys.contains(&key.as_str())) {
             let known = keys.join(", ");
-            log::warn!("property {key} is unknown, and ignored; the keys are {known}");
+            warning!(
+                WarningKind::Setting,
+                "property {key} is unknown, and ignored; the keys are {known}"
+            );
         }
         let all = all.properties(mixed.iter().chain(own).cloned());
         let value = |key: &&'static str| Some((*key, all.get(key)?.to_owned()));

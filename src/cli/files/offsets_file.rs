@@ -11,6 +11,7 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::files::table_line::{SEPARATORS, excerpt, is_title};
 use crate::cli::files::text_table::{TextTable, quote, whole_number};
 use crate::cli::printable::printable;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 const COLUMNS: [&str; 4] = ["group", "topic", "partition", "offset"];
 
@@ -101,7 +102,8 @@ impl OffsetsFile {
                     printable(&missing)
                 )));
             }
-            (Some((other, _)), Some(_), None) => log::warn!(
+            (Some((other, _)), Some(_), None) => warning!(
+                WarningKind::Setting,
                 "skipping the groups in {} that the command line does not name, such as {}",
                 self.table.name(),
                 encode_name(other)
@@ -153,7 +155,7 @@ impl OffsetsFile {
         let text = format!("{name}: the file has no offsets of {names} for group `{group}`");
         match missing.len() {
             0 => {}
-            count if count < topics.len() => log::warn!("{text}"),
+            count if count < topics.len() => warning!(WarningKind::Setting, "{text}"),
             _ => {
                 return Err(ExitError::Usage(format!(
                     "{text}; change or remove --topic"
@@ -267,7 +269,10 @@ impl GroupOffsets {
             self.add(line, cells).map_err(fail)?;
             if offset == UNKNOWN {
                 let (name, text) = (table.name(), quote(raw));
-                log::warn!("{name}, line {line}: skipped, because -1 is no offset: {text}");
+                warning!(
+                    WarningKind::Setting,
+                    "{name}, line {line}: skipped, because -1 is no offset: {text}"
+                );
             }
         }
         table.report_titles(&titles);

@@ -7,6 +7,7 @@ use kafka_zk_consumer::{ArgumentFault, Error, TopicPartition};
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::text_table::{TextTable, whole_number};
+use crate::cli::warning_kind::{WarningKind, warning};
 
 const COLUMNS: [&str; 4] = ["topic", "partition", "start", "end"];
 
@@ -31,7 +32,8 @@ impl RangesFile {
         let mut rows = table.rows(COLUMNS, false, RangeRow::parse)?;
         let shortened = remove_overlaps(&mut rows);
         if let Some(line) = shortened.iter().min() {
-            log::warn!(
+            warning!(
+                WarningKind::Setting,
                 "--ranges {}: {} of the ranges overlap others, the first in line {line}; \
                  each message is printed once",
                 path.display(),

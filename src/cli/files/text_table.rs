@@ -16,6 +16,7 @@ use crate::cli::files::table_line::{
     separator_of, spreadsheet_error, unquote, without_comment,
 };
 use crate::cli::printable::printable;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 /// Maximum size of a file, in MiB.
 const LARGEST: usize = 16;
@@ -132,7 +133,12 @@ impl TextTable {
                 }
                 let text = header.warning(cells);
                 if let Some(text) = text.filter(|it| warning.as_ref() != Some(it)) {
-                    log::warn!("{}, line {line}: {}", self.name, warning.insert(text));
+                    warning!(
+                        WarningKind::Setting,
+                        "{}, line {line}: {}",
+                        self.name,
+                        warning.insert(text)
+                    );
                 }
                 if rows.is_empty() {
                     titles.clear();
@@ -221,7 +227,11 @@ impl TextTable {
 
     pub(super) fn report_titles(&self, titles: &[Title]) {
         for Title { line, .. } in titles {
-            log::warn!("{}, line {line}: skipped as a title", self.name);
+            warning!(
+                WarningKind::Setting,
+                "{}, line {line}: skipped as a title",
+                self.name
+            );
         }
     }
 
@@ -255,7 +265,11 @@ impl TextTable {
                 Some(cell) if !cell.starts_with('#') => on_line(line, &cells)?,
                 // Kafka puts a name such as `#1` in quotes, and a spreadsheet does so with some comments.
                 Some(_) if cells.iter().any(|cell| is_number(cell)) => {
-                    log::warn!("{}, line {line}: skipped as a comment", self.name);
+                    warning!(
+                        WarningKind::Setting,
+                        "{}, line {line}: skipped as a comment",
+                        self.name
+                    );
                 }
                 _ => {}
             }

@@ -14,6 +14,7 @@ mod jobs;
 #[cfg(target_os = "linux")]
 mod live_view;
 mod old_logs;
+mod omissions;
 mod output;
 mod produce;
 #[cfg(target_os = "linux")]

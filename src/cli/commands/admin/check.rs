@@ -15,6 +15,7 @@ use crate::cli::commands::admin::skipped_groups::SkippedGroups;
 use crate::cli::commands::admin::table::print_table;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -49,7 +50,9 @@ pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), E
                 return skipped.after(&groups, || Ok(()));
             }
             Ok(_) if may_wait && skipped.is_transient => {}
-            Err(error) if may_wait && error.is_retriable() => log::warn!("{}", error.chain()),
+            Err(error) if may_wait && error.is_retriable() => {
+                warning!(WarningKind::Retry, "{}", error.chain())
+            }
             groups => {
                 let mut groups = groups?;
                 // Otherwise a check of all groups would fail on every cluster with Kafka Connect.

@@ -24,6 +24,7 @@ use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::keyboard::Keyboard;
 use crate::cli::printable::counted;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 /// The time without an owner that counts as a normal rebalance.
 const OWNER_GRACE: Duration = Duration::from_secs(10);
@@ -54,7 +55,7 @@ pub(crate) fn top(arguments: &TopArguments, ending: &Ending) -> Result<(), ExitE
     let mut first = Some(admin.describe(name)?);
     let named = arguments.topic.iter().map(|it| it.topic.clone());
     if let Err(denial) = check_visible(&admin, named.collect()) {
-        log::warn!("{}", denial.text());
+        warning!(WarningKind::Setting, "{}", denial.text());
     }
     // A signal that ends the process at once would not restore the terminal.
     ending.defer_signals();

@@ -169,7 +169,7 @@ pub(crate) struct ArchiveArguments {
 
     /// Print no summary and no warnings unless the run fails
     ///
-    /// The results of --json and --print still go to standard output. A run still reports a deleted topic or another possible loss, a topic that starts again, and an open transaction that keeps it from storing anything of a partition.
+    /// The results of --json and --print still go to standard output. A run still reports a deleted topic or another possible loss, a topic that starts again, and an open transaction that keeps it from storing anything of a partition. --print still reports lost ranges.
     #[arg(short, long, help_heading = headings::OUTPUT)]
     pub(crate) quiet: bool,
 }

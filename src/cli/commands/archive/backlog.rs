@@ -13,6 +13,7 @@ use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::report::{ArchivePosition, LostRange, RunReport};
 use crate::cli::terminal_log::warn_once_for_topic;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 #[derive(Debug)]
 pub(super) struct Backlog {
@@ -115,7 +116,10 @@ impl Backlog {
         self.ignores_lock = since.elapsed() >= patience;
         if self.ignores_lock {
             let partition = self.partition();
-            log::warn!("taking over {partition}: its worker made no progress within stop.wait.ms");
+            warning!(
+                WarningKind::Retry,
+                "taking over {partition}: its worker made no progress within stop.wait.ms"
+            );
         }
         self.ignores_lock
     }
@@ -156,7 +160,6 @@ impl Backlog {
             .extend(error.map(|text| format!("{partition}: {text}")));
     }
 
-    /// A busy producer nearly always has an open transaction, so `--quiet` hides one that lets the run store messages.
     fn warn_of_transaction(&self) {
         let is_held = |it: &LogExtent| it.end < it.high_watermark && self.has_reached(Some(it));
         let Some(log) = self.first_log.filter(is_held) else {
@@ -171,6 +174,10 @@ impl Backlog {
         );
         let added = self.chain.last().filter(|it| it.number >= self.earlier);
         let is_stuck = added.is_none_or(|it| it.files.is_empty());
-        warn_once_for_topic(self.partition(), "open transaction", is_stuck, &text);
+        warn_once_for_topic(
+            self.partition(),
+            WarningKind::OpenTransaction { is_stuck },
+            &text,
+        );
     }
 }

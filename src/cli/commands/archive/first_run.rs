@@ -14,6 +14,7 @@ use crate::cli::commands::archive::starts::{Starts, TopicStart};
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
 use crate::cli::terminal_log::warn_once_for_topic;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 /// Returns the starts of the `new` topics.
 pub(super) fn first_run(
@@ -113,7 +114,7 @@ fn of_group(
                 "the offset of group {name} in {partition} is older than its topic; if that was created again, \
                  the archive omits its first messages, so begin a new one without --from-group"
             );
-            warn_once_for_topic(partition, "outdated offset", true, &text);
+            warn_once_for_topic(partition, WarningKind::OutdatedOffset, &text);
         }
         match (stored.offset(), stored.log_end) {
             (Some(offset), Some(end)) if offset > end => {
@@ -128,7 +129,8 @@ fn of_group(
         Some(it) if offsets.is_empty() => {
             return failure(format!("it has none for {}; use another group", it.topic()));
         }
-        Some(it) => log::warn!(
+        Some(it) => warning!(
+            WarningKind::Setting,
             "group {name} has no offset of {it}; such partitions begin at their oldest message"
         ),
         None => {}

@@ -23,7 +23,7 @@ use crate::cli::commands::archive::stray_files::refuse_stray_files;
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
 use crate::cli::status_line::print_status;
-use crate::cli::terminal_log::warn_despite_quiet;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 /// Number of recent receipts that a run checks, over all partitions. Checking all would make old archives slow.
 const CHECKED_RECEIPTS: u64 = 256;
@@ -141,9 +141,10 @@ impl<'a> Preparation<'a> {
             .keys()
             .filter(|it| !self.failed.contains_key(*it))
         {
-            warn_despite_quiet(&format!(
+            warning!(
+                WarningKind::DeletedTopic,
                 "topic {topic} was deleted, with any messages since the last run; its files stay"
-            ));
+            );
             report.deleted_topics.push(topic.clone());
         }
         for topic in folders(&self.root.join(STATE)).unwrap_or_default() {
@@ -251,14 +252,18 @@ fn announce(arguments: &ArchiveArguments, starts: &Starts, new: &[String]) {
         print_status(&format!("kzc: this run begins a new archive in {folder}"));
     }
     for topic in new.iter().filter(|it| starts.listed(it).is_some()) {
-        warn_despite_quiet(&format!(
+        warning!(
+            WarningKind::RestartedTopic,
             "topic {topic} starts again at its oldest message, because its folders are gone"
-        ));
+        );
     }
     // A scheduler repeats the command of the first run each night.
     let has_start = arguments.from_time.is_some() || arguments.from_group.is_some();
     if has_start && new.is_empty() && io::stderr().is_terminal() {
-        log::warn!("the folder already has a position, so the run ignores its start option");
+        warning!(
+            WarningKind::Setting,
+            "the folder already has a position, so the run ignores its start option"
+        );
     }
 }
 
@@ -275,7 +280,8 @@ fn free_leftovers(root: &Path) {
         if chain.parts().is_ok_and(|it| !it.is_empty())
             && let Err(error) = free(&mut chain)
         {
-            log::warn!(
+            warning!(
+                WarningKind::Remnant,
                 "the staged files in {} stay: {error}",
                 chain.staging().display()
             );
@@ -292,7 +298,8 @@ fn free(chain: &mut Chain<LocalDisk>) -> io::Result<()> {
     chain.evict()?;
     chain.finish()?;
     for name in chain.parts()? {
-        log::warn!(
+        warning!(
+            WarningKind::Remnant,
             "{} stays until the next commit of its partition, because a suspended run could still commit it; \
              you can delete it if no other run exists",
             chain.staging().join(name).display()

@@ -13,6 +13,7 @@ use crate::cli::commands::archive::receipt::{Receipt, ReceiptFile};
 use crate::cli::commands::archive::report::LostRange;
 use crate::cli::commands::archive::stray_files::refuse_stray_files;
 use crate::cli::printable::counted;
+use crate::cli::warning_kind::{LISTED_GAPS, WarningKind, warning};
 
 /// The files of a receipt that are open together. A run limits the total size of the further ones.
 const MERGED_FILES: usize = 32;
@@ -37,7 +38,10 @@ pub(super) fn print(
             .iter()
             .all(|it| it.numbers().is_ok_and(|it| it.is_empty()))
         {
-            log::warn!("the archive has no messages of topic {topic}");
+            warning!(
+                WarningKind::Content,
+                "the archive has no messages of topic {topic}"
+            );
         }
         partitions.extend(stored);
     }
@@ -53,10 +57,21 @@ pub(super) fn print(
             })
         })
     };
-    let mut moved = 0;
-    for_each(&mut |it| it.check().map(|count| moved += count))?;
+    let (mut moved, mut lost) = (0, 0);
+    for_each(&mut |reader| {
+        moved += reader.check()?;
+        lost += reader.receipt.lost.len();
+        Ok(())
+    })?;
+    if lost > LISTED_GAPS {
+        warning!(WarningKind::GapCount, "the output omits {lost} lost ranges");
+    }
     if moved > 0 {
-        log::warn!("the output omits {}", counted(moved, "moved file"));
+        warning!(
+            WarningKind::MovedFiles,
+            "the output omits {}",
+            counted(moved, "moved file")
+        );
     }
     let mut output = BufWriter::with_capacity(1 << 16, output);
     match for_each(&mut |it| it.print(&mut output)).and_then(|()| output.flush()) {
@@ -77,7 +92,11 @@ impl ReceiptReader<'_> {
     /// Warns of the losses, and returns the number of moved files.
     fn check(&self) -> io::Result<u64> {
         for range in &self.receipt.lost {
-            log::warn!("{}", LostRange::new(&self.chain.partition, range));
+            warning!(
+                WarningKind::Gap,
+                "{}",
+                LostRange::new(&self.chain.partition, range)
+            );
         }
         let files = self.receipt.files.iter();
         files

@@ -21,6 +21,7 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::files::summary_file::JsonSummary;
 use crate::cli::printable::{counted, printable};
 use crate::cli::standard_output;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 /// Maximum number of errors, and of losses, that a run prints on standard error.
 const LISTED: usize = 20;
@@ -155,7 +156,10 @@ impl RunReport {
             .iter()
             .map(|it| fs::write(deletion_mark(root, it), ""));
         for error in removed.chain(marked).filter_map(Result::err) {
-            log::warn!("the next run repeats this report: {error}");
+            warning!(
+                WarningKind::Remnant,
+                "the next run repeats this report: {error}"
+            );
         }
     }
 }

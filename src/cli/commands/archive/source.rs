@@ -15,6 +15,7 @@ use crate::cli::commands::archive::setback::Setback;
 use crate::cli::ending::Ending;
 use crate::cli::settings::Settings;
 use crate::cli::terminal_log::warn_once_for_topic;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 /// The result of a request for each log.
 pub(super) struct LogRanges(BTreeMap<TopicPartition, Result<LogExtent, Setback>>);
@@ -188,7 +189,7 @@ impl<'a> Source<'a> {
                     "{of} {lack} from before --from-time, so retention may have deleted later ones too; \
                      the archive begins at offset {found}"
                 );
-                warn_once_for_topic(&of, "late start", true, &text);
+                warn_once_for_topic(&of, WarningKind::LateStart, &text);
             }
             Some((of, found.min(log.end)))
         });
@@ -226,7 +227,11 @@ impl<'a> Source<'a> {
                             .is_none_or(|it| it.elapsed() < self.config.stop_wait()) =>
                 {
                     first_failure.get_or_insert_with(|| {
-                        log::warn!("retrying for stop.wait.ms: {}", error.chain());
+                        warning!(
+                            WarningKind::Retry,
+                            "retrying for stop.wait.ms: {}",
+                            error.chain()
+                        );
                         Instant::now()
                     });
                     if !self.ending.pause(self.config.refresh_leader_backoff()) {

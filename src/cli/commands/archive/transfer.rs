@@ -24,6 +24,7 @@ use crate::cli::commands::consume::record::Record;
 use crate::cli::ending::Ending;
 use crate::cli::limits::batch_limits;
 use crate::cli::message_progress::MessageProgress;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 pub(super) const BATCH: BatchLimits = batch_limits(2_000, Duration::from_millis(100));
 
@@ -231,7 +232,8 @@ impl<'a> Transfer<'a> {
         }
         let topic = &receipt.topic;
         if self.stage.has_undated() && self.context.undated.lock().insert(topic.clone()) {
-            log::warn!(
+            warning!(
+                WarningKind::Content,
                 "topic {topic} has messages without a usable timestamp, which --by-day stores in {topic}/{UNDATED}/; \
                  timestamps need the message format of Kafka 0.10"
             );

@@ -17,6 +17,7 @@ use crate::cli::commands::archive::starts::TopicStart;
 use crate::cli::commands::archive::transfer::{BATCH, Leg, TransferContext, incomplete};
 use crate::cli::commands::archive::wave::{Outcome, run_wave};
 use crate::cli::status_line::print_status;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 /// The partitions of one connector. Each needs memory for a fetch, and each connector its own connections.
 const WAVE: usize = 32;
@@ -57,7 +58,7 @@ impl Worker<'_> {
                     Err(Setback::TimedOut(_)) if backlog.may_retry(2) => waiting.push(backlog),
                     Err(Setback::Unreachable(text)) if backlog.may_await_leader(patience) => {
                         if !mem::replace(&mut has_warned, true) {
-                            log::warn!("retrying for stop.wait.ms: {text}");
+                            warning!(WarningKind::Retry, "retrying for stop.wait.ms: {text}");
                         }
                         waiting.push(backlog);
                     }

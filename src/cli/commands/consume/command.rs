@@ -20,10 +20,11 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::files::ranges_file::RangesFile;
 use crate::cli::files::summary_file::with_summary;
 use crate::cli::left_out::LeftOut;
-use crate::cli::printable::printable;
+use crate::cli::printable::{counted, printable};
 use crate::cli::session::Subscription;
 use crate::cli::settings::Settings;
 use crate::cli::status_line::print_status;
+use crate::cli::warning_kind::{WarningKind, warning};
 use crate::cli::{session, standard_output, start_position};
 
 const DISCARDED: &str = "standard output is closed or /dev/null, so the messages count as read but are discarded; \
@@ -66,7 +67,7 @@ fn run(
     let file = prepare_file(&sink, &format, moves_group);
     let file = file.map_err(|error| standard_output::failure(&error))?;
     if (moves_group || config.stop_at_end()) && standard_output::may_have_been_closed(&sink) {
-        log::warn!("{DISCARDED}");
+        warning!(WarningKind::DiscardedOutput, "{DISCARDED}");
     }
     let checkpoint = Arc::new(Checkpoint::new(file.filter(|_| moves_group), ranges_out));
     let output = Output::new(sink, format, config.on_bad_message());
@@ -95,6 +96,13 @@ fn run(
     *summary = consumption.summary(reader.as_ref());
     if reader.is_some() {
         result = checkpoint.finish(&summary.ranges, result);
+    }
+    if config.fail_on_data_loss() && summary.skipped > 0 {
+        warning!(
+            WarningKind::GapCount,
+            "the run has skipped {} (on.bad.message=skip); each can be a whole batch",
+            counted(summary.skipped, "bad message")
+        );
     }
     if result.is_ok() || output.written() > 0 {
         print_total(output.written(), settings.starts_at_end(arguments));

@@ -13,6 +13,7 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::files::class_properties::{ClassProperties, class_name};
 use crate::cli::printable::printable;
 use crate::cli::value_parsers::property;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 /// The keys that select fields, in the order of Kafka's output.
 const PRINTED: [(&str, OutputField); 7] = [
@@ -121,10 +122,16 @@ impl ConsoleConsumerOptions {
             )));
         }
         if self.csv_reporter_enabled {
-            log::warn!("--csv-reporter-enabled has no effect; `kzc perf` and `kzc top` show rates");
+            warning!(
+                WarningKind::Setting,
+                "--csv-reporter-enabled has no effect; `kzc perf` and `kzc top` show rates"
+            );
         }
         if self.enable_systest_events {
-            log::warn!("--enable-systest-events has no effect; -v logs the events of the consumer");
+            warning!(
+                WarningKind::Setting,
+                "--enable-systest-events has no effect; -v logs the events of the consumer"
+            );
         }
         Ok(())
     }
@@ -141,7 +148,10 @@ impl ConsoleConsumerOptions {
         let properties = ClassProperties::read(KEYS, file, mixed, &self.formatter_property)?;
         let overridden = |key: &&str| is_json || (!print.is_empty() && key.starts_with("print."));
         for key in properties.keys().filter(overridden) {
-            log::warn!("property {key} has no effect with --print or --json");
+            warning!(
+                WarningKind::Setting,
+                "property {key} has no effect with --print or --json"
+            );
         }
         if is_json {
             return Ok(OutputFormat::Json(values));
@@ -159,7 +169,7 @@ impl ConsoleConsumerOptions {
             match class.map(Deserializer::of_class) {
                 None => Ok(Deserializer::default()),
                 Some(Err(reason)) if option.is_none() => {
-                    log::warn!("printing raw bytes: {reason}");
+                    warning!(WarningKind::Setting, "printing raw bytes: {reason}");
                     Ok(Deserializer::default())
                 }
                 Some(found) => found.map_err(|text| ExitError::Usage(printable(&text))),
@@ -187,7 +197,8 @@ impl ConsoleConsumerOptions {
 
 fn printed(properties: &ClassProperties) -> Vec<OutputField> {
     if properties.flag("print.epoch") == Some(true) {
-        log::warn!(
+        warning!(
+            WarningKind::Setting,
             "print.epoch has no effect; print.partition and print.offset identify a message"
         );
     }

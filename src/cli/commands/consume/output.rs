@@ -12,6 +12,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::cli::commands::consume::output_format::OutputFormat;
 use crate::cli::commands::consume::record::Record;
+use crate::cli::warning_kind::{WarningKind, warning};
 
 /// Approximate size of a write.
 const PIECE: usize = 64 * 1024;
@@ -98,7 +99,7 @@ impl<W: Write> Output<W> {
                         written += self.flush(piece, pending)?;
                         return Err(io::Error::new(io::ErrorKind::InvalidData, text));
                     }
-                    log::warn!("{text}; skipped");
+                    warning!(WarningKind::Gap, "{text}; skipped");
                     pending.skipped += 1;
                 }
                 pending.messages += 1;

@@ -7,6 +7,8 @@ use std::os::unix::fs::FileExt;
 
 use rustix::fs::{OFlags, fcntl_getfl};
 
+use crate::cli::warning_kind::{WarningKind, warning};
+
 /// The regular file that receives the messages.
 #[derive(Debug)]
 pub(super) struct OutputFile(File);
@@ -42,7 +44,8 @@ impl OutputFile {
         self.sync()?;
         if file.metadata()?.len() == length {
             file.write_all(line_end)?;
-            log::warn!(
+            warning!(
+                WarningKind::Remnant,
                 "the output file ended within a line, at byte {length}; added the line end, \
                  but that line may be a part of a message"
             );

@@ -78,6 +78,7 @@ fn a_damaged_archive_prints_no_line() {
     let (status, stdout, stderr) = archive.print(TOPIC, &["--allow-moved"]);
     assert_eq!((status, stdout.lines().count()), (0, 3));
     assert!(stderr.contains("omits 1 moved file"), "{stderr}");
+    assert_eq!(archive.print(TOPIC, &["--allow-moved", "--quiet"]).2, "");
     fs::remove_dir_all(archive.root.join("_kzc/orders/0")).unwrap();
     refuse(TOPIC, &["--allow-moved"], "newer than _kzc");
 }
@@ -89,4 +90,24 @@ fn a_topic_without_messages_causes_a_warning() {
     let (status, stdout, stderr) = archive.print(TOPIC, &[]);
     assert_eq!((status, &*stdout), (0, ""));
     assert!(stderr.contains("no messages of topic orders"), "{stderr}");
+}
+
+#[test]
+fn lost_ranges_pass_quiet_as_a_few_lines_and_a_count() {
+    let archive = Archive::new(V4_4, 8, 1);
+    archive.succeed(&[]);
+    for partition in 0..8 {
+        archive.add(partition, 1..3);
+        archive.add(partition, 3..4);
+        archive.cluster.set_log_start(TOPIC, partition, 3).unwrap();
+    }
+    assert_eq!(archive.run(&[]).0, 1);
+    let (status, stdout, stderr) = archive.print(TOPIC, &["--quiet"]);
+    assert_eq!((status, stdout.lines().count()), (0, 16));
+    assert_eq!(
+        stderr.matches("lost: offsets 1 to 2").count(),
+        5,
+        "{stderr}"
+    );
+    assert!(stderr.ends_with("omits 8 lost ranges\n"), "{stderr}");
 }

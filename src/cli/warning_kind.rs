@@ -1,0 +1,75 @@
+//! The table of the tool's own warnings, which decides whether one passes `--quiet`.
+//!
+//! A line that passes is a mail from cron. It needs evidence of a loss, or that the run could not do its work.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::cli::held_lines;
+
+/// The number of gaps that a quiet run lists. It reports their total too.
+pub(crate) const LISTED_GAPS: usize = 5;
+
+/// What a warning means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum WarningKind {
+    /// A flag, a key, a right or a line of a file has another effect than the user may expect.
+    Setting,
+    /// The run tries again, and fails if that does not help.
+    Retry,
+    /// A group, a file or a part of a line remains of this run or an earlier one.
+    Remnant,
+    /// All messages are there, but in another form, place or number than the user may expect.
+    Content,
+    /// `--allow-moved` omits files, as requested.
+    MovedFiles,
+    /// An archive ends at a transaction. It is stuck if the run has stored nothing of the partition.
+    OpenTransaction { is_stuck: bool },
+    /// The output lacks one message or range. There can be thousands.
+    Gap,
+    /// The total of the gaps.
+    GapCount,
+    /// Standard output may have been closed.
+    DiscardedOutput,
+    /// A topic of an archive was deleted.
+    DeletedTopic,
+    /// A topic of an archive starts again, and repeats its messages.
+    RestartedTopic,
+    /// An archive starts at an offset that may belong to an earlier topic.
+    OutdatedOffset,
+    /// An archive starts at a time before the log.
+    LateStart,
+    /// The run has reached no leader.
+    Outage,
+}
+
+/// Logs a warning of a [`WarningKind`].
+macro_rules! warning {
+    ($kind:expr, $($text:tt)+) => {
+        $kind.report(|| log::warn!($($text)+))
+    };
+}
+pub(crate) use warning;
+
+impl WarningKind {
+    /// Calls `log`, and lets its line pass `--quiet` if this kind does.
+    pub(crate) fn report(self, log: impl FnOnce()) {
+        static GAPS: AtomicUsize = AtomicUsize::new(0);
+        let reports_losses = held_lines::passes_losses();
+        let passes = match self {
+            Self::Setting | Self::Retry | Self::Remnant | Self::Content | Self::MovedFiles => false,
+            // A busy producer nearly always has an open transaction.
+            Self::OpenTransaction { is_stuck } => is_stuck,
+            Self::Gap => {
+                let earlier = GAPS.fetch_add(1, Ordering::Relaxed);
+                reports_losses && earlier < LISTED_GAPS
+            }
+            Self::GapCount
+            | Self::DiscardedOutput
+            | Self::DeletedTopic
+            | Self::OutdatedOffset
+            | Self::LateStart => reports_losses,
+            Self::RestartedTopic | Self::Outage => true,
+        };
+        held_lines::pass_if(passes, log);
+    }
+}

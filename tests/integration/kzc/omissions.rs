@@ -1,0 +1,84 @@
+//! A quiet job with `--fail-on-data-loss` reports all that it has left out, and nothing else.
+
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::protocol::NewMessage;
+
+use crate::members::*;
+
+const STRICT: &str = "--fail-on-data-loss";
+
+#[test]
+fn a_wrong_timestamp_is_reported_if_it_ends_a_window() {
+    let cluster = empty_cluster(BrokerVersion::V2_3);
+    // In September 2020, the same in microseconds, and in November 2023.
+    for time in [1_600_000_000_000, 1_600_000_000_000_000, 1_700_000_000_000] {
+        let message = NewMessage {
+            timestamp: Some(time),
+            ..NewMessage::default()
+        };
+        cluster.produce_messages(TOPIC, 0, [message]).unwrap();
+    }
+    let kzc = Operator::of(&cluster);
+    for (window, messages, warnings) in [
+        ("--from-time 2020-01-01 --until-time 2021-01-01", 1, 1),
+        ("--from-time 2023-01-01 --until-time 2024-01-01", 0, 1),
+        ("--from-time 2023-01-01", 2, 0),
+    ] {
+        assert_eq!(job(&kzc, window), (messages, vec![]));
+        let (count, lines) = job(&kzc, &format!("{window} {STRICT}"));
+        assert_eq!((count, lines.len()), (messages, warnings), "{lines:?}");
+        assert!(lines.iter().all(|it| it.contains("offset 1 of orders/0")));
+    }
+}
+
+#[test]
+fn damaged_messages_make_one_line_and_a_count() {
+    let cluster = cluster_with_orders(1, 7);
+    for offset in [1, 3, 5] {
+        cluster.corrupt(TOPIC, 0, offset).unwrap();
+    }
+    let options = format!("--from-beginning --skip-message-on-error {STRICT}");
+    let (count, lines) = job(&Operator::of(&cluster), &options);
+    assert_eq!((count, lines.len()), (4, 2), "{lines:?}");
+    assert!(lines[0].contains("corrupt message"), "{lines:?}");
+    assert!(lines[1].contains("skipped 3 bad messages"), "{lines:?}");
+}
+
+#[test]
+fn unprintable_messages_make_a_few_lines_and_a_count() {
+    let cluster = cluster_with_orders(1, 0);
+    cluster.produce(TOPIC, 0, ["a"; 900]).unwrap();
+    let kzc = Operator::of(&cluster);
+    let options = "--from-beginning --skip-message-on-error \
+                   --value-deserializer org.apache.kafka.common.serialization.LongDeserializer";
+    assert_eq!(job(&kzc, options), (0, vec![]));
+    let (count, lines) = job(&kzc, &format!("{options} {STRICT}"));
+    assert_eq!((count, lines.len()), (0, 6), "{lines:?}");
+    assert!(lines[0].contains("cannot print offset 0"), "{lines:?}");
+    assert!(lines[5].contains("skipped 900 bad messages"), "{lines:?}");
+}
+
+#[test]
+fn a_new_group_in_zookeeper_starts_at_the_end_silently() {
+    let cluster = cluster_with_orders(1, 3);
+    for options in ["--group g --no-commit", "--group g"] {
+        let result = job(&Operator::of(&cluster), &format!("{options} {STRICT}"));
+        assert_eq!(result, (0, vec![]));
+    }
+}
+
+fn empty_cluster(version: BrokerVersion) -> EmbeddedCluster {
+    let builder = quick_cluster().version(version);
+    builder.topic(TOPIC, 1, 1).start().unwrap()
+}
+
+/// Runs a quiet job that succeeds. Returns the number of messages, and the lines on standard error.
+#[track_caller]
+fn job(kzc: &Operator, options: &str) -> (usize, Vec<String>) {
+    let words = format!("consume --topic orders --exit-at-end --quiet {options}");
+    let (stdout, stderr) = kzc.run(&words, "", 0);
+    (
+        stdout.lines().count(),
+        stderr.lines().map(String::from).collect(),
+    )
+}
