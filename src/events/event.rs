@@ -475,7 +475,8 @@ events! {
 
     /// A job with `isolation.level=read_committed` ends before the end of a log, at an open transaction.
     ///
-    /// If the transaction hangs, each later job reads nothing there and succeeds.
+    /// If the transaction hangs, each later job reads nothing there and succeeds. So the owner of the partition logs a
+    /// possible loss if the group's offset was at the transaction already.
     // Evidence: an earlier run has ended at the same offset. A busy producer nearly always has an open transaction.
     OpenTransaction {
         /// The partition.

@@ -9,6 +9,7 @@ use crate::error::{Error, Shortfall, Truncated};
 use crate::events::ReportedReasons;
 use crate::job::job_client::JobClient;
 use crate::job::log_ends::{LogEnds, find_ends};
+use crate::job::open_transactions::OpenTransactions;
 use crate::job::shared_job::SharedJob;
 use crate::offsets::offset_store::StartOffset;
 use crate::partition::{Jump, JumpCause};
@@ -93,7 +94,7 @@ impl EndFinder {
         }
         logs.confirm_leaders(&topics, stop)?;
         let wanted = job.update(SharedJob::wanted_ends);
-        let mut ends = find_ends(&**logs, &wanted, context, stop)?;
+        let (mut ends, transactions) = find_ends(&**logs, &wanted, context, stop)?;
         // The topic can have been replaced during the requests. At the start, the first assignment shows that, so
         // only empty logs need a check: they count as finished without an assignment.
         let is_unchecked = |of: &&_| {
@@ -113,9 +114,37 @@ impl EndFinder {
             let emptied = job.update(|job| job.offsets_ticket(new.into_keys().collect()));
             self.client.read_offsets(emptied, stop)?;
         }
+        self.check_transactions(transactions, stop)?;
         let is_complete = ends.failed.is_empty() && doubted.is_empty();
         job.on_ends(ends.found, expired, is_complete);
+        job.report_transactions();
         Ok(ends.failed)
+    }
+
+    /// Reports `transactions`, but leaves those to the job at which an earlier run has ended too.
+    ///
+    /// This precedes the first fetch, because each run commits up to the transaction.
+    fn check_transactions(
+        &self,
+        mut transactions: OpenTransactions,
+        stop: &StopSignal,
+    ) -> Result<(), Error> {
+        let JobClient {
+            job,
+            committer,
+            context,
+            ..
+        } = &self.client;
+        let (config, partitions) = (&context.config, transactions.partitions());
+        // Such a window ends only at a transaction that hides none of its messages.
+        let has_awaited = config.stop_at_time().is_some() && config.stop_await_transactions();
+        if config.fail_on_data_loss() && !has_awaited && !partitions.is_empty() {
+            let stored = committer.peek(&partitions, stop)?.offsets;
+            let reached = transactions.take_reached(|it| stored.get(it)?.number());
+            job.update(|job| job.reached_transactions.append(reached));
+        }
+        transactions.report(&context.events, |_| false);
+        Ok(())
     }
 
     /// Returns the losses of the jumps that the owners will make to the starts of the logs, with `fail.on.data.loss`.

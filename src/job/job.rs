@@ -1,6 +1,7 @@
 //! Shares the state of a batch job between the streams, the rebalances and the watcher.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::mem;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -342,7 +343,24 @@ impl Job {
                 Truncated(&partitions)
             );
         }
+        self.report_transactions();
         self.wake_streams();
+    }
+
+    /// Reports the transactions that the group had reached before the job, once the worker knows its partitions.
+    pub(super) fn report_transactions(&self) {
+        let mut shared = self.shared.lock();
+        let is_idle = shared.state.phase == JobPhase::Idle;
+        if !is_idle && shared.state.phase != JobPhase::Assigned {
+            return;
+        }
+        let transactions = mem::take(&mut shared.reached_transactions);
+        let owned = Arc::clone(&shared.owned);
+        drop(shared);
+        // Another member can keep up with a busy producer. A worker that need not join reports for the whole group.
+        transactions.report(&self.context.events, |it| {
+            is_idle || owned.info(it).is_some()
+        });
     }
 
     /// Records that the worker releases its partitions, after its last automatic commit.

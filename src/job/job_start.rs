@@ -46,9 +46,11 @@ impl JobStart {
             let may_skip = job.state.is_shared() && job.state.has_ends();
             may_skip.then(|| job.offsets_ticket(job.state.select(|_| true)))
         });
-        !committer.may_expire()
+        let is_idle = !committer.may_expire()
             && ticket.is_some_and(|it| self.client.read_offsets(it, stop).is_ok())
-            && job.update(|job| job.state.try_idle())
+            && job.update(|job| job.state.try_idle());
+        job.report_transactions();
+        is_idle
     }
 
     /// Starts the threads `job` and `job-ends`.

@@ -6,7 +6,7 @@ use crate::cluster::TopicPartition;
 use crate::config::IsolationLevel;
 use crate::context::Context;
 use crate::error::Error;
-use crate::events::Event;
+use crate::job::open_transactions::OpenTransactions;
 use crate::net::{OffsetMap, PartitionResults};
 use crate::protocol::OffsetTime;
 use crate::sync::unix_millis;
@@ -83,7 +83,7 @@ impl WantedEnds {
     }
 }
 
-/// Requests the goals of the pending partitions, and then the limits.
+/// Requests the goals of the pending partitions, and then the limits. Also returns the transactions that lower them.
 ///
 /// With one request, two workers could get (10, 20) and (11, 19), and wait for each other. With two, the worker that
 /// had its goals first needs no more than any worker reads. It leaves, and the next one takes over.
@@ -93,7 +93,7 @@ pub(super) fn find_ends(
     wanted: &WantedEnds,
     context: &Context,
     stop: &StopSignal,
-) -> Result<PartitionResults<LogEnds>, Error> {
+) -> Result<(PartitionResults<LogEnds>, OpenTransactions), Error> {
     let (time, isolation) = (
         context.config.stop_at_time(),
         context.config.isolation_level(),
@@ -129,6 +129,7 @@ pub(super) fn find_ends(
             .retain(|of, _| wanted.pending.binary_search(of).is_ok());
     }
     let new = Vec::from_iter(ends.found.keys().filter(|of| wanted.is_new(of)).cloned());
+    let mut transactions = OpenTransactions::default();
     if is_committed {
         let stable = time.map(|_| at(OffsetTime::Latest, isolation)(&new));
         let stable = stable.transpose()?.map(|it| it.found);
@@ -137,32 +138,21 @@ pub(super) fn find_ends(
                 .as_ref()
                 .is_none_or(|it| it.get(of) == Some(&ends.limit));
             if is_stable && ends.limit < ends.highest {
-                report_transaction(of, ends, context);
+                transactions.add(of.clone(), ends.limit..ends.highest);
             }
         }
     }
     if time.is_some_and(|it| it > unix_millis()) && wanted.known.is_empty() && !new.is_empty() {
         log::warn!("the end time of the job is in the future; it ends where the logs end now");
     }
-    Ok(ends)
-}
-
-/// Reports a partition whose limit an open transaction has lowered.
-fn report_transaction(of: &TopicPartition, ends: &LogEnds, context: &Context) {
-    context.events.send_with_evidence(
-        Event::OpenTransaction {
-            topic_partition: of.clone(),
-            offset: ends.limit,
-            high_watermark: ends.highest,
-        },
-        false,
-    );
+    Ok((ends, transactions))
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::{AtomicI64, Ordering};
 
+    use crate::events::Event;
     use crate::thread::Stopper;
 
     use super::*;
@@ -207,12 +197,11 @@ mod tests {
             known: Vec::new(),
             is_whole: true,
         };
-        let ends = find_ends(&logs, &wanted, &context, &stopper.signal())
-            .unwrap()
-            .found;
+        let (ends, transactions) = find_ends(&logs, &wanted, &context, &stopper.signal()).unwrap();
+        transactions.report(&context.events, |_| false);
         context.events.close();
         (
-            ends.values().map(|it| (it.goal, it.limit)).collect(),
+            ends.found.values().map(|it| (it.goal, it.limit)).collect(),
             events.collect(),
         )
     }

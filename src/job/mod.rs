@@ -21,6 +21,7 @@
 //! - `log_ends`, `end_finder`: the requests for the goals and limits, and their retries
 //! - `cluster_logs`: the partitions and offsets that a job requests
 //! - `window_ends`: finds the ends of a time window, and waits for its transactions
+//! - `open_transactions`: reports the transactions at which a job ends
 //! - `time_warnings`: reports wrong timestamps, and times before a log
 //! - `job_client`: the requests that both threads send
 //! - `poll_schedule`: when to read the offsets of other members
@@ -47,6 +48,7 @@ mod job_start;
 mod job_state;
 mod job_watcher;
 mod log_ends;
+mod open_transactions;
 mod poll_schedule;
 mod shared_job;
 mod time_warnings;

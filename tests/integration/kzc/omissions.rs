@@ -1,10 +1,11 @@
 //! A quiet job with `--fail-on-data-loss` reports all that it has left out, and nothing else.
 
-use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, TransactionId};
 use kafka_zk_consumer::protocol::NewMessage;
 
 use crate::members::*;
 
+const COMMITTED: &str = "--group g --from-beginning --property isolation.level=read_committed";
 const STRICT: &str = "--fail-on-data-loss";
 
 #[test]
@@ -12,11 +13,9 @@ fn a_wrong_timestamp_is_reported_if_it_ends_a_window() {
     let cluster = empty_cluster(BrokerVersion::V2_3);
     // In September 2020, the same in microseconds, and in November 2023.
     for time in [1_600_000_000_000, 1_600_000_000_000_000, 1_700_000_000_000] {
-        let message = NewMessage {
-            timestamp: Some(time),
-            ..NewMessage::default()
-        };
-        cluster.produce_messages(TOPIC, 0, [message]).unwrap();
+        cluster
+            .produce_messages(TOPIC, 0, [written_at(time)])
+            .unwrap();
     }
     let kzc = Operator::of(&cluster);
     for (window, messages, warnings) in [
@@ -64,6 +63,65 @@ fn a_new_group_in_zookeeper_starts_at_the_end_silently() {
     for options in ["--group g --no-commit", "--group g"] {
         let result = job(&Operator::of(&cluster), &format!("{options} {STRICT}"));
         assert_eq!(result, (0, vec![]));
+    }
+}
+
+#[test]
+fn a_transaction_is_reported_from_its_second_night_on() {
+    for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
+        let cluster = empty_cluster(version);
+        let kzc = match version {
+            BrokerVersion::V4_4 => Operator::of_brokers(&[cluster.bootstrap()[0].to_string()]),
+            _ => Operator::of(&cluster),
+        };
+        let strict = format!("{COMMITTED} {STRICT}");
+        cluster
+            .produce_messages(TOPIC, 0, [written_at(1_500_000_000_000)])
+            .unwrap();
+        let first = open_transaction(&cluster);
+        assert_eq!(job(&kzc, &strict), (1, vec![]));
+        let (count, lines) = job(&kzc, &strict);
+        assert_eq!((count, lines.len()), (0, 1), "{lines:?}");
+        assert!(
+            lines[0].contains("ends at offset 1 of orders/0"),
+            "{lines:?}"
+        );
+        assert_eq!(job(&kzc, COMMITTED), (0, vec![]));
+        let window = "--until-time 2020-01-01 --property stop.await.transactions=true";
+        assert_eq!(job(&kzc, &format!("{strict} {window}")), (0, vec![]));
+
+        // A busy producer is in another transaction each night.
+        cluster.commit_transaction(first).unwrap();
+        open_transaction(&cluster);
+        assert_eq!(job(&kzc, &strict), (1, vec![]));
+    }
+}
+
+#[test]
+fn a_worker_is_silent_about_the_partition_of_another() {
+    let cluster = empty_cluster(BrokerVersion::V2_3);
+    cluster.produce(TOPIC, 0, ["a"]).unwrap();
+    open_transaction(&cluster);
+    let kzc = Operator::of(&cluster);
+    assert_eq!(job(&kzc, COMMITTED), (1, vec![]));
+    let other = connect(steady_config(&cluster, "g").set("consumer.id", "a"));
+    let _stream = only_stream(&other, TOPIC);
+    let options = format!("{COMMITTED} {STRICT} --no-commit --property consumer.id=b");
+    assert_eq!(job(&kzc, &options), (0, vec![]));
+}
+
+fn open_transaction(cluster: &EmbeddedCluster) -> TransactionId {
+    let id = cluster.begin_transaction().unwrap();
+    cluster
+        .produce_in_transaction(id, TOPIC, 0, [written_at(1_700_000_000_000)])
+        .unwrap();
+    id
+}
+
+fn written_at(time: i64) -> NewMessage<'static> {
+    NewMessage {
+        timestamp: Some(time),
+        ..NewMessage::default()
     }
 }
 
