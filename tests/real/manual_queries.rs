@@ -56,6 +56,23 @@ fn the_query_of_a_job_finds_later_keys_and_fields() {
 }
 
 #[test]
+fn the_second_query_includes_json_with_line_breaks() {
+    let page = include_str!("../../docs/archive.md");
+    let (cluster, folder) = (cluster(), tempfile::tempdir().unwrap());
+    let values = [
+        &b"{\"amount\":1}"[..],
+        b"{\"amount\":2}\n",
+        b"{\n\"amount\":4}\r\n",
+        b"text",
+        b"\xff",
+    ];
+    cluster.produce("orders", 0, values).unwrap();
+    archive(page, &cluster, folder.path(), &[]);
+    let (_, rest) = page.split_once("Log shippers").unwrap();
+    assert_eq!(query(rest, folder.path()), "7.0\n");
+}
+
+#[test]
 fn the_query_of_the_readme_counts_the_messages() {
     let page = include_str!("../../README.md");
     let (cluster, folder) = (cluster(), tempfile::tempdir().unwrap());

@@ -21,11 +21,13 @@ use crate::cli::commands::archive::starts::Starts;
 use crate::cli::commands::archive::transfer::TransferContext;
 use crate::cli::commands::archive::verify::verify;
 use crate::cli::commands::archive::worker::Worker;
+use crate::cli::commands::consume::json_lines::ValueForm;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::summary_file::with_summary;
 use crate::cli::message_progress::MessageProgress;
-use crate::cli::printable::printable;
+use crate::cli::printable::{counted, printable};
+use crate::cli::warning_kind::{WarningKind, warning};
 use crate::cli::{held_lines, standard_output};
 
 /// The open files of `--by-day`, and its memory for further days. The streams share both.
@@ -113,6 +115,14 @@ fn run(
     };
     let backlogs = prepared.backlogs.into_values().flatten().collect();
     worker.run(backlogs, &logs, report);
+    if arguments.values == ValueForm::Json && report.totals.base64_values > 0 {
+        warning!(
+            WarningKind::Content,
+            "stored {} in value_base64, because value_json takes only JSON without a line break, even at its end; \
+             to query such values, see docs/archive.md#queries",
+            counted(report.totals.base64_values, "value")
+        );
+    }
     Ok(())
 }
 

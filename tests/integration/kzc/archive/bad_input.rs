@@ -61,7 +61,10 @@ fn other_options_than_those_of_the_first_run() {
     // An empty topic has no receipt.
     for end in [0, 3] {
         let archive = Archive::new(V0_8_2, 1, end);
-        archive.succeed(&["--values", "json"]);
+        assert_eq!(
+            archive.run(&["--values", "json", "--quiet"]),
+            (0, String::new(), String::new())
+        );
         archive.add(0, 3..5);
         for more in [
             "text",

@@ -70,7 +70,12 @@ fn counts_the_values_in_base64() {
             .cluster
             .produce(TOPIC, 0, [&b"{}"[..], b"{\n}", b"\xff"])
             .unwrap();
-        assert_eq!(run(&archive, &["--values", form]).0["base64_values"], count);
+        let (summary, output) = run(&archive, &["--values", form]);
+        assert_eq!((&summary["base64_values"], &*output), (&json!(count), ""));
+        archive.cluster.produce(TOPIC, 0, ["{}\n"; 4]).unwrap();
+        let (status, _, stderr) = archive.run(&["--values", form]);
+        let warns = stderr.contains("stored 4 values in value_base64");
+        assert_eq!((status, warns), (0, form == "json"), "{stderr}");
     }
 }
 
