@@ -208,6 +208,8 @@ pub(crate) struct ConsumeArguments {
     offset: Option<OffsetArgument>,
 
     /// End after N messages, over all streams
+    ///
+    /// Repeated runs can read the same partition first, so the others can wait until it has no backlog.
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = or_unlimited(within(0..=u64::MAX)))]
     pub(crate) max_messages: Option<Limit<u64>>,
 

@@ -61,7 +61,9 @@ also a temporary one, needs ZooKeeper 3.4; Kafka 0.8.0 and 0.8.1 come with 3.3.
 With --bootstrap-server, --from-storage zookeeper needs zookeeper.connect and
 named groups, and works after a move to KRaft too. It starts added partitions
 at their first message. It omits a topic that was created again, and then exits
-with status 1.
+with status 1. It can miss such a topic if its znode has no topic id, as before
+Kafka 2.8. Reset each recreated topic with --topic and --to-earliest, also if
+the command only notes that an offset is older than its topic.
 
 A JVM member stores -1 for an unknown position, so --from-file skips an
 exported line with that offset, and warns. A file of one group applies to each
