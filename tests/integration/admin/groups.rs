@@ -190,6 +190,8 @@ fn invalid_arguments_and_files_write_nothing() {
 fn absolute_reset_of_a_topic_creates_the_group() {
     let (old, new) = (cluster_with_orders(1, 9), brokers_with_orders());
     new.produce(TOPIC, 0, ["a"; 9]).unwrap();
+    let reset = "reset-offsets other --topic orders --to-latest";
+    Operator::of_brokers(&new.servers()).reports(reset, 0, "pass --zookeeper");
     for kzc in [Operator::of(&old), Operator::of_brokers(&new.servers())] {
         kzc.import("readers", "orders,0,4");
         let note = "raeders: the group does not exist, so this reset creates it; a similar group is readers";

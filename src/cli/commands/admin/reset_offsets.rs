@@ -138,7 +138,8 @@ fn plan(
         .plan_resets(&targets, &arguments.topic, arguments.force)
         .zip(&targets)
     {
-        match plan.or_else(|error| plan_new_group(&admin, error, target, arguments)) {
+        match plan.or_else(|error| plan_new_group(&admin, error, target, arguments, is_of_brokers))
+        {
             Ok(plan) => plans.push(plan),
             // Each further group would fail in the same way, possibly after a timeout.
             Err(
@@ -158,6 +159,7 @@ fn plan_new_group(
     error: Error,
     target: &ResetTarget,
     arguments: &ResetArguments,
+    is_of_brokers: bool,
 ) -> Result<ResetPlan, Error> {
     use ResetTarget::{Earliest, Latest, Offset, Time};
     let is_named = !arguments.groups.all_groups && !arguments.topic.is_empty();
@@ -168,8 +170,13 @@ fn plan_new_group(
             let mut plan =
                 admin.plan_reset_or_create(&group, &arguments.topic, target, arguments.force)?;
             let similar = nearest.map(|it| format!("; a similar group is {}", encode_name(&it)));
+            let cure = if is_of_brokers {
+                "; for a group in ZooKeeper, pass --zookeeper instead of --bootstrap-server"
+            } else {
+                ""
+            };
             plan.notes.push(format!(
-                "the group does not exist, so this reset creates it{}",
+                "the group does not exist, so this reset creates it{}{cure}",
                 similar.unwrap_or_default()
             ));
             Ok(plan)
