@@ -16,7 +16,7 @@ use crate::error::cure::{cure, partition_cure};
 use crate::quoting::{encode_name, shell_group, shell_word};
 
 pub use argument_fault::ArgumentFault;
-pub(crate) use cure::{AFTER_KRAFT, GRANT_TOPIC, SAME_STRATEGY, coordinator_cure};
+pub(crate) use cure::{AFTER_KRAFT, GRANT_TOPIC, NO_LISTENER, SAME_STRATEGY, coordinator_cure};
 pub use error_code::ErrorCode;
 pub use incomplete_reason::IncompleteReason;
 pub(crate) use incomplete_reason::Shortfall;

@@ -13,6 +13,10 @@ pub(crate) const GRANT_TOPIC: &str = "grant READ on the topic to the user of thi
 pub(crate) const AFTER_KRAFT: &str =
     "if the brokers have moved to KRaft, see docs/migration.md#after-the-move-to-kraft";
 
+/// The cause and the cure if brokers are registered, but none has a usable address.
+pub(crate) const NO_LISTENER: &str =
+    "no registered broker has a listener for this client; check security.protocol";
+
 /// Returns the end of the text for a rejected request. Empty if there is no advice.
 pub(super) fn cure(api: &str, code: ErrorCode) -> String {
     match code {

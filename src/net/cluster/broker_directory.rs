@@ -19,6 +19,11 @@ pub(crate) struct RegisteredBrokers {
 }
 
 impl RegisteredBrokers {
+    /// Whether brokers are registered, but none has a usable address.
+    pub(crate) fn lacks_listener(&self) -> bool {
+        self.brokers.is_empty() && !self.versions.is_empty()
+    }
+
     /// Registers all `brokers` in this version.
     pub(crate) fn in_version(version: i32, brokers: Vec<Broker>) -> Self {
         let versions = brokers.iter().map(|broker| (broker.id, version));

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::cluster::{Broker, BrokerAddress};
-use crate::error::Error;
+use crate::error::{Error, NO_LISTENER};
 use crate::net::broker::canceller::CallEnd;
 use crate::net::broker::cluster_identity::ForeignBroker;
 use crate::net::broker::protocol_version::ProtocolVersion;
@@ -169,7 +169,9 @@ impl MetadataRound<'_> {
     ) -> Result<FullMetadata, Error> {
         // By id, so that the error does not depend on the random order.
         failures.sort_by_key(|(broker, _)| broker.id);
-        let brokers = if quorum.is_empty() {
+        let brokers = if registered.lacks_listener() {
+            vec![format!("the cluster, because {NO_LISTENER}")]
+        } else if quorum.is_empty() {
             let errors = failures.iter().map(|(_, error)| error);
             self.foreign = ForeignBroker::among(errors);
             let addresses = registered.brokers.iter().map(|it| it.address.to_string());

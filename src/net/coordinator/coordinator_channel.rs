@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::cluster::Broker;
 use crate::config::ConsumerConfig;
-use crate::error::{AFTER_KRAFT, Error, ErrorCode, coordinator_cure};
+use crate::error::{AFTER_KRAFT, Error, ErrorCode, NO_LISTENER, coordinator_cure};
 use crate::net::broker::canceller::{CallEnd, Canceller};
 use crate::net::broker::cluster_identity::ForeignBroker;
 use crate::net::broker::connection_pool::{COORDINATOR_RESPONSE, ConnectionPool, Tenure};
@@ -260,6 +260,7 @@ impl CoordinatorChannel {
         self.directory.follow_successor(&foreign, &end.stop);
         let last = failures.pop();
         let reason = match &last {
+            None if registered.lacks_listener() => NO_LISTENER,
             None => &format!("no usable broker is registered in ZooKeeper; {AFTER_KRAFT}"),
             Some(error) if may_be_old && is_hang_up(error) => {
                 "no broker responded; brokers before Kafka 0.8.2 cannot store offsets, \

@@ -29,6 +29,17 @@ fn commands_connect_with_the_file_of_dev_cluster() {
 }
 
 #[test]
+fn an_error_without_security_keys_names_the_protocol() {
+    let (_cluster, file) = dev_cluster(&[], "");
+    let keys = ConsumerConfig::builder().load(file.path()).unwrap();
+    let address = keys.get("zookeeper.connect").unwrap();
+    let (status, _, stderr) = kzc(&["topics", "--zookeeper", address], "");
+    assert_eq!(status, 1, "{stderr}");
+    assert!(stderr.ends_with("check security.protocol\n"), "{stderr}");
+    assert!(!stderr.contains("KRaft"), "{stderr}");
+}
+
+#[test]
 fn operator_commands_log_in_and_protect_new_znodes() {
     // With ZooKeeper, a rejection that takes longer than 3 s is only a warning.
     repeat_after_stall(check_operator_commands);
