@@ -29,7 +29,8 @@ use crate::sync;
 /// Time for a response that the coordinator sends at the end of the rebalance timeout.
 const RESPONSE_TIME: Duration = Duration::from_secs(5);
 
-const WRONG_ADDRESS: &str = "if that address is wrong, correct advertised.listeners of the broker, or set broker.address.map";
+/// The error of an unreachable address names `broker.address.map` itself.
+const WRONG_ADDRESS: &str = "if that address is wrong, correct advertised.listeners of the broker";
 
 /// Sends JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Error codes become [`Error::Refused`].
 pub(crate) struct GroupChannel {
