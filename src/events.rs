@@ -224,6 +224,46 @@ mod tests {
     }
 
     #[test]
+    fn the_target_and_the_count_follow_from_the_table() {
+        let partition = || TopicPartition::new("a", 0);
+        let truncation = Event::LogTruncated {
+            topic_partition: partition(),
+            from: 5,
+            to: 3,
+        };
+        let missing_epoch = Event::StoredEpochMissing {
+            topic_partition: partition(),
+            offset: 5,
+            leader_epoch: 1,
+        };
+        let skip = Event::BacklogSkipped {
+            counts: vec![(partition(), 5)],
+        };
+        let unread = Event::OnlyShareRead {
+            partitions: vec![partition()],
+        };
+        let (service, _) = Context::with(&[]);
+        for (event, has_evidence, target, count) in [
+            (reset("a", 0, 9), false, POSSIBLE_LOSS, 1),
+            (reset("a", 0, 3), true, POSSIBLE_LOSS, 1),
+            (reset("a", 0, 3), false, POSSIBLE_LOSS, 0),
+            (reset("a", 0, 0), true, POSSIBLE_LOSS, 0),
+            (truncation, false, POSSIBLE_LOSS, 1),
+            (missing_epoch, true, POSSIBLE_LOSS, 0),
+            (skip.clone(), true, POSSIBLE_LOSS, 0),
+            (skip, false, EVENTS, 0),
+            (unread, true, EVENTS, 0),
+        ] {
+            let (job, _) = Context::with(&[("stop.at.end", "true"), ("fail.on.data.loss", "true")]);
+            let loss = event.loss(&job.config, has_evidence);
+            assert_eq!(loss.target(&job.config), target, "{event}");
+            assert_eq!(loss.target(&service.config), EVENTS, "{event}");
+            job.events.send_with_evidence(event.clone(), has_evidence);
+            assert_eq!(job.stats.losses.get(), count, "{event}");
+        }
+    }
+
+    #[test]
     fn warns_again_after_a_minute_and_for_another_target() {
         let (mut losses, start) = (ReportedLosses::default(), sync::now());
         for (target, seconds, is_new) in [

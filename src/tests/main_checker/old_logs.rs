@@ -203,6 +203,10 @@ impl OldWorld {
             }
         }
         result.failed.sort_unstable();
+        // These logs were shortened before the first run, so nothing expires after a position.
+        if connector.stats().losses > 0 {
+            result.others.push(String::from("a loss was counted"));
+        }
         connector.shutdown();
         for event in events_so_far(connector).filter(|it| it.level() <= log::Level::Warn) {
             match event {

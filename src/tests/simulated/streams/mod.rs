@@ -6,6 +6,7 @@
 //! - `calls`: the calls that read a stream, behind one interface
 //! - `chosen`: streams of chosen partitions
 //! - `filled_batches`: batches of a job that cannot become full
+//! - `losses`: the counter of known losses
 //! - `outages`: programs that pause a partition, drop its messages, and seek later
 //! - `positions`: partitions that must stay silent until a seek or a resume
 
@@ -15,5 +16,6 @@ mod batches;
 mod calls;
 mod chosen;
 mod filled_batches;
+mod losses;
 mod outages;
 mod positions;
