@@ -452,6 +452,33 @@ pub enum Error {
     /// It is retriable after a timeout, and for an incomplete job that the next run continues.
     #[error(transparent)]
     Stream(Source),
+
+    /// A [`TopicProducer`](crate::net::TopicProducer) has timed out, or cannot use its topic.
+    #[error("cannot send to topic {topic}: {reason}")]
+    #[non_exhaustive]
+    SendFailed {
+        /// The topic.
+        topic: String,
+        /// The last failure and its cure.
+        reason: String,
+        /// Whether another call can succeed, as after an outage.
+        is_retriable: bool,
+    },
+
+    /// No retry of a [`TopicProducer`](crate::net::TopicProducer) can send one of the messages.
+    ///
+    /// The message is too large, has headers that the broker cannot store, has a timestamp that the topic forbids, or
+    /// lacks the key that a compacted topic needs.
+    #[error("cannot send the message at index {index} to topic {topic}: {reason}")]
+    #[non_exhaustive]
+    MessageRejected {
+        /// The topic.
+        topic: String,
+        /// The position of the message in the argument of `send`, from 0.
+        index: usize,
+        /// The cause and its cure.
+        reason: String,
+    },
 }
 
 impl From<StreamError> for Error {
@@ -484,7 +511,9 @@ impl Error {
             | Self::UnknownTopic { .. }
             | Self::TopicDenied { .. }
             | Self::Request { .. }
+            | Self::MessageRejected { .. }
             | Self::UnsupportedVersion { .. } => false,
+            Self::SendFailed { is_retriable, .. } => *is_retriable,
             Self::Partition { code, .. } | Self::Refused { code, .. } => code.is_retriable(),
             Self::Coordinator { code, .. } => code.is_none_or(ErrorCode::is_retriable),
             Self::Bootstrap { failures } => failures.iter().any(Self::is_retriable),

@@ -29,6 +29,7 @@
 //! |---|---|
 //! | handle one message at a time | [`next`](MessageStream::next), as the `for` loop does |
 //! | store batches, and repeat one that fails | [`process_batch`](MessageStream::process_batch) |
+//! | send results to another topic | [`net::TopicProducer`] |
 //! | choose the time of a commit | [`commit`](MessageStream::commit) |
 //! | read to the end of the topic and stop | [`stop_at_end`](ConsumerConfigBuilder::stop_at_end) |
 //! | pass messages to other threads or tasks | `consumed.on=ack` and [`Message::ack`] |
@@ -82,6 +83,7 @@ pub mod monitoring;
 pub mod net;
 mod offsets;
 mod partition;
+mod producer;
 pub mod protocol;
 mod queue;
 // Only for `kzc`, which is a separate crate.

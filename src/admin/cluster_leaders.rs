@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -10,7 +11,7 @@ use crate::config::{ConsumerConfig, GroupCoordination};
 use crate::error::Error;
 use crate::net::{
     BootstrapDirectory, BrokerDirectory, ClusterMetadata, ClusterMetadataOptions, ConnectionPool,
-    ForeignBroker, RegisteredBrokers, SyncProducer, SyncProducerOptions,
+    ForeignBroker, RegisteredBrokers, SimpleConsumerOptions, SyncProducer, SyncProducerOptions,
 };
 use crate::offsets::ZooKeeperDirectory;
 use crate::protocol::MetadataResponse;
@@ -34,7 +35,7 @@ use crate::zk::ZkClient;
 /// ```
 pub struct ClusterLeaders {
     metadata: ClusterMetadata,
-    options: SyncProducerOptions,
+    options: SimpleConsumerOptions,
 }
 
 impl ClusterLeaders {
@@ -44,10 +45,17 @@ impl ClusterLeaders {
     ///
     /// As [`GroupAdmin::connect`](crate::admin::GroupAdmin::connect) and [`SyncProducer::new`].
     pub fn connect(config: &ConsumerConfig, options: SyncProducerOptions) -> Result<Self, Error> {
-        let checked = options.clone().checked()?;
+        Self::connect_with(config, options.checked()?)
+    }
+
+    /// As [`connect`](Self::connect), with options that need no check.
+    pub(crate) fn connect_with(
+        config: &ConsumerConfig,
+        options: SimpleConsumerOptions,
+    ) -> Result<Self, Error> {
         let directory: Arc<dyn BrokerDirectory> = match config.group_coordination() {
             GroupCoordination::Kafka => {
-                Arc::new(BootstrapDirectory::connect_with(config, &checked, false)?)
+                Arc::new(BootstrapDirectory::connect_with(config, &options, false)?)
             }
             GroupCoordination::ZooKeeper => {
                 let (directory, zk) = ZooKeeperDirectory::connect(config)?;
@@ -59,7 +67,7 @@ impl ClusterLeaders {
             }
         };
         let of_metadata = ClusterMetadataOptions {
-            connection: checked,
+            connection: options.clone(),
             ..ClusterMetadataOptions::of(config)
         };
         let metadata = ClusterMetadata::new(directory, of_metadata);
@@ -75,7 +83,17 @@ impl ClusterLeaders {
     /// [`Error::Metadata`] if no broker of the cluster responds. The response contains the topic's error.
     pub fn topic_metadata(&self, topic: &str) -> Result<MetadataResponse, Error> {
         let never = Stopper::new();
-        self.metadata.find_or_create(topic, &never.signal())
+        self.find_or_create(topic, Duration::MAX, &never.signal())
+    }
+
+    /// See [`ClusterMetadata::find_or_create`].
+    pub(crate) fn find_or_create(
+        &self,
+        topic: &str,
+        first_timeout: Duration,
+        stop: &StopSignal,
+    ) -> Result<MetadataResponse, Error> {
+        self.metadata.find_or_create(topic, first_timeout, stop)
     }
 
     /// Creates an unconnected producer. Its calls fail with [`Error::Broker`] while `address` leads to another cluster.
@@ -84,6 +102,10 @@ impl ClusterLeaders {
     ///
     /// As [`SyncProducer::new`].
     pub fn producer(&self, address: BrokerAddress) -> Result<SyncProducer, Error> {
+        Ok(self.connection(address))
+    }
+
+    pub(crate) fn connection(&self, address: BrokerAddress) -> SyncProducer {
         SyncProducer::within(self.metadata.identity(), address, self.options.clone())
     }
 }

@@ -7,11 +7,10 @@ use clap::builder::{EnumValueParser, NonEmptyStringValueParser, PossibleValue, T
 use clap::parser::ValueSource;
 use clap::{Arg, Args, ValueEnum};
 use kafka_zk_consumer::BrokerAddressMap;
-use kafka_zk_consumer::net::BrokerAddress;
+use kafka_zk_consumer::net::{BrokerAddress, Partitioner};
 use kafka_zk_consumer::protocol::Codec;
 
 use crate::cli::commands::produce::console_options::ConsoleProducerOptions;
-use crate::cli::commands::produce::partitioner::Partitioner;
 use crate::cli::headings;
 use crate::cli::value_parsers::within;
 
@@ -79,7 +78,7 @@ pub(crate) struct ProduceArguments {
 
     /// Hash that selects the partition of a key; by default hash-code
     #[arg(long, value_name = "HASH", value_enum, help_heading = headings::PARTITIONING)]
-    pub(crate) partitioner: Option<Partitioner>,
+    pub(crate) partitioner: Option<KeyHash>,
 
     /// Write all messages to this partition
     #[arg(long, value_name = "N", allow_negative_numbers = true, conflicts_with = "partitioner", value_parser = within(0..=i32::MAX), help_heading = headings::PARTITIONING)]
@@ -166,6 +165,26 @@ impl Compression {
             Self::Snappy => Some(Codec::Snappy),
             Self::Lz4 => Some(Codec::Lz4),
             Self::Zstd => Some(Codec::Zstd),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum KeyHash {
+    /// As Java's KafkaProducer
+    Murmur2,
+    /// As librdkafka and kcat
+    Crc32,
+    /// As the Scala producer of Kafka 0.8, for text
+    HashCode,
+}
+
+impl KeyHash {
+    pub(crate) fn partitioner(self) -> Partitioner {
+        match self {
+            Self::Murmur2 => Partitioner::Murmur2,
+            Self::Crc32 => Partitioner::Crc32,
+            Self::HashCode => Partitioner::HashCode,
         }
     }
 }

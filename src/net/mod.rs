@@ -1,5 +1,8 @@
-//! Clients of a single Kafka broker, without a consumer group.
+//! A producer for one topic, and clients of a single Kafka broker.
 //!
+//! [`TopicProducer`] sends the results of a program. It finds the leaders and retries; its page has an example.
+//!
+//! The other clients send single requests, without a consumer group.
 //! [`SimpleConsumer`] requests messages, offsets and metadata, and [`SyncProducer`] appends messages. Their requests
 //! and responses are in [`protocol`](crate::protocol). The caller finds the leader of a partition, and keeps the
 //! offsets. To follow leaders that move, use
@@ -51,7 +54,7 @@
 //! | end a call from another thread | [`SimpleConsumer::close`], [`SyncProducer::close`] |
 //!
 //! Every call blocks, and has a deadline for the whole response. No thread outlives a call, except one that resolves a
-//! host name.
+//! host name, and the ZooKeeper session of a [`TopicProducer`].
 
 //  coordinator ---> cluster ---> broker
 //
@@ -68,6 +71,9 @@ pub use crate::coordination::registered_brokers;
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::deprecated::{ClusterView, PartitionView, TopicView};
+#[doc(hidden)]
+pub use crate::producer::for_kzc;
+pub use crate::producer::{OutgoingMessage, Partitioner, TopicProducer};
 pub(crate) use broker::canceller::CallEnd;
 pub(crate) use broker::cluster_identity::ForeignBroker;
 pub(crate) use broker::connection_pool::{ConnectionPool, Tenure};

@@ -33,7 +33,7 @@ const ABOVE_ALL: [&str; 6] = [
 ];
 
 /// Each layer and the layers it may use.
-const LAYERS: [(&str, &str); 15] = [
+const LAYERS: [(&str, &str); 16] = [
     ("protocol", ""),
     ("embedded", "protocol"),
     ("net", "protocol"),
@@ -44,6 +44,7 @@ const LAYERS: [(&str, &str); 15] = [
     ("coordination", "zk"),
     ("offsets", "net partition queue zk coordination"),
     ("admin", "protocol net zk coordination offsets"),
+    ("producer", "protocol net admin"),
     ("stream", "protocol partition queue coordination offsets"),
     (
         "job",
@@ -64,9 +65,10 @@ const LAYERS: [(&str, &str); 15] = [
 ];
 
 /// Re-exports for applications, which their own layer does not use.
-const RE_EXPORTS: [(&str, &str); 3] = [
+const RE_EXPORTS: [(&str, &str); 4] = [
     ("net/mod.rs", "coordination"),
     ("net/mod.rs", "deprecated"),
+    ("net/mod.rs", "producer"),
     ("embedded/mod.rs", "deprecated"),
 ];
 

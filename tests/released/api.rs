@@ -69,6 +69,8 @@ impl<'a> Api<'a> {
         let fact = match kind {
             // It exists only in the documentation, so no program can name it.
             "module" if path == "crate::manual" => return,
+            // The parts of the producer that the tool uses are no API.
+            "module" if path.ends_with("::for_kzc") => return,
             "module" => {
                 self.add_members(inner, path);
                 String::from("mod")

@@ -154,6 +154,11 @@ impl RequestChannel {
         !matches!(self.throttle, Throttle::None)
     }
 
+    /// Returns how long a quota has delayed the last response, as brokers before 2.0 do.
+    pub(super) fn quota_delay(&self) -> Duration {
+        self.throttle.delay()
+    }
+
     /// Replaces a connection that was dropped while it was idle. For requests that must not be sent twice.
     pub(crate) fn check_if_idle(&mut self) -> Result<(), Error> {
         let is_doubtful = |it: &Connection| {

@@ -79,6 +79,10 @@ impl SimpleConsumerOptions {
                 ),
             ));
         }
+        self.check_timeout()
+    }
+
+    pub(super) fn check_timeout(&self) -> Result<(), Error> {
         let milliseconds = self.socket_timeout.as_millis();
         if milliseconds == 0 || i32::try_from(milliseconds).is_err() {
             return Err(Error::invalid_argument(

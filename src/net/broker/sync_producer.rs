@@ -6,8 +6,10 @@ use std::time::Duration;
 use crate::cluster::BrokerAddress;
 use crate::config::BrokerAddressMap;
 use crate::error::Error;
+use crate::net::broker::canceller::Canceller;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::protocol_version::ProtocolVersion;
+use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::simple_consumer::SimpleConsumer;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::protocol::{
@@ -65,6 +67,9 @@ impl SyncProducerOptions {
 
 /// Appends messages to partitions that one broker leads, one request at a time.
 ///
+/// **`Ok` can contain rejections:** check the `error` of each partition in the response. Most programs need
+/// [`TopicProducer`](crate::net::TopicProducer) instead, which does that, finds the leaders, and retries.
+///
 /// Each request uses the highest version of Produce, up to 7, that the broker supports. The messages are converted to
 /// the format of that version; brokers before 0.10 do not store timestamps.
 ///
@@ -85,17 +90,22 @@ impl SyncProducer {
     /// [`Error::InvalidArgument`] if the client id contains other characters than the allowed ones, or the timeout is
     /// zero or above 2,147,483,647 ms.
     pub fn new(address: BrokerAddress, options: SyncProducerOptions) -> Result<Self, Error> {
-        Self::within(ClusterIdentity::default(), address, options)
+        Ok(Self::within(
+            ClusterIdentity::default(),
+            address,
+            options.checked()?,
+        ))
     }
 
     /// As [`new`](Self::new). All requests fail while the address leads to another cluster.
     pub(crate) fn within(
         cluster: ClusterIdentity,
         address: BrokerAddress,
-        options: SyncProducerOptions,
-    ) -> Result<Self, Error> {
-        let client = SimpleConsumer::new(address, options.checked()?)?.within(cluster);
-        Ok(Self { client })
+        options: SimpleConsumerOptions,
+    ) -> Self {
+        let channel = RequestChannel::new(address, options, Canceller::new());
+        let client = SimpleConsumer::over(channel).within(cluster);
+        Self { client }
     }
 
     /// Sends `request` and returns the response, or `None` for a request without acknowledgements.
@@ -120,7 +130,7 @@ impl SyncProducer {
         socket_timeout: Duration,
     ) -> Result<Option<ProduceResponse>, Error> {
         let options = self.client.options.with_timeout(socket_timeout);
-        options.check()?;
+        options.check_timeout()?;
         let mut channel = self.client.channel.lock();
         // The broker can close the connection during the wait.
         channel.await_quota();
@@ -162,6 +172,11 @@ impl SyncProducer {
         let mut channel = self.client.channel.lock();
         let version = channel.common_version::<ProduceRequest>(ProduceRequest::VERSIONS)?;
         Ok(format_of(version))
+    }
+
+    /// Returns how long a quota has delayed the last response. The next one can be as late.
+    pub(crate) fn quota_delay(&self) -> Duration {
+        self.client.channel.lock().quota_delay()
     }
 
     /// Cancels the request in flight and closes the connection. Later calls fail with [`Error::Closed`].

@@ -375,14 +375,18 @@ impl ClusterMetadata {
     }
 
     /// Requests the metadata of `topic` from two brokers, which may create it. Does not change the view.
+    ///
+    /// `first_timeout` can shorten the wait for a silent broker.
     pub(crate) fn find_or_create(
         &self,
         topic: &str,
+        first_timeout: Duration,
         stop: &StopSignal,
     ) -> Result<MetadataResponse, Error> {
         let names = [topic.to_owned()];
         let query = MetadataQuery {
             may_create: true,
+            first_timeout,
             ..MetadataQuery::new(&names, Confirmation::IfReachable)
         };
         let (_, full, _) = self.request(query, &CallEnd::at(stop))?;
@@ -544,7 +548,7 @@ impl ClusterMetadata {
         end: &CallEnd,
     ) -> Result<(RegisteredBrokers, FullMetadata, bool), Error> {
         let (longest, stop) = (self.options.connection.socket_timeout, &end.stop);
-        let mut timeout = FIRST_TIMEOUT.min(longest);
+        let mut timeout = FIRST_TIMEOUT.min(query.first_timeout).min(longest);
         let mut has_followed = false;
         loop {
             let registered = self.directory.brokers(stop)?;

@@ -4,6 +4,7 @@ mod quorum;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use crate::cluster::{Broker, BrokerAddress};
 use crate::error::{Error, NO_LISTENER};
@@ -46,6 +47,8 @@ pub(super) struct MetadataQuery<'a> {
     pub(super) finds_all: bool,
     /// Whether later brokers may create missing topics too.
     pub(super) may_create: bool,
+    /// Limits the first request to each broker, if it is shorter than the usual time.
+    pub(super) first_timeout: Duration,
     pub(super) confirmation: Confirmation,
     /// Whether a response contradicts what is known. A broker that is cut off from its cluster sends such ones.
     pub(super) is_doubtful: &'a dyn Fn(&FullMetadata) -> bool,
@@ -57,6 +60,7 @@ impl<'a> MetadataQuery<'a> {
             topics,
             finds_all: false,
             may_create: false,
+            first_timeout: Duration::MAX,
             confirmation,
             is_doubtful: &|_| false,
         }

@@ -8,6 +8,7 @@
 //! - `group`: members that join, share partitions and leave
 //! - `jobs`: the results of batch jobs
 //! - `offsets`: commits, lookups and first positions
+//! - `producer`: the messages that an application sends
 //! - `security`: TLS and logins
 //! - `streams`: the messages and errors that a stream returns
 //!
@@ -24,6 +25,7 @@ mod harness;
 mod jobs;
 pub(crate) mod members;
 mod offsets;
+mod producer;
 #[cfg(feature = "security")]
 mod security;
 mod streams;

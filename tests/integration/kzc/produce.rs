@@ -226,6 +226,20 @@ fn rejected_line_reports_the_number_produced() {
 }
 
 #[test]
+fn a_refused_message_without_key_is_not_retried() {
+    // Brokers up to 2.3 respond with the first code, later ones with the second.
+    let cluster = cluster(1);
+    for code in [ErrorCode::CorruptMessage, ErrorCode::InvalidRecord] {
+        let fault = ResponseFault::Error(code);
+        cluster.spoil_response(0, Api::Produce, fault).unwrap();
+        let (status, stderr) = produce(["--broker", &broker(&cluster)], "orders", &[], "a\nb\n");
+        let cure = "needs a key in every message: pass --key-separator";
+        assert!(status == 1 && stderr.contains(cure), "{stderr}");
+    }
+    assert_eq!(log_ends(&cluster, 1), [0]);
+}
+
+#[test]
 fn produce_splits_a_batch_larger_than_a_segment() {
     let cluster = EmbeddedCluster::builder().log_segment_bytes(20_000);
     let cluster = cluster.topic("orders", 1, 1).start().unwrap();

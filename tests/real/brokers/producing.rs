@@ -1,13 +1,18 @@
-//! `kzc produce` and clients that detect the version of a broker.
+//! `kzc produce`, `TopicProducer`, and clients that detect the version of a broker.
 
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use kafka_zk_consumer::TopicPartition;
-use kafka_zk_consumer::net::{ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
+use kafka_zk_consumer::net::{
+    OutgoingMessage, Partitioner, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions,
+    TopicProducer,
+};
 use kafka_zk_consumer::protocol::{FetchRequest, MessageAndOffset, OffsetTime};
+use kafka_zk_consumer::{Error, TopicPartition};
 
+use crate::members::{Coordinators, broker_config};
+use crate::scenarios::sending::send_and_read;
 use crate::servers::run_kcat;
 use crate::support::*;
 
@@ -42,7 +47,64 @@ fn check_large_input(brokers: &str, fallback: Option<&str>) {
     assert!(run_kcat(brokers, fallback, &arguments, "") == lines);
 }
 
+/// Runs the scenario of the other brokers, and sends a message without a key to a compacted topic.
+fn send_without_zookeeper(version: &'static str) {
+    let node = KRaftNode::start(version);
+    node.create(TOPIC, 3);
+    let config = broker_config(&node.servers(), "readers");
+    send_and_read(config.clone(), &node.address());
+
+    node.open()
+        .create_topic_with("table", 1, &[("cleanup.policy", "compact")])
+        .unwrap();
+    wait_until(LIMIT, "its leader", || node.open().leaders("table").is_ok());
+    let producer = TopicProducer::connect(&config.build().unwrap(), "table", Partitioner::Murmur2);
+    let mut messages = vec![OutgoingMessage::new(Some(b"key"), None); 20];
+    messages[13] = OutgoingMessage::new(None, None);
+    let result = producer.unwrap().send(messages);
+    assert!(
+        matches!(result, Err(Error::MessageRejected { index: 13, .. })),
+        "{result:?}"
+    );
+}
+
+mod on_1_1_1 {
+    use super::*;
+
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn producer_sends_no_headers_to_a_topic_of_an_old_format() {
+        let cluster = RealCluster::start(KafkaVersion::V1_1_1, 1);
+        cluster.create_topic_with(TOPIC, 1, 1, &[("message.format.version", "0.10.2")]);
+        let config = broker_config(&cluster.addresses(), "unused")
+            .build()
+            .unwrap();
+        let mut producer = TopicProducer::connect(&config, TOPIC, Partitioner::Murmur2).unwrap();
+        let message = OutgoingMessage::new(None, Some(b"value"));
+        producer.send([&message]).unwrap();
+        producer.set_timeout(Duration::from_secs(3));
+        let error = producer
+            .send([message.with_header("trace", None)])
+            .unwrap_err();
+        assert!(error.chain().contains("message.format.version"), "{error}");
+    }
+}
+
+mod on_4_0_0 {
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn producer_sends_what_the_broker_can_store() {
+        super::send_without_zookeeper("4.0.0");
+    }
+}
+
 mod on_4_4_0 {
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn producer_sends_what_the_broker_can_store() {
+        super::send_without_zookeeper("4.4.0");
+    }
+
     #[test]
     #[ignore = "for tests/run.sh --all-brokers"]
     fn kzc_produces_what_the_broker_can_store() {

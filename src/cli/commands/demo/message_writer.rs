@@ -8,11 +8,12 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::net::BrokerAddress;
+use kafka_zk_consumer::net::for_kzc::{SendDeadline, TopicLeaders};
 use kafka_zk_consumer::protocol::{MessageSet, MessageSetBuilder};
 use kafka_zk_consumer::{ConsumerConfig, Error};
 
 use crate::cli::commands::demo::ledger::Ledger;
-use crate::cli::commands::produce::producer::Producer;
+use crate::cli::commands::produce::line_sender::{CLIENT_ID, DELIVERY_TIMEOUT};
 use crate::cli::exit_error::ExitError;
 
 const PAUSE: Duration = Duration::from_millis(20);
@@ -55,12 +56,11 @@ impl MessageWriter {
         let config = ConsumerConfig::builder().bootstrap_servers(servers);
         let config = config.group_id("unused").build();
         let config = config.map_err(|error| ExitError::library(&error))?;
-        let mut producer = Producer::new(topic, config);
-        producer
-            .refresh()
-            .map_err(|error| ExitError::runtime("looking for leaders", &error))?;
+        let failed = |error: Error| ExitError::runtime("looking for leaders", &error);
+        let mut leaders = TopicLeaders::connect(&config, topic, CLIENT_ID).map_err(failed)?;
+        leaders.await_partitions().map_err(failed)?;
         let mut rounds = Rounds {
-            producer,
+            leaders,
             pending: BTreeMap::new(),
             ledger: Arc::clone(ledger),
         };
@@ -94,7 +94,7 @@ impl Drop for MessageWriter {
 }
 
 struct Rounds {
-    producer: Producer,
+    leaders: TopicLeaders,
     /// Unacknowledged message numbers by partition.
     pending: BTreeMap<i32, Vec<usize>>,
     ledger: Arc<Ledger>,
@@ -104,7 +104,7 @@ impl Rounds {
     fn write(&mut self, pace: Pace, is_over: &AtomicBool) {
         loop {
             let began = Instant::now();
-            for partition in self.producer.partitions() {
+            for partition in self.leaders.partitions() {
                 let pending = self.pending.entry(partition).or_default();
                 if pending.is_empty() {
                     pending.extend(self.ledger.allocate(pace.messages));
@@ -138,18 +138,19 @@ impl Rounds {
                 Ok((*partition, message_set(MessageSetBuilder::new(), values)?))
             })
             .collect::<Result<_, Error>>();
+        let mut deadline = SendDeadline::new(Instant::now(), DELIVERY_TIMEOUT);
         let failures = match sets {
-            Ok(sets) => self.producer.send(sets),
+            Ok(sets) => self.leaders.send(sets, &mut deadline),
             Err(error) => return log::error!("making messages: {}", error.chain()),
         };
-        let is_refused = |partition: &i32| failures.iter().any(|it| it.partition == *partition);
+        let is_refused = |partition: &i32| failures.iter().any(|(it, _)| it == partition);
         for (_, numbers) in self.pending.iter().filter(|(it, _)| !is_refused(it)) {
             self.ledger.written(numbers);
         }
         self.pending.retain(|partition, _| is_refused(partition));
-        if let Some(failure) = failures.first() {
+        if let Some((_, failure)) = failures.first() {
             log::info!("writing again: {}", failure.reason);
-            if let Err(error) = self.producer.refresh() {
+            if let Err(error) = self.leaders.refresh(DELIVERY_TIMEOUT) {
                 log::info!("looking for leaders: {}", error.chain());
             }
         }

@@ -5,11 +5,10 @@ use std::borrow::Cow;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use indexmap::IndexMap;
+use kafka_zk_consumer::net::for_kzc::{InputHeader, InputMessage, InputTimestamp, ParsedMessage};
 use serde_json::Value;
 
-use crate::cli::commands::produce::input_message::{
-    InputHeader, InputMessage, InputTimestamp, MOST_HEADERS, ParsedMessage, too_many_headers,
-};
+use crate::cli::commands::produce::header_limit::{MOST_HEADERS, too_many_headers};
 use crate::cli::commands::produce::json_scan::{CURE, extract_json_value};
 use crate::cli::printable::printable;
 
@@ -270,7 +269,7 @@ mod tests {
                     headers: headers.iter().map(|(name, value)| (name.to_string(), value.clone())).collect(),
                     timestamp: timestamp.map_or(default_time, InputTimestamp::Millis),
                     partition: Some(3),
-                    line: 0,
+                    number: 0,
                 };
                 prop_assert_eq!(parse_json(&line), Ok(expected));
             }

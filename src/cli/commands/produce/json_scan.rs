@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use serde::de::IgnoredAny;
 
-use crate::cli::commands::produce::input_message::{MOST_HEADERS, too_many_headers};
+use crate::cli::commands::produce::header_limit::{MOST_HEADERS, too_many_headers};
 
 /// A header has up to four marks. A tree of millions of small values would need gigabytes.
 const MOST_MARKS: usize = 4 * MOST_HEADERS + 20;

@@ -2,11 +2,10 @@
 
 use std::borrow::Cow;
 
+use kafka_zk_consumer::net::for_kzc::{InputHeader, InputMessage, ParsedMessage};
 use regex::bytes::Regex;
 
-use crate::cli::commands::produce::input_message::{
-    InputHeader, InputMessage, MOST_HEADERS, ParsedMessage, too_many_headers,
-};
+use crate::cli::commands::produce::header_limit::{MOST_HEADERS, too_many_headers};
 use crate::cli::commands::produce::json_line::parse_json;
 use crate::cli::printable::printable;
 

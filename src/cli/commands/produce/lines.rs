@@ -5,8 +5,9 @@ use std::ops::Range;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
+use kafka_zk_consumer::net::for_kzc::InputMessage;
+
 use crate::cli::commands::produce::input_encoding::{InputDecoder, MARK};
-use crate::cli::commands::produce::input_message::InputMessage;
 use crate::cli::commands::produce::line_batch::LineBatch;
 use crate::cli::commands::produce::line_format::LineFormat;
 use crate::cli::commands::produce::standard_input::Piece;
@@ -170,7 +171,7 @@ impl LineReader {
                     return Err(self.failed(&reason));
                 }
                 batch.push(InputMessage {
-                    line: self.number,
+                    number: self.number,
                     ..message
                 });
             }
@@ -259,7 +260,6 @@ mod tests {
     use std::{io, thread};
 
     use super::*;
-    use crate::cli::commands::produce::line_batch::tests::LIMITS;
     use crate::cli::commands::produce::line_format::TextFormat;
     use crate::cli::commands::produce::standard_input::{PIECE, read_pieces};
 
@@ -277,9 +277,9 @@ mod tests {
 
     /// Returns the values of the next batch.
     fn values(lines: &mut LineReader) -> Vec<String> {
-        let mut batch = LineBatch::of(1, LIMITS, 0);
+        let mut batch = LineBatch::of(1);
         lines.fill(&mut batch, Duration::from_millis(1));
-        batch.values(LIMITS).remove(0)
+        batch.values()
     }
 
     #[track_caller]

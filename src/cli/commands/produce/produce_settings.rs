@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
+use kafka_zk_consumer::net::Partitioner;
 use kafka_zk_consumer::protocol::Codec;
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConfigBuilder, GroupCoordination};
 
-use crate::cli::commands::produce::partitioner::Partitioner;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::class_properties::class_name;
 use crate::cli::printable::printable;
-use crate::cli::produce_arguments::{Compression, ProduceArguments};
+use crate::cli::produce_arguments::{Compression, KeyHash, ProduceArguments};
 use crate::cli::restart::build_or_restart;
 use crate::cli::settings::{value, zookeeper_variable};
 
@@ -194,7 +194,7 @@ fn partitioner(
     let keys = ["partitioner.class", "partitioner.ignore.keys"];
     if arguments.partitioner.is_some() || arguments.partition.is_some() {
         remove(builder, &keys);
-        return Ok(arguments.partitioner);
+        return Ok(arguments.partitioner.map(KeyHash::partitioner));
     }
     let [class, ignores_keys] = keys.map(|key| take(builder, [key]));
     let class = class?.map(|(_, class)| class);

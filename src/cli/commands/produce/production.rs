@@ -4,14 +4,17 @@ use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 use std::{io, panic, thread};
 
+use kafka_zk_consumer::net::Partitioner;
+use kafka_zk_consumer::net::for_kzc::{
+    BACKOFF, BatchFormat, GRANT_WRITE, MessageBatch, TopicLeaders,
+};
 use kafka_zk_consumer::quoting::shell_option;
-use kafka_zk_consumer::{Error, ErrorCode};
+use kafka_zk_consumer::{ConsumerConfig, Error, ErrorCode};
 
-use crate::cli::commands::produce::batch_sender::{BACKOFF, BatchSender};
-use crate::cli::commands::produce::line_batch::{BatchFormat, LineBatch};
+use crate::cli::commands::produce::line_batch::LineBatch;
+use crate::cli::commands::produce::line_sender::{CLIENT_ID, LineSender, with_options};
 use crate::cli::commands::produce::lines::LineReader;
 use crate::cli::commands::produce::produce_settings::ProduceSettings;
-use crate::cli::commands::produce::producer::{GRANT_WRITE, Producer, chain};
 use crate::cli::commands::produce::standard_input::{has_unread_bytes, read_ahead};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
@@ -19,12 +22,6 @@ use crate::cli::message_progress::MessageProgress;
 use crate::cli::printable::printable;
 use crate::cli::produce_arguments::ProduceArguments;
 use crate::cli::status_line::print_status;
-
-/// Maximum number of lookups of a topic without partitions.
-const ATTEMPTS: usize = 60;
-
-/// Maximum number of lookups of an unknown topic. Brokers since 2.8 report it as unknown while they create it.
-const CREATION_ATTEMPTS: usize = 12;
 
 /// Time limit for connecting to a broker that refuses the connection.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(6);
@@ -41,10 +38,11 @@ const POLL: Duration = Duration::from_millis(1);
 /// Collects the next batch while another thread sends the current one.
 struct Production<'a> {
     lines: LineReader,
-    sender: BatchSender<'a>,
+    sender: LineSender<'a>,
     format: BatchFormat<'a>,
     /// The partition of all messages. `None` uses all partitions.
     partition: Option<i32>,
+    keeps_partitions: bool,
 }
 
 /// Writes the lines of standard input until it or the run ends.
@@ -52,29 +50,28 @@ pub(crate) fn produce(arguments: &ProduceArguments, ending: &Ending) -> Result<(
     let settings = ProduceSettings::new(arguments)?;
     let key_separator = arguments.key_separator.as_deref();
     let format = arguments.console.format(key_separator, arguments.json)?;
-    let mut producer = Producer::new(&arguments.topic, settings.config);
-    await_partitions(&mut producer, &arguments.topic, ending)?;
-    check_partition(arguments, &producer.partitions())?;
+    let leaders = find_leaders(&settings.config, &arguments.topic, ending)?;
+    check_partition(arguments, &leaders.partitions())?;
     if io::stdin().is_terminal() {
         print_status("kzc: type one message per line; Ctrl-D ends the input");
     }
     // A bar would disturb the typing of lines.
     let progress = MessageProgress::new(!io::stdin().is_terminal(), None);
-    let mut sender = BatchSender::new(producer, progress, ending);
-    sender.retries = settings.retries;
-    sender.has_default_partitioner = settings.partitioner.is_none()
-        && arguments.partition.is_none()
-        && !arguments.keep_partitions;
+    let mut sender = LineSender::new(leaders, progress, ending);
+    sender.batches.retries = settings.retries;
+    let has_fixed_partitions = arguments.partition.is_some() || arguments.keep_partitions;
+    sender.has_default_partitioner = settings.partitioner.is_none() && !has_fixed_partitions;
     let mut production = Production {
         lines: LineReader::new(read_ahead(ending.interruption())?, format),
         sender,
         format: BatchFormat {
             codec: settings.codec,
-            partitioner: settings.partitioner.unwrap_or_default(),
-            keeps_partitions: arguments.keep_partitions,
+            partitioner: settings.partitioner.unwrap_or(Partitioner::HashCode),
+            has_fixed_partitions,
             headers: &arguments.headers,
         },
         partition: arguments.partition,
+        keeps_partitions: arguments.keep_partitions,
     };
     ending.defer_signals();
     let result = production.run();
@@ -102,7 +99,7 @@ impl<'a> Production<'a> {
                 if let Some(result) = self.lines.take_end() {
                     return result;
                 }
-                batch = self.batch_after(0, batch.next_turn());
+                batch = self.batch_after(0, batch.messages.next_turn());
                 self.lines.fill(&mut batch, SLICE);
                 let due = Instant::now() + LINGER;
                 if !batch.is_empty() {
@@ -110,13 +107,13 @@ impl<'a> Production<'a> {
                 }
             }
             if !batch.is_empty() {
-                batch = self.send(batch)?;
+                batch = self.send(batch.messages)?;
             }
         }
     }
 
     /// Sends a batch, and returns the next one with the lines that have arrived in that time.
-    fn send(&mut self, batch: LineBatch<'a>) -> Result<LineBatch<'a>, ExitError> {
+    fn send(&mut self, batch: MessageBatch<'a>) -> Result<LineBatch<'a>, ExitError> {
         let mut next = self.batch_after(batch.bytes(), batch.next_turn());
         thread::scope(|scope| {
             let sending = thread::Builder::new()
@@ -135,15 +132,12 @@ impl<'a> Production<'a> {
 
     /// Starts the batch that follows `bytes` unsent ones.
     fn batch_after(&self, bytes: usize, turn: usize) -> LineBatch<'a> {
+        let batches = &self.sender.batches;
         let partitions = self
             .partition
-            .map_or_else(|| self.sender.partitions(), |it| vec![it]);
-        LineBatch::new(
-            self.format,
-            self.sender.limits_after(bytes),
-            partitions,
-            turn,
-        )
+            .map_or_else(|| batches.leaders().partitions(), |it| vec![it]);
+        let messages = MessageBatch::new(self.format, partitions, turn);
+        LineBatch::new(messages, batches.limits_after(bytes), self.keeps_partitions)
     }
 }
 
@@ -181,33 +175,24 @@ fn is_refused(error: &Error) -> bool {
     }
 }
 
-/// Waits until the topic has partitions, because brokers need time to create it.
-fn await_partitions(
-    producer: &mut Producer,
+/// Connects, and waits until the topic has partitions.
+fn find_leaders(
+    config: &ConsumerConfig,
     topic: &str,
     ending: &Ending,
-) -> Result<(), ExitError> {
+) -> Result<TopicLeaders, ExitError> {
+    let mut leaders = retry_refused(ending, || TopicLeaders::connect(config, topic, CLIENT_ID))?;
     let name = printable(topic);
-    for attempt in 1..=ATTEMPTS {
-        match request_leaders(producer, ending)? {
-            None if !producer.partitions().is_empty() => return Ok(()),
-            None | Some(ErrorCode::LeaderNotAvailable) => {}
-            Some(ErrorCode::UnknownTopicOrPartition) if attempt < CREATION_ATTEMPTS => {}
-            Some(ErrorCode::UnknownTopicOrPartition) => return Err(no_such(topic)),
-            Some(code @ ErrorCode::TopicAuthorizationFailed) => {
-                return Err(ExitError::Runtime(format!(
-                    "topic {name}: {code}; {GRANT_WRITE}"
-                )));
-            }
-            Some(code) => return Err(ExitError::Runtime(format!("topic {name}: {code}"))),
+    let reason = match retry_refused(ending, || leaders.await_partitions())? {
+        None => return Ok(leaders),
+        Some(ErrorCode::UnknownTopicOrPartition) => return Err(no_such(topic)),
+        Some(ErrorCode::LeaderNotAvailable) => format!("topic {name} has no partitions"),
+        Some(code @ ErrorCode::TopicAuthorizationFailed) => {
+            format!("topic {name}: {code}; {GRANT_WRITE}")
         }
-        if !ending.pause(BACKOFF) {
-            break;
-        }
-    }
-    Err(ExitError::Runtime(format!(
-        "topic {name} has no partitions"
-    )))
+        Some(code) => format!("topic {name}: {code}"),
+    };
+    Err(ExitError::Runtime(reason))
 }
 
 /// Fails if the partition of `--partition` does not exist.
@@ -221,16 +206,16 @@ fn check_partition(arguments: &ProduceArguments, partitions: &[i32]) -> Result<(
     }
 }
 
-/// Requests the leaders. Retries a refused connection, because the broker can be about to start.
-fn request_leaders(
-    producer: &mut Producer,
+/// Repeats `request` after a refused connection, because the broker can be about to start.
+fn retry_refused<T>(
     ending: &Ending,
-) -> Result<Option<ErrorCode>, ExitError> {
+    mut request: impl FnMut() -> Result<T, Error>,
+) -> Result<T, ExitError> {
     let deadline = Instant::now() + CONNECTION_TIMEOUT;
     let mut is_reported = false;
     loop {
-        let error = match producer.refresh() {
-            Ok(code) => return Ok(code),
+        let error = match request() {
+            Ok(result) => return Ok(result),
             Err(
                 error @ (Error::InvalidConfig { .. }
                 | Error::ZooKeeper { .. }
@@ -240,7 +225,7 @@ fn request_leaders(
             }
             Err(error) => error,
         };
-        let reason = format!("cannot find the leaders: {}", chain(&error));
+        let reason = format!("cannot find the leaders: {}", with_options(&error.chain()));
         if !is_refused(&error) || Instant::now() > deadline {
             return Err(ExitError::Runtime(printable(&reason)));
         }

@@ -1,17 +1,20 @@
 //! Selects the partition of a key, like other producers.
 
-use clap::ValueEnum;
-use kafka_zk_consumer::net::java_hash;
+use crate::cluster::java_hash;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Partitioner {
-    /// As Java's KafkaProducer
-    Murmur2,
-    /// As librdkafka and kcat
-    Crc32,
-    /// As the Scala producer of Kafka 0.8, for text
-    #[default]
+/// The hash that selects the partition of a key.
+///
+/// Choose the one of the topic's other or former producers. With another hash, most keys move to another partition,
+/// so their messages lose their order. Kafka's producers differ, so there is no default.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Partitioner {
+    /// Matches the Scala `Producer` of Kafka 0.8 with keys of type `String`, in UTF-8.
     HashCode,
+    /// Matches Java's `KafkaProducer`. Use it for a new topic.
+    Murmur2,
+    /// Matches librdkafka, and so kcat and the crate rdkafka.
+    Crc32,
 }
 
 impl Partitioner {

@@ -1,0 +1,221 @@
+//! Sends a batch until the leaders have acknowledged all of it.
+
+use std::collections::{BTreeMap, HashSet};
+use std::time::Duration;
+use std::{iter, mem};
+
+use crate::error::Error;
+use crate::producer::message_batch::{EncodedSet, MessageBatch, SizeLimits};
+use crate::producer::send_deadline::SendDeadline;
+use crate::producer::send_failure::{FailureKind, SendFailure};
+use crate::producer::send_window::SendWindow;
+use crate::producer::topic_leaders::{BACKOFF, TopicLeaders};
+use crate::protocol::MessageFormat;
+use crate::sync;
+
+/// Maximum bytes of a message set. The lowest default of `message.max.bytes` is 1,000,000.
+const LARGEST_SET: usize = 990_000;
+
+/// Sends one message set of each partition at a time. With more in flight, a retry would change the order.
+pub struct BatchSender {
+    leaders: TopicLeaders,
+    /// How long a batch may take without any acknowledgement.
+    pub(super) timeout: Duration,
+    /// Maximum number of retries of a batch. `None` limits only their time.
+    pub retries: Option<usize>,
+    /// Whether to divide a set until its invalid message is alone. That appends the messages before it.
+    pub(super) finds_invalid_message: bool,
+    window: SendWindow,
+    /// Falls when a broker refuses a set as too large.
+    largest_set: usize,
+    /// The warning about timestamps was logged.
+    has_warned: bool,
+}
+
+/// Receives the progress of a [`BatchSender`], and can end its waits.
+pub trait SendObserver {
+    /// Waits for `time`. Returns `false` to give up the batch.
+    fn pause(&self, time: Duration) -> bool;
+
+    fn on_acknowledged(&mut self, messages: usize);
+
+    fn warn(&self, text: &str);
+}
+
+/// Why a batch still has messages.
+#[derive(Debug)]
+pub enum BatchError {
+    Encoding(Error),
+    /// The observer has ended the wait for a quota.
+    Interrupted,
+    /// A final failure, or the last temporary one.
+    Failed(SendFailure),
+}
+
+impl BatchSender {
+    pub fn new(leaders: TopicLeaders, timeout: Duration) -> Self {
+        Self {
+            leaders,
+            timeout,
+            retries: None,
+            finds_invalid_message: false,
+            window: SendWindow::default(),
+            largest_set: LARGEST_SET,
+            has_warned: false,
+        }
+    }
+
+    pub fn leaders(&self) -> &TopicLeaders {
+        &self.leaders
+    }
+
+    /// Returns the limits that are likely to apply after another `bytes` were sent.
+    pub fn limits_after(&self, bytes: usize) -> SizeLimits {
+        SizeLimits {
+            set: self.largest_set,
+            total: self.window.bytes_after(bytes),
+        }
+    }
+
+    /// Sends all messages. Fails after a permanent error, too many retries, or the timeout.
+    pub fn send(
+        &mut self,
+        batch: &mut MessageBatch<'_>,
+        observer: &mut dyn SendObserver,
+    ) -> Result<(), BatchError> {
+        let mut deadline = SendDeadline::new(sync::now(), self.timeout);
+        // The known leaders may still work, so they keep half of the time.
+        if self.leaders.is_stale()
+            && let Err(error) = self.leaders.refresh(deadline.timeout() / 2)
+        {
+            log::debug!("cannot find the leaders: {}", error.chain());
+        }
+        batch.set_partitions(self.leaders.partitions());
+        let (mut retries, mut reported) = (0, HashSet::new());
+        while !batch.is_empty() {
+            // The observer could not end this wait within a request.
+            if !self.await_quota(&mut deadline, observer) {
+                return Err(BatchError::Interrupted);
+            }
+            let Some(failure) = self.send_once(batch, &mut deadline, observer)? else {
+                continue;
+            };
+            let is_hopeless = !failure.kind.is_retriable() || self.retries == Some(retries);
+            if is_hopeless || !self.await_retry(&mut deadline, observer) {
+                return Err(BatchError::Failed(failure));
+            }
+            let lookup = self.leaders.refresh(deadline.remaining(sync::now())).err();
+            // A request that the deadline ends at once would hide the cause of the failures.
+            let remaining = deadline.remaining(sync::now());
+            if remaining < BACKOFF {
+                observer.pause(remaining);
+                return Err(BatchError::Failed(failure));
+            }
+            let lookup = lookup.map(|it| format!("cannot find the leaders: {}", it.chain()));
+            for warning in iter::once(format!("retrying: {}", failure.reason)).chain(lookup) {
+                if !reported.contains(&warning) {
+                    observer.warn(&warning);
+                    reported.insert(warning);
+                }
+            }
+            // Added partitions wait for the next batch, because a moved message could follow a later one.
+            let partitions = self.leaders.partitions();
+            if partitions.len() < batch.partitions().len() {
+                batch.set_partitions(partitions);
+            }
+            retries += 1;
+        }
+        Ok(())
+    }
+
+    /// Waits for the backoff. Returns `false` at the deadline, or if the observer ends the wait.
+    fn await_retry(&self, deadline: &mut SendDeadline, observer: &dyn SendObserver) -> bool {
+        observer.pause(BACKOFF.min(deadline.remaining(sync::now())))
+            && sync::now() < deadline.end()
+            && self.await_quota(deadline, observer)
+    }
+
+    /// Waits for the throttle time. Returns `false` if the observer ends the wait.
+    fn await_quota(&self, deadline: &mut SendDeadline, observer: &dyn SendObserver) -> bool {
+        let Some(time) = self.leaders.throttle_time() else {
+            return true;
+        };
+        deadline.on_throttle(time);
+        observer.pause(time)
+    }
+
+    /// Sends the next sets, and removes acknowledged ones. Returns the worst failure that smaller sets cannot fix.
+    fn send_once(
+        &mut self,
+        batch: &mut MessageBatch<'_>,
+        deadline: &mut SendDeadline,
+        observer: &mut dyn SendObserver,
+    ) -> Result<Option<SendFailure>, BatchError> {
+        let sets = batch.next_sets(SizeLimits {
+            set: self.largest_set,
+            total: self.window.bytes(),
+        });
+        let mut sets = sets.map_err(BatchError::Encoding)?;
+        let mut failures = Vec::new();
+        for (partition, mut failure) in self.send_sets(&sets, deadline) {
+            let Some(set) = sets.remove(&partition) else {
+                continue;
+            };
+            match failure.kind {
+                FailureKind::TooLarge | FailureKind::InvalidMessage if set.messages == 1 => {
+                    failure.message = Some(set.first_number);
+                }
+                FailureKind::TooLarge => {
+                    self.largest_set = self.largest_set.min(set.bytes / 2);
+                    continue;
+                }
+                FailureKind::InvalidMessage if self.finds_invalid_message => {
+                    batch.limit_sets(partition, set.messages / 2);
+                    continue;
+                }
+                FailureKind::Headers => failure.message = batch.first_with_headers(partition),
+                FailureKind::Unexplained if batch.first_with_headers(partition).is_some() => {
+                    failure.reason += "; headers need message.format.version 0.11 or later";
+                }
+                _ => {}
+            }
+            failures.push(failure);
+        }
+        for (partition, set) in sets {
+            batch.acknowledge(partition);
+            observer.on_acknowledged(set.messages);
+        }
+        self.warn_of_timestamps(batch, observer);
+        let rank = |it: &SendFailure| (it.kind.is_retriable(), it.message.unwrap_or(u64::MAX));
+        Ok(failures.into_iter().min_by_key(rank))
+    }
+
+    /// Sends the sets, and adapts the window to the result.
+    fn send_sets(
+        &mut self,
+        sets: &BTreeMap<i32, EncodedSet>,
+        deadline: &mut SendDeadline,
+    ) -> Vec<(i32, SendFailure)> {
+        let bytes = sets.values().map(|it| it.bytes).sum();
+        let sets = sets.iter().map(|(number, it)| (*number, it.set.clone()));
+        let began = sync::now();
+        let failures = self.leaders.send(sets.collect(), deadline);
+        if failures.iter().any(|(_, it)| it.kind == FailureKind::Lost) {
+            self.window.on_loss(bytes);
+        } else if failures.is_empty() {
+            let throttle = self.leaders.throttle_time().unwrap_or_default();
+            self.window
+                .on_responses(bytes, sync::now() - began + throttle);
+        }
+        failures
+    }
+
+    fn warn_of_timestamps(&mut self, batch: &MessageBatch<'_>, observer: &dyn SendObserver) {
+        let is_old_broker = self.leaders.message_format() == Some(MessageFormat::V0);
+        if is_old_broker && batch.has_timestamps && !mem::replace(&mut self.has_warned, true) {
+            observer.warn(
+                "brokers before Kafka 0.10 cannot store timestamps; the messages are written without them",
+            );
+        }
+    }
+}

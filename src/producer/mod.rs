@@ -1,0 +1,40 @@
+//! Sends messages to a topic, for applications and for `kzc produce`. Nothing in the consumer uses it.
+//!
+//! ```text
+//!  TopicProducer ---+
+//!                   +---> MessageBatch ---> BatchSender ---> TopicLeaders ---> one request for each leader
+//!  kzc produce -----+
+//! ```
+//!
+//! - `topic_producer`, `outgoing_message`, `partitioner`: the public types, which `net` exports
+//! - `for_kzc`: the parts that the tool uses
+//! - `input_message`, `message_batch`: collect and encode the messages of each partition
+//! - `batch_sender`: sends a batch, with retries
+//! - `send_window`, `send_deadline`: limit the size of requests, and the time without an acknowledgement
+//! - `topic_leaders`: knows the leaders, and keeps a connection to each
+//! - `leader_calls`: runs requests at the same time, and ends them at the deadline
+//! - `send_failure`: describes a failure, and decides whether a retry can help
+
+#[doc(hidden)]
+mod batch_sender;
+#[doc(hidden)]
+pub mod for_kzc;
+#[doc(hidden)]
+mod input_message;
+mod leader_calls;
+#[doc(hidden)]
+mod message_batch;
+mod outgoing_message;
+mod partitioner;
+#[doc(hidden)]
+mod send_deadline;
+#[doc(hidden)]
+mod send_failure;
+mod send_window;
+#[doc(hidden)]
+mod topic_leaders;
+mod topic_producer;
+
+pub use outgoing_message::OutgoingMessage;
+pub use partitioner::Partitioner;
+pub use topic_producer::TopicProducer;

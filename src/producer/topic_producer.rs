@@ -1,0 +1,228 @@
+//! The producer of an application.
+
+use std::borrow::Borrow;
+use std::fmt;
+use std::time::Duration;
+
+use crate::config::ConsumerConfig;
+use crate::error::{Error, ErrorCode};
+use crate::producer::batch_sender::{BatchError, BatchSender, SendObserver};
+use crate::producer::message_batch::{BatchFormat, MessageBatch};
+use crate::producer::outgoing_message::OutgoingMessage;
+use crate::producer::partitioner::Partitioner;
+use crate::producer::send_failure::{GRANT_WRITE, SendFailure};
+use crate::producer::topic_leaders::TopicLeaders;
+use crate::protocol::Codec;
+use crate::thread::Stopper;
+
+/// Shorter than the time for which a shutdown waits for a handler of `process_batch`.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The default of `socket.request.max.bytes`. Above it, a broker closes the connection, which looks like an outage.
+const LARGEST_MESSAGE: usize = 100 << 20;
+
+/// Sends messages to one topic, and waits until the in-sync replicas have them.
+///
+/// Like the synchronous producer of Kafka 0.8, it has no buffer, so there is nothing to flush. It works with brokers
+/// from 0.8 to 4.4, follows their leaders, and obeys their quotas.
+///
+/// This program consumes a batch only after its results are stored:
+///
+/// ```no_run
+/// use std::time::Duration;
+///
+/// use kafka_zk_consumer::net::{OutgoingMessage, Partitioner, TopicProducer};
+/// use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error, Message};
+///
+/// fn convert(order: &Message) -> OutgoingMessage {
+///     let result = order.value().map(<[u8]>::to_ascii_uppercase);
+///     OutgoingMessage::new(order.key(), result.as_deref())
+/// }
+///
+/// let config = ConsumerConfig::from_properties_file("consumer.properties")?;
+/// let mut results = TopicProducer::connect(&config, "results", Partitioner::HashCode)?;
+/// let mut stream = ConsumerConnector::connect(config)?.create_message_stream("orders")?;
+/// loop {
+///     match stream.process_batch(Duration::from_secs(1), |batch| results.send(batch.iter().map(convert))) {
+///         Ok(Some(_)) => {}
+///         Ok(None) => break,
+///         // The next call gets the same batch.
+///         Err(error @ Error::SendFailed { .. }) if error.is_retriable() => eprintln!("{error}"),
+///         Err(error) => return Err(error),
+///     }
+/// }
+/// # Ok::<(), Error>(())
+/// ```
+///
+/// **A retry can repeat messages**, also within a call that succeeds, because a response can get lost.
+/// For idempotence, transactions or async, use the crate rdkafka, and check the delivery result of each message.
+///
+/// The producer notices added partitions after `metadata.max.age.ms`, and removed ones when it sends to them.
+/// As with any producer, most keys then change their partition. A call that meets a removed partition keeps only the
+/// order of each key.
+///
+/// Give each thread its own producer. Nothing runs between two calls, except the session with ZooKeeper.
+pub struct TopicProducer {
+    sender: BatchSender,
+    format: BatchFormat<'static>,
+    /// Number of messages without a key so far. It selects the partition of the next one.
+    turn: usize,
+}
+
+impl TopicProducer {
+    /// Connects to the cluster of `config`, and finds the leaders of `topic`.
+    ///
+    /// Uses the keys for ZooKeeper, addresses, TLS and logins, as well as `client.id` and `metadata.max.age.ms`.
+    /// It joins no group. A broker with `auto.create.topics.enable` creates a missing topic.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::SendFailed`] if the topic is missing or denied, [`Error::Metadata`] if no broker responds, and the errors
+    /// of [`ConsumerConnector::connect`](crate::ConsumerConnector::connect).
+    pub fn connect(
+        config: &ConsumerConfig,
+        topic: &str,
+        partitioner: Partitioner,
+    ) -> Result<Self, Error> {
+        let mut leaders = TopicLeaders::connect(config, topic, config.client_id())?;
+        match leaders.await_partitions() {
+            Ok(None) => {}
+            Ok(Some(code)) => return Err(unusable_topic(topic, code)),
+            // A wrong password must not look like an outage.
+            Err(Error::Metadata {
+                source: Some(cause),
+                ..
+            }) if !cause.is_retriable() => return Err(*cause),
+            Err(error) => return Err(error),
+        }
+        let mut sender = BatchSender::new(leaders, DEFAULT_TIMEOUT);
+        sender.finds_invalid_message = true;
+        Ok(Self {
+            sender,
+            format: BatchFormat::new(partitioner),
+            turn: 0,
+        })
+    }
+
+    /// Sends `messages`, and returns `Ok` once the in-sync replicas have all of them.
+    ///
+    /// A call takes at least one round trip, so pass many messages at once, by value or by reference. The producer
+    /// copies them, and divides them into requests. Within a partition, the first copies of the messages keep their order.
+    ///
+    /// # Errors
+    ///
+    /// - [`Error::MessageRejected`] has the index of a message that no retry can send. Send the others again without it.
+    /// - [`Error::SendFailed`] is [retriable](Error::is_retriable) after the [timeout](Self::set_timeout). It is final
+    ///   if the brokers reject the login, the access to the topic or the codec.
+    ///
+    /// After an error, the topic can have any part of the messages. The producer keeps none of them, and stays usable.
+    pub fn send(
+        &mut self,
+        messages: impl IntoIterator<Item = impl Borrow<OutgoingMessage>>,
+    ) -> Result<(), Error> {
+        let mut batch =
+            MessageBatch::new(self.format, self.sender.leaders().partitions(), self.turn);
+        for (index, message) in messages.into_iter().enumerate() {
+            if batch.push(message.borrow().to_input(index)) > LARGEST_MESSAGE {
+                return Err(Error::MessageRejected {
+                    topic: self.topic(),
+                    index,
+                    reason: format!("it exceeds the limit of {} MiB", LARGEST_MESSAGE >> 20),
+                });
+            }
+        }
+        // Even an outage must not delay a call without messages.
+        if batch.is_empty() {
+            return Ok(());
+        }
+        self.turn = batch.next_turn();
+        match self.sender.send(&mut batch, &mut LogObserver) {
+            Ok(()) => Ok(()),
+            Err(BatchError::Failed(failure)) => Err(self.error_of(failure)),
+            Err(BatchError::Encoding(error)) => {
+                Err(self.error_of(SendFailure::of_connection(&error)))
+            }
+            Err(BatchError::Interrupted) => Err(Error::Closed),
+        }
+    }
+
+    /// Sets how long [`send`](Self::send) may take without any acknowledgement. Default 15 s.
+    ///
+    /// The limit also ends a running request. Each acknowledgement restarts it, so a large call can take longer.
+    /// With the default, an outage fits into the 20 s for which a shutdown waits for
+    /// [`process_batch`](crate::MessageStream::process_batch). `Duration::MAX` outlasts any outage.
+    ///
+    /// The wait for a quota does not count. But a broker before Kafka 2.0 delays its response without notice, so the
+    /// producer can only allow for a delay as long as the previous one.
+    pub fn set_timeout(&mut self, timeout: Duration) {
+        self.sender.timeout = timeout;
+    }
+
+    /// Sets the compression of later calls. Default `None`.
+    pub fn set_compression(&mut self, codec: Option<Codec>) {
+        self.format.codec = codec;
+    }
+
+    fn topic(&self) -> String {
+        self.sender.leaders().topic().to_owned()
+    }
+
+    fn error_of(&self, failure: SendFailure) -> Error {
+        let (topic, reason) = (self.topic(), failure.reason);
+        match failure.message.and_then(|it| usize::try_from(it).ok()) {
+            Some(index) => Error::MessageRejected {
+                topic,
+                index,
+                reason,
+            },
+            None => Error::SendFailed {
+                topic,
+                reason,
+                is_retriable: failure.kind.is_retriable(),
+            },
+        }
+    }
+}
+
+impl fmt::Debug for TopicProducer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TopicProducer")
+            .field("topic", &self.topic())
+            .field("partitioner", &self.format.partitioner)
+            .finish_non_exhaustive()
+    }
+}
+
+fn unusable_topic(topic: &str, code: ErrorCode) -> Error {
+    let (reason, is_retriable) = match code {
+        ErrorCode::UnknownTopicOrPartition => (
+            String::from(
+                "it does not exist; create it, or set auto.create.topics.enable=true on the brokers",
+            ),
+            false,
+        ),
+        ErrorCode::TopicAuthorizationFailed => (format!("{code}; {GRANT_WRITE}"), false),
+        _ => (code.to_string(), code.is_retriable()),
+    };
+    Error::SendFailed {
+        topic: topic.to_owned(),
+        reason,
+        is_retriable,
+    }
+}
+
+/// Logs the warnings, and ends no wait.
+struct LogObserver;
+
+impl SendObserver for LogObserver {
+    fn pause(&self, time: Duration) -> bool {
+        let never = Stopper::new();
+        never.signal().pause(time)
+    }
+
+    fn on_acknowledged(&mut self, _: usize) {}
+
+    fn warn(&self, text: &str) {
+        log::warn!("{text}");
+    }
+}
