@@ -59,6 +59,7 @@ pub mod examples {
     example!(metrics);
     example!(move_topic, ".sh", "sh");
     example!(rebalance_listener);
+    example!(relay);
     example!(service);
     example!(thread_pool);
     example!(threads);

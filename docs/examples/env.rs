@@ -25,7 +25,8 @@ pub(crate) fn args() -> Box<dyn Iterator<Item = String>> {
 
 /// Returns a cluster with 20 orders, and its property file.
 fn start_cluster() -> Result<(EmbeddedCluster, NamedTempFile), Box<dyn Error>> {
-    let cluster = EmbeddedCluster::builder().topic("orders", 4, 1).start()?;
+    let cluster = EmbeddedCluster::builder().auto_create_topics(1, 1);
+    let cluster = cluster.topic("orders", 4, 1).start()?;
     for id in 1..=20 {
         let order = format!(r#"{{"id":{id},"item":"order {id}"}}"#);
         cluster.produce("orders", id % 4, [order])?;
