@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use crate::cluster::TopicPartition;
 use crate::context::Context;
 use crate::coordination::ConsumerThreadId;
-use crate::events::{Event, Events, event_channel};
+use crate::events::{Event, Events};
 use crate::fetch::tests::PartitionSteps;
 use crate::job::Job;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StoredOffsets};
