@@ -12,10 +12,10 @@ use crate::stream::stream_parts::StreamParts;
 use crate::sync;
 
 /// The time in which a seek can repeat abandoned messages, before they cause an error.
-const SEEK_WAIT: Duration = Duration::from_secs(10);
+pub(crate) const SEEK_WAIT: Duration = Duration::from_secs(10);
 
 /// The time without an acknowledgement after which a waiting stream warns.
-const WARNING_WAIT: Duration = Duration::from_secs(8);
+pub(crate) const WARNING_WAIT: Duration = Duration::from_secs(8);
 
 /// Most acknowledgements do not wake the stream, so it counts them at this interval.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

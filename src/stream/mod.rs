@@ -53,6 +53,10 @@ mod stream_gate;
 mod stream_parts;
 mod stream_queues;
 
+#[cfg(test)]
+pub(crate) use ack_wait::SEEK_WAIT;
+#[cfg(all(test, feature = "embedded"))]
+pub(crate) use ack_wait::WARNING_WAIT;
 pub use batch_limits::BatchLimits;
 pub(crate) use drain::Drain;
 pub use message::{Acker, Message};

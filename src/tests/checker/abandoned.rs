@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 
 use crate::error::{IncompleteReason, StreamError};
 use crate::events::Event;
+use crate::stream::SEEK_WAIT;
 use crate::stream::{Message, MessageStream};
 use crate::support::Random;
 use crate::sync;
@@ -33,7 +34,7 @@ fn abandoned_messages_break_no_rule() {
 const MESSAGES: usize = 4;
 
 /// Longer than the time for a seek and `stop.wait.ms` together.
-const OUTAGE: Duration = Duration::from_secs(21);
+const OUTAGE: Duration = SEEK_WAIT.saturating_add(Duration::from_secs(11));
 
 #[derive(Clone, Copy, Debug)]
 struct Plan {

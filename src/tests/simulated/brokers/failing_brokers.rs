@@ -3,11 +3,13 @@
 use crate::embedded::{Api, ConnectionFault, EmbeddedCluster, ResponseFault};
 use crate::tests::simulated::members::*;
 
+const SOCKET_TIMEOUT: Duration = millis(500);
+
 /// Reads while `disturb` affects broker 0, and checks that each message arrives once and in order.
 fn assert_undisturbed(disturb: impl FnOnce(&EmbeddedCluster)) {
     let cluster = SimulatedCluster::start(quick_cluster().brokers(2).topic("orders", 4, 2));
     produce_numbers(&cluster, "orders", 4, 0..10);
-    let connector = connect(steady_config(&cluster, "g").socket_timeout(millis(500)));
+    let connector = connect(steady_config(&cluster, "g").socket_timeout(SOCKET_TIMEOUT));
     let reading = Reader::start(streams(&connector, "orders", 2));
     reading.until_numbers(4, 10);
     disturb(&cluster);
@@ -49,8 +51,7 @@ fn reconnects_to_a_silent_broker() {
     simulate(|| {
         assert_undisturbed(|cluster| {
             cluster.disturb(0, ConnectionFault::Silence).unwrap();
-            // Longer than the socket timeout.
-            sleep(millis(800));
+            sleep(SOCKET_TIMEOUT + millis(300));
             cluster.heal(0).unwrap();
         });
     });

@@ -4,6 +4,7 @@ use crossbeam_channel::Sender;
 
 use crate::runtime::JoinHandle;
 use crate::tests::simulated::members::*;
+use crate::zk::SHUTDOWN_GRACE;
 use crate::{
     ConsumerConnector, Error, ListenerResult, OffsetsStorage, RebalanceListener, TopicPartition,
 };
@@ -60,7 +61,7 @@ impl RebalanceListener for SlowCommit {
         let leaving = connector.clone();
         let leaving = spawn(move || leaving.shutdown());
         // Longer than a shutdown waits for ZooKeeper.
-        sleep(millis(2500));
+        sleep(2 * SHUTDOWN_GRACE);
         self.0.send((connector.commit_offsets(), leaving)).unwrap();
         Ok(())
     }

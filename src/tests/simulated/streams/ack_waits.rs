@@ -1,5 +1,6 @@
 //! Streams that wait for an acknowledgement or a seek.
 
+use crate::stream::{SEEK_WAIT, WARNING_WAIT};
 use crate::tests::simulated::harness::*;
 use crate::tests::simulation::spawn;
 use crate::{ConsumedOn, IncompleteReason, Message, StreamError};
@@ -12,14 +13,14 @@ fn a_job_that_holds_a_batch_warns_once_and_succeeds() {
             let (connector, mut stream) = join(with_acks(&cluster, limit).stop_at_end(true));
             let batch = both(&mut stream);
             let reader = spawn(move || stream.next().is_none());
-            sleep(seconds(9));
+            sleep(WARNING_WAIT + seconds(1));
             let text = events(&connector).pop().unwrap().to_string();
             for part in [cause, "2 missing", "next_batch", "stop.wait.ms"] {
                 assert!(text.contains(part), "{text}");
             }
             let slow = text.find("only slow").unwrap();
             assert!(Some(slow) < text.find("batch"), "{text}");
-            sleep(seconds(20));
+            sleep(2 * SEEK_WAIT.max(WARNING_WAIT));
             batch.iter().for_each(Message::ack);
             assert!(reader.join().unwrap());
             assert_no_warning(&connector);
@@ -35,7 +36,7 @@ fn each_acknowledgement_delays_the_warning() {
             let (connector, stream) = join(with_acks(&cluster, limit).stop_at_end(true));
             let mut due = now();
             for message in stream {
-                due += seconds(7);
+                due += WARNING_WAIT - seconds(1);
                 spawn(move || {
                     sleep(due - now());
                     message.unwrap().ack();
@@ -54,7 +55,8 @@ fn a_job_succeeds_if_a_seek_repeats_its_dropped_messages() {
             let (connector, mut stream) = join(with_acks(&cluster, limit).stop_at_end(true));
             for _ in 0..2 {
                 drop(both(&mut stream));
-                assert!(stream.next_batch(seconds(9)).unwrap().unwrap().is_empty());
+                let batch = stream.next_batch(SEEK_WAIT - seconds(1));
+                assert!(batch.unwrap().unwrap().is_empty());
                 connector.seek(&orders(0), 0).unwrap();
             }
             both(&mut stream).iter().for_each(Message::ack);
@@ -93,7 +95,8 @@ fn a_blocked_stream_returns_one_error_until_a_seek() {
                 (error, took.as_secs()),
                 (StreamError::Blocked { offsets }, 10)
             );
-            assert!(stream.next_batch(seconds(11)).unwrap().unwrap().is_empty());
+            let batch = stream.next_batch(SEEK_WAIT + seconds(1));
+            assert!(batch.unwrap().unwrap().is_empty());
             connector.seek(&orders(0), 0).unwrap();
         }
     });

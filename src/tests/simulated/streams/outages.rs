@@ -2,12 +2,13 @@
 
 use super::ack_waits::with_acks;
 use super::calls::{BATCH_CALLS, Call, SINGLE_CALLS};
+use crate::stream::SEEK_WAIT;
 use crate::tests::simulated::harness::*;
 use crate::tests::simulation::spawn;
 use crate::{IncompleteReason, Message, StreamError};
 
 /// Longer than the wait for a seek and the `stop.wait.ms` of `recover` together.
-const OUTAGE: Duration = seconds(25);
+const OUTAGE: Duration = SEEK_WAIT.saturating_add(seconds(15));
 
 #[test]
 fn a_pause_outlasts_the_wait_for_a_seek() {
