@@ -155,7 +155,7 @@ impl OwnedPartitions {
     ) -> Vec<(TopicPartition, i64)> {
         let selected = self.infos().filter(|info| is_selected(info));
         let offsets = selected.filter_map(|info| {
-            let offset = info.update(|state| state.next_commit())?;
+            let offset = info.update(|state| state.begin_commit())?;
             Some((info.topic_partition().clone(), offset))
         });
         offsets.collect()

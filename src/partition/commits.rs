@@ -6,8 +6,7 @@ use crate::topics::TopicChange;
 /// The committed offsets of a partition.
 #[derive(Debug, Default)]
 pub(crate) struct CommitHistory {
-    /// The last committed offset, and the consumed offset at that time.
-    last: Option<(i64, Option<i64>)>,
+    last: Option<LastCommit>,
     /// The last offset that is known to be stored.
     stored: Option<i64>,
     /// Whether a commit of a lower offset may have replaced `stored`.
@@ -24,25 +23,38 @@ pub(crate) struct CommitHistory {
     ending: Option<TopicChange>,
 }
 
+/// The last commit that has begun, even if it has failed.
+#[derive(Clone, Copy, Debug)]
+struct LastCommit {
+    offset: i64,
+    /// The consumed offset at that time. The application can commit ahead of it.
+    consumed: Option<i64>,
+}
+
 impl CommitHistory {
     pub(super) fn new(stored: Option<i64>) -> Self {
         Self {
-            last: stored.map(|offset| (offset, stored)),
+            last: stored.map(|offset| LastCommit {
+                offset,
+                consumed: stored,
+            }),
             stored,
             ..Self::default()
         }
     }
 
-    /// Returns the next offset to commit: `consumed`, but not less than the last commit at the same position.
-    pub(super) fn next_offset(&mut self, consumed: Option<i64>) -> Option<i64> {
-        if let Some(ending) = self.ending {
+    /// Records that a commit of `consumed` begins, and returns its offset. `None` if it must omit the partition.
+    pub(super) fn begin_commit(&mut self, consumed: Option<i64>) -> Option<i64> {
+        match self.ending {
             // Nothing of the next topic is consumed.
-            return (ending == TopicChange::Recreated).then_some(0);
+            Some(TopicChange::Recreated) => Some(0),
+            Some(_) => None,
+            None => {
+                let offset = self.offset_for(consumed)?;
+                self.record_attempt(offset, consumed);
+                Some(offset)
+            }
         }
-        let offset = consumed.max(self.least(consumed))?;
-        self.last = Some((offset, consumed));
-        self.is_in_doubt |= Some(offset) < self.stored;
-        Some(offset)
     }
 
     /// Allows the application to commit `offset`, or returns the reason against it.
@@ -61,8 +73,7 @@ impl CommitHistory {
             // The offset may belong to a message that the log has lost, so the next commit must be free to go back.
             _ if returned < Some(offset) && self.is_replaced(offset) => Ok(()),
             _ => {
-                self.last = Some((offset, consumed));
-                self.is_in_doubt |= Some(offset) < self.stored;
+                self.record_attempt(offset, consumed);
                 Ok(())
             }
         }
@@ -80,11 +91,11 @@ impl CommitHistory {
 
     /// Allows lower commits after the position has moved to `offset`.
     pub(super) fn follow(&mut self, offset: i64) {
-        // Not past the consumed offset: messages before the position can be unacknowledged.
-        let back = |(committed, consumed): (i64, Option<i64>)| {
-            (committed.min(offset), consumed.min(Some(offset)))
-        };
-        self.last = self.last.map(back);
+        if let Some(last) = &mut self.last {
+            last.offset = last.offset.min(offset);
+            // Not past the consumed offset: messages before the position can be unacknowledged.
+            last.consumed = last.consumed.map(|it| it.min(offset));
+        }
     }
 
     /// Records that the topic was deleted. Called before the last commit of a revoked partition.
@@ -117,12 +128,12 @@ impl CommitHistory {
 
     /// Whether the offset that a commit would store for `consumed` is stored.
     pub(crate) fn covers(&self, consumed: Option<i64>) -> bool {
-        !self.is_in_doubt && consumed.max(self.least(consumed)) == self.stored
+        !self.is_in_doubt && self.offset_for(consumed) == self.stored
     }
 
     /// Whether a commit for `consumed` would lower the stored offset.
     pub(crate) fn goes_back(&self, consumed: Option<i64>) -> bool {
-        consumed.max(self.least(consumed)) < self.stored
+        self.offset_for(consumed) < self.stored
     }
 
     /// Whether a commit of a lower offset may have replaced the [stored](Self::stored) one.
@@ -134,9 +145,32 @@ impl CommitHistory {
         self.stored
     }
 
+    fn record_attempt(&mut self, offset: i64, consumed: Option<i64>) {
+        self.last = Some(LastCommit { offset, consumed });
+        // The server can store the offset even if the commit fails.
+        if self.stored.is_some_and(|stored| offset < stored) {
+            self.is_in_doubt = true;
+        }
+    }
+
+    /// Returns the offset that a commit would store: `consumed`, unless the application has committed ahead of it.
+    fn offset_for(&self, consumed: Option<i64>) -> Option<i64> {
+        match (consumed, self.least(consumed)) {
+            (Some(consumed), Some(least)) => Some(consumed.max(least)),
+            (consumed, least) => consumed.or(least),
+        }
+    }
+
     /// Returns the lowest offset that a commit may store. `None` if the position has moved back since the last one.
     fn least(&self, consumed: Option<i64>) -> Option<i64> {
-        let (committed, at) = self.last?;
-        (consumed >= at).then_some(committed)
+        let last = self.last?;
+        let has_moved_back = last
+            .consumed
+            .is_some_and(|before| consumed.is_none_or(|now| now < before));
+        if has_moved_back {
+            None
+        } else {
+            Some(last.offset)
+        }
     }
 }

@@ -452,9 +452,9 @@ impl PartitionState {
         self.stop.set(StopReason::Deleted);
     }
 
-    /// Returns the offset for a commit.
-    pub(crate) fn next_commit(&mut self) -> Option<i64> {
-        self.commits.next_offset(self.committable())
+    /// Records that a commit begins, and returns its offset.
+    pub(crate) fn begin_commit(&mut self) -> Option<i64> {
+        self.commits.begin_commit(self.committable())
     }
 
     /// Allows the application to commit `offset`, or returns the reason against it.

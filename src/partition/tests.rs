@@ -66,7 +66,7 @@ fn a_late_start_offset_does_not_undo_later_fetches() {
     receive(&mut state, 100);
     state.on_marks(Some(100), Some(100));
     assert!(!state.on_start(late, 0));
-    assert_eq!(state.next_commit(), Some(100));
+    assert_eq!(state.begin_commit(), Some(100));
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn a_pause_does_not_delay_a_start_at_the_end() {
     state.is_paused = true;
     assert_eq!(state.next(), Next::FindStart(state.ticket()));
     assert!(state.on_start(state.ticket(), 10));
-    assert_eq!((state.next(), state.next_commit()), (Next::Wait, Some(10)));
+    assert_eq!((state.next(), state.begin_commit()), (Next::Wait, Some(10)));
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn a_reset_backwards_acts_at_once() {
         receive(&mut state, 100);
         assert!(state.on_start(state.ticket(), reset));
         assert!(state.take_marker().is_none());
-        assert_eq!(state.next_commit(), Some(next));
+        assert_eq!(state.begin_commit(), Some(next));
         assert_eq!(position(&mut state), (next, 1));
     }
 }
@@ -109,11 +109,11 @@ fn a_commit_of_a_lost_message_does_not_bind_later_commits() {
     state.on_marks(Some(90), Some(89));
     assert!(state.on_start(state.ticket(), 0));
     assert_eq!(state.allow_commit(&partition(), 90), Ok(()));
-    assert_eq!(state.next_commit(), Some(0));
+    assert_eq!(state.begin_commit(), Some(0));
     receive(&mut state, 100);
     state.on_marks(Some(5), Some(4));
     assert_eq!(state.allow_commit(&partition(), 5), Ok(()));
-    assert_eq!(state.next_commit(), Some(5));
+    assert_eq!(state.begin_commit(), Some(5));
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn truncation_drops_the_queue_and_bounds_commits() {
         state.on_marks(Some(consumed), Some(consumed));
         assert!(state.on_truncation(ticket, 7));
         assert_eq!(position(&mut state), (next, 1));
-        assert_eq!(state.next_commit(), Some(next));
+        assert_eq!(state.begin_commit(), Some(next));
         assert!(!state.on_truncation(ticket, 7), "it was truncated before");
     }
 }
@@ -255,7 +255,7 @@ fn a_skipped_message_does_not_take_back_a_commit() {
     state.allow_commit(&partition(), 9).unwrap();
     confirm_damage(&mut state, StoppedAt::before(10), 10);
     assert!(state.skip().is_some());
-    assert_eq!(state.next_commit(), Some(9));
+    assert_eq!(state.begin_commit(), Some(9));
 }
 
 #[test]
@@ -288,7 +288,7 @@ fn only_a_gap_up_to_the_end_moves_the_position() {
         }
         assert_eq!(fetch(&mut state), ticket);
         state.on_finding(ticket, finding);
-        assert_eq!(state.next_commit(), Some(consumed));
+        assert_eq!(state.begin_commit(), Some(consumed));
         assert_eq!(jobs::is_fetched(&state), consumed == 10);
         assert_eq!(state.is_withheld(), is_withheld);
     }
@@ -428,7 +428,7 @@ fn a_late_commit_keeps_the_id_of_the_deleted_topic() {
     state.on_new_leader();
     assert_eq!(state.next(), Next::Identify);
     assert!(state.on_topic_id(state.ticket(), new));
-    assert_eq!(state.next_commit(), Some(0));
+    assert_eq!(state.begin_commit(), Some(0));
     let ids = [0, 50, 51].map(|offset| state.origin(offset).topic_id);
     assert_eq!(
         (ids, state.origin(50).leader_epoch),
@@ -442,7 +442,7 @@ fn a_log_that_is_newer_than_its_job_delivers_nothing() {
     jobs::begin(&mut state, OffsetRanges::default());
     jobs::set_span(&mut state, None);
     assert!(state.seek(3));
-    assert_eq!((state.next(), state.next_commit()), (Next::AtEnd, Some(3)));
+    assert_eq!((state.next(), state.begin_commit()), (Next::AtEnd, Some(3)));
 }
 
 #[test]
@@ -460,5 +460,5 @@ fn a_late_notice_of_a_deletion_keeps_the_reset_to_0() {
     let mut state = PartitionState::new(Some(5)).with_limit(Some(10));
     state.end_topic(TopicChange::Recreated);
     state.end_topic(TopicChange::Deleted);
-    assert_eq!(state.next_commit(), Some(0));
+    assert_eq!(state.begin_commit(), Some(0));
 }
