@@ -150,7 +150,8 @@ impl Committer {
     ) -> Result<Offsets, Error> {
         self.in_one_assignment(attempts, stop, |writing| {
             let outcome = self.write_owned(writing, stop, &is_selected);
-            self.owned().on_commit(&outcome, &is_selected);
+            self.owned().rewind_moved(&outcome, &is_selected);
+            self.owned().record_commit(&outcome, &is_selected);
             outcome
         })
     }
@@ -168,8 +169,9 @@ impl Committer {
         let named = BTreeSet::from_iter(offsets.iter().map(|(of, _)| of));
         self.attempts(attempts, stop, |writing| {
             let outcome = self.write_given(writing, offsets, metadata, stop);
-            self.owned()
-                .on_commit(&outcome, |it| named.contains(it.topic_partition()));
+            let is_named = |it: &Arc<PartitionTopicInfo>| named.contains(it.topic_partition());
+            self.owned().rewind_moved(&outcome, is_named);
+            self.owned().record_commit(&outcome, is_named);
             Some(outcome)
         })
     }

@@ -30,7 +30,7 @@
 //!
 //! An application whose seek, pause or commit is refused expects its messages again. So the refusal freezes the
 //! consumed offset, and the partition returns to its stored offset or first start. `Committer::steer` records that for
-//! seeks and pauses, and `OwnedPartitions::on_commit` for a commit that lacks a partition.
+//! seeks and pauses, and `OwnedPartitions::record_commit` for a commit that lacks a partition.
 
 mod auto_commit;
 mod built_in_store;

@@ -8,6 +8,9 @@ use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
 
+/// The result of a commit.
+pub(super) type Outcome = Result<Vec<(TopicPartition, i64)>, Error>;
+
 /// The partitions of one generation (the original's topic registry). Empty between two generations.
 #[derive(Debug, Default)]
 pub(crate) struct OwnedPartitions {
@@ -68,49 +71,62 @@ impl OwnedPartitions {
     }
 
     /// Moves an owned partition to `offset`.
-    pub(crate) fn seek(&self, of: &TopicPartition, offset: i64) -> Result<(), Error> {
-        let has_moved = self.info(of).is_some_and(|info| info.seek(offset));
-        has_moved.then_some(()).ok_or_else(|| not_owned(of, "seek"))
+    pub(crate) fn seek(&self, partition: &TopicPartition, offset: i64) -> Result<(), Error> {
+        let has_moved = self.info(partition).is_some_and(|info| info.seek(offset));
+        has_moved
+            .then_some(())
+            .ok_or_else(|| not_owned(partition, "seek"))
     }
 
     /// Returns a partition as the member owns it, or has last owned it.
-    pub(super) fn last(&self, of: &TopicPartition) -> Option<&Arc<PartitionTopicInfo>> {
-        self.info(of)
-            .or_else(|| self.former.get(of))
-            .or_else(|| self.away.get(of))
+    pub(super) fn last(&self, partition: &TopicPartition) -> Option<&Arc<PartitionTopicInfo>> {
+        self.info(partition)
+            .or_else(|| self.former.get(partition))
+            .or_else(|| self.away.get(partition))
     }
 
     /// See [`PartitionState::on_refusal`](crate::partition::PartitionState::on_refusal).
-    pub(super) fn on_refusal(&self, of: &TopicPartition) {
-        if let Some(info) = self.last(of) {
+    pub(super) fn on_refusal(&self, partition: &TopicPartition) {
+        if let Some(info) = self.last(partition) {
             info.update(|state| state.on_refusal());
         }
     }
 
     /// Records for each partition that a commit of the application `is_meant` for whether its `outcome` lacks it.
-    pub(super) fn on_commit(
+    pub(super) fn record_commit(
         &self,
-        outcome: &Result<Vec<(TopicPartition, i64)>, Error>,
+        outcome: &Outcome,
         is_meant: impl Fn(&Arc<PartitionTopicInfo>) -> bool,
     ) {
-        let stored = match outcome {
-            Ok(committed) | Err(Error::CommitFailed { committed, .. }) => committed.as_slice(),
-            Err(_) => &[],
-        };
-        let stored = BTreeSet::from_iter(stored.iter().map(|(of, _)| of));
-        // The application may roll back what a stream has read of a partition that another stream has continued.
-        for (of, moved) in self.away.iter().filter(|(_, it)| is_meant(it)) {
-            let other = self.last(of).filter(|it| !is_meant(it));
-            if (other.is_some() || stored.contains(of))
-                && let Some(start) = moved.update(|state| state.take_uncommitted_start())
-                // After a seek back or in a recreated topic, `start` could skip messages.
-                && other.is_some_and(|it| it.update(|state| state.committable()) > Some(start))
-            {
-                self.seek(of, start).unwrap_or_else(|_| self.on_refusal(of));
-            }
-        }
+        let listed = listed_partitions(outcome);
         for info in self.with_released().filter(|it| is_meant(it)) {
-            info.update(|state| state.on_manual_commit(stored.contains(info.topic_partition())));
+            let is_listed = listed.contains(info.topic_partition());
+            info.update(|state| state.on_manual_commit(is_listed));
+        }
+    }
+
+    /// Rewinds the partitions that another stream has continued, because the application may roll their messages back.
+    pub(super) fn rewind_moved(
+        &self,
+        outcome: &Outcome,
+        is_meant: impl Fn(&Arc<PartitionTopicInfo>) -> bool,
+    ) {
+        let listed = listed_partitions(outcome);
+        for (partition, moved) in self.away.iter().filter(|(_, it)| is_meant(it)) {
+            let successor = self.last(partition).filter(|it| !is_meant(it));
+            if successor.is_none() && !listed.contains(partition) {
+                continue;
+            }
+            let start = moved.update(|state| state.take_uncommitted_start());
+            let (Some(successor), Some(start)) = (successor, start) else {
+                continue;
+            };
+            // After a seek back or in a recreated topic, `start` could skip messages.
+            let position = successor.update(|state| state.committable());
+            if position.is_some_and(|position| position > start) {
+                self.seek(partition, start)
+                    .unwrap_or_else(|_| self.on_refusal(partition));
+            }
         }
     }
 
@@ -179,6 +195,16 @@ impl OwnedPartitions {
     }
 }
 
-fn not_owned(of: &TopicPartition, call: &'static str) -> Error {
-    Error::invalid_argument(call, format!("{of} is not owned by this consumer"))
+/// Returns the partitions that `outcome` lists as committed.
+pub(super) fn listed_partitions(outcome: &Outcome) -> BTreeSet<&TopicPartition> {
+    match outcome {
+        Ok(committed) | Err(Error::CommitFailed { committed, .. }) => {
+            committed.iter().map(|(partition, _)| partition).collect()
+        }
+        Err(_) => BTreeSet::new(),
+    }
+}
+
+fn not_owned(partition: &TopicPartition, call: &'static str) -> Error {
+    Error::invalid_argument(call, format!("{partition} is not owned by this consumer"))
 }
