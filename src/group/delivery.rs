@@ -345,7 +345,7 @@ impl Delivery {
         lost.infos().for_each(PartitionTopicInfo::stop_delivery);
         self.stop_fetching(PartitionTopicInfo::revoke);
         lost.with_released()
-            .for_each(|info| info.update(|state| state.commits.was_lost = true));
+            .for_each(|info| info.update(|state| state.commits.on_loss()));
         self.withdraw(&lost);
         self.call_on_lost(&lost);
         *self.lost.lock() = Some(lost);

@@ -61,7 +61,7 @@ impl StartingPositions<'_> {
             None => self.is_job,
         };
         for info in Vec::from_iter(self.before.released().filter(is_away)) {
-            info.update(|state| state.commits.was_lost = true);
+            info.update(|state| state.commits.on_loss());
             owned
                 .away
                 .insert(info.topic_partition().clone(), Arc::clone(info));

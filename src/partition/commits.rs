@@ -1,9 +1,10 @@
 //! Chooses the offset that a commit stores.
 
 use crate::cluster::TopicPartition;
+use crate::partition::uncommitted::{CommitEvent, Uncommitted};
 use crate::topics::TopicChange;
 
-/// The committed offsets of a partition.
+/// The committed offsets of a partition. [`Uncommitted`] has the states after a failed commit, and an example.
 #[derive(Debug, Default)]
 pub(crate) struct CommitHistory {
     last: Option<LastCommit>,
@@ -11,12 +12,7 @@ pub(crate) struct CommitHistory {
     stored: Option<i64>,
     /// Whether a commit of a lower offset may have replaced `stored`.
     is_in_doubt: bool,
-    /// Whether a seek, a pause or a commit was refused. The application then expects the uncommitted messages again.
-    pub(super) is_refused: bool,
-    /// Whether the last commit was one of the application, and has failed or omitted the partition.
-    pub(super) is_omitted: bool,
-    /// Whether the member has lost its lease, or has had an assignment without the partition.
-    pub(crate) was_lost: bool,
+    uncommitted: Uncommitted,
     /// The highest offset from which a reset or a truncation has gone back.
     replaced_until: Option<i64>,
     /// Set once the topic is deleted. A stored offset would apply to the next topic of the same name.
@@ -107,14 +103,28 @@ impl CommitHistory {
         }
     }
 
+    /// Records that the member has lost the partition, without the application's knowledge.
+    pub(crate) fn on_loss(&mut self) {
+        self.record(CommitEvent::Loss);
+    }
+
     /// Records that the application was notified of the loss of its uncommitted messages.
     pub(crate) fn discard(&mut self) {
-        (self.is_omitted, self.was_lost) = (true, true);
+        self.record(CommitEvent::ReportedLoss);
+    }
+
+    pub(super) fn record(&mut self, event: CommitEvent) {
+        self.uncommitted = self.uncommitted.after(event);
+    }
+
+    #[inline]
+    pub(super) fn is_refused(&self) -> bool {
+        self.uncommitted == Uncommitted::Refused
     }
 
     /// Whether the application may have discarded the results of its uncommitted messages.
     pub(crate) fn must_repeat(&self) -> bool {
-        self.is_refused || (self.is_omitted && self.was_lost)
+        self.uncommitted.must_repeat()
     }
 
     pub(crate) fn is_deleted(&self) -> bool {
@@ -123,7 +133,8 @@ impl CommitHistory {
 
     /// Records that a commit stored `offset`.
     pub(crate) fn set_stored(&mut self, offset: i64) {
-        (self.stored, self.is_in_doubt, self.is_omitted) = (Some(offset), false, false);
+        (self.stored, self.is_in_doubt) = (Some(offset), false);
+        self.record(CommitEvent::Store);
     }
 
     /// Whether the offset that a commit would store for `consumed` is stored.

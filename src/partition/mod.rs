@@ -16,6 +16,7 @@
 //!
 //! - `acks`: unacknowledged messages
 //! - `commits`: the offset that a commit may store
+//! - `uncommitted`: whether uncommitted messages must come again
 //! - `damage`: damaged entries of the log
 //! - `end`: the ranges that a job must read and has read
 //! - `offset_ranges`: sets of offset ranges
@@ -54,6 +55,7 @@ mod statistics;
 mod stop;
 mod stream_view;
 mod ticket;
+mod uncommitted;
 
 #[cfg(test)]
 mod tests;

@@ -26,6 +26,7 @@ use crate::partition::leaders::{LeaderHistory, UnverifiedPosition};
 use crate::partition::stop::{StopReason, Stoppage, StoppedAt};
 use crate::partition::stream_view::{Marker, Ownership, StreamView};
 use crate::partition::ticket::{LookupTicket, Ticket};
+use crate::partition::uncommitted::CommitEvent;
 use crate::topics::TopicChange;
 
 /// The position of the consumer in one partition.
@@ -356,7 +357,7 @@ impl PartitionState {
     pub(crate) fn on_marks(&mut self, returned: Option<i64>, consumed: Option<i64>) {
         self.returned = returned.or(self.returned);
         // After a refusal, the application requests more although it has not finished its last message.
-        if !self.commits.is_refused {
+        if !self.commits.is_refused() {
             self.consumed = consumed.or(self.consumed);
         }
     }
@@ -401,15 +402,22 @@ impl PartitionState {
 
     /// Records that a seek, a pause or a commit was refused. Has no effect while the partition is delivered.
     pub(crate) fn on_refusal(&mut self) {
-        self.commits.is_refused |= self.ownership != Ownership::Owned;
+        if self.ownership != Ownership::Owned {
+            self.commits.record(CommitEvent::Refusal);
+        }
     }
 
     /// Records whether a commit of the application has stored the partition. A job names its lost ones itself.
     pub(crate) fn on_manual_commit(&mut self, is_stored: bool) {
-        self.commits.is_omitted = !is_stored;
-        if !is_stored && self.ownership == Ownership::Revoked && !self.end.is_wanted() {
-            self.commits.discard();
-        }
+        let shows_loss = self.ownership == Ownership::Revoked && !self.end.is_wanted();
+        let event = if is_stored {
+            CommitEvent::Store
+        } else if shows_loss {
+            CommitEvent::ReportedLoss
+        } else {
+            CommitEvent::Omission
+        };
+        self.commits.record(event);
     }
 
     /// Continues after the bad message. Returns `None` if the stream has not reported one, and after the revocation.
