@@ -31,6 +31,18 @@
 //! An application whose seek, pause or commit is refused expects its messages again. So the refusal freezes the
 //! consumed offset, and the partition returns to its stored offset or first start. `Committer::steer` records that for
 //! seeks and pauses, and `OwnedPartitions::record_commit` for a commit that lacks a partition.
+//!
+//! | term | meaning |
+//! |---|---|
+//! | publish, withdraw | set and clear the assignment that commits and seeks see |
+//! | steer | seek or pause |
+//! | share | an assigned partition with its stream |
+//! | former | a partition of the last assignment, after its release |
+//! | away | a partition of an earlier assignment, whose position still counts |
+//! | keeping | the rule by which an assignment continues at uncommitted positions |
+//! | meant | a partition that a commit should cover, even if the member has released it |
+//! | listed | a partition that the result of a commit has as committed |
+//! | begun | a topic in which the group has offsets |
 
 mod auto_commit;
 mod built_in_store;

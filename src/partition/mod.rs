@@ -34,6 +34,22 @@
 //! - `jobs`: begins a job, and sets its limit
 //!
 //! Other threads get copies: `fetcher_view`, `stream_view`, `progress` for a job, and `statistics` for the application.
+//!
+//! | term | meaning |
+//! |---|---|
+//! | epoch | the life of a position; a seek begins the next one, and invalidates the fetched messages |
+//! | marker | an entry of the queue without messages: it moves the consumed offset, or is a *halt*, which has an error |
+//! | jump | a move of the position that the log has forced |
+//! | stop | a wait for the application, such as at a bad message |
+//! | abandoned | dropped without an acknowledgement |
+//! | holder | a copy of a message that can still acknowledge it |
+//! | refusal | the failure of a seek, a pause or a commit because the member releases the partition |
+//! | in doubt | a failed commit may have lowered the stored offset |
+//! | origin | the cluster, topic id and leader epoch that a commit stores with its offset |
+//! | stamp | the value that distinguishes a topic from a later one of the same name |
+//! | wanted | to be read by a job, which stops at its *limit* |
+//! | overtaken | retention has deleted messages that a job has yet to read |
+//! | shortfall | the reason why a job has not finished the partition |
 
 mod acks;
 pub(crate) mod bad_messages;
