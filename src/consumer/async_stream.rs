@@ -166,7 +166,9 @@ impl AsyncMessageStream {
     pub async fn commit(&mut self) -> Result<Offsets, Error> {
         let stream = self.stream.as_mut().ok_or(Error::Closed)?;
         let (commit, _gate) = stream.begin_commit();
-        unblock(commit).await
+        let result = unblock(commit).await;
+        stream.finish_commit(&result);
+        result
     }
 
     /// Leaves the group and ends all streams of the member, as [`ConsumerConnector::shutdown`] does.

@@ -656,7 +656,7 @@ impl ConsumerConnector {
             self.core
                 .delivery
                 .committer
-                .commit_manually(attempts, &stop, |_| true)
+                .commit_manually(attempts, &stop)
         };
         match self.core.delivery.job() {
             Some(job) => job.commit(None, &stop, &commit),

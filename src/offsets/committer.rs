@@ -8,10 +8,11 @@ use crate::cluster::TopicPartition;
 use crate::context::Context;
 use crate::error::{Error, ErrorCode, Shortfall};
 use crate::events::Event;
+use crate::offsets::moved_partitions::MovedPartitions;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::owned_partitions::OwnedPartitions;
 use crate::partition::Progress;
-use crate::queue::{PartitionTopicInfo, SkipOccasion, report_jumps, report_skipped};
+use crate::queue::{ChunkQueue, PartitionTopicInfo, SkipOccasion, report_jumps, report_skipped};
 use crate::sync::{Mutex, MutexGuard};
 use crate::thread::StopSignal;
 use crate::topics::{Sightings, partitions_of};
@@ -38,8 +39,8 @@ pub(crate) struct Committer {
     owned: Mutex<Arc<OwnedPartitions>>,
     /// Held while writing to the store. Taken before the lock of `owned`.
     writing: Mutex<()>,
-    /// Held during a seek or a pause, or the next assignment could miss its refusal. Unlike `writing`, it is brief.
-    steering: Mutex<()>,
+    /// Held during a seek, a pause or a rewind, or the next assignment could miss it. Unlike `writing`, it is brief.
+    steering: Mutex<MovedPartitions>,
 }
 
 impl Committer {
@@ -141,19 +142,53 @@ impl Committer {
         })
     }
 
-    /// As [`commit_consumed`](Self::commit_consumed), for the application, which may discard what the result lacks.
+    /// As [`commit_owned`](Self::commit_owned), for the application, which may discard what the result lacks.
     pub(crate) fn commit_manually(
         &self,
         attempts: u32,
         stop: &StopSignal,
-        is_selected: impl Fn(&Arc<PartitionTopicInfo>) -> bool,
     ) -> Result<Offsets, Error> {
         self.in_one_assignment(attempts, stop, |writing| {
-            let outcome = self.write_owned(writing, stop, &is_selected);
-            self.owned().rewind_moved(&outcome, &is_selected);
-            self.owned().record_commit(&outcome, &is_selected);
+            let outcome = self.write_owned(writing, stop, |_| true);
+            self.owned().record_commit(&outcome, |_| true);
+            self.steering.lock().forget_or_rewind(&outcome, |_| true);
             outcome
         })
+    }
+
+    /// As [`commit_manually`](Self::commit_manually), for the stream of `queue`.
+    ///
+    /// The caller passes the result that reaches the application to [`finish_commit`](Self::finish_commit).
+    pub(crate) fn commit_stream(
+        &self,
+        attempts: u32,
+        stop: &StopSignal,
+        queue: &Arc<ChunkQueue>,
+    ) -> Result<Offsets, Error> {
+        let is_own = |info: &Arc<PartitionTopicInfo>| Arc::ptr_eq(info.queue(), queue);
+        self.in_one_assignment(attempts, stop, |writing| {
+            let outcome = self.write_owned(writing, stop, is_own);
+            self.owned().record_commit(&outcome, is_own);
+            let mut moved = self.steering.lock();
+            let mut offsets = moved.covering_offsets(queue);
+            // Rewind the others at once, before a commit of their present stream can pass their messages.
+            moved.forget_or_rewind(&outcome, |it| {
+                is_own(it) && !offsets.contains_key(it.topic_partition())
+            });
+            offsets.extend(outcome?);
+            Ok(Offsets::from_iter(offsets))
+        })
+    }
+
+    /// Records that the application receives the result of a stream's commit. Rewinds the moved partitions that it lacks.
+    pub(crate) fn finish_commit(&self, queue: &Arc<ChunkQueue>, result: &Result<Offsets, Error>) {
+        let is_own = |info: &Arc<PartitionTopicInfo>| Arc::ptr_eq(info.queue(), queue);
+        self.steering.lock().forget_or_rewind(result, is_own);
+    }
+
+    /// See [`MovedPartitions::covering_offsets`].
+    pub(crate) fn covering_offsets(&self, queue: &Arc<ChunkQueue>) -> Offsets {
+        Offsets::from_iter(self.steering.lock().covering_offsets(queue))
     }
 
     /// Commits offsets that the application has chosen. Rejects partitions that are not owned, and offsets before
@@ -170,7 +205,7 @@ impl Committer {
         self.attempts(attempts, stop, |writing| {
             let outcome = self.write_given(writing, offsets, metadata, stop);
             let is_named = |it: &Arc<PartitionTopicInfo>| named.contains(it.topic_partition());
-            self.owned().rewind_moved(&outcome, is_named);
+            self.steering.lock().forget_or_rewind(&outcome, is_named);
             self.owned().record_commit(&outcome, is_named);
             Some(outcome)
         })
@@ -197,8 +232,10 @@ impl Committer {
         &self,
         create: impl FnOnce(&OwnedPartitions) -> Arc<OwnedPartitions>,
     ) -> Arc<OwnedPartitions> {
-        let (_writing, _steering) = (self.writing.lock(), self.steering.lock());
-        let owned = create(&self.owned());
+        let (_writing, mut moved) = (self.writing.lock(), self.steering.lock());
+        let before = self.owned();
+        let owned = create(&before);
+        moved.on_assignment(&before, &owned);
         *self.owned.lock() = Arc::clone(&owned);
         owned
     }

@@ -14,6 +14,7 @@
 //! - `committer`: commits consumed offsets, one commit at a time
 //! - `auto_commit`: the thread that commits every `auto.commit.interval.ms`
 //! - `owned_partitions`: the partitions of the current generation, as an immutable snapshot
+//! - `moved_partitions`: those that another stream has continued at an uncommitted position
 //! - `group_session`: the session under which they are owned
 //! - `start`: where a newly assigned partition starts, as a plain function
 //! - `starting_positions`: collects the facts for it, and creates the partitions
@@ -38,7 +39,7 @@
 //! | steer | seek or pause |
 //! | share | an assigned partition with its stream |
 //! | former | a partition of the last assignment, after its release |
-//! | away | a partition of an earlier assignment, whose position still counts |
+//! | away | a partition of an earlier assignment, which a job may get back |
 //! | keeping | the rule by which an assignment continues at uncommitted positions |
 //! | meant | a partition that a commit should cover, even if the member has released it |
 //! | listed | a partition that the result of a commit has as committed |
@@ -51,6 +52,7 @@ mod dual_offsets;
 mod group_session;
 mod kafka_offsets;
 mod memory_offsets;
+mod moved_partitions;
 pub(crate) mod offset_store;
 mod other_storage;
 pub(crate) mod owned_partitions;

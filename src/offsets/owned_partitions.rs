@@ -21,8 +21,7 @@ pub(crate) struct OwnedPartitions {
     pub(crate) partitions: BTreeMap<TopicPartition, OwnedPartition>,
     /// The partitions of the last generation, after their release.
     pub(crate) former: BTreeMap<TopicPartition, Arc<PartitionTopicInfo>>,
-    /// The partitions of earlier generations whose positions still count: a job may get them back, or another stream
-    /// continues there.
+    /// The partitions of earlier generations whose positions still count, because a job may get them back.
     pub(crate) away: BTreeMap<TopicPartition, Arc<PartitionTopicInfo>>,
 }
 
@@ -102,31 +101,6 @@ impl OwnedPartitions {
         for info in self.with_released().filter(|it| is_meant(it)) {
             let is_listed = listed.contains(info.topic_partition());
             info.update(|state| state.on_manual_commit(is_listed));
-        }
-    }
-
-    /// Rewinds the partitions that another stream has continued, because the application may roll their messages back.
-    pub(super) fn rewind_moved(
-        &self,
-        outcome: &Outcome,
-        is_meant: impl Fn(&Arc<PartitionTopicInfo>) -> bool,
-    ) {
-        let listed = listed_partitions(outcome);
-        for (partition, moved) in self.away.iter().filter(|(_, it)| is_meant(it)) {
-            let successor = self.last(partition).filter(|it| !is_meant(it));
-            if successor.is_none() && !listed.contains(partition) {
-                continue;
-            }
-            let start = moved.update(|state| state.take_uncommitted_start());
-            let (Some(successor), Some(start)) = (successor, start) else {
-                continue;
-            };
-            // After a seek back or in a recreated topic, `start` could skip messages.
-            let position = successor.update(|state| state.committable());
-            if position.is_some_and(|position| position > start) {
-                self.seek(partition, start)
-                    .unwrap_or_else(|_| self.on_refusal(partition));
-            }
         }
     }
 

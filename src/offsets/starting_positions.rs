@@ -53,18 +53,13 @@ impl StartingPositions<'_> {
         }
         let is_left = |it: &&Arc<PartitionTopicInfo>| owned.info(it.topic_partition()).is_none();
         report_unstored(self.before.former.values().filter(is_left), self.context);
-        let is_away = |it: &&Arc<PartitionTopicInfo>| match owned.info(it.topic_partition()) {
-            Some(next) => {
-                !Arc::ptr_eq(next.queue(), it.queue())
-                    && next.update(|it| !it.commits.covers(it.committable()))
+        if self.is_job {
+            for info in Vec::from_iter(self.before.released().filter(is_left)) {
+                info.update(|state| state.commits.on_loss());
+                owned
+                    .away
+                    .insert(info.topic_partition().clone(), Arc::clone(info));
             }
-            None => self.is_job,
-        };
-        for info in Vec::from_iter(self.before.released().filter(is_away)) {
-            info.update(|state| state.commits.on_loss());
-            owned
-                .away
-                .insert(info.topic_partition().clone(), Arc::clone(info));
         }
         report_jumps(owned.infos(), self.context);
         owned

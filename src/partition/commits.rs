@@ -156,6 +156,11 @@ impl CommitHistory {
         self.stored
     }
 
+    /// Returns the stored offset, unless it is in doubt.
+    pub(crate) fn certainly_stored(&self) -> Option<i64> {
+        if self.is_in_doubt { None } else { self.stored }
+    }
+
     fn record_attempt(&mut self, offset: i64, consumed: Option<i64>) {
         self.last = Some(LastCommit { offset, consumed });
         // The server can store the offset even if the commit fails.

@@ -446,12 +446,30 @@ impl PartitionState {
         self.released_at = self.consumed;
     }
 
-    /// Returns the first consumed offset of a released partition that no commit covers. Only the first call does.
-    pub(crate) fn take_uncommitted_start(&mut self) -> Option<i64> {
-        self.released_at.take()?;
+    /// Returns the first consumed offset of a released partition that no commit covers.
+    pub(crate) fn uncommitted_start(&self) -> Option<i64> {
+        self.released_at?;
         let first = self.first_start.and_then(|it| it.offset);
         let start = self.commits.stored().or(first).unwrap_or(0);
         (Some(start) < self.consumed).then_some(start)
+    }
+
+    /// Delivers the messages from `start` on again, because the application may have rolled their results back.
+    pub(crate) fn repeat_from(&mut self, start: i64) {
+        // After a seek back or in a recreated topic, `start` could skip messages.
+        if self.committable().is_none_or(|position| position <= start) {
+            return;
+        }
+        if self.ownership != Ownership::Revoked {
+            self.seek(start);
+            return;
+        }
+        self.on_refusal();
+        // A refusal alone returns only to the stored offset.
+        if self.commits.stored().is_some_and(|stored| stored > start) {
+            self.move_to(start);
+            self.released_at = self.consumed;
+        }
     }
 
     /// Ends fetching and commits, because the topic was deleted. The stream still returns the queued messages.

@@ -462,3 +462,13 @@ fn a_late_notice_of_a_deletion_keeps_the_reset_to_0() {
     state.end_topic(TopicChange::Deleted);
     assert_eq!(state.begin_commit(), Some(0));
 }
+
+#[test]
+fn a_revoked_partition_repeats_from_before_its_stored_offset() {
+    let mut state = PartitionState::new(Some(1000));
+    state.set_ownership(crate::partition::Ownership::Revoked);
+    state.release();
+    state.repeat_from(10);
+    assert_eq!(state.released_at, Some(10));
+    assert!(state.commits.goes_back(state.committable()));
+}

@@ -151,6 +151,9 @@ impl MessageStream {
     /// Returns the next offset to read of each partition. Retries up to `offsets.commit.max.retries` times. While
     /// the member owns nothing, as in a rebalance, it commits and returns nothing, except in a job.
     ///
+    /// A rebalance can move a partition with uncommitted messages to another stream of the member. If that stream has
+    /// committed past them, a successful result lists the partition with that offset. Any other result rewinds it.
+    ///
     /// # Errors
     /// As [`commit_offsets`](crate::ConsumerConnector::commit_offsets), but [`Error::Closed`] only if there is
     /// something to commit. So a loop that commits each batch ends without an error at a shutdown.
@@ -159,7 +162,18 @@ impl MessageStream {
         // A rebalance waits for the commit.
         let _gate = self.reader.gate.guard();
         let QueueReader { queue, parts, .. } = &self.reader;
-        parts.commit(queue, self.reader.ending.number)
+        let result = parts.commit(queue, self.reader.ending.number);
+        self.finish_commit(&result);
+        result
+    }
+
+    /// Records that the application receives the `result` of a commit.
+    pub(super) fn finish_commit(&mut self, result: &Result<Offsets, Error>) {
+        let QueueReader { queue, parts, .. } = &self.reader;
+        // No stream is left to deliver the messages of a rewind.
+        if !parts.calls_ended.is_stopped() {
+            parts.committer.finish_commit(queue, result);
+        }
     }
 }
 

@@ -178,6 +178,11 @@ impl PolledStream {
         (move || parts.commit(&queue, number), reader.gate.guard())
     }
 
+    /// Records that the application receives the `result` of a commit, which it has not cancelled.
+    pub(crate) fn finish_commit(&mut self, result: &Result<Offsets, Error>) {
+        self.stream.finish_commit(result);
+    }
+
     /// As [`MessageStream::put_back`].
     pub(crate) fn put_back(&mut self, rest: &[Message]) {
         // Otherwise a cancelled call has consumed `rest`, and this one would consume what that has collected.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::context::Context;
 use crate::error::Error;
 use crate::offsets::{Committer, Offsets};
-use crate::queue::{ChunkQueue, Offers, PartitionTopicInfo};
+use crate::queue::{ChunkQueue, Offers};
 use crate::stream::stream_end::StreamEnd;
 use crate::thread::StopSignal;
 
@@ -46,10 +46,9 @@ impl StreamParts {
     /// Commits the partitions of the stream with this queue and number.
     pub(super) fn commit(&self, queue: &Arc<ChunkQueue>, number: usize) -> Result<Offsets, Error> {
         let attempts = self.context.config.commit_attempts();
-        let is_own = |info: &Arc<PartitionTopicInfo>| Arc::ptr_eq(info.queue(), queue);
         let commit = || {
             self.committer
-                .commit_manually(attempts, &self.calls_ended, is_own)
+                .commit_stream(attempts, &self.calls_ended, queue)
         };
         let committed = match &self.end {
             _ if self.calls_ended.is_stopped() => Err(Error::Closed),
@@ -63,7 +62,9 @@ impl StreamParts {
                 .all(|it| it.update(|state| state.committable() == state.commits.stored()))
         };
         match committed {
-            Err(_) if self.calls_ended.is_stopped() && is_stored() => Ok(Offsets::new()),
+            Err(_) if self.calls_ended.is_stopped() && is_stored() => {
+                Ok(self.committer.covering_offsets(queue))
+            }
             committed => committed,
         }
     }
