@@ -165,9 +165,9 @@ impl AsyncMessageStream {
     /// As [`MessageStream::commit`].
     pub async fn commit(&mut self) -> Result<Offsets, Error> {
         let stream = self.stream.as_mut().ok_or(Error::Closed)?;
-        let (commit, _gate) = stream.begin_commit();
-        let result = unblock(commit).await;
-        stream.finish_commit(&result);
+        let (write, commit, _gate) = stream.begin_commit();
+        let result = unblock(write).await;
+        stream.finish_commit(commit, &result);
         result
     }
 

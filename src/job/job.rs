@@ -135,6 +135,7 @@ impl StreamEnd for Job {
         commit: &dyn Fn() -> Result<Offsets, Error>,
     ) -> Result<Offsets, Error> {
         let is_meant = |it: &JobPartition| stream.is_none() || it.lost_by == stream;
+        let queue = stream.and_then(|it| self.queues.get(it));
         let began = sync::now();
         loop {
             let shared = self.shared.lock();
@@ -144,7 +145,7 @@ impl StreamEnd for Job {
                 // The worker leaves the group then, so no assignment follows.
                 && !shared.is_over()
                 && sync::now() < began + state.wait()
-                && shared.may_return(is_meant);
+                && (shared.may_return(is_meant) || queue.is_some_and(|it| shared.has_retry(it)));
             drop(shared);
             if may_return && stop.pause(COMMIT_PAUSE) {
                 continue;

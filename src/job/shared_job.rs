@@ -157,6 +157,12 @@ impl SharedJob {
         })
     }
 
+    /// Whether the stream of `queue` retries a commit, whose offsets the next assignment can still store.
+    pub(super) fn has_retry(&self, queue: &Arc<ChunkQueue>) -> bool {
+        let mut own = self.owned.infos_of(queue);
+        own.any(|info| info.update(|state| state.commits.unstored_retry().is_some()))
+    }
+
     /// Fails a commit of the application that lacks lost partitions, once for each. Their messages come again.
     pub(super) fn check_commit(
         &mut self,

@@ -11,7 +11,7 @@ use crate::events::Event;
 use crate::offsets::moved_partitions::MovedPartitions;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::owned_partitions::OwnedPartitions;
-use crate::partition::Progress;
+use crate::partition::{CommitId, Progress};
 use crate::queue::{ChunkQueue, PartitionTopicInfo, SkipOccasion, report_jumps, report_skipped};
 use crate::sync::{Mutex, MutexGuard};
 use crate::thread::StopSignal;
@@ -138,7 +138,7 @@ impl Committer {
         is_selected: impl Fn(&Arc<PartitionTopicInfo>) -> bool,
     ) -> Result<Offsets, Error> {
         self.in_one_assignment(attempts, stop, |writing| {
-            self.write_owned(writing, stop, &is_selected)
+            self.write_owned(writing, stop, None, &is_selected)
         })
     }
 
@@ -149,14 +149,14 @@ impl Committer {
         stop: &StopSignal,
     ) -> Result<Offsets, Error> {
         self.in_one_assignment(attempts, stop, |writing| {
-            let outcome = self.write_owned(writing, stop, |_| true);
-            self.owned().record_commit(&outcome, |_| true);
+            let outcome = self.write_owned(writing, stop, None, |_| true);
+            self.owned().record_commit(&outcome, None, |_| true);
             self.steering.lock().forget_or_rewind(&outcome, |_| true);
             outcome
         })
     }
 
-    /// As [`commit_manually`](Self::commit_manually), for the stream of `queue`.
+    /// As [`commit_manually`](Self::commit_manually), for the stream of `queue`. A `commit` with an id can be retried.
     ///
     /// The caller passes the result that reaches the application to [`finish_commit`](Self::finish_commit).
     pub(crate) fn commit_stream(
@@ -164,11 +164,12 @@ impl Committer {
         attempts: u32,
         stop: &StopSignal,
         queue: &Arc<ChunkQueue>,
+        commit: Option<&CommitId>,
     ) -> Result<Offsets, Error> {
         let is_own = |info: &Arc<PartitionTopicInfo>| Arc::ptr_eq(info.queue(), queue);
         self.in_one_assignment(attempts, stop, |writing| {
-            let outcome = self.write_owned(writing, stop, is_own);
-            self.owned().record_commit(&outcome, is_own);
+            let outcome = self.write_owned(writing, stop, commit, is_own);
+            self.owned().record_commit(&outcome, commit, is_own);
             let mut moved = self.steering.lock();
             let mut offsets = moved.covering_offsets(queue);
             // Rewind the others at once, before a commit of their present stream can pass their messages.
@@ -206,7 +207,7 @@ impl Committer {
             let outcome = self.write_given(writing, offsets, metadata, stop);
             let is_named = |it: &Arc<PartitionTopicInfo>| named.contains(it.topic_partition());
             self.steering.lock().forget_or_rewind(&outcome, is_named);
-            self.owned().record_commit(&outcome, is_named);
+            self.owned().record_commit(&outcome, None, is_named);
             Some(outcome)
         })
     }
@@ -250,10 +251,10 @@ impl Committer {
             || self.store.may_expire();
         let owned = self.owned();
         let is_deleted = |it: &Arc<PartitionTopicInfo>| it.update(|it| it.commits.is_deleted());
-        if may_be_stale && !owned.to_commit(is_deleted).is_empty() {
+        if may_be_stale && !owned.to_commit(None, is_deleted).is_empty() {
             let attempts = self.context.config.commit_attempts();
             let outcome = self.attempts(attempts, stop, |writing| {
-                Some(self.write_owned(writing, stop, is_deleted))
+                Some(self.write_owned(writing, stop, None, is_deleted))
             });
             self.report(&owned, outcome);
         }
@@ -273,8 +274,8 @@ impl Committer {
         let writing = self.writing.lock();
         let outcome = match earlier {
             // The application has consumed more since.
-            Ok(committed) if committed != owned.to_commit(|_| true) => {
-                self.write_owned(&writing, stop, |_| true)
+            Ok(committed) if committed != owned.to_commit(None, |_| true) => {
+                self.write_owned(&writing, stop, None, |_| true)
             }
             outcome => outcome,
         };
@@ -397,6 +398,7 @@ impl Committer {
         &self,
         writing: &MutexGuard<'_, ()>,
         stop: &StopSignal,
+        commit: Option<&CommitId>,
         is_selected: impl Fn(&Arc<PartitionTopicInfo>) -> bool,
     ) -> Result<Offsets, Error> {
         let owned = self.owned();
@@ -405,7 +407,12 @@ impl Committer {
         }
         self.check_session(&owned)?;
         let call = OffsetCall::new(owned.session, stop);
-        self.write(writing, &owned.to_commit(is_selected), Vec::new(), call)
+        self.write(
+            writing,
+            &owned.to_commit(commit, is_selected),
+            Vec::new(),
+            call,
+        )
     }
 
     /// Fails if the session of the owner nodes has ended, because other members may own the partitions.

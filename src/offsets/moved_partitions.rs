@@ -78,6 +78,8 @@ impl MovedPartition {
     /// `next` is `None` if the member has given up the position.
     fn follow(&mut self, next: Option<&Arc<PartitionTopicInfo>>) {
         if let Some(next) = next {
+            // The retry would also cover the messages of the earlier streams, which can still roll them back.
+            next.update(|state| state.commits.cancel_retry());
             self.latest = Arc::clone(next);
         }
         self.earlier.retain(|earlier| {

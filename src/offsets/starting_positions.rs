@@ -45,7 +45,8 @@ impl StartingPositions<'_> {
         };
         let with_offsets = BTreeSet::from_iter(stored.offsets.keys().map(TopicPartition::topic));
         for (partition, thread, queue) in shares {
-            let state = self.state_of(&partition, stored, &with_offsets);
+            let mut state = self.state_of(&partition, stored, &with_offsets);
+            self.inherit_retry(&mut state, &partition, &queue);
             let info = PartitionTopicInfo::new(partition.clone(), queue, state);
             owned
                 .partitions
@@ -161,6 +162,25 @@ impl StartingPositions<'_> {
 
     fn resets_to_largest(&self) -> bool {
         self.context.config.auto_offset_reset() == Largest
+    }
+
+    /// Keeps the retry of a failed commit if the same stream gets the partition of the same topic back.
+    fn inherit_retry(
+        &self,
+        state: &mut PartitionState,
+        partition: &TopicPartition,
+        queue: &Arc<ChunkQueue>,
+    ) {
+        if let Some(released) = self.before.last(partition)
+            && Arc::ptr_eq(released.queue(), queue)
+        {
+            let stamp = self.topics.stamp(partition.topic());
+            released.update(|released| {
+                if !TopicStamp::differ(released.identity.stamp(), stamp) {
+                    state.commits.inherit_retry(&released.commits);
+                }
+            });
+        }
     }
 
     /// Returns when to report a start at the end of a log. `with_offsets` are the topics of the stored offsets.

@@ -23,6 +23,7 @@ use crate::partition::gap::{EmptyResponse, Finding, Gap, GapStep};
 use crate::partition::identity::TopicIdentity;
 use crate::partition::jump::{Jump, JumpCause, Jumps};
 use crate::partition::leaders::{LeaderHistory, UnverifiedPosition};
+use crate::partition::retry::{CommitId, CommitResult, Retry};
 use crate::partition::stop::{StopReason, Stoppage, StoppedAt};
 use crate::partition::stream_view::{Marker, Ownership, StreamView};
 use crate::partition::ticket::{LookupTicket, Ticket};
@@ -407,10 +408,18 @@ impl PartitionState {
         }
     }
 
-    /// Records whether a commit of the application has stored the partition. A job names its lost ones itself.
-    pub(crate) fn on_manual_commit(&mut self, is_stored: bool) {
+    /// Records the result of a commit of the application. Only the `commit` of a job's stream has an id, and retries.
+    pub(crate) fn on_manual_commit(&mut self, result: CommitResult, commit: Option<&CommitId>) {
+        match (result, commit) {
+            (CommitResult::Stored, Some(commit)) => self.finish_retry(commit),
+            (CommitResult::Retriable, Some(commit)) => self.allow_retry(commit),
+            // The job either tries again in the next assignment, or ends the commit.
+            (CommitResult::Omitted, Some(_)) => {}
+            (CommitResult::Failed, _) | (_, None) => self.commits.cancel_retry(),
+        }
+        // A job names its lost partitions itself.
         let shows_loss = self.ownership == Ownership::Revoked && !self.end.is_wanted();
-        let event = if is_stored {
+        let event = if result == CommitResult::Stored {
             CommitEvent::Store
         } else if shows_loss {
             CommitEvent::ReportedLoss
@@ -483,6 +492,12 @@ impl PartitionState {
         self.commits.begin_commit(self.committable())
     }
 
+    /// As [`begin_commit`](Self::begin_commit), but not less than an earlier attempt of `commit` has failed to store.
+    pub(crate) fn begin_attempt(&mut self, commit: &CommitId) -> Option<i64> {
+        let failed = self.commits.retry_of(commit).map(|it| it.offset);
+        self.begin_commit().into_iter().chain(failed).max()
+    }
+
     /// Allows the application to commit `offset`, or returns the reason against it.
     pub(crate) fn allow_commit(
         &mut self,
@@ -514,7 +529,15 @@ impl PartitionState {
     /// Returns what a commit must store with `offset`.
     pub(crate) fn origin(&self, offset: i64) -> LogOrigin {
         let is_reached = Some(offset) <= self.returned.max(self.consumed);
-        let epoch = self.leaders.epoch_before(offset).filter(|_| is_reached);
+        let epoch = if is_reached {
+            self.leaders.epoch_before(offset)
+        } else {
+            let retry = self
+                .commits
+                .unstored_retry()
+                .filter(|it| it.offset == offset);
+            retry.and_then(|it| it.leader_epoch)
+        };
         let may_be_former = !is_reached && self.commits.is_replaced(offset);
         self.identity.origin(epoch, may_be_former)
     }
@@ -545,6 +568,33 @@ impl PartitionState {
     /// Whether a revocation or a seek has invalidated the messages of `epoch`. Permanent, unlike a pause.
     pub(super) fn is_outdated(&self, epoch: u64) -> bool {
         self.ownership != Ownership::Owned || self.epoch != epoch
+    }
+
+    fn allow_retry(&mut self, commit: &CommitId) {
+        if let Some(offset) = self.committable() {
+            self.commits.allow_retry(Retry {
+                commit: commit.clone(),
+                offset,
+                leader_epoch: self.origin(offset).leader_epoch,
+            });
+        }
+    }
+
+    /// Continues after the messages that a retry of `commit` has stored.
+    fn finish_retry(&mut self, commit: &CommitId) {
+        if let Some(&Retry {
+            offset,
+            leader_epoch,
+            ..
+        }) = self.commits.retry_of(commit)
+            && self.committable().is_none_or(|position| position < offset)
+        {
+            self.move_to(offset);
+            self.leaders.restart_at(Some(offset).zip(leader_epoch));
+            // Otherwise the application could commit a lower offset without a seek.
+            self.commits.begin_commit(Some(offset));
+        }
+        self.commits.cancel_retry();
     }
 
     fn record_jump(&mut self, from: i64, to: i64, cause: JumpCause) {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::error::{Error, StreamError};
 use crate::offsets::Offsets;
+use crate::partition::OpenCommit;
 use crate::stream::batch_limits::BatchLimits;
 use crate::stream::demand::{Handover, Wait};
 use crate::stream::held_messages::warn_if_consumed;
@@ -123,6 +124,8 @@ impl PolledStream {
         handover: Handover,
     ) -> BatchPoll {
         self.timeout = None;
+        // The batch of a cancelled call continues without `mark_consumed`.
+        self.stream.reader.failed_commit = None;
         if self.left == 0 && self.batch.is_empty() {
             self.end_turn(task);
             return Poll::Pending;
@@ -163,8 +166,13 @@ impl PolledStream {
     /// A rebalance waits until the guard is dropped, as it does for the commit of a blocking stream.
     pub(crate) fn begin_commit(
         &mut self,
-    ) -> (impl FnOnce() -> Result<Offsets, Error> + use<>, GateGuard) {
+    ) -> (
+        impl FnOnce() -> Result<Offsets, Error> + use<>,
+        OpenCommit,
+        GateGuard,
+    ) {
         let reader = &mut self.stream.reader;
+        let commit = reader.failed_commit.take().unwrap_or_default();
         // Otherwise a cancelled call has consumed them, and the application has not received its batch.
         if self.batch.is_empty() {
             reader.mark_consumed();
@@ -175,12 +183,14 @@ impl PolledStream {
             ..reader.parts.clone()
         };
         let (queue, number) = (Arc::clone(&reader.queue), reader.ending.number);
-        (move || parts.commit(&queue, number), reader.gate.guard())
+        let id = commit.id();
+        let write = move || parts.commit(&queue, number, &id);
+        (write, commit, reader.gate.guard())
     }
 
     /// Records that the application receives the `result` of a commit, which it has not cancelled.
-    pub(crate) fn finish_commit(&mut self, result: &Result<Offsets, Error>) {
-        self.stream.finish_commit(result);
+    pub(crate) fn finish_commit(&mut self, commit: OpenCommit, result: &Result<Offsets, Error>) {
+        self.stream.finish_commit(commit, result);
     }
 
     /// As [`MessageStream::put_back`].

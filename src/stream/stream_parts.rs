@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::context::Context;
 use crate::error::Error;
 use crate::offsets::{Committer, Offsets};
+use crate::partition::CommitId;
 use crate::queue::{ChunkQueue, Offers};
 use crate::stream::stream_end::StreamEnd;
 use crate::thread::StopSignal;
@@ -44,16 +45,21 @@ impl StreamParts {
     }
 
     /// Commits the partitions of the stream with this queue and number.
-    pub(super) fn commit(&self, queue: &Arc<ChunkQueue>, number: usize) -> Result<Offsets, Error> {
+    pub(super) fn commit(
+        &self,
+        queue: &Arc<ChunkQueue>,
+        number: usize,
+        id: &CommitId,
+    ) -> Result<Offsets, Error> {
         let attempts = self.context.config.commit_attempts();
-        let commit = || {
+        let commit = |id| {
             self.committer
-                .commit_stream(attempts, &self.calls_ended, queue)
+                .commit_stream(attempts, &self.calls_ended, queue, id)
         };
         let committed = match &self.end {
             _ if self.calls_ended.is_stopped() => Err(Error::Closed),
-            Some(end) => end.commit(Some(number), &self.calls_ended, &commit),
-            None => commit(),
+            Some(end) => end.commit(Some(number), &self.calls_ended, &|| commit(Some(id))),
+            None => commit(None),
         };
         let owned = self.committer.owned();
         let is_stored = || {

@@ -116,7 +116,7 @@ impl<'a> Task<'a> {
 }
 
 fn commit(stream: &mut PolledStream) {
-    let (commit, _gate) = stream.begin_commit();
+    let (write, commit, _gate) = stream.begin_commit();
     // The commit fails after a shutdown.
-    let _ = commit();
+    stream.finish_commit(commit, &write());
 }
