@@ -524,7 +524,12 @@ impl World {
                 }
             }
             // A commit can fail on purpose.
-            _ => Ok(stream.commit().map(drop).ok().or(Some(()))),
+            _ => {
+                if stream.commit().is_err_and(|error| error.is_retriable()) {
+                    let _ = stream.commit();
+                }
+                Ok(Some(()))
+            }
         }
     }
 

@@ -30,6 +30,8 @@ pub(super) struct History {
     pub(super) lingers: bool,
     /// `auto.commit.enable`.
     pub(super) auto_commits: bool,
+    /// How often the application repeats a commit after a retriable error. If it does, a single stream commits itself.
+    pub(super) commit_retries: usize,
     /// `auto.commit.interval.ms`. A short one can hide that another commit is missing.
     pub(super) commit_interval: u64,
     /// `fail.on.data.loss`.
@@ -161,6 +163,7 @@ impl History {
             messages: 2,
             lingers: false,
             auto_commits: true,
+            commit_retries: 0,
             commit_interval: 60_000,
             fails_on_loss: false,
             is_round_robin: false,
@@ -182,6 +185,39 @@ impl History {
     /// Returns a history on a slow network, with faults of connections and brokers.
     pub(super) fn far(random: &mut Random) -> Self {
         Self::random(Layout::far(random), random)
+    }
+
+    /// Returns a history of a job whose manual commits fail together with the lease.
+    pub(super) fn retrying(random: &mut Random) -> Self {
+        let mut history = Self {
+            has_zookeeper: !random.is_one_in(3),
+            messages: 5,
+            auto_commits: false,
+            commit_retries: pick(random, &[1, 1, 5]),
+            ..Self::new(1 + random.below(2), &[Step::Join(0)])
+        };
+        for _ in 0..1 + random.below(2) {
+            let outage = pick(random, &[460, 900]) * if history.has_zookeeper { 1 } else { 3 };
+            history.steps.extend([
+                Step::Consume(0, 1 + random.below(2)),
+                Step::Wait(400),
+                Step::Disconnect {
+                    member: 0,
+                    silence: 0,
+                    outage,
+                },
+                Step::Commit(0),
+            ]);
+            history.add_wait(random);
+            match random.below(4) {
+                0 => history.add_change(random),
+                1 => history.add_work(random),
+                2 => history.add_fault(random),
+                _ => {}
+            }
+            history.steps.push(Step::Wait(outage));
+        }
+        history
     }
 
     /// Returns a history of one worker with a backlog, beside a fault that lasts.
@@ -237,6 +273,7 @@ impl History {
             messages: pick(random, &[0, 2, 2, 2, 5, 5]),
             lingers: random.is_one_in(3),
             auto_commits: !random.is_one_in(5),
+            commit_retries: 0,
             commit_interval: pick(random, &[300, 60_000]),
             fails_on_loss: random.is_one_in(2),
             is_round_robin: random.is_one_in(4),
@@ -283,6 +320,7 @@ impl History {
             let faults = [outage, history.denial(random)];
             history.bad_part = Some(pick(random, &faults));
         }
+        history.commit_retries = pick(random, &[0, 1, 5]);
         history
     }
 

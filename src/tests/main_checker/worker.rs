@@ -105,8 +105,9 @@ impl Worker {
         let mut kept = Vec::new();
         match self.create_streams(config) {
             Ok(streams) => {
+                let commits_itself = streams.len() == 1 && self.history.commit_retries > 0;
                 for mut stream in streams {
-                    self.read(&mut stream);
+                    self.read(&mut stream, commits_itself);
                     // Dropping the last stream would shut the connector down before the commit.
                     kept.extend(
                         (self.history.lingers || !self.history.auto_commits).then_some(stream),
@@ -116,7 +117,11 @@ impl Worker {
                     // The worker may leave the group before this commit.
                     sleep(Duration::from_millis(400));
                 }
-                self.commit();
+                self.commit(if commits_itself {
+                    kept.first_mut()
+                } else {
+                    None
+                });
                 self.note_assignments();
                 self.record(|ledger, is_leaving| ledger.on_end(self.process, is_leaving));
             }
@@ -173,7 +178,7 @@ impl Worker {
     }
 
     /// Reads a stream to its end, as fast as the history allows.
-    fn read(self: &Arc<Self>, stream: &mut MessageStream) {
+    fn read(self: &Arc<Self>, stream: &mut MessageStream, commits_itself: bool) {
         let wait = if self.history.polls { POLL } else { FOREVER };
         let limits = |messages| BatchLimits {
             messages: Some(messages),
@@ -186,7 +191,7 @@ impl Worker {
                 it.credit > 0 || it.wants_commit || it.is_leaving
             });
             if std::mem::take(&mut self.state.lock().wants_commit) {
-                self.commit();
+                self.commit(commits_itself.then_some(&mut *stream));
                 continue;
             }
             match stream.next_batch(limits(1)) {
@@ -246,11 +251,12 @@ impl Worker {
         self.wait(time, move |_| ledger.lock().calm_since.is_some());
     }
 
-    fn commit(&self) {
+    /// Commits through `stream`, or else through the connector.
+    fn commit(&self, stream: Option<&mut MessageStream>) {
         if self.history.auto_commits {
             return;
         }
-        let outcome = self.connector().commit_offsets();
+        let outcome = self.commit_with_retries(stream);
         if self.note_assignments() {
             // The event of an assignment comes after its start.
             let owned = self.connector().core.delivery.owned();
@@ -262,6 +268,26 @@ impl Worker {
         }
         self.record(|ledger, _| ledger.check_commit(self.process, &outcome));
         self.roll_back(&outcome);
+    }
+
+    fn commit_with_retries(
+        &self,
+        mut stream: Option<&mut MessageStream>,
+    ) -> Result<Offsets, Error> {
+        let mut commit = || match &mut stream {
+            Some(stream) => stream.commit(),
+            None => self.connector().commit_offsets(),
+        };
+        let mut outcome = commit();
+        for _ in 0..self.history.commit_retries {
+            if !outcome.as_ref().is_err_and(Error::is_retriable) {
+                break;
+            }
+            // The retry comes before or after the next assignment.
+            sleep(self.history.layout.time(crate::sync::random() % 300));
+            outcome = commit();
+        }
+        outcome
     }
 
     /// Discards the results of the partitions that a commit lacks because the worker has lost them.
