@@ -19,6 +19,8 @@ struct MovedPartition {
     earlier: Vec<Arc<PartitionTopicInfo>>,
     /// The partition as the member owns it, or has last owned it.
     latest: Arc<PartitionTopicInfo>,
+    /// The start of a rewind, until an assignment finds that the stored offset does not undo it.
+    rewound_to: Option<i64>,
 }
 
 impl MovedPartitions {
@@ -26,7 +28,7 @@ impl MovedPartitions {
     pub(super) fn on_assignment(&mut self, before: &OwnedPartitions, next: &OwnedPartitions) {
         self.0.retain(|partition, moved| {
             moved.follow(next.last(partition));
-            !moved.earlier.is_empty()
+            moved.is_needed()
         });
         for released in before.released() {
             let partition = released.topic_partition();
@@ -36,6 +38,7 @@ impl MovedPartitions {
                 let moved = self.0.entry(partition.clone()).or_insert(MovedPartition {
                     earlier: Vec::new(),
                     latest: Arc::clone(latest),
+                    rewound_to: None,
                 });
                 moved.earlier.push(Arc::clone(released));
             }
@@ -67,19 +70,33 @@ impl MovedPartitions {
             } else if !is_meant(&moved.latest) {
                 moved.rewind(&is_meant);
             }
-            !moved.earlier.is_empty()
+            moved.is_needed()
         });
     }
 }
 
 impl MovedPartition {
+    fn is_needed(&self) -> bool {
+        !self.earlier.is_empty() || self.rewound_to.is_some()
+    }
+
     /// Forgets the streams whose messages come again, or belong to their own next commit.
     ///
     /// `next` is `None` if the member has given up the position.
     fn follow(&mut self, next: Option<&Arc<PartitionTopicInfo>>) {
+        if next.is_none() || !is_before_stored(&self.latest) {
+            self.rewound_to = None;
+        }
         if let Some(next) = next {
-            // The retry would also cover the messages of the earlier streams, which can still roll them back.
-            next.update(|state| state.commits.cancel_retry());
+            if let Some(start) = self.rewound_to
+                && !is_before_stored(next)
+            {
+                next.update(|state| state.repeat_from(start));
+            }
+            // A retry would also cover the messages of the earlier streams, which can still roll them back.
+            if !self.earlier.is_empty() {
+                next.update(|state| state.commits.cancel_retry());
+            }
             self.latest = Arc::clone(next);
         }
         self.earlier.retain(|earlier| {
@@ -111,10 +128,11 @@ impl MovedPartition {
         let meant = self.earlier.iter().filter(|it| is_meant(it));
         if let Some(start) = meant.filter_map(uncommitted_start).min() {
             self.latest.update(|state| state.repeat_from(start));
+            self.rewound_to = Some(self.rewound_to.map_or(start, |it| it.min(start)));
         }
         let is_revoked = self.latest.is_revoked();
         self.earlier.retain(|earlier| {
-            // The next assignment can start at the stored offset, so a later commit must still list or rewind it.
+            // Another member can continue at the stored offset, so a later commit must still list the partition.
             let may_be_undone = is_revoked && is_passed_by_commit(earlier, &self.latest);
             !is_meant(earlier) || may_be_undone
         });
@@ -143,4 +161,8 @@ fn is_passed_by_commit(
 
 fn uncommitted_start(info: &Arc<PartitionTopicInfo>) -> Option<i64> {
     info.update(|state| state.uncommitted_start())
+}
+
+fn is_before_stored(info: &Arc<PartitionTopicInfo>) -> bool {
+    info.update(|state| state.commits.goes_back(state.committable()))
 }

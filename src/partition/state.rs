@@ -465,6 +465,7 @@ impl PartitionState {
 
     /// Delivers the messages from `start` on again, because the application may have rolled their results back.
     pub(crate) fn repeat_from(&mut self, start: i64) {
+        self.commits.cancel_retry();
         // After a seek back or in a recreated topic, `start` could skip messages.
         if self.committable().is_none_or(|position| position <= start) {
             return;

@@ -66,13 +66,17 @@ fn the_commit_after_a_cancelled_one_lists_the_partition() {
 
 #[test]
 fn a_failed_commit_rewinds_the_next_stream() {
-    for rebalances in [0, 1] {
+    for (before, after) in [(0, 0), (1, 0), (0, 2)] {
         simulate(move || {
             let mut member = Member::after_commit_of_successor(false);
-            (0..rebalances).for_each(|_| member.rebalance());
+            (0..before).for_each(|_| member.rebalance());
             member.fail_next_commit(ErrorCode::OffsetOutOfRange);
             member.former.commit().unwrap_err();
+            (0..after).for_each(|_| member.rebalance());
             assert_eq!(take(&mut member.successor, 4), ["0", "1", "2", "3"]);
+            assert_eq!(commit(&mut member.successor), Some(4));
+            member.rebalance();
+            assert_eq!(rest(&mut member.successor), 0);
         });
     }
 }
@@ -114,7 +118,11 @@ impl Member {
         for stream in [&mut successor, &mut former] {
             assert_eq!(take(stream, 2), ["0", "1"]);
             // Consumes both.
-            stream.put_back(&[]);
+            let nothing = crate::BatchLimits {
+                messages: Some(0),
+                ..seconds(1).into()
+            };
+            stream.next_batch(nothing).unwrap();
         }
         cluster.add_partitions(TOPIC, 4).unwrap();
         let mut member = Self {
