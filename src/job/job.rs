@@ -153,6 +153,9 @@ impl StreamEnd for Job {
             let committed = commit()?;
             let mut shared = self.shared.lock();
             if shared.changes == changes {
+                if let Some((stream, queue)) = stream.zip(queue) {
+                    shared.restore_losses(stream, queue);
+                }
                 return shared.check_commit(committed, is_meant);
             }
         }

@@ -159,8 +159,23 @@ impl SharedJob {
 
     /// Whether the stream of `queue` retries a commit, whose offsets the next assignment can still store.
     pub(super) fn has_retry(&self, queue: &Arc<ChunkQueue>) -> bool {
-        let mut own = self.owned.infos_of(queue);
-        own.any(|info| info.update(|state| state.commits.unstored_retry().is_some()))
+        self.owned.infos_of(queue).any(awaits_retry)
+    }
+
+    /// Records the partitions of an unfinished retry as lost by its stream. An assignment in between has cleared that.
+    pub(super) fn restore_losses(&mut self, stream: usize, queue: &Arc<ChunkQueue>) {
+        if !self.state.keeps_uncommitted() {
+            return;
+        }
+        for info in self.owned.with_released() {
+            if Arc::ptr_eq(info.queue(), queue)
+                && awaits_retry(info)
+                && let Some(partition) = self.state.partitions.get_mut(info.topic_partition())
+                && !partition.read.is_empty()
+            {
+                partition.lost_by = Some(stream);
+            }
+        }
     }
 
     /// Fails a commit of the application that lacks lost partitions, once for each. Their messages come again.
@@ -202,7 +217,11 @@ impl SharedJob {
     pub(super) fn uncommitted(&self) -> impl Iterator<Item = &TopicPartition> {
         let is_manual = self.state.proof() != Proof::GroupCommitted;
         let infos = self.owned.infos().filter(move |_| is_manual);
-        let open = infos.filter(|info| !info.update(|it| Progress::of(it).is_committed));
+        let open = infos.filter(|info| {
+            info.update(|it| {
+                !Progress::of(it).is_committed || it.commits.unstored_retry().is_some()
+            })
+        });
         open.map(|info| info.topic_partition())
     }
 
@@ -264,4 +283,8 @@ impl SharedJob {
             });
         }
     }
+}
+
+fn awaits_retry(info: &Arc<PartitionTopicInfo>) -> bool {
+    info.update(|state| state.commits.unstored_retry().is_some())
 }

@@ -14,7 +14,7 @@
 //! - `committer`: commits consumed offsets, one commit at a time
 //! - `auto_commit`: the thread that commits every `auto.commit.interval.ms`
 //! - `owned_partitions`: the partitions of the current generation, as an immutable snapshot
-//! - `moved_partitions`: those that another stream has continued at an uncommitted position
+//! - `moved_partitions`: the partitions that another stream has continued at an uncommitted position
 //! - `group_session`: the session under which they are owned
 //! - `start`: where a newly assigned partition starts, as a plain function
 //! - `starting_positions`: collects the facts for it, and creates the partitions

@@ -63,9 +63,12 @@ impl StreamParts {
         };
         let owned = self.committer.owned();
         let is_stored = || {
-            owned
-                .last_of(queue)
-                .all(|it| it.update(|state| state.committable() == state.commits.stored()))
+            owned.last_of(queue).all(|it| {
+                it.update(|state| {
+                    state.committable() == state.commits.stored()
+                        && state.commits.unstored_retry().is_none()
+                })
+            })
         };
         match committed {
             Err(_) if self.calls_ended.is_stopped() && is_stored() => {

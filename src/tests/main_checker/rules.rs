@@ -265,7 +265,12 @@ impl Ledger {
     pub(super) fn roll_back(&mut self, process: usize, is_lost: impl Fn(&TopicPartition) -> bool) {
         for topic in &mut self.topics.0 {
             for (partition, log) in (0..).zip(&mut topic.logs) {
-                if is_lost(&TopicPartition::new(topic.name, partition)) {
+                let partition = TopicPartition::new(topic.name, partition);
+                if is_lost(&partition) {
+                    // No later commit needs to cover these messages.
+                    self.workers[process]
+                        .consumed
+                        .remove(&(topic.index, number(&partition)));
                     let open = log.only_by.range(log.stored.unwrap_or(0)..);
                     let own = open.filter(|(_, by)| **by == process);
                     own.for_each(|(offset, _)| _ = log.processed.remove(offset));

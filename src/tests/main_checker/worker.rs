@@ -274,6 +274,7 @@ impl Worker {
         &self,
         mut stream: Option<&mut MessageStream>,
     ) -> Result<Offsets, Error> {
+        let keeps_results = stream.is_some() && self.history.is_job;
         let mut commit = || match &mut stream {
             Some(stream) => stream.commit(),
             None => self.connector().commit_offsets(),
@@ -282,6 +283,9 @@ impl Worker {
         for _ in 0..self.history.commit_retries {
             if !outcome.as_ref().is_err_and(Error::is_retriable) {
                 break;
+            }
+            if !keeps_results {
+                self.roll_back(&outcome);
             }
             // The retry comes before or after the next assignment.
             sleep(self.history.layout.time(crate::sync::random() % 300));

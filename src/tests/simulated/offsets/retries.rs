@@ -117,11 +117,32 @@ fn a_retry_does_not_cover_the_batch_of_an_earlier_commit() {
     simulate(|| {
         let cluster = cluster();
         let mut stream = after_failed_commit(&cluster, &connect(job(&cluster)));
-        stream.peek().unwrap();
-        fail_commit(&cluster, &mut stream, SHORT_OUTAGE);
         sleep(RECOVERY);
-        assert_repeats(&mut stream);
+        assert_eq!(take(&mut stream, 1), ["1"]);
+        fail_commit(&cluster, &mut stream, SHORT_OUTAGE);
+        assert_eq!(stream.commit().unwrap(), [(orders(0), 2)]);
+        assert_eq!(rest(&mut stream), [2, 3]);
     });
+}
+
+#[test]
+fn a_retry_fails_if_its_partition_returns_and_goes_again() {
+    for shuts_down in [false, true] {
+        simulate(move || {
+            let cluster = cluster();
+            let connector = connect(job(&cluster).consumer_id("b"));
+            let mut stream = after_failed_commit(&cluster, &connector);
+            sleep(RECOVERY);
+            if shuts_down {
+                connector.shutdown();
+                assert!(matches!(stream.commit(), Err(Error::Closed)));
+            } else {
+                let (_other, mut successor) = join(job(&cluster).consumer_id("a"));
+                assert!(is_lost(&stream.commit().unwrap_err()));
+                assert_eq!(rest(&mut successor), [1, 2, 3]);
+            }
+        });
+    }
 }
 
 #[test]
