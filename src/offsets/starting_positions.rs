@@ -191,7 +191,8 @@ impl StartingPositions<'_> {
         }
         let stores_starts = config.auto_commit_enable() && self.session.is_some();
         if self.is_job && !stores_starts {
-            return Some(SkipReport::AtEnd);
+            let is_old = !with_offsets.is_empty();
+            return Some(SkipReport::AtEnd { is_old });
         }
         // Without ZooKeeper, a group whose offsets have expired looks like a new one.
         let may_be_old =

@@ -27,7 +27,10 @@ pub(crate) enum SkipReport {
     /// Soon, and as a possible loss: the group is not known to be new.
     AsLoss,
     /// At the end of a job, because its application usually seeks first.
-    AtEnd,
+    AtEnd {
+        /// Whether the group has other offsets, which makes the skip a possible loss.
+        is_old: bool,
+    },
 }
 
 impl FirstStart {

@@ -63,8 +63,13 @@ pub(crate) fn report_skipped<'a>(
         is_complete &= !start.needs_count();
         if let Some((_, time)) = start.skipped {
             unreported.push(info);
-            may_be_old |= start.report == Some(SkipReport::AsLoss);
-            let soon = start.report.filter(|it| *it != SkipReport::AtEnd);
+            may_be_old |= matches!(
+                start.report,
+                Some(SkipReport::AsLoss | SkipReport::AtEnd { is_old: true })
+            );
+            let soon = start
+                .report
+                .filter(|it| !matches!(it, SkipReport::AtEnd { .. }));
             times.extend(soon.map(|_| time));
         }
     }

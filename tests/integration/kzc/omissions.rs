@@ -3,7 +3,9 @@
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, TransactionId};
 use kafka_zk_consumer::protocol::NewMessage;
 
+use super::running::words;
 use crate::members::*;
+use crate::support::LIMIT;
 
 const COMMITTED: &str = "--group g --from-beginning --property isolation.level=read_committed";
 const STRICT: &str = "--fail-on-data-loss";
@@ -55,6 +57,33 @@ fn unprintable_messages_make_a_few_lines_and_a_count() {
     assert_eq!((count, lines.len()), (0, 6), "{lines:?}");
     assert!(lines[0].contains("cannot print offset 0"), "{lines:?}");
     assert!(lines[5].contains("skipped 900 bad messages"), "{lines:?}");
+}
+
+#[test]
+fn a_closed_output_is_reported() {
+    let cluster = cluster_with_orders(1, 3);
+    for (options, is_reported) in [(&[][..], false), (&[STRICT], true)] {
+        let output = assert_cmd::Command::new("sh")
+            .args(["-c", r#"exec "$0" "$@" >&-"#, env!("CARGO_BIN_EXE_kzc")])
+            .args(words(&cluster, "consume", options))
+            .args(["--from-beginning", "--exit-at-end", "--quiet"])
+            .timeout(LIMIT)
+            .unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(stderr.contains("are discarded"), is_reported, "{stderr}");
+    }
+}
+
+#[test]
+fn an_old_group_reports_a_partition_without_an_offset() {
+    let cluster = cluster_with_orders(2, 3);
+    let kzc = Operator::of(&cluster);
+    kzc.import("g", "orders,1,1");
+    for options in ["--group g --no-commit", "--group g"] {
+        let (count, lines) = job(&kzc, &format!("{options} {STRICT}"));
+        assert_eq!((count, lines.len()), (2, 1), "{options}: {lines:?}");
+        assert!(lines[0].contains("passes over 3 messages"), "{lines:?}");
+    }
 }
 
 #[test]
