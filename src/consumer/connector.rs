@@ -526,7 +526,8 @@ impl ConsumerConnector {
     /// warning names the partition.
     ///
     /// A broker can miss all messages after a segment without timestamps, as compaction leaves one (KAFKA-6662). If
-    /// the last message shows that, the lookup reads the log from its start up to the result.
+    /// the last message shows that, or from Kafka 3.0 on the largest timestamp, the lookup reads the log from its start
+    /// up to the result.
     ///
     /// Sends the requests from the calling thread, each within `socket.timeout.ms`. Repeats them once if a leader
     /// has moved, and for up to `socket.timeout.ms` while a new leader returns `OffsetNotAvailable`.

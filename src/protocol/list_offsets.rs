@@ -93,6 +93,9 @@ impl ListOffsetsRequest {
     /// The versions for times and for the ends of logs. Later ones add only special times.
     pub(crate) const USUAL_VERSIONS: RangeInclusive<i16> = 0..=5;
 
+    /// The versions that know [`OffsetTime::MAX_TIMESTAMP`].
+    pub(crate) const MAX_TIMESTAMP_VERSIONS: RangeInclusive<i16> = 7..=*Self::VERSIONS.end();
+
     /// The versions that know [`OffsetTime::EARLIEST_LOCAL`].
     pub(crate) const LOCAL_VERSIONS: RangeInclusive<i16> = 8..=*Self::VERSIONS.end();
 
@@ -159,6 +162,9 @@ impl Item for PartitionOffsets {
 }
 
 impl OffsetTime {
+    /// The record with the largest timestamp (KIP-734).
+    pub(crate) const MAX_TIMESTAMP: Self = Self::Timestamp(-3);
+
     /// The first offset that the broker reads from its own disk, not from tiered storage (KIP-405).
     pub(crate) const EARLIEST_LOCAL: Self = Self::Timestamp(-4);
 

@@ -9,7 +9,7 @@
 /// |---|---|---|---|
 /// | ApiVersions | | | 0, first on each connection |
 /// | Fetch | 0 | 1 | up to 11 |
-/// | ListOffsets | 0 | 0 | up to 5, and 8 to locate an offset in tiered storage |
+/// | ListOffsets | 0 | 0 | up to 5, and up to 8 for the largest timestamp and for tiered storage |
 /// | Metadata | 0 | 0 | 4 to 10 from 0.11 on, otherwise 0; 2 or higher for the cluster id |
 /// | OffsetForLeaderEpoch | | | up to 3 |
 /// | FindCoordinator | 0 | 0 | up to 2 |

@@ -40,6 +40,8 @@ struct OldTopic {
 enum TimedRun {
     /// A producer writes the next message, 10 ms after the last one, to this partition.
     Produce(usize),
+    /// The same for a late event, which is older than all times of the runs.
+    ProduceLate(usize),
     /// A job without a group reads from a time, and until another one or the end.
     Window(i64, Option<i64>),
     /// A job of the group reads until a time.
@@ -78,16 +80,17 @@ impl OldTopic {
         let run = |_| {
             let mut times = [0; 2].map(|_| pick(random, &[-40, -30, -25, -20, -5, 0, 5, 25]));
             times.sort_unstable();
-            match random.below(8) {
+            match random.below(10) {
                 0..2 => TimedRun::Produce(random.below(pasts.len())),
                 2..5 => TimedRun::Window(times[0], Some(times[1])),
                 5 => TimedRun::Window(times[1], None),
                 6 => TimedRun::Until(times[1]),
-                _ => TimedRun::Rewind(times[0]),
+                7 => TimedRun::Rewind(times[0]),
+                _ => TimedRun::ProduceLate(random.below(pasts.len())),
             }
         };
         Self {
-            runs: (0..5).map(run).collect(),
+            runs: (0..6).map(run).collect(),
             version: pick(random, &[BrokerVersion::V2_3, BrokerVersion::V4_4]),
             isolation: pick(random, &[ReadCommitted, ReadUncommitted]),
             fails_on_loss: !random.is_one_in(4),
@@ -131,10 +134,17 @@ impl OldWorld {
     fn check(&mut self, run: TimedRun) -> Result<(), String> {
         match run {
             TimedRun::Produce(number) => {
-                let (of, log) = (orders(number.try_into().unwrap()), &mut self.logs[number]);
-                self.cluster.append(&of, timed_message("new", self.time));
-                log.messages.push((log.end, Some(self.time)));
-                (log.end, self.time) = (log.end + 1, self.time + 10);
+                self.produce(number, self.time);
+                self.time += 10;
+                Ok(())
+            }
+            TimedRun::ProduceLate(number) => {
+                // The manual states this limit of brokers before 3.0.
+                let would_hide_messages = self.topic.version == BrokerVersion::V2_3
+                    && self.topic.pasts[number] == Past::Compacted;
+                if !would_hide_messages {
+                    self.produce(number, PRESENT - 50);
+                }
                 Ok(())
             }
             TimedRun::Window(from, until) => {
@@ -158,6 +168,13 @@ impl OldWorld {
                 compare(planned, self.starts(PRESENT + time, false))
             }
         }
+    }
+
+    fn produce(&mut self, number: usize, time: i64) {
+        let (partition, log) = (orders(number.try_into().unwrap()), &mut self.logs[number]);
+        self.cluster.append(&partition, timed_message("new", time));
+        log.messages.push((log.end, Some(time)));
+        log.end += 1;
     }
 
     fn read_window(&self, from: i64, until: Option<i64>) -> JobResult {
@@ -237,7 +254,7 @@ impl OldWorld {
             stamped => stamped.is_some(),
         };
         for (number, log) in (0..).zip(&self.logs) {
-            if log.start > 0 && log.messages.iter().all(|it| it.1 > Some(from)) {
+            if log.start > 0 && log.messages.first().is_none_or(|it| it.1 > Some(from)) {
                 let is_quiet = log.messages.is_empty() && self.logs.iter().any(has_older);
                 right.warned.push(number);
                 right

@@ -15,9 +15,6 @@ use crate::protocol::{
     MessageSet, OffsetTime, PartitionOffsets, Replica,
 };
 
-/// The time that requests the message with the highest timestamp, from version 7 on (KIP-734).
-const MAX_TIMESTAMP: i64 = -3;
-
 impl RequestHandler {
     pub(crate) fn list_offsets(
         &self,
@@ -55,7 +52,7 @@ impl RequestHandler {
         self.shared
             .read(|state| state.known(tp)?.check_epoch(wanted.current_leader_epoch))?;
         match (context.version, wanted.time) {
-            (1..7, OffsetTime::Timestamp(MAX_TIMESTAMP)) | (1..8, OffsetTime::EARLIEST_LOCAL) => {
+            (1..7, OffsetTime::MAX_TIMESTAMP) | (1..8, OffsetTime::EARLIEST_LOCAL) => {
                 Err(ErrorCode::UnsupportedVersion)
             }
             (1.., OffsetTime::Timestamp(time)) if wanted.time != OffsetTime::EARLIEST_LOCAL => {
@@ -97,7 +94,7 @@ impl RequestHandler {
             let times = times.skip_while(|(offset, _)| *offset < range.start);
             (Vec::from_iter(times), modified)
         });
-        let found = if time == MAX_TIMESTAMP {
+        let found = if wanted.time == OffsetTime::MAX_TIMESTAMP {
             let times = files.flat_map(|(times, _)| times);
             times.min_by_key(|(_, timestamp)| Reverse(*timestamp))
         } else {

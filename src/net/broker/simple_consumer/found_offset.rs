@@ -25,6 +25,8 @@ pub(crate) struct FoundOffset {
     pub(crate) has_older: bool,
     /// Whether the log has no entry.
     pub(crate) is_empty: bool,
+    /// Whether the broker finds no record of the time, although the largest timestamp of the log reaches it.
+    pub(super) is_contradicted: bool,
     /// The timestamp of the message at the offset. `None` if none was read.
     pub(super) timestamp: Option<i64>,
     /// Whether that timestamp is long after the time, and older messages follow.

@@ -156,13 +156,38 @@ impl<'a> OffsetLookup<'a> {
         for (of, end) in ends().zip(self.ends(ends(), OffsetTime::Latest)?) {
             found.insert(of.clone(), FoundOffset::listed(end?, true));
         }
+        // Before the time is repeated. Otherwise a new message would look like one that the broker has missed.
+        let largest = self.largest_timestamps(ends())?;
         // Request the time again. Otherwise a message that arrived before the end was read would be missed.
-        for (of, _, position) in self.request(after_all, ANY_VERSION)? {
+        for (partition, time, position) in self.request(after_all, ANY_VERSION)? {
             if let LogPosition::Record(offset) = position? {
-                found.insert(of, FoundOffset::listed(offset, false));
+                found.insert(partition, FoundOffset::listed(offset, false));
+            } else if let OffsetTime::Timestamp(time) = time
+                && let Some(end) = found.get_mut(&partition)
+            {
+                end.is_contradicted = largest.get(&partition).is_some_and(|it| *it >= time);
             }
         }
         Ok(found)
+    }
+
+    /// Returns the largest timestamp of each log for which the broker reports one. That needs Kafka 3.0.
+    fn largest_timestamps<'p>(
+        &self,
+        partitions: impl Iterator<Item = &'p TopicPartition>,
+    ) -> Result<HashMap<TopicPartition, i64>, Error> {
+        let wanted = Times::from_iter(partitions.map(|it| (it.clone(), OffsetTime::MAX_TIMESTAMP)));
+        if wanted.is_empty() {
+            return Ok(HashMap::new());
+        }
+        let (_, results) = match self.send(&wanted, &ListOffsetsRequest::MAX_TIMESTAMP_VERSIONS) {
+            Err(Error::UnsupportedVersion { .. }) => return Ok(HashMap::new()),
+            response => response?,
+        };
+        let accepted = results.into_iter().filter(|it| it.error.is_none());
+        Ok(accepted
+            .filter_map(|it| Some((it.topic_partition, it.timestamp?)))
+            .collect())
     }
 
     /// Compares the times at which the files of each log were last written with its time.
@@ -229,8 +254,31 @@ impl<'a> OffsetLookup<'a> {
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
-        // For the latest time, that version lists the end of the log, and then the start of the last file.
-        let wants_last_file = |time| *ours.end() == VERSION_OF_FILES && time == OffsetTime::Latest;
+        let (version, results) = self.send(&wanted, &ours)?;
+        let found = results.into_iter();
+        let mut found: HashMap<TopicPartition, PartitionOffsets> =
+            found.map(|it| (it.topic_partition.clone(), it)).collect();
+        let positions = wanted.into_iter().map(|(of, time)| {
+            let position = match found.remove(&of) {
+                Some(mut found) => {
+                    if wants_last_file(time, &ours) {
+                        found.offsets.reverse();
+                    }
+                    self.position(&found, time, version)
+                }
+                None => Err(self.lacks(format!("partition {of}"))),
+            };
+            (of, time, position)
+        });
+        Ok(positions.collect())
+    }
+
+    /// Returns the version of the request, and the broker's results.
+    fn send(
+        &self,
+        wanted: &Times,
+        ours: &RangeInclusive<i16>,
+    ) -> Result<(i16, Vec<PartitionOffsets>), Error> {
         let attempt = |channel: &mut RequestChannel| {
             let version = channel.common_version::<ListOffsetsRequest>(ours.clone())?;
             let request = ListOffsetsRequest {
@@ -241,29 +289,12 @@ impl<'a> OffsetLookup<'a> {
                 request.list(of.clone(), requested_time(*time, version))
             });
             for it in &mut request.partitions {
-                it.max_offsets += i32::from(wants_last_file(it.time));
+                it.max_offsets += i32::from(wants_last_file(it.time, ours));
                 it.current_leader_epoch = self.leader_epochs.get(&it.topic_partition).copied();
             }
-            Ok((version, channel.call(&request, version)?))
+            Ok((version, channel.call(&request, version)?.partitions))
         };
-        let (version, response) =
-            Call::start(&self.leader.channel, Duration::ZERO).with_retry(attempt, || true)?;
-        let found = response.partitions.into_iter();
-        let mut found: HashMap<TopicPartition, PartitionOffsets> =
-            found.map(|it| (it.topic_partition.clone(), it)).collect();
-        let positions = wanted.into_iter().map(|(of, time)| {
-            let position = match found.remove(&of) {
-                Some(mut found) => {
-                    if wants_last_file(time) {
-                        found.offsets.reverse();
-                    }
-                    self.position(&found, time, version)
-                }
-                None => Err(self.lacks(format!("partition {of}"))),
-            };
-            (of, time, position)
-        });
-        Ok(positions.collect())
+        Call::start(&self.leader.channel, Duration::ZERO).with_retry(attempt, || true)
     }
 
     fn position(
@@ -307,6 +338,11 @@ pub(super) fn no_timestamps(of: String) -> Error {
             "{of} cannot find a message by its time, which needs Kafka 0.10.1 and message format 1, also from the producer; read ranges of offsets instead"
         ),
     }
+}
+
+/// For the latest time, version 0 lists the end of the log, and then the start of the last file.
+fn wants_last_file(time: OffsetTime, versions: &RangeInclusive<i16>) -> bool {
+    *versions.end() == VERSION_OF_FILES && time == OffsetTime::Latest
 }
 
 /// Returns the time to request. One second earlier for brokers that use the times of files.

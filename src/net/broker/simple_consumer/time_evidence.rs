@@ -4,6 +4,8 @@
 //!
 //! - A broker searches one file. If that has no match, it responds that no message is late enough (KAFKA-6662).
 //! - It passes all messages without a timestamp, as producers before 0.10 write them.
+//!
+//! A late event at the end of the log hides the first fault. From Kafka 3.0 on, the largest timestamp still shows it.
 
 use crate::net::broker::simple_consumer::found_offset::FoundOffset;
 
@@ -88,6 +90,10 @@ impl TimeEvidence {
     }
 
     pub(super) fn decide(&self) -> TimeDecision {
+        // Without a readable message, a search could not correct the broker.
+        if self.found.is_contradicted && self.preceding != Preceding::Absent {
+            return TimeDecision::NeedsSearch;
+        }
         let (mut found, is_end) = (self.found, self.bound == TimeBound::End);
         let (first_newer, is_at_time) = (found.first_newer, found.timestamp == Some(self.time));
         match (self.preceding, self.files) {
@@ -197,6 +203,25 @@ mod tests {
         let mut evidence = evidence(9);
         (evidence.found.first_newer, evidence.preceding) = (None, At(500));
         assert_eq!(describe(&evidence), "9 exact");
+    }
+
+    #[test]
+    fn a_contradicted_result_is_searched_once() {
+        for preceding in [At(99), Untimed] {
+            let mut evidence = evidence(9);
+            (evidence.found.is_contradicted, evidence.preceding) = (true, preceding);
+            assert_eq!(describe(&evidence), "NeedsSearch");
+            // The largest timestamp was that of a marker.
+            evidence.on_search(FoundOffset::at(9), Some(99));
+            assert_eq!(describe(&evidence), "9 exact older");
+        }
+    }
+
+    #[test]
+    fn a_log_without_a_readable_message_is_not_searched() {
+        let mut evidence = evidence(9);
+        evidence.found.is_contradicted = true;
+        assert_eq!(describe(&evidence), "NeedsOldest");
     }
 
     fn evidence(listed: i64) -> TimeEvidence {

@@ -1,7 +1,9 @@
 //! When does a batch job succeed, and what does it read?
 //!
+//! - `late_events`: lookups by time in a compacted log whose last message is old
 //! - `leaving`: workers that end beside others
 //! - `stop_waits`: jobs that reach `stop.wait.ms`, or must not reach it
 
+mod late_events;
 mod leaving;
 mod stop_waits;
