@@ -4,7 +4,7 @@
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EndFacts {
     /// Whether the job succeeds only once the group has committed all partitions.
-    pub(super) is_shared: bool,
+    pub(super) awaits_group: bool,
     /// Whether no other stream of its topics is open.
     pub(super) is_last: bool,
     pub(super) standing: Standing,
@@ -50,8 +50,8 @@ impl EndFacts {
         match (self.standing, assignee) {
             (Standing::Assigned, Assignee::ThisStream) => Duty::Finished,
             _ if !self.is_last => Duty::None,
-            (Standing::Joining, _) if self.is_shared => Duty::Unprovable,
-            _ if self.is_shared => Duty::GoalReached,
+            (Standing::Joining, _) if self.awaits_group => Duty::Unprovable,
+            _ if self.awaits_group => Duty::GoalReached,
             // Without an assignment, the worker cannot know which partitions are its own.
             (Standing::Joining | Standing::Stalled, _) => Duty::Finished,
             (Standing::Assigned, Assignee::OtherStream) => Duty::Finished,
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn each_situation_has_its_duty() {
-        // Shared, last, standing, assignee, unreadable.
+        // Awaits the group, last, standing, assignee, unreadable.
         for (row, expected) in [
             ((true, false, Assigned, ThisStream, false), Duty::Finished),
             ((true, false, Assigned, OtherStream, false), Duty::None),
@@ -90,9 +90,9 @@ mod tests {
             ((false, true, Stalled, OtherMember, false), Duty::Finished),
             ((false, true, Outside, ThisStream, false), Duty::None),
         ] {
-            let (is_shared, is_last, standing, assignee, is_unreadable) = row;
+            let (awaits_group, is_last, standing, assignee, is_unreadable) = row;
             let facts = EndFacts {
-                is_shared,
+                awaits_group,
                 is_last,
                 standing,
             };

@@ -8,9 +8,9 @@ use crate::cluster::{TopicPartition, topic_names};
 use crate::error::{Error, Shortfall, Truncated};
 use crate::events::ReportedReasons;
 use crate::job::job_client::JobClient;
+use crate::job::locked_job::LockedJob;
 use crate::job::log_ends::{LogEnds, find_ends};
 use crate::job::open_transactions::OpenTransactions;
-use crate::job::shared_job::SharedJob;
 use crate::offsets::offset_store::StartOffset;
 use crate::partition::{Jump, JumpCause};
 use crate::thread::StopSignal;
@@ -43,13 +43,13 @@ impl EndFinder {
         let job = self.client.job.clone();
         let mut failed = self
             .look_up(stop)
-            .unwrap_or_else(|error| vec![(job.update(SharedJob::wanted_ends).pending, error)]);
+            .unwrap_or_else(|error| vec![(job.update(LockedJob::wanted_ends).pending, error)]);
         for (partitions, error) in &failed {
             job.update(|job| job.on_lookup_failure(partitions, error));
         }
         // ZooKeeper lists a new topic before the brokers do.
         let may_heal = |it: &Error| it.is_retriable() || matches!(it, Error::UnknownTopic { .. });
-        let has_work = !job.update(SharedJob::wanted_ends).known.is_empty()
+        let has_work = !job.update(LockedJob::wanted_ends).known.is_empty()
             || failed.iter().any(|(_, it)| may_heal(it));
         let is_fatal =
             |it: &Error| !has_work || matches!(it, Error::InvalidConfig { .. } | Error::Closed);
@@ -87,13 +87,13 @@ impl EndFinder {
             job, logs, context, ..
         } = &self.client;
         // First, so that any later topic of the same name differs from that of the ends.
-        let topics = topic_names(&job.update(SharedJob::wanted_ends).pending);
+        let topics = topic_names(&job.update(LockedJob::wanted_ends).pending);
         let has_new_stamps = mem::take(&mut self.has_new_stamps);
         if !has_new_stamps {
             self.client.check_topics(&topics, stop)?;
         }
         logs.confirm_leaders(&topics, stop)?;
-        let wanted = job.update(SharedJob::wanted_ends);
+        let wanted = job.update(LockedJob::wanted_ends);
         let (mut ends, transactions) = find_ends(&**logs, &wanted, context, stop)?;
         // The topic can have been replaced during the requests. At the start, the first assignment shows that, so
         // only empty logs need a check: they count as finished without an assignment.
@@ -108,7 +108,7 @@ impl EndFinder {
         new.retain(|of, _| wanted.is_new(of));
         // Before the worker fetches, because its first commit passes the expired offsets.
         let expired = self.find_expired(&new, stop)?;
-        if job.update(|job| job.state.is_shared()) {
+        if job.update(|job| job.state.awaits_group()) {
             // No poll would read the offset of a log that has lost all its messages.
             new.retain(|_, it| it.start >= it.goal.max(1));
             let emptied = job.update(|job| job.offsets_ticket(new.into_keys().collect()));

@@ -1,4 +1,4 @@
-//! Shares the state of a batch job between the streams, the rebalances and the watcher.
+//! The state of a batch job under one lock, for the streams, the rebalances and the watcher.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem;
@@ -14,8 +14,8 @@ use crate::error::{Error, Shortfall, StreamError, Truncated};
 use crate::events::Event;
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{EndCause, JobPhase, JobState, Proof, StallTimer};
+use crate::job::locked_job::LockedJob;
 use crate::job::log_ends::LogEnds;
-use crate::job::shared_job::SharedJob;
 use crate::offsets::{Keeping, Offsets, OwnedPartitions};
 use crate::partition::{OffsetRanges, Progress, jobs};
 use crate::queue::{ChunkQueue, PartitionTopicInfo, SkipOccasion, report_skipped};
@@ -29,7 +29,7 @@ const COMMIT_PAUSE: Duration = Duration::from_millis(20);
 
 /// The [`JobState`] of a worker under a lock, with the partitions that the worker owns.
 pub(crate) struct Job {
-    shared: Mutex<SharedJob>,
+    locked: Mutex<LockedJob>,
     context: Context,
     /// By the number of the stream.
     queues: Vec<Arc<ChunkQueue>>,
@@ -53,40 +53,40 @@ pub(crate) struct WorkerPartition {
 
 impl StreamEnd for Job {
     fn check(&self, stream: usize, has_read: bool) -> Verdict {
-        let mut shared = self.shared.lock();
+        let mut locked = self.locked.lock();
         let now = sync::now();
         let is_busy = |queue: &Arc<ChunkQueue>| queue.in_flight().delays_end();
         let interruptions = || self.queues.get(stream).map(|it| it.interruptions());
         let before = interruptions();
-        let has_all = self.has_taken_all(&mut shared, stream)
+        let has_all = self.has_taken_all(&mut locked, stream)
             && !self.queues.get(stream).is_some_and(is_busy);
-        let is_waiting = has_all || shared.state.phase != JobPhase::Assigned;
+        let is_waiting = has_all || locked.state.phase != JobPhase::Assigned;
         // Entries can have arrived while the application did not call the stream.
         let has_read = has_read || self.queues.get(stream).is_some_and(|it| it.entries() > 0);
-        if shared.state.on_idle(stream, has_read, is_waiting, now) {
+        if locked.state.on_idle(stream, has_read, is_waiting, now) {
             self.wake_watcher();
         }
-        let deadline = shared.state.deadline(stream, now);
+        let deadline = locked.state.deadline(stream, now);
         // The application can seek back in an assignment that is being started.
-        if (!is_waiting || shared.starting.is_some()) && now < deadline {
+        if (!is_waiting || locked.starting.is_some()) && now < deadline {
             return Verdict::Wait(deadline);
         }
         if now >= deadline {
             // A slow response can still be arriving, also with the messages of other streams first.
-            shared.refresh();
-        } else if shared.state.phase == JobPhase::Assigned {
-            let owned = Arc::clone(&shared.owned);
-            let covered = shared.state.covered_by(stream);
+            locked.refresh();
+        } else if locked.state.phase == JobPhase::Assigned {
+            let owned = Arc::clone(&locked.owned);
+            let covered = locked.state.covered_by(stream);
             let infos = Vec::from_iter(covered.filter_map(|of| owned.info(of)));
-            shared.copy_progress_of(infos.into_iter());
+            locked.copy_progress_of(infos.into_iter());
         }
         // After a seek, the progress can show a bad message that the stream has not reached yet.
         let has_all = has_all && interruptions() == before;
-        let verdict = shared.state.decide(stream, has_all, now);
+        let verdict = locked.state.decide(stream, has_all, now);
         let has_ended = matches!(verdict, Verdict::End(_));
-        self.wake_streams_after(&shared, has_ended);
-        let is_last = has_ended && !shared.state.has_open_stream();
-        drop(shared);
+        self.wake_streams_after(&locked, has_ended);
+        let is_last = has_ended && !locked.state.has_open_stream();
+        drop(locked);
         if is_last {
             self.report_unread();
         }
@@ -95,37 +95,37 @@ impl StreamEnd for Job {
 
     fn end_if_blocked(&self, stream: usize) -> Option<Vec<StreamError>> {
         let queue = self.queues.get(stream)?;
-        let mut shared = self.shared.lock();
-        if shared.state.phase != JobPhase::Assigned {
+        let mut locked = self.locked.lock();
+        if locked.state.phase != JobPhase::Assigned {
             return None;
         }
-        let owned = Arc::clone(&shared.owned);
-        shared.copy_progress_of(owned.infos_of(queue));
+        let owned = Arc::clone(&locked.owned);
+        locked.copy_progress_of(owned.infos_of(queue));
         // After the copy, which lacks the abandoned messages if a seek or a release came before it.
         if !queue.in_flight().is_blocked() || owned.infos_of(queue).any(|it| it.is_revoking()) {
             return None;
         }
-        let errors = shared.state.end(stream, EndCause::Blocked);
-        self.wake_streams_after(&shared, true);
+        let errors = locked.state.end(stream, EndCause::Blocked);
+        self.wake_streams_after(&locked, true);
         Some(errors)
     }
 
     fn has_all(&self, stream: usize) -> bool {
-        self.has_taken_all(&mut self.shared.lock(), stream)
+        self.has_taken_all(&mut self.locked.lock(), stream)
     }
 
     fn at_shutdown(&self, stream: usize) -> Vec<StreamError> {
-        let mut shared = self.shared.lock();
+        let mut locked = self.locked.lock();
         // The application may have consumed its last message after the release.
-        shared.copy_progress();
-        shared.state.end(stream, EndCause::Shutdown)
+        locked.copy_progress();
+        locked.state.end(stream, EndCause::Shutdown)
     }
 
     fn on_drop(&self, stream: usize) {
-        let mut shared = self.shared.lock();
-        shared.state.close(stream);
-        self.wake_streams_after(&shared, shared.state.is_bounded);
-        shared.refresh();
+        let mut locked = self.locked.lock();
+        locked.state.close(stream);
+        self.wake_streams_after(&locked, locked.state.is_bounded);
+        locked.refresh();
     }
 
     fn commit(
@@ -138,25 +138,25 @@ impl StreamEnd for Job {
         let queue = stream.and_then(|it| self.queues.get(it));
         let began = sync::now();
         loop {
-            let shared = self.shared.lock();
-            let (changes, state) = (shared.changes, &shared.state);
+            let locked = self.locked.lock();
+            let (changes, state) = (locked.changes, &locked.state);
             let may_return = state.phase == JobPhase::Released
-                && shared.starting.is_none()
+                && locked.starting.is_none()
                 // The worker leaves the group then, so no assignment follows.
-                && !shared.is_over()
+                && !locked.is_over()
                 && sync::now() < began + state.wait()
-                && (shared.may_return(is_meant) || queue.is_some_and(|it| shared.has_retry(it)));
-            drop(shared);
+                && (locked.may_return(is_meant) || queue.is_some_and(|it| locked.has_retry(it)));
+            drop(locked);
             if may_return && stop.pause(COMMIT_PAUSE) {
                 continue;
             }
             let committed = commit()?;
-            let mut shared = self.shared.lock();
-            if shared.changes == changes {
+            let mut locked = self.locked.lock();
+            if locked.changes == changes {
                 if let Some((stream, queue)) = stream.zip(queue) {
-                    shared.restore_losses(stream, queue);
+                    locked.restore_losses(stream, queue);
                 }
-                return shared.check_commit(committed, is_meant);
+                return locked.check_commit(committed, is_meant);
             }
         }
     }
@@ -178,7 +178,7 @@ impl Job {
         let mut state = JobState::new(proof, partitions, queues.topics(), timer, sync::now());
         state.fails_on_data_loss = config.fail_on_data_loss();
         Self {
-            shared: Mutex::new(SharedJob::new(state)),
+            locked: Mutex::new(LockedJob::new(state)),
             numbers: queues.all().map(address).zip(0..).collect(),
             queues: queues.all().cloned().collect(),
             context: context.clone(),
@@ -197,29 +197,29 @@ impl Job {
         let ends = ranges
             .iter()
             .filter_map(|(of, ranges)| Some((of.clone(), LogEnds::of(ranges.span()?))));
-        job.shared.lock().state.on_ends(ends.collect(), true);
+        job.locked.lock().state.on_ends(ends.collect(), true);
         job.ranges = Some(ranges);
         job
     }
 
     /// Calls the state under its lock, for the next request of the watcher or with a response.
-    pub(super) fn update<T>(&self, call: impl FnOnce(&mut SharedJob) -> T) -> T {
-        call(&mut self.shared.lock())
+    pub(super) fn update<T>(&self, call: impl FnOnce(&mut LockedJob) -> T) -> T {
+        call(&mut self.locked.lock())
     }
 
     /// Makes the streams end together, and each later assignment start at the stored offsets.
     pub(crate) fn set_bounded(&self) {
-        self.shared.lock().state.is_bounded = true;
+        self.locked.lock().state.is_bounded = true;
     }
 
     /// Whether all goals and limits are final.
     pub(crate) fn has_ends(&self) -> bool {
-        self.shared.lock().state.has_ends()
+        self.locked.lock().state.has_ends()
     }
 
     /// Whether other workers can wait for messages that this one reads only in a new assignment.
     pub(crate) fn has_old_limits(&self) -> bool {
-        self.shared.lock().has_old_limits
+        self.locked.lock().has_old_limits
     }
 
     /// Whether the job ignores the offsets of the group.
@@ -229,21 +229,21 @@ impl Job {
 
     /// Whether all streams have ended, and the application has nothing left to commit.
     pub(crate) fn is_over(&self) -> bool {
-        self.shared.lock().is_over()
+        self.locked.lock().is_over()
     }
 
     /// Returns the topics whose own streams have ended, and in which the application has nothing left to commit.
     ///
     /// Includes owned topics without ends that were hidden at the start, because other workers may wait for them.
     pub(crate) fn finished_topics(&self) -> BTreeSet<String> {
-        let shared = self.shared.lock();
-        let mut topics = shared.state.ended_topics();
+        let locked = self.locked.lock();
+        let mut topics = locked.state.ended_topics();
         if !topics.is_empty() {
-            shared
+            locked
                 .uncommitted()
                 .for_each(|it| _ = topics.remove(it.topic()));
         }
-        let SharedJob { state, owned, .. } = &*shared;
+        let LockedJob { state, owned, .. } = &*locked;
         let is_held = |topic: &&String| {
             let mut all = owned.partitions.keys();
             all.any(|it| it.topic() == *topic && !state.partitions.contains_key(it))
@@ -253,12 +253,12 @@ impl Job {
     }
 
     pub(crate) fn is_bounded(&self) -> bool {
-        self.shared.lock().state.is_bounded
+        self.locked.lock().state.is_bounded
     }
 
     /// Returns `queue`, or that of another stream for `topic` if its own stream has ended.
     pub(crate) fn open_queue(&self, topic: &str, queue: &Arc<ChunkQueue>) -> Arc<ChunkQueue> {
-        let open = |stream| self.shared.lock().state.open_stream(topic, stream);
+        let open = |stream| self.locked.lock().state.open_stream(topic, stream);
         let open = self
             .number_of(queue)
             .and_then(|it| self.queues.get(open(it)));
@@ -272,12 +272,12 @@ impl Job {
         losses: Vec<(TopicPartition, Shortfall)>,
         is_complete: bool,
     ) {
-        let shared = &mut *self.shared.lock();
+        let locked = &mut *self.locked.lock();
         // An owned partition can be newer than the job. Without its stream, the job would not commit it.
-        for info in shared.owned.infos() {
+        for info in locked.owned.infos() {
             let partition = info.topic_partition();
-            if ends.contains_key(partition) && !shared.state.partitions.contains_key(partition) {
-                let added = shared
+            if ends.contains_key(partition) && !locked.state.partitions.contains_key(partition) {
+                let added = locked
                     .state
                     .partitions
                     .entry(partition.clone())
@@ -285,32 +285,32 @@ impl Job {
                 added.set_stream(self.number_of(info.queue()));
             }
         }
-        shared.has_old_limits |= shared.state.on_ends(ends, is_complete);
+        locked.has_old_limits |= locked.state.on_ends(ends, is_complete);
         for (partition, loss) in losses {
-            shared.with(&partition, |it| it.on_loss(loss));
+            locked.with(&partition, |it| it.on_loss(loss));
         }
-        shared.set_limits(&shared.owned);
+        locked.set_limits(&locked.owned);
         self.wake_streams();
     }
 
     /// Makes the job end with an error for each of its `topics` whose partitions it cannot list.
     pub(super) fn omit_denied(&self, topics: &Sightings) {
         let denied = topics.iter().filter(|(_, it)| **it == Sighting::Denied);
-        self.shared.lock().state.unlisted = denied.map(|(topic, _)| topic.clone()).collect();
+        self.locked.lock().state.unlisted = denied.map(|(topic, _)| topic.clone()).collect();
     }
 
     /// Makes the job end with an error, because its time window begins before `log_start`.
     pub(crate) fn on_late_start(&self, of: &TopicPartition, log_start: i64) {
-        self.shared
+        self.locked
             .lock()
             .with(of, |it| it.on_loss(Shortfall::LateStart(log_start)));
     }
 
     /// Returns the positions that the next assignment keeps. A commit that is under way then runs again.
     pub(crate) fn begin_assignment(&self) -> Keeping {
-        let mut shared = self.shared.lock();
-        shared.changes += 1;
-        if shared.state.keeps_uncommitted() {
+        let mut locked = self.locked.lock();
+        locked.changes += 1;
+        if locked.state.keeps_uncommitted() {
             Keeping::Uncommitted
         } else {
             Keeping::SeekBack
@@ -319,28 +319,28 @@ impl Job {
 
     /// Sets the ranges and the end of each partition of a new assignment.
     pub(crate) fn prepare(&self, owned: &Arc<OwnedPartitions>) {
-        let mut shared = self.shared.lock();
-        debug_assert!(shared.starting.is_none(), "two assignments start at once");
-        (shared.starting, shared.has_old_limits) = (Some(Arc::clone(owned)), false);
+        let mut locked = self.locked.lock();
+        debug_assert!(locked.starting.is_none(), "two assignments start at once");
+        (locked.starting, locked.has_old_limits) = (Some(Arc::clone(owned)), false);
         for info in owned.infos() {
             let of = info.topic_partition();
             let ranges = self.ranges.as_ref().and_then(|all| all.get(of));
-            shared.with(of, JobPartition::on_start);
+            locked.with(of, JobPartition::on_start);
             info.update(|state| jobs::begin(state, ranges.cloned().unwrap_or_default()));
         }
-        shared.set_limits(owned);
+        locked.set_limits(owned);
     }
 
     /// Records that the delivery of an assignment has started. From here on, its streams can end.
     pub(crate) fn on_assign(&self, owned: &Arc<OwnedPartitions>) {
-        let mut shared = self.shared.lock();
-        self.adopt(&mut shared, owned);
+        let mut locked = self.locked.lock();
+        self.adopt(&mut locked, owned);
         // The watcher may have found the ends since `prepare`.
-        shared.set_limits(owned);
-        shared.state.on_assign();
-        let partitions = shared.state.unread_of_ended_streams();
-        let is_kept = shared.state.proof() == Proof::OwnConsumed;
-        drop(shared);
+        locked.set_limits(owned);
+        locked.state.on_assign();
+        let partitions = locked.state.unread_of_ended_streams();
+        let is_kept = locked.state.proof() == Proof::OwnConsumed;
+        drop(locked);
         if is_kept && !partitions.is_empty() {
             log::warn!(
                 "the streams of this worker have ended, so {} stay unread until it commits or leaves",
@@ -353,14 +353,14 @@ impl Job {
 
     /// Reports the transactions that the group had reached before the job, once the worker knows its partitions.
     pub(super) fn report_transactions(&self) {
-        let mut shared = self.shared.lock();
-        let is_idle = shared.state.phase == JobPhase::Idle;
-        if !is_idle && shared.state.phase != JobPhase::Assigned {
+        let mut locked = self.locked.lock();
+        let is_idle = locked.state.phase == JobPhase::Idle;
+        if !is_idle && locked.state.phase != JobPhase::Assigned {
             return;
         }
-        let transactions = mem::take(&mut shared.reached_transactions);
-        let owned = Arc::clone(&shared.owned);
-        drop(shared);
+        let transactions = mem::take(&mut locked.reached_transactions);
+        let owned = Arc::clone(&locked.owned);
+        drop(locked);
         // Another member can keep up with a busy producer. A worker that need not join reports for the whole group.
         transactions.report(&self.context.events, |it| {
             is_idle || owned.info(it).is_some()
@@ -369,25 +369,25 @@ impl Job {
 
     /// Records that the worker releases its partitions, after its last automatic commit.
     pub(crate) fn on_release(&self, owned: &Arc<OwnedPartitions>) {
-        let mut shared = self.shared.lock();
-        if shared.state.phase == JobPhase::Assigned {
-            shared.state.enter(JobPhase::Released);
+        let mut locked = self.locked.lock();
+        if locked.state.phase == JobPhase::Assigned {
+            locked.state.enter(JobPhase::Released);
         } else if owned.partitions.is_empty() {
-            let has_failed = shared.starting.take().is_some();
-            return self.wake_streams_after(&shared, has_failed);
+            let has_failed = locked.starting.take().is_some();
+            return self.wake_streams_after(&locked, has_failed);
         }
         // Before the progress is copied, because the application can finish these messages at any moment.
         let in_flight: BTreeMap<_, _> = owned.infos().filter_map(in_flight_until).collect();
-        self.adopt(&mut shared, owned);
-        let commits = !shared.state.keeps_uncommitted();
+        self.adopt(&mut locked, owned);
+        let commits = !locked.state.keeps_uncommitted();
         for info in owned.infos() {
-            if let Some(partition) = shared.state.partitions.get_mut(info.topic_partition()) {
+            if let Some(partition) = locked.state.partitions.get_mut(info.topic_partition()) {
                 let read = info.update(|state| jobs::ranges_read(state));
                 let returned = in_flight.get(info.topic_partition()).copied();
                 let is_open =
                     !partition.fate.is_deleted() && returned > partition.progress.position;
                 partition.on_release(&read, returned, commits);
-                shared.unfinished.extend(is_open.then(|| Arc::clone(info)));
+                locked.unfinished.extend(is_open.then(|| Arc::clone(info)));
             }
         }
         self.wake_streams();
@@ -399,15 +399,15 @@ impl Job {
         topics: impl Iterator<Item = &'a String>,
         history: &TopicHistory,
     ) {
-        let mut shared = self.shared.lock();
-        if topics.filter(|it| shared.on_topic(it, history)).count() > 0 {
+        let mut locked = self.locked.lock();
+        if topics.filter(|it| locked.on_topic(it, history)).count() > 0 {
             self.wake_streams();
         }
     }
 
     /// Returns whether a worker that had nothing to do must join after all. Its streams then wait for that.
     pub(crate) fn end_idleness(&self) -> bool {
-        let state = &mut self.shared.lock().state;
+        let state = &mut self.locked.lock().state;
         let joins = state.phase == JobPhase::Idle && state.has_open_stream();
         if joins {
             state.enter(JobPhase::Joining);
@@ -417,15 +417,15 @@ impl Job {
 
     /// Returns the ranges that this worker has consumed, sorted.
     pub(crate) fn ranges_read(&self) -> Vec<(TopicPartition, Range<i64>)> {
-        let shared = self.shared.lock();
+        let locked = self.locked.lock();
         let mut all = Vec::new();
-        for (of, partition) in &shared.state.partitions {
+        for (of, partition) in &locked.state.partitions {
             let mut read = partition.read.clone();
             // A commit can cover messages of an assignment before `on_assign` has adopted it.
-            let latest = shared.starting.iter().chain([&shared.owned]);
+            let latest = locked.starting.iter().chain([&locked.owned]);
             let owned =
                 latest.filter_map(|it| it.info(of).filter(|_| !partition.fate.is_deleted()));
-            let earlier = shared
+            let earlier = locked
                 .unfinished
                 .iter()
                 .filter(|it| it.topic_partition() == of);
@@ -439,9 +439,9 @@ impl Job {
 
     /// Returns the partitions that this worker owns or has owned.
     pub(crate) fn worker_partitions(&self) -> BTreeMap<TopicPartition, WorkerPartition> {
-        let mut shared = self.shared.lock();
-        shared.refresh();
-        let all = shared.state.partitions.iter();
+        let mut locked = self.locked.lock();
+        locked.refresh();
+        let all = locked.state.partitions.iter();
         let own = all.filter(|(_, it)| it.stream.is_some() || it.progress != Progress::default());
         let copy = |it: &JobPartition| WorkerPartition {
             limit: it.fate.ends().map(|ends| ends.limit),
@@ -454,9 +454,9 @@ impl Job {
 
     /// See [`JobState::remaining`].
     pub(crate) fn remaining(&self) -> Option<u64> {
-        let mut shared = self.shared.lock();
-        shared.refresh();
-        shared.state.remaining()
+        let mut locked = self.locked.lock();
+        locked.refresh();
+        locked.state.remaining()
     }
 
     /// Reports the messages that the worker has not read, when its last stream ends. The program can exit next.
@@ -472,28 +472,28 @@ impl Job {
     }
 
     /// Makes `owned` the last assignment.
-    fn adopt(&self, shared: &mut SharedJob, owned: &Arc<OwnedPartitions>) {
-        (shared.owned, shared.changes) = (Arc::clone(owned), shared.changes + 1);
-        shared.starting = None;
-        for (of, partition) in &mut shared.state.partitions {
+    fn adopt(&self, locked: &mut LockedJob, owned: &Arc<OwnedPartitions>) {
+        (locked.owned, locked.changes) = (Arc::clone(owned), locked.changes + 1);
+        locked.starting = None;
+        for (of, partition) in &mut locked.state.partitions {
             let info = owned.info(of).filter(|_| !partition.fate.is_deleted());
             partition.set_stream(info.and_then(|it| self.number_of(it.queue())));
         }
-        shared.copy_progress();
+        locked.copy_progress();
     }
 
-    fn has_taken_all(&self, shared: &mut SharedJob, stream: usize) -> bool {
+    fn has_taken_all(&self, locked: &mut LockedJob, stream: usize) -> bool {
         let Some(queue) = self.queues.get(stream) else {
             return false;
         };
         let interruptions = queue.interruptions();
         // The order matters: a fetcher fills the queue before it marks the partition as fetched, and a rebalance
         // stops the delivery before it clears the queue.
-        shared.state.phase == JobPhase::Assigned
+        locked.state.phase == JobPhase::Assigned
             && queue.entries() == 0
-            && shared.is_fetched(stream, queue)
+            && locked.is_fetched(stream, queue)
             && queue.entries() == 0
-            && !shared.owned.infos_of(queue).any(|info| info.is_revoking())
+            && !locked.owned.infos_of(queue).any(|info| info.is_revoking())
             && queue.interruptions() == interruptions
     }
 
@@ -511,8 +511,8 @@ impl Job {
     }
 
     /// Wakes the streams that wait for more than their fetchers, if the state `has_changed`.
-    pub(super) fn wake_streams_after(&self, shared: &SharedJob, has_changed: bool) {
-        let waiting = shared.state.waiting_streams().filter(|_| has_changed);
+    pub(super) fn wake_streams_after(&self, locked: &LockedJob, has_changed: bool) {
+        let waiting = locked.state.waiting_streams().filter(|_| has_changed);
         let queues = waiting.filter_map(|stream| self.queues.get(stream));
         queues.for_each(|queue| queue.nudge());
     }

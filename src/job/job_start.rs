@@ -43,7 +43,7 @@ impl JobStart {
     pub(crate) fn skips_join(&self, stop: &StopSignal) -> bool {
         let JobClient { job, committer, .. } = &self.client;
         let ticket = job.update(|job| {
-            let may_skip = job.state.is_shared() && job.state.has_ends();
+            let may_skip = job.state.awaits_group() && job.state.has_ends();
             may_skip.then(|| job.offsets_ticket(job.state.select(|_| true)))
         });
         let is_idle = !committer.may_expire()

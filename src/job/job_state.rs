@@ -101,10 +101,12 @@ impl JobState {
     pub(super) fn decide(&mut self, stream: usize, has_all: bool, now: Instant) -> Verdict {
         let is_settled = match self.phase {
             JobPhase::Joining => false,
-            JobPhase::Idle | JobPhase::Released => self.is_shared() && self.is_group_done(stream),
+            JobPhase::Idle | JobPhase::Released => {
+                self.awaits_group() && self.is_group_done(stream)
+            }
             JobPhase::Assigned if !has_all || !self.has_finished_own(stream) => false,
             JobPhase::Assigned if self.is_bounded => self.have_all_finished(),
-            JobPhase::Assigned if !self.is_shared() || !self.is_last(stream) => true,
+            JobPhase::Assigned if !self.awaits_group() || !self.is_last(stream) => true,
             // After a failure, the wait for other members could not lead to a success.
             JobPhase::Assigned if self.has_failed(stream) => !self.doubts_own(stream),
             JobPhase::Assigned => self.is_group_done(stream),
@@ -155,7 +157,7 @@ impl JobState {
         ends: BTreeMap<TopicPartition, LogEnds>,
         is_complete: bool,
     ) -> bool {
-        let (may_rise, mut has_risen) = (self.is_shared(), false);
+        let (may_rise, mut has_risen) = (self.awaits_group(), false);
         for (of, ends) in ends {
             has_risen |= self
                 .partitions
@@ -302,9 +304,9 @@ impl JobState {
             (JobPhase::Released, EndCause::Timer) => Standing::Stalled,
             (JobPhase::Released | JobPhase::Idle, _) => Standing::Outside,
         };
-        let is_shared = self.is_shared();
+        let awaits_group = self.awaits_group();
         let facts = EndFacts {
-            is_shared,
+            awaits_group,
             is_last,
             standing,
         };
@@ -381,7 +383,7 @@ impl JobState {
 
     /// Returns the partitions of other members for which the worker has no proof, and will not wait.
     pub(super) fn left_to_others(&self) -> Vec<TopicPartition> {
-        if self.is_shared() || self.is_bounded {
+        if self.awaits_group() || self.is_bounded {
             return Vec::new();
         }
         self.select(|it| {
@@ -446,7 +448,7 @@ impl JobState {
         let is_owned = |it: &JobPartition| self.phase == JobPhase::Assigned && it.stream.is_some();
         let is_open =
             |it: &JobPartition| !is_owned(it) && it.open().is_some() && !it.has_reached_goal();
-        let open = partitions.filter(|(_, it)| self.is_shared() && is_open(it));
+        let open = partitions.filter(|(_, it)| self.awaits_group() && is_open(it));
         open.map(|(name, _)| name.clone()).collect()
     }
 
@@ -471,9 +473,9 @@ impl JobState {
             let is_owned = self.phase == JobPhase::Assigned && it.stream.is_some();
             Some(match it.stream {
                 // The offsets are outdated if this worker has lost the partition, or its topic was deleted.
-                _ if !is_owned && self.is_shared() && it.has_reached_goal() => 0,
+                _ if !is_owned && self.awaits_group() && it.has_reached_goal() => 0,
                 Some(_) => it.progress.remaining.unwrap_or(by_group),
-                None if self.is_shared() || self.phase == JobPhase::Joining => by_group,
+                None if self.awaits_group() || self.phase == JobPhase::Joining => by_group,
                 None => 0,
             })
         };
@@ -501,7 +503,8 @@ impl JobState {
         self.proof
     }
 
-    pub(super) fn is_shared(&self) -> bool {
+    /// Whether a success also needs the commits of other members.
+    pub(super) fn awaits_group(&self) -> bool {
         self.proof == Proof::GroupCommitted
     }
 

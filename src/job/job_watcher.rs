@@ -10,8 +10,8 @@ use crate::events::ReportedReasons;
 use crate::job::job::Job;
 use crate::job::job_client::JobClient;
 use crate::job::job_partition::JobPartition;
+use crate::job::locked_job::LockedJob;
 use crate::job::poll_schedule::PollSchedule;
-use crate::job::shared_job::SharedJob;
 use crate::net::OffsetMap;
 use crate::offsets::OwnedPartitions;
 use crate::partition::{LookupTicket, jobs};
@@ -56,7 +56,7 @@ impl JobWatcher {
             Err(error) => log::debug!("state of the job not updated: {}", error.chain()),
         }
         let job = &self.client.job;
-        job.update(|shared| job.wake_streams_after(shared, true));
+        job.update(|locked| job.wake_streams_after(locked, true));
     }
 
     /// Sends the requests that are due. A request without partitions or topics is not sent.
@@ -159,7 +159,7 @@ impl JobWatcher {
             self.client.read_offsets(ticket, stop)?;
             self.check_log_ends(stop)?;
             self.search(probed, stop)?;
-            let are_reached = |job: &mut SharedJob| {
+            let are_reached = |job: &mut LockedJob| {
                 let mut probed = probed.iter().filter_map(|it| job.state.partitions.get(it));
                 probed.all(JobPartition::has_reached_goal)
             };
@@ -202,7 +202,7 @@ impl JobWatcher {
 }
 
 /// Calls the job under its lock, for the next request. Fails once all streams have ended, which ends the round.
-fn while_open<T>(job: &Job, call: impl FnOnce(&mut SharedJob) -> T) -> Result<T, Error> {
+fn while_open<T>(job: &Job, call: impl FnOnce(&mut LockedJob) -> T) -> Result<T, Error> {
     let result = job.update(|job| job.state.has_open_stream().then(|| call(job)));
     result.ok_or(Error::Closed)
 }

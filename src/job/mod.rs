@@ -12,7 +12,7 @@
 //! nothing. A reset passes only offsets that had expired before the start. New partitions go only to open streams.
 //!
 //! - `job_start`: the steps before the first assignment
-//! - `job`: shares the state of a worker between threads
+//! - `job`: the state of a worker under a lock, for all its threads
 //! - `job_state`: the rules, without a lock or a clock
 //! - `duty`: what must hold for each partition when a stream ends
 //! - `job_partition`: the job's state of one partition
@@ -25,7 +25,7 @@
 //! - `time_warnings`: reports wrong timestamps, and times before a log
 //! - `job_client`: the requests that both threads send
 //! - `poll_schedule`: when to read the offsets of other members
-//! - `shared_job`: copies between the rules and the owned partitions
+//! - `locked_job`: copies between the rules and the owned partitions
 //!
 //! A partition whose leader does not respond keeps the `Fate` *pending*, while the worker reads the others. Its goal
 //! can then be later than the limits of other workers. So the worker requests all limits again after its last goal, and
@@ -47,10 +47,10 @@ mod job_partition;
 mod job_start;
 mod job_state;
 mod job_watcher;
+mod locked_job;
 mod log_ends;
 mod open_transactions;
 mod poll_schedule;
-mod shared_job;
 mod time_warnings;
 mod window_ends;
 

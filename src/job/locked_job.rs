@@ -18,7 +18,7 @@ use crate::sync;
 use crate::topics::{TopicChange, TopicHistory, TopicStamp};
 
 /// What the lock of a `Job` protects.
-pub(super) struct SharedJob {
+pub(super) struct LockedJob {
     pub(super) state: JobState,
     /// The topics to which the ends belong.
     stamps: BTreeMap<String, TopicStamp>,
@@ -44,7 +44,7 @@ pub(super) struct OffsetsTicket {
     changes: u64,
 }
 
-impl SharedJob {
+impl LockedJob {
     /// Returns the next request for the ends. A deleted topic has no leaders.
     pub(super) fn wanted_ends(&mut self) -> WantedEnds {
         self.refresh();
