@@ -50,16 +50,27 @@ impl JobPartition {
         let Some(ends) = self.fate.ends() else {
             return false;
         };
-        let offset = self
-            .progress
-            .position
-            .filter(|_| self.is_rewound())
-            .or(self.stored);
-        let offset = offset.filter(|_| !self.is_rewinding && !self.is_in_doubt);
+        // A deleted topic gets no commit, so it is enough that this worker has read it.
+        let is_deleted = self.fate.is_deleted() || self.progress.is_deleted;
+        if is_deleted && self.progress.is_read {
+            return true;
+        }
         // An earlier offset in an empty log shows a loss, which its owner reports before it commits.
-        (ends.start >= ends.goal && self.stored.is_none_or(|it| it >= ends.goal))
-            || offset.is_some_and(|it| (ends.goal..=ends.highest).contains(&it))
-            || ((self.fate.is_deleted() || self.progress.is_deleted) && self.progress.is_read)
+        let is_log_empty = ends.start >= ends.goal;
+        let has_earlier_offset = self.stored.is_some_and(|stored| stored < ends.goal);
+        if is_log_empty && !has_earlier_offset {
+            return true;
+        }
+        // The stored offset may be about to go back, so it proves nothing.
+        if self.is_rewinding || self.is_in_doubt {
+            return false;
+        }
+        let offset = if self.is_rewound() {
+            self.progress.position.or(self.stored)
+        } else {
+            self.stored
+        };
+        offset.is_some_and(|offset| (ends.goal..=ends.highest).contains(&offset))
     }
 
     /// Whether the group has an offset from the goal to the end of the log, even if the log is empty.
