@@ -54,40 +54,12 @@ pub(crate) struct WorkerPartition {
 impl StreamEnd for Job {
     fn check(&self, stream: usize, has_read: bool) -> Verdict {
         let mut locked = self.locked.lock();
-        let now = sync::now();
-        let is_busy = |queue: &Arc<ChunkQueue>| queue.in_flight().delays_end();
-        let interruptions = || self.queues.get(stream).map(|it| it.interruptions());
-        let before = interruptions();
-        let has_all = self.has_taken_all(&mut locked, stream)
-            && !self.queues.get(stream).is_some_and(is_busy);
-        let is_waiting = has_all || locked.state.phase != JobPhase::Assigned;
-        // Entries can have arrived while the application did not call the stream.
-        let has_read = has_read || self.queues.get(stream).is_some_and(|it| it.entries() > 0);
-        if locked.state.on_idle(stream, has_read, is_waiting, now) {
-            self.wake_watcher();
-        }
-        let deadline = locked.state.deadline(stream, now);
-        // The application can seek back in an assignment that is being started.
-        if (!is_waiting || locked.starting.is_some()) && now < deadline {
-            return Verdict::Wait(deadline);
-        }
-        if now >= deadline {
-            // A slow response can still be arriving, also with the messages of other streams first.
-            locked.refresh();
-        } else if locked.state.phase == JobPhase::Assigned {
-            let owned = Arc::clone(&locked.owned);
-            let covered = locked.state.covered_by(stream);
-            let infos = Vec::from_iter(covered.filter_map(|of| owned.info(of)));
-            locked.copy_progress_of(infos.into_iter());
-        }
-        // After a seek, the progress can show a bad message that the stream has not reached yet.
-        let has_all = has_all && interruptions() == before;
-        let verdict = locked.state.decide(stream, has_all, now);
+        let verdict = self.decide(&mut locked, stream, has_read);
         let has_ended = matches!(verdict, Verdict::End(_));
         self.wake_streams_after(&locked, has_ended);
-        let is_last = has_ended && !locked.state.has_open_stream();
+        let was_last = has_ended && !locked.state.has_open_stream();
         drop(locked);
-        if is_last {
+        if was_last {
             self.report_unread();
         }
         verdict
@@ -457,6 +429,43 @@ impl Job {
         let mut locked = self.locked.lock();
         locked.refresh();
         locked.state.remaining()
+    }
+
+    /// Updates the state for a stream without a message, and lets it decide whether that stream ends.
+    fn decide(&self, locked: &mut LockedJob, stream: usize, has_read: bool) -> Verdict {
+        let now = sync::now();
+        let queue = self.queues.get(stream);
+        // A seek does not take the lock of the job, so only this count shows one during the next steps.
+        let interruptions = queue.map(|it| it.interruptions());
+        let has_consumed_all = self.has_taken_all(locked, stream)
+            && !queue.is_some_and(|it| it.in_flight().delays_end());
+        let is_assigned = locked.state.phase == JobPhase::Assigned;
+        let is_reading = is_assigned && !has_consumed_all;
+
+        // Entries can have arrived while the application did not call the stream.
+        let has_progress = has_read || queue.is_some_and(|it| it.entries() > 0);
+        let needs_watcher = locked.state.on_idle(stream, has_progress, !is_reading, now);
+        if needs_watcher {
+            self.wake_watcher();
+        }
+
+        // The application can seek back in an assignment that is being started.
+        let may_get_messages = is_reading || locked.starting.is_some();
+        let deadline = locked.state.deadline(stream, now);
+        if now >= deadline {
+            // Any partition can restart the timer, because a slow response can have those of other streams first.
+            locked.refresh();
+        } else if may_get_messages {
+            return Verdict::Wait(deadline);
+        } else {
+            locked.refresh_for(stream);
+        }
+
+        // After a seek, the progress can show a bad message that the stream has not reached yet.
+        let was_interrupted = queue.map(|it| it.interruptions()) != interruptions;
+        locked
+            .state
+            .decide(stream, has_consumed_all && !was_interrupted, now)
     }
 
     /// Reports the messages that the worker has not read, when its last stream ends. The program can exit next.

@@ -247,6 +247,16 @@ impl LockedJob {
         }
     }
 
+    /// As [`refresh`](Self::refresh), only for the partitions that decide the end of `stream`.
+    pub(super) fn refresh_for(&mut self, stream: usize) {
+        if self.state.phase == JobPhase::Assigned {
+            let owned = Arc::clone(&self.owned);
+            let covered = self.state.covered_by(stream);
+            let infos = Vec::from_iter(covered.filter_map(|partition| owned.info(partition)));
+            self.copy_progress_of(infos.into_iter());
+        }
+    }
+
     pub(super) fn copy_progress(&mut self) {
         let owned = Arc::clone(&self.owned);
         self.copy_progress_of(owned.infos());
