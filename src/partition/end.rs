@@ -19,8 +19,8 @@ pub(crate) struct ReadingEnd {
     read: OffsetRanges,
     /// The offset from which the consumed offset has moved without a seek or a reset.
     since: Option<i64>,
-    /// The offsets that a reset has skipped while earlier messages were queued.
-    passed: Option<Range<i64>>,
+    /// The offsets that resets have skipped while earlier messages were queued or unacknowledged.
+    passed: OffsetRanges,
     /// Why fetching has ended although the fetch offset is not the end.
     cut_short: Option<Shortfall>,
     /// Whether the log has lost offsets of the job at its end. Newer messages can have their offsets.
@@ -105,17 +105,15 @@ impl ReadingEnd {
     fn restart(&mut self, until: Option<i64>, offset: i64) {
         if self.is_wanted {
             self.add_since(until);
-            (self.since, self.passed) = (Some(offset), None);
+            (self.since, self.passed) = (Some(offset), OffsetRanges::default());
         }
     }
 
     /// Records a reset from `fetched` forward to `offset`. The messages from `position` on are still in the queue.
     pub(super) fn pass(&mut self, position: Option<i64>, fetched: Option<i64>, offset: i64) {
-        match fetched.filter(|_| position != fetched && self.is_wanted) {
-            Some(from) => {
-                self.passed = Some(self.passed.take().map_or(from, |it| it.start)..offset)
-            }
-            None => self.restart(position, offset),
+        match fetched {
+            Some(from) if position != fetched && self.is_wanted => self.passed.add(from..offset),
+            _ => self.restart(position, offset),
         }
     }
 
@@ -145,11 +143,7 @@ impl ReadingEnd {
     fn wanted_between(&self, start: Option<i64>, end: Option<i64>) -> Vec<Range<i64>> {
         match start.zip(end) {
             Some((start, end)) if self.has_ranges() => self.ranges.within(start..end).collect(),
-            Some((start, end)) => {
-                let passed = self.passed.clone().unwrap_or(end..end);
-                let parts = [start..end.min(passed.start), start.max(passed.end)..end];
-                parts.into_iter().filter(|it| !it.is_empty()).collect()
-            }
+            Some((start, end)) => self.passed.missing_from(start..end),
             None => Vec::new(),
         }
     }

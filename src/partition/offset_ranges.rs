@@ -30,6 +30,18 @@ impl OffsetRanges {
             .take_while(|it| !it.is_empty())
     }
 
+    /// Returns the parts of `bounds` that no range covers.
+    pub(super) fn missing_from(&self, bounds: Range<i64>) -> Vec<Range<i64>> {
+        let (mut missing, mut start) = (Vec::new(), bounds.start);
+        for covered in self.within(bounds.clone()) {
+            missing.push(start..covered.start);
+            start = covered.end;
+        }
+        missing.push(start..bounds.end);
+        missing.retain(|it| !it.is_empty());
+        missing
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = Range<i64>> {
         self.0.iter().cloned()
     }
@@ -61,5 +73,6 @@ mod tests {
         assert_eq!(Vec::from_iter(ranges.iter()), [0..8, 10..12, 20..60]);
         assert_eq!(Vec::from_iter(ranges.within(7..21)), [7..8, 10..12, 20..21]);
         assert_eq!(ranges.within(12..20).count(), 0);
+        assert_eq!(ranges.missing_from(5..70), [8..10, 12..20, 60..70]);
     }
 }
