@@ -59,7 +59,7 @@ impl EventSender {
 
     /// As [`send`](Self::send), with the fact that the event's entry in the table defines.
     pub(crate) fn send_with_evidence(&self, event: Event, has_evidence: bool) {
-        if event.loss(&self.config, has_evidence) == Loss::Known {
+        if let Loss::Known | Loss::FailsJob = event.loss(&self.config, has_evidence) {
             self.stats.losses.increment();
         }
         self.log(&event, has_evidence);

@@ -228,7 +228,9 @@ pub(crate) struct ConsumeArguments {
 
     /// Fail if messages have expired unread
     ///
-    /// The run first reads and commits all that exists, so the next one succeeds. Without this option it only warns.
+    /// The run first reads and commits all that exists, so the next one of its group succeeds. Without this option it
+    /// only warns. But messages that expire unread during the run always fail it, and stop their partition with --ranges
+    /// or beside other members.
     /// Requires --exit-at-end, --until-time or --ranges.
     #[arg(long, help_heading = headings::JOBS)]
     pub(crate) fail_on_data_loss: bool,

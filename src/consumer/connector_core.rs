@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crossbeam_channel::bounded;
 
-use crate::config::ConsumerConfig;
+use crate::config::{AutoOffsetReset, ConsumerConfig};
 use crate::consumer::chosen_partitions::ChosenPartitions;
 use crate::consumer::chosen_ranges::ChosenRanges;
 use crate::consumer::group_backend::{GroupBackend, StoreChoice};
@@ -168,6 +168,8 @@ impl ConnectorCore {
         let logs = self.logs(selection);
         let (partitions, topics) = logs.list(stop)?;
         let job = Job::new(proof, partitions, queues, &self.delivery.context);
+        let allows_resets = config.auto_offset_reset() != AutoOffsetReset::None;
+        job.set_passes_gaps(allows_resets && ending == StreamEnding::Configured);
         JobStart::of_logs(self.job_client(job, logs), &topics, stop).map(Some)
     }
 

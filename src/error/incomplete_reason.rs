@@ -54,6 +54,8 @@ pub(crate) enum Shortfall {
     Restarted(Range<i64>),
     /// With the offsets that the log has deleted during the job.
     Overtaken(Range<i64>),
+    /// As `Overtaken`, but the job has continued after these offsets.
+    GapPassed(Range<i64>),
     /// With the start of a log that begins after the time window does, for `fail.on.data.loss`.
     LateStart(i64),
     Truncated,
@@ -156,7 +158,12 @@ impl fmt::Display for Shortfall {
             ),
             Self::Overtaken(lost) => write!(
                 f,
-                "{LOST} {} during the job; the next run continues after them",
+                "{LOST} {} during the job; a later run of the same group continues after them",
+                offsets(lost)
+            ),
+            Self::GapPassed(lost) => write!(
+                f,
+                "{LOST} {} during the job, which has continued after them; read faster, or raise the retention",
                 offsets(lost)
             ),
             Self::LateStart(start) => write!(
@@ -226,6 +233,7 @@ mod tests {
             (Shortfall::Expired, Reason::MissingMessages),
             (Shortfall::Skipped(2..6), Reason::MissingMessages),
             (Shortfall::Overtaken(2..6), Reason::MissingMessages),
+            (Shortfall::GapPassed(2..6), Reason::MissingMessages),
             (Shortfall::LateStart(2), Reason::MissingMessages),
             (Shortfall::Truncated, Reason::MissingMessages),
             (Shortfall::CutBack, Reason::MissingMessages),

@@ -531,6 +531,21 @@ events! {
         "the start time is before the log of {topic_partition}: the messages before offset {log_start} were \
          deleted, and some may have been of that time or later";
 
+    /// Retention has deleted unread messages during a job. The job continues after them, and fails at its end.
+    ///
+    /// Precedes any commit after them. A worker whose group has had other members stops the partition instead.
+    #[non_exhaustive]
+    JobOvertaken {
+        /// The partition.
+        topic_partition: TopicPartition,
+        /// The first lost offset.
+        from: i64,
+        /// The start of the log, or the end of the job if that is earlier.
+        to: i64,
+    } = Warn, Loss::FailsJob,
+        "offset {from} of {topic_partition} is outside the log; continuing at {to}, because the broker has deleted \
+         {} offsets during the job; read faster, or raise the retention", to.abs_diff(*from);
+
     /// The leader sends no messages although the partition has not reached its end. Fetching continues.
     ///
     /// Usually, tiered storage is slow or over its quota. Reported once, until the partition has passed the cause.

@@ -8,7 +8,7 @@ pub(super) const EVENTS: &str = "kafka_zk_consumer::events";
 /// The log target of lost or possibly lost messages. Its records can pass `--quiet` of `kzc`.
 pub(crate) const POSSIBLE_LOSS: &str = "kafka_zk_consumer::events::possible_loss";
 
-/// The log target of a possible loss that a job has even without `fail.on.data.loss`, and that no event reports.
+/// The log target of a loss that a job reports even without `fail.on.data.loss`.
 pub(crate) const OMITTED_MESSAGES: &str = "kafka_zk_consumer::events::possible_loss::omitted";
 
 /// A column of the table of events. The log target and the counter `losses` follow from it.
@@ -20,6 +20,8 @@ pub(super) enum Loss {
     Possible,
     /// Messages are gone, or were skipped.
     Known,
+    /// A known loss that fails a job even without `fail.on.data.loss`.
+    FailsJob,
 }
 
 impl Loss {
@@ -32,10 +34,10 @@ impl Loss {
     }
 
     pub(super) fn target(self, config: &ConsumerConfig) -> &'static str {
-        if self != Self::None && config.fail_on_data_loss() {
-            POSSIBLE_LOSS
-        } else {
-            EVENTS
+        match self {
+            Self::FailsJob => OMITTED_MESSAGES,
+            Self::Possible | Self::Known if config.fail_on_data_loss() => POSSIBLE_LOSS,
+            Self::Possible | Self::Known | Self::None => EVENTS,
         }
     }
 }

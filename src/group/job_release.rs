@@ -18,10 +18,18 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// A member that is alone starts no rebalance, because the next member starts one anyway.
 #[derive(Debug, Default)]
 pub(super) struct JobRelease {
-    pub(super) has_peers: bool,
+    has_peers: bool,
 }
 
 impl JobRelease {
+    /// Records whether a rebalance has found other members.
+    pub(super) fn on_join(&mut self, delivery: &Delivery, has_peers: bool) {
+        self.has_peers = has_peers;
+        if has_peers {
+            delivery.with_job(|job| job.set_passes_gaps(false));
+        }
+    }
+
     /// Returns `until`, or the time of the next call of [`is_due`](Self::is_due) if that is earlier.
     pub(super) fn next_check(&self, delivery: &Delivery, until: Instant) -> Instant {
         if self.has_peers && delivery.job().is_some() {

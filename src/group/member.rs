@@ -104,7 +104,7 @@ impl Member {
         self.find_begun_topics()?;
         self.ensure_registered()?;
         self.members = self.group.watch_members()?;
-        self.release.has_peers = self.members.len() > 1;
+        self.release.on_join(&self.delivery, self.members.len() > 1);
         Ok(())
     }
 

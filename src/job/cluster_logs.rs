@@ -76,6 +76,14 @@ impl JobLogs for ClusterLogs {
         view.map(drop)
     }
 
+    fn confirm_alone(&self, stop: &StopSignal) -> Result<(), Error> {
+        let group = self.context.config.group_id();
+        match self.selection {
+            JobSelection::Topics { .. } => self.session.confirm_alone(group, stop),
+            JobSelection::Partitions(_) => Ok(()),
+        }
+    }
+
     fn first_messages(&self, from: &OffsetMap, stop: &StopSignal) -> Result<OffsetMap, Error> {
         let isolation = self.context.config.isolation_level();
         let partitions = Vec::from_iter(from.keys().cloned());

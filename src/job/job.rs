@@ -184,6 +184,11 @@ impl Job {
         self.locked.lock().state.is_bounded = true;
     }
 
+    /// Sets whether the worker continues after offsets that retention deletes during the job. By default it stops.
+    pub(crate) fn set_passes_gaps(&self, passes_gaps: bool) {
+        self.locked.lock().state.passes_gaps = passes_gaps;
+    }
+
     /// Whether all goals and limits are final.
     pub(crate) fn has_ends(&self) -> bool {
         self.locked.lock().state.has_ends()

@@ -41,6 +41,8 @@ pub(super) struct JobState {
     pub(super) is_bounded: bool,
     /// `fail.on.data.loss`.
     pub(super) fails_on_data_loss: bool,
+    /// Whether the watcher may move a partition over a gap. The first rebalance with another member ends that.
+    pub(super) passes_gaps: bool,
     proof: Proof,
     streams: Vec<JobStream>,
     timer: StallTimer,
@@ -142,6 +144,7 @@ impl JobState {
             phase: JobPhase::Joining,
             is_bounded: false,
             fails_on_data_loss: false,
+            passes_gaps: false,
             proof,
             streams: topics.map(stream).collect(),
             timer,
@@ -483,6 +486,15 @@ impl JobState {
         all.try_fold(0_u64, |sum, it| Some(sum.saturating_add(it?)))
     }
 
+    /// Whether a partition has stopped at a gap, after which its stream may continue.
+    pub(super) fn may_pass_gap(&self, partition: &JobPartition) -> bool {
+        let stream = partition.stream.and_then(|it| self.streams.get(it));
+        self.passes_gaps
+            && self.phase == JobPhase::Assigned
+            && stream.is_some_and(|it| it.is_open)
+            && matches!(partition.failure(), Some(Shortfall::Overtaken(_)))
+    }
+
     /// Whether a partition has reached its limit, and waits for its commit.
     pub(super) fn needs_commit(&self) -> bool {
         let is_due =
@@ -527,7 +539,8 @@ impl JobState {
             .of_stream(stream)
             .map(|(_, it)| it)
             .filter(|it| it.stream == Some(stream));
-        own.all(|it| self.is_finished(it) || it.failure().is_some())
+        let is_stuck = |it: &JobPartition| it.failure().is_some() && !self.may_pass_gap(it);
+        own.all(|it| self.is_finished(it) || is_stuck(it))
     }
 
     /// Whether no open stream has anything left to read.

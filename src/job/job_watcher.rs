@@ -12,6 +12,7 @@ use crate::job::job_client::JobClient;
 use crate::job::job_partition::JobPartition;
 use crate::job::locked_job::LockedJob;
 use crate::job::poll_schedule::PollSchedule;
+use crate::job::retention_gap::pass_gaps;
 use crate::net::OffsetMap;
 use crate::offsets::OwnedPartitions;
 use crate::partition::{LookupTicket, jobs};
@@ -63,6 +64,7 @@ impl JobWatcher {
     fn round(&mut self, polls_all: bool, stop: &StopSignal) -> Result<(), Error> {
         self.confirm_fetched(stop)?;
         self.commit_finished(stop)?;
+        pass_gaps(&self.client, stop)?;
         if self.next_topic_check <= sync::now() {
             self.watch_topics(stop)?;
         }

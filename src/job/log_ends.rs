@@ -27,6 +27,11 @@ pub(crate) trait JobLogs: Send + Sync {
         Ok(())
     }
 
+    /// Fails if another worker may have joined a job that was alone.
+    fn confirm_alone(&self, _stop: &StopSignal) -> Result<(), Error> {
+        Err(Error::GroupChanged)
+    }
+
     /// Returns the offset of the first message from each offset on, or the end of its log.
     fn first_messages(&self, from: &OffsetMap, _stop: &StopSignal) -> Result<OffsetMap, Error> {
         Ok(from.clone())

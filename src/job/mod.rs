@@ -18,6 +18,7 @@
 //! - `job_partition`: the job's state of one partition
 //! - `fate`: what has become of its log
 //! - `job_watcher`: the thread that commits, checks the topics, and polls the offsets
+//! - `retention_gap`: when a worker continues after messages that were deleted during the job
 //! - `log_ends`, `end_finder`: the requests for the goals and limits, and their retries
 //! - `cluster_logs`: the partitions and offsets that a job requests
 //! - `window_ends`: finds the ends of a time window, and waits for its transactions
@@ -51,6 +52,7 @@ mod locked_job;
 mod log_ends;
 mod open_transactions;
 mod poll_schedule;
+mod retention_gap;
 mod time_warnings;
 mod window_ends;
 

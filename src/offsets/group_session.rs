@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::coordination::TopicRegistry;
+use crate::coordination::{GroupRegistry, TopicRegistry};
 use crate::error::Error;
 use crate::net::{CoordinatorDoubts, Generation};
 use crate::thread::StopSignal;
@@ -30,6 +30,11 @@ pub(crate) trait GroupSession: Send + Sync {
 
     /// Receives the error of a partition in a commit under session `id`, which may end that session.
     fn on_commit_error(&self, _id: i64, _error: &Error) {}
+
+    /// Confirms with the server that a member that was alone in its last rebalance still is. Fails in any doubt.
+    fn confirm_alone(&self, _group: &str, _stop: &StopSignal) -> Result<(), Error> {
+        Err(Error::GroupChanged)
+    }
 
     /// Returns all topics, sorted.
     fn topics(&self, stop: &StopSignal) -> Result<Vec<String>, Error>;
@@ -64,6 +69,14 @@ impl GroupSession for ZkClient {
 
     fn is_leased(&self, id: i64) -> bool {
         self.is_leased(id)
+    }
+
+    fn confirm_alone(&self, group: &str, stop: &StopSignal) -> Result<(), Error> {
+        let members = GroupRegistry::new(self.observing(stop), group).member_ids()?;
+        match members.len() {
+            1 => Ok(()),
+            _ => Err(Error::GroupChanged),
+        }
     }
 
     fn topics(&self, stop: &StopSignal) -> Result<Vec<String>, Error> {

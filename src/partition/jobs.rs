@@ -44,7 +44,8 @@ pub(crate) fn require_confirmation(state: &mut PartitionState) {
 
 /// Returns where a reset to the `start` of the log continues. `None` if the partition stays where it is.
 ///
-/// A job passes only offsets that had expired before it started. A commit after others would hide their loss.
+/// A reset passes only offsets that had expired before the job. A commit after later ones would hide their loss from
+/// other workers, so the partition stops, and the job decides.
 pub(crate) fn limit_reset(
     state: &mut PartitionState,
     ticket: LookupTicket,
@@ -89,4 +90,10 @@ pub(crate) fn unconfirmed(state: &PartitionState) -> Option<LookupTicket> {
 /// Returns the offsets that the job has consumed.
 pub(crate) fn ranges_read(state: &PartitionState) -> OffsetRanges {
     state.end.read_until(state.committable())
+}
+
+/// Whether the stream has returned a message in this assignment, even one that is not acknowledged yet.
+pub(crate) fn has_returned(state: &PartitionState) -> bool {
+    let returned = state.stream_view().returned;
+    !state.end.read_until(returned).is_empty()
 }

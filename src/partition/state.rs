@@ -8,6 +8,7 @@
 //!
 //! The fetcher reads ahead, so a commit stores `consumed`. A commit of `fetched` would lose the queue in a crash.
 
+use std::ops::Range;
 use std::time::Instant;
 
 use crate::cluster::{LogOrigin, TopicId, TopicPartition};
@@ -279,6 +280,19 @@ impl PartitionState {
         self.reset.record(offset);
         self.damage.forget();
         true
+    }
+
+    /// Continues after a `gap` that retention has deleted during a job. The caller has reported it.
+    pub(crate) fn pass_gap(&mut self, ticket: LookupTicket, gap: &Range<i64>) {
+        if !self.awaits(ticket) || self.stop.gap().as_ref() != Some(gap) {
+            return;
+        }
+        self.stop.resume();
+        // Earlier offsets had expired before the job, which is an ordinary reset.
+        self.on_start(ticket, gap.start);
+        self.end.pass(self.committable(), self.fetched, gap.end);
+        self.jump_to(gap.end);
+        self.damage.forget();
     }
 
     /// Stops, because no offset is usable and `auto.offset.reset` is `none`. Returns whether it applied.

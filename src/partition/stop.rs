@@ -1,5 +1,6 @@
 //! Why a partition waits for the application.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use crate::events::Event;
@@ -60,6 +61,14 @@ impl Stoppage {
 
     pub(super) fn reason(&self) -> Option<StopReason> {
         self.reason
+    }
+
+    /// Returns the offsets whose deletion during a job has stopped the partition.
+    pub(crate) fn gap(&self) -> Option<Range<i64>> {
+        match self.reason? {
+            StopReason::Overtaken { start, end } => Some(start..end),
+            _ => None,
+        }
     }
 
     /// Returns the bad message, once the stream has reached it.

@@ -132,7 +132,8 @@ impl BrokerMember {
             self.assignor = assignor(strategy);
         }
         // Only the leader receives subscriptions, so the others request and assign nothing.
-        self.release.has_peers = joined.members.len() != 1;
+        self.release
+            .on_join(&self.delivery, joined.members.len() != 1);
         let subscriptions = Subscriptions::of(&joined.members);
         self.assigned = self.sightings(&subscriptions.topics(), &end)?;
         let assignments =

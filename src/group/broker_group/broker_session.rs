@@ -80,6 +80,12 @@ impl GroupSession for BrokerSession {
         self.membership.on_commit_error(id, error);
     }
 
+    fn confirm_alone(&self, _group: &str, stop: &StopSignal) -> Result<(), Error> {
+        // The coordinator rejects a heartbeat once another member has begun to join.
+        let id = self.id().ok_or(Error::GroupChanged)?;
+        self.membership.heartbeat(id, stop)
+    }
+
     fn topics(&self, stop: &StopSignal) -> Result<Vec<String>, Error> {
         let all = self
             .metadata

@@ -105,7 +105,7 @@ impl Cluster {
             Step::Create(name, partitions, messages) => self.create(name, partitions, messages),
             Step::AddPartition(name) => self.change().add_partition(name, self.history.messages),
             Step::Append(name, partition) => self.change().append(name, partition),
-            Step::Trim(name, partition, count) => self.change().trim(name, partition, count),
+            Step::Trim(name, partition, count) => self.trim(name, partition, count),
             Step::WriteDuringLookups(count) => self.requests.faults.lock().writes = count,
             Step::FailLookups(count) => self.requests.faults.lock().refusals = count,
             Step::MoveLeader(name, partition) => {
@@ -300,6 +300,17 @@ impl Cluster {
             sleep(self.history.layout.time(100));
         }
         self.workers.iter().all(is_done)
+    }
+
+    fn trim(&mut self, name: &'static str, partition: usize, count: i64) {
+        let mut members = Vec::from_iter(self.workers.iter().filter(|it| it.has_started()));
+        members.retain(|worker| {
+            let state = worker.state.lock();
+            !state.is_leaving && !state.has_ended
+        });
+        let processes = Vec::from_iter(members.iter().map(|it| it.process));
+        self.ledger.lock().on_members(&processes);
+        self.change().trim(name, partition, count);
     }
 
     fn join(&mut self, member: usize) {

@@ -414,7 +414,7 @@ fn topic_that_is_replaced_during_the_start_needs_no_timer() {
 }
 
 #[test]
-fn no_commit_passes_messages_deleted_during_the_job() {
+fn a_single_worker_fails_once_for_a_gap_that_it_passes() {
     // Without ZooKeeper, the shorter wait ends before the partition has a position.
     for wait in [20, 400] {
         let history = History {
@@ -422,8 +422,17 @@ fn no_commit_passes_messages_deleted_during_the_job() {
             later_runs: 1,
             ..History::new(1, &[Join(0), Wait(wait), Trim("t", 0, 4)])
         };
-        expect_in_both_modes(history, &[("t/0", LOST)]);
+        expect_in_both_modes(history, &[("t/0 was read up to 5", LOST)]);
     }
+}
+
+#[test]
+fn no_commit_passes_a_gap_beside_another_worker() {
+    let history = History {
+        messages: 5,
+        ..History::new(1, &[&TWO_WORKERS[..], &[Trim("t", 0, 4)]].concat())
+    };
+    expect_in_both_modes(history, &[("t/0", "a later run"); 2]);
 }
 
 #[test]

@@ -6,7 +6,7 @@
 //! | right | a job that meets no fault and no loss succeeds, and repeats nothing |
 //! | limit | no worker delivers a message that was written after its start, also not one of a recreated topic |
 //! | ahead | no commit passes a message that the log has and no worker has processed |
-//! | gap | no commit passes an unread message that was deleted after the start of its worker |
+//! | gap | no commit passes an unread message that was deleted after the start of its worker, unless that worker is alone, has warned of it, and fails |
 //! | back | no stored offset goes back |
 //! | repeat | no message comes twice without a fault; without automatic commits, only after a lost session or a slow message |
 //! | commit | in a job, a commit of the application covers what it has consumed and will not receive again, or names the partition |

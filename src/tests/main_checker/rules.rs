@@ -1,10 +1,12 @@
 //! What the workers have received and stored, and the rules for it.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
 use crate::error::{Error, IncompleteReason, StreamError};
+use crate::events::{Event, Events};
 use crate::offsets::Offsets;
 use crate::stream::Message;
 use crate::tests::main_checker::history::{History, Streams};
@@ -48,6 +50,14 @@ pub(super) struct WorkerRecord {
     consumed: BTreeMap<(usize, usize), i64>,
     errors: Vec<StreamError>,
     pub(super) has_succeeded: bool,
+    /// `None` until it has a connector.
+    pub(super) events: Option<Events>,
+    /// The events that the rules have seen, and the application has not.
+    pub(super) unread_events: Vec<Event>,
+    /// The offsets of each `JobOvertaken`.
+    pub(super) gaps: Vec<(TopicPartition, Range<i64>)>,
+    /// Whether it is known to have had another member beside it.
+    had_peer: bool,
 }
 
 impl Ledger {
@@ -75,7 +85,43 @@ impl Ledger {
             consumed: BTreeMap::new(),
             errors: Vec::new(),
             has_succeeded: false,
+            events: None,
+            unread_events: Vec::new(),
+            gaps: Vec::new(),
+            had_peer: false,
         });
+    }
+
+    /// Records the workers that have joined the group and still run. An outage can have removed any of them.
+    pub(super) fn on_members(&mut self, processes: &[usize]) {
+        if processes.len() > 1 && !self.had_outage {
+            for process in processes {
+                self.receive_events(*process);
+                self.workers[*process].had_peer = true;
+            }
+        }
+    }
+
+    /// Checks the events that a worker has sent so far.
+    pub(super) fn receive_events(&mut self, process: usize) {
+        let Some(events) = self.workers[process].events.clone() else {
+            return;
+        };
+        while let Some(event) = events.next_timeout(Duration::ZERO) {
+            if let Event::JobOvertaken {
+                topic_partition,
+                from,
+                to,
+            } = &event
+            {
+                let worker = &mut self.workers[process];
+                worker.gaps.push((topic_partition.clone(), *from..*to));
+                if worker.had_peer {
+                    self.fail(format!("gap: worker {process} is not alone, but {event}"));
+                }
+            }
+            self.workers[process].unread_events.push(event);
+        }
     }
 
     pub(super) fn on_outage(&mut self) {
@@ -200,6 +246,7 @@ impl Ledger {
         partition: usize,
         offset: Option<i64>,
     ) {
+        self.receive_events(process);
         let Some(topic) = self
             .topics
             .find(name)
@@ -218,7 +265,16 @@ impl Ledger {
         log.skipped.extend(unread.iter().map(|it| (*it, process)));
         let commit = format!("worker {process} commits {offset:?} of {name}/{partition}");
         log::debug!("{commit}");
-        match unread.last() {
+        let is_reported = |offset: &i64| {
+            let mut gaps = self.workers[process].gaps.iter();
+            gaps.any(|(it, gap)| {
+                it.topic() == name && number(it) == partition && gap.contains(offset)
+            })
+        };
+        match unread
+            .iter()
+            .rfind(|it| **it >= log.start || !is_reported(it))
+        {
             _ if offset.unwrap_or(0) < before.unwrap_or(0) => {
                 self.fail(format!("back: {commit}, after {before:?}"));
             }
@@ -324,6 +380,7 @@ impl Ledger {
             return;
         }
         self.workers[process].has_succeeded = errors.is_empty();
+        self.check_gaps(process);
         if self
             .calm_since
             .is_some_and(|it| now() > it + self.history.layout.recovery())
@@ -386,6 +443,21 @@ impl Ledger {
     pub(super) fn fail(&mut self, failure: String) {
         log::debug!("{failure}");
         self.failure.get_or_insert(failure);
+    }
+
+    /// Checks that a worker has failed for each partition in which it has passed a gap.
+    fn check_gaps(&mut self, process: usize) {
+        for (partition, gap) in self.workers[process].gaps.clone() {
+            let names_loss = |it: &StreamError| {
+                partition_of(it) == Some(&partition)
+                    && it.incomplete_reason() == Some(IncompleteReason::MissingMessages)
+            };
+            if !self.workers[process].errors.iter().any(names_loss) {
+                self.fail(format!(
+                    "gap: worker {process} has no error for {gap:?} of {partition}"
+                ));
+            }
+        }
     }
 
     /// Fails unless the group has finished a topic of that name that existed during the start of the worker.

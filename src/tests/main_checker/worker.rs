@@ -153,6 +153,8 @@ impl Worker {
     fn create_streams(&self, config: ConsumerConfig) -> Result<Vec<MessageStream>, Error> {
         let connector = ConsumerConnector::connect(config)?;
         let connector = self.connector.get_or_init(|| connector);
+        let events = connector.events();
+        self.ledger.lock().workers[self.process].events = Some(events);
         if self.state.lock().is_leaving {
             return Err(Error::Closed);
         }
@@ -326,8 +328,9 @@ impl Worker {
             || !self.history.is_job
             || has_lost
             || self.state.lock().was_slow;
-        while let Some(event) = self.connector().events().next_timeout(Duration::ZERO) {
-            let mut ledger = self.ledger.lock();
+        let mut ledger = self.ledger.lock();
+        ledger.receive_events(self.process);
+        for event in std::mem::take(&mut ledger.workers[self.process].unread_events) {
             match event {
                 Event::RebalanceFinished { owned, .. } if may_repeat => {
                     owned.iter().for_each(|of| ledger.rewind(self.process, of));

@@ -126,26 +126,28 @@ fn a_new_group_has_lost_nothing() {
 }
 
 #[test]
-fn no_commit_passes_messages_that_expire_during_the_job() {
+fn messages_that_expire_during_a_job_fail_it_with_any_rule() {
     use AutoOffsetReset::{Largest, None, Smallest};
-    for rule in [Smallest, Largest, None] {
+    for (rule, count, committed) in [(Smallest, 10, 100), (Largest, 10, 100), (None, 0, 3)] {
         in_both_modes(2, 100, |cluster| {
             commit(cluster, [0, 100]);
             let config = cluster.config().auto_offset_reset(rule);
-            let (connector, mut stream) = worker(config.fetch_message_max_bytes(100));
+            let (connector, stream) = worker(config.fetch_message_max_bytes(100));
             connector.pause(&[orders(0)]).unwrap();
             cluster.servers.set_log_start(TOPIC, 0, 90).unwrap();
             connector.seek(&orders(0), 3).unwrap();
             connector.resume(&[orders(0)]).unwrap();
-            let errors: Vec<_> = stream.by_ref().map(Result::unwrap_err).collect();
+            let reader = Reader::read_to_the_end([stream]);
+            assert_eq!(reader.all_values(), values(0, 90..90 + count));
+            let errors = reader.errors();
             let last = errors.last().unwrap();
             assert_eq!(last.incomplete_reason(), Some(MissingMessages));
             assert!(
                 rule == None || last.to_string().contains("offsets 3 to 89"),
                 "{last}"
             );
-            drop(stream);
-            assert_eq!(cluster.committed(), [Some(3), Some(100)]);
+            connector.shutdown();
+            assert_eq!(cluster.committed(), [Some(committed), Some(100)]);
         });
     }
 }

@@ -347,6 +347,33 @@ fn summarizes_many_partitions_with_the_same_reason() {
 }
 
 #[test]
+fn an_overtaken_quiet_job_warns_before_its_end() {
+    let cluster = quick_cluster()
+        .version(BrokerVersion::V4_4)
+        .offsets_topic(1, 1);
+    let cluster = cluster.topic(TOPIC, 1, 1).start().unwrap();
+    produce_numbers(&cluster, TOPIC, 1, 0..9);
+    let delay_reads = |time| cluster.slow_remote_reads(TOPIC, 0, 9, time).unwrap();
+    delay_reads(10 * LIMIT);
+    let words = format!(
+        "consume --bootstrap-server {} --topic orders --from-beginning --exit-at-end --quiet",
+        cluster.address(0)
+    );
+    let mut job = Running::start(&Vec::from_iter(words.split(' ')));
+    wait_until(LIMIT, "a fetch", || {
+        cluster.take_requests().iter().any(|it| it.0 == Api::Fetch)
+    });
+    cluster.set_log_start(TOPIC, 0, 6).unwrap();
+    job.wait_for_error("deleted 6 offsets during the job");
+    delay_reads(std::time::Duration::ZERO);
+    assert_eq!(
+        Vec::from_iter(job.lines().map(Result::unwrap)),
+        values(0, 6..9)
+    );
+    assert_eq!(job.end(), 1);
+}
+
+#[test]
 fn a_limit_does_not_hide_expired_messages() {
     let cluster = cluster_with_orders(1, 20);
     let words = "--topic orders --group g --from-beginning --exit-at-end --fail-on-data-loss --max-messages 2";

@@ -2,8 +2,10 @@
 //!
 //! - `late_events`: lookups by time in a compacted log whose last message is old
 //! - `leaving`: workers that end beside others
+//! - `overtaken`: retention deletes unread messages during a job
 //! - `stop_waits`: jobs that reach `stop.wait.ms`, or must not reach it
 
 mod late_events;
 mod leaving;
+mod overtaken;
 mod stop_waits;

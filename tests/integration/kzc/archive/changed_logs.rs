@@ -1,11 +1,16 @@
 //! A run reports each message that it cannot store, and never mixes two logs.
 
+use std::time::Duration;
+
+use kafka_zk_consumer::embedded::Api;
 use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V4_4};
 use serde_json::{Value, json};
 
 use super::fixture::Archive;
+use crate::kzc::running::Running;
 use crate::members::old_logs::{OldCluster, PRESENT};
 use crate::members::*;
+use crate::support::{LIMIT, wait_until};
 
 const NEW_FOLDER: &str = "archive it to a new folder";
 
@@ -42,6 +47,30 @@ fn expired_messages_fail_one_run_after_the_rest_is_stored() {
         status == 0 && text.contains("lost: offsets 0 to 2 of orders/1"),
         "{text}"
     );
+}
+
+#[test]
+fn an_overtaken_run_records_its_loss_and_stores_the_rest() {
+    let archive = Archive::new(V4_4, 1, 0);
+    archive.succeed(&[]);
+    archive.add(0, 0..9);
+    let cluster = &archive.cluster;
+    cluster.slow_remote_reads(TOPIC, 0, 6, LIMIT).unwrap();
+    cluster.take_requests();
+    let words = archive.words(&[]);
+    let mut run = Running::start(&Vec::from_iter(words.iter().map(|it| &**it)));
+    wait_until(LIMIT, "a fetch", || {
+        cluster.take_requests().iter().any(|it| it.0 == Api::Fetch)
+    });
+    cluster.set_log_start(TOPIC, 0, 6).unwrap();
+    cluster
+        .slow_remote_reads(TOPIC, 0, 6, Duration::ZERO)
+        .unwrap();
+    let loss = "lost: offsets 0 to 5 of orders/0";
+    let (status, stderr) = (run.end(), run.stderr());
+    assert!(status == 1 && stderr.contains(loss), "{stderr}");
+    assert_eq!(archive.offsets(0), [6, 7, 8]);
+    assert!(archive.verify(&[]).1.contains(loss));
 }
 
 /// The messages are from the days 0, 7 and 14, and the first one can have expired.
