@@ -575,10 +575,13 @@ impl ConsumerConnector {
         // A future end excludes no message, so the start must not either.
         let end = config.stop_at_time().filter(|it| *it < unix_millis());
         let bound = end.map_or(TimeBound::Start, |_| TimeBound::WindowStart);
-        let found = LeaderRequests::new(&self.core.metadata, config, &stop)
+        let leaders = LeaderRequests::new(&self.core.metadata, config, &stop);
+        let found = leaders
             .starts(&times, bound, config.isolation_level())?
             .into_complete()?;
-        self.core.time_warnings.on_lookup(&times, &found);
+        // Without the key, the times of files would change no warning.
+        let for_files = config.fail_on_data_loss().then_some(&leaders);
+        self.core.time_warnings.on_lookup(&times, &found, for_files);
         check_job_topics(&self.core.delivery, found.keys(), &stop);
         let reach = |it: FoundOffset| (it.has_older || it.is_exact).then_some(it.has_older);
         Ok(found

@@ -24,6 +24,7 @@
 //! - `window_ends`: finds the ends of a time window, and waits for its transactions
 //! - `open_transactions`: reports the transactions at which a job ends
 //! - `time_warnings`: reports wrong timestamps, and times before a log
+//! - `late_start`: whether a time before a log means a loss
 //! - `job_client`: the requests that both threads send
 //! - `poll_schedule`: when to read the offsets of other members
 //! - `locked_job`: copies between the rules and the owned partitions
@@ -48,6 +49,7 @@ mod job_partition;
 mod job_start;
 mod job_state;
 mod job_watcher;
+mod late_start;
 mod locked_job;
 mod log_ends;
 mod open_transactions;

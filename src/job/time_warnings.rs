@@ -1,13 +1,14 @@
 //! Reports lookups by time whose results can lose messages.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::error::Truncated;
 use crate::events::{EventSender, OMITTED_MESSAGES};
-use crate::net::{FoundOffset, FoundOffsets, TimeBound};
+use crate::job::late_start::{LateStart, judge_late_starts};
+use crate::net::{FoundOffset, FoundOffsets, LeaderRequests, TimeBound};
 use crate::protocol::OffsetTime;
 
 /// The warnings of a connector about both ends of its time windows.
@@ -18,9 +19,7 @@ pub(crate) struct TimeWarnings {
     /// Each has whether it was reported as an end.
     reported: Mutex<BTreeMap<(TopicPartition, i64), bool>>,
     /// The last results for times before the logs. Only a seek shows that such a time is the start of a window.
-    ///
-    /// Each has whether its partition was probably only quiet.
-    late_starts: Mutex<BTreeMap<TopicPartition, (FoundOffset, bool)>>,
+    late_starts: Mutex<BTreeMap<TopicPartition, (FoundOffset, LateStart)>>,
 }
 
 impl TimeWarnings {
@@ -32,33 +31,37 @@ impl TimeWarnings {
         }
     }
 
-    /// Records the results of a lookup by the application.
+    /// Records the results of a lookup by the application. With `leaders`, it checks the files of emptied logs.
     pub(crate) fn on_lookup(
         &self,
         times: &BTreeMap<TopicPartition, OffsetTime>,
         found: &FoundOffsets,
+        leaders: Option<&LeaderRequests<'_>>,
     ) {
         self.check(found.iter().map(|(of, it)| (of, *it)), TimeBound::Start);
-        // All partitions of a topic have the same retention, so one older message shows that it has spared the time.
-        let older = found.iter().filter(|(_, it)| it.has_older);
-        let spared: HashSet<_> = older.map(|(of, _)| (of.topic(), times.get(of))).collect();
+        let verdicts = judge_late_starts(times, found, leaders);
         let mut late_starts = self.late_starts.lock();
-        for (of, found) in found {
-            let is_quiet = found.is_empty && spared.contains(&(of.topic(), times.get(of)));
-            match found.late_start {
-                Some(_) => late_starts.insert(of.clone(), (*found, is_quiet)),
-                None => late_starts.remove(of),
+        for (partition, found) in found {
+            match verdicts.get(partition) {
+                Some(verdict) => late_starts.insert(partition.clone(), (*found, *verdict)),
+                None => late_starts.remove(partition),
             };
         }
     }
 
-    /// Reports a seek to the result for a time before the log. Returns the start of the log, unless it was only quiet.
-    pub(crate) fn on_seek(&self, of: &TopicPartition, offset: i64) -> Option<i64> {
-        let found = self.late_starts.lock().remove(of);
-        let (found, is_quiet) = found.filter(|(it, _)| it.offset == offset)?;
+    /// Reports a seek to the result for a time before the log. Returns the start of the log if that counts as a loss.
+    pub(crate) fn on_seek(&self, partition: &TopicPartition, offset: i64) -> Option<i64> {
+        let (found, verdict) = self.late_starts.lock().remove(partition)?;
+        if found.offset != offset {
+            return None;
+        }
+        let event = found.time_before_log(partition)?;
         self.events
-            .send_with_evidence(found.time_before_log(of)?, !is_quiet);
-        found.late_start.filter(|_| !is_quiet)
+            .send_with_evidence(event, verdict != LateStart::OnlyQuiet);
+        match verdict {
+            LateStart::Loss => found.late_start,
+            LateStart::PossibleLoss | LateStart::OnlyQuiet => None,
+        }
     }
 
     /// Reports the results that rest on wrong or missing timestamps.

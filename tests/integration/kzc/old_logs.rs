@@ -114,6 +114,27 @@ fn an_emptied_partition_beside_an_older_message_only_warns() {
 }
 
 #[test]
+fn only_an_older_file_silences_an_emptied_partition() {
+    for (with_older_file, warnings) in [(None, 1), (Some(0), 0), (Some(1), 0)] {
+        let cluster = old_cluster(V2_3, &[Shortened, Emptied]);
+        if let Some(partition) = with_older_file {
+            cluster.date_files(&orders(partition), UPGRADE);
+        }
+        let (status, lines, stderr) = read(&cluster, RECENT[2], Some(PRESENT), STRICT);
+        assert_eq!(
+            (status, &*lines, stderr.lines().count()),
+            (0, "0/4", warnings),
+            "{stderr}"
+        );
+        assert_eq!(
+            stderr.matches("before the log of orders/1").count(),
+            warnings
+        );
+        assert_eq!(read(&cluster, RECENT[2], Some(PRESENT), "--quiet").2, "");
+    }
+}
+
+#[test]
 fn any_other_late_log_fails_a_window() {
     for (pasts, from, more) in [
         // No partition has a message from before the start.

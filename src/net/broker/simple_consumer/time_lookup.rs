@@ -21,7 +21,7 @@ use crate::net::broker::simple_consumer::offset_lookup::{
 };
 use crate::net::broker::simple_consumer::searched_log::SearchedLog;
 use crate::net::broker::simple_consumer::time_evidence::{
-    Preceding, TimeBound, TimeDecision, TimeEvidence,
+    FileTimes, Preceding, TimeBound, TimeDecision, TimeEvidence,
 };
 use crate::protocol::OffsetTime;
 use crate::sync::unix_millis;
@@ -94,6 +94,20 @@ impl<'a> TimeLookup<'a> {
         self.read(&mut logs, IsolationLevel::ReadUncommitted)?;
         logs.retain(|_, log| !log.result().is_log_end);
         Ok(logs.into_keys().collect())
+    }
+
+    /// Returns for each log whether all its files were written after `time`. `false` on Kafka 4, which has no such times.
+    pub(crate) fn has_only_newer_files(
+        &self,
+        partitions: &[TopicPartition],
+        time: OffsetTime,
+    ) -> Result<BTreeMap<TopicPartition, bool>, Error> {
+        let times = partitions.iter().map(|it| (it.clone(), time)).collect();
+        let files = OffsetLookup::new(self.leader, self.isolation).file_times(times)?;
+        Ok(files
+            .into_iter()
+            .map(|(partition, it)| (partition, it == FileTimes::AllNewer))
+            .collect())
     }
 
     /// Returns the first message of any time from each offset on, or the readable end of the log.
