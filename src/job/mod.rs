@@ -11,6 +11,30 @@
 //! needs its partitions. Each assignment gets the same limits, so a partition that is newer than the job delivers
 //! nothing. A reset passes only offsets that had expired before the start. New partitions go only to open streams.
 //!
+//! | term | meaning |
+//! |---|---|
+//! | worker | a connector that runs a job |
+//! | share | a member's part of the partitions |
+//! | goal | the offset that the group must commit: the end of a log at the worker's first request |
+//! | limit | the offset where the worker stops reading: the end at its second request, so never before the goal |
+//! | ends | the start, the goal and the limit of a log; *wanted* ends are those of the next request |
+//! | fate | what has become of a log: *pending* while its ends are unknown, then *open*, or *deleted* |
+//! | surplus | a partition that a recreated topic lacks; its fate is deleted |
+//! | stamp | distinguishes a topic from a later one of the same name; a topic without the job's stamp is *doubted* |
+//! | proof | what a success needs: the commits of the group, those of the worker, or only that it has consumed its share |
+//! | finished | the worker has read a partition to its limit, and committed it if the proof needs that |
+//! | duty | what one stream must show for one partition when it ends |
+//! | standing | what the worker knows of its share at that moment |
+//! | short | a partition that does not meet the duty, so the stream returns an error for it |
+//! | shortfall | the reason in that error |
+//! | obstacle | the shortfall that keeps a partition from its limit at present; a *failure* if no wait removes it |
+//! | loss | a shortfall that fails the job even if the partition is finished |
+//! | gap | unread offsets that retention has deleted during the job; their partition is *overtaken* |
+//! | settled | a stream has nothing more to wait for, whether it succeeds or fails |
+//! | doubtful | a stored offset after the known end of its log |
+//! | bounded | a job of the deprecated bounded streams, which end together |
+//! | bell | the channel that wakes the thread `job`, the *watcher* |
+//!
 //! - `job_start`: the steps before the first assignment
 //! - `job`: the state of a worker under a lock, for all its threads
 //! - `job_state`: the rules, without a lock or a clock
