@@ -1,5 +1,6 @@
 //! Finds where a job ends.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::cluster::TopicPartition;
@@ -70,6 +71,12 @@ impl LogEnds {
             highest: range.end,
         }
     }
+
+    fn set_limit(&mut self, limit: i64) {
+        // A new leader can report less for a moment.
+        self.limit = limit.max(self.goal);
+        self.highest = limit.max(self.highest);
+    }
 }
 
 /// The partitions of a request for the ends, sorted.
@@ -99,58 +106,94 @@ pub(super) fn find_ends(
     context: &Context,
     stop: &StopSignal,
 ) -> Result<(PartitionResults<LogEnds>, OpenTransactions), Error> {
-    let (time, isolation) = (
-        context.config.stop_at_time(),
-        context.config.isolation_level(),
-    );
-    let end = time.map_or(OffsetTime::Latest, OffsetTime::Timestamp);
-    let at = |time, isolation| move |of: &[TopicPartition]| logs.offsets(of, time, isolation, stop);
-    let mut ends = at(end, isolation)(&wanted.pending)?.map(|goal| LogEnds::of(0..goal));
+    let end_time = context.config.stop_at_time();
+    let end = end_time.map_or(OffsetTime::Latest, OffsetTime::Timestamp);
+    let isolation = context.config.isolation_level();
+    let reads_committed = isolation == IsolationLevel::ReadCommitted;
+
+    let goals = logs.offsets(&wanted.pending, end, isolation, stop)?;
+    let mut ends = goals.map(|goal| LogEnds::of(0..goal));
     if ends.failed.is_empty() {
-        // Again, because a worker that was faster may wait for a new partition.
-        let listed = match wanted.is_whole.then(|| logs.partitions(stop)) {
-            Some(Err(error)) if error.is_retriable() => return Err(error),
-            Some(Ok(listed)) => listed,
-            _ => Vec::new(),
-        };
-        for of in listed.into_iter().chain(wanted.known.iter().cloned()) {
-            ends.found.entry(of).or_insert(LogEnds::of(0..0));
+        for partition in all_partitions(logs, wanted, stop)? {
+            // These need only a limit.
+            ends.found.entry(partition).or_insert(LogEnds::of(0..0));
         }
     }
-    let is_committed = isolation == IsolationLevel::ReadCommitted;
-    if is_committed || time.is_some() {
-        let watermarks = at(OffsetTime::Latest, IsolationLevel::ReadUncommitted);
-        ends.refine(watermarks, |it, end| it.highest = end)?;
+
+    // Otherwise the limits are the high watermarks.
+    if reads_committed || end_time.is_some() {
+        let uncommitted = IsolationLevel::ReadUncommitted;
+        ends.refine(
+            |partitions| logs.offsets(partitions, OffsetTime::Latest, uncommitted, stop),
+            |log, high_watermark| log.highest = high_watermark,
+        )?;
     }
-    ends.refine(at(end, isolation), |it, limit| {
-        // A new leader can report less for a moment.
-        (it.limit, it.highest) = (limit.max(it.goal), limit.max(it.highest));
-    })?;
-    ends.refine(at(OffsetTime::Earliest, isolation), |it, start| {
-        it.start = start
-    })?;
+    ends.refine(
+        |partitions| logs.offsets(partitions, end, isolation, stop),
+        LogEnds::set_limit,
+    )?;
+    ends.refine(
+        |partitions| logs.offsets(partitions, OffsetTime::Earliest, isolation, stop),
+        |log, start| log.start = start,
+    )?;
     if !ends.failed.is_empty() {
+        // The other limits must follow the last goal, so the next attempt requests them again.
         ends.found
-            .retain(|of, _| wanted.pending.binary_search(of).is_ok());
+            .retain(|partition, _| wanted.pending.binary_search(partition).is_ok());
     }
-    let new = Vec::from_iter(ends.found.keys().filter(|of| wanted.is_new(of)).cloned());
-    let mut transactions = OpenTransactions::default();
-    if is_committed {
-        let stable = time.map(|_| at(OffsetTime::Latest, isolation)(&new));
-        let stable = stable.transpose()?.map(|it| it.found);
-        for (of, ends) in ends.found.iter().filter(|(of, _)| wanted.is_new(of)) {
-            let is_stable = stable
-                .as_ref()
-                .is_none_or(|it| it.get(of) == Some(&ends.limit));
-            if is_stable && ends.limit < ends.highest {
-                transactions.add(of.clone(), ends.limit..ends.highest);
-            }
-        }
-    }
-    if time.is_some_and(|it| it > unix_millis()) && wanted.known.is_empty() && !new.is_empty() {
+
+    let mut new = ends.found.clone();
+    new.retain(|partition, _| wanted.is_new(partition));
+    let transactions = if reads_committed {
+        find_transactions(logs, &new, context, stop)?
+    } else {
+        OpenTransactions::default()
+    };
+    let is_first_result = wanted.known.is_empty() && !new.is_empty();
+    if is_first_result && end_time.is_some_and(|it| it > unix_millis()) {
         log::warn!("the end time of the job is in the future; it ends where the logs end now");
     }
     Ok((ends, transactions))
+}
+
+/// Returns the known partitions, and lists the topics again, because a faster worker may wait for a new partition.
+fn all_partitions(
+    logs: &dyn JobLogs,
+    wanted: &WantedEnds,
+    stop: &StopSignal,
+) -> Result<Vec<TopicPartition>, Error> {
+    let mut all = wanted.known.clone();
+    if wanted.is_whole {
+        match logs.partitions(stop) {
+            Ok(listed) => all.extend(listed),
+            Err(error) if error.is_retriable() => return Err(error),
+            // A topic that has just been deleted must not stop the others.
+            Err(_) => {}
+        }
+    }
+    Ok(all)
+}
+
+/// Returns the open transactions that have lowered limits.
+fn find_transactions(
+    logs: &dyn JobLogs,
+    ends: &BTreeMap<TopicPartition, LogEnds>,
+    context: &Context,
+    stop: &StopSignal,
+) -> Result<OpenTransactions, Error> {
+    let mut lowered = Vec::from_iter(ends.iter().filter(|(_, log)| log.limit < log.highest));
+    // An end time lowers a limit too.
+    if context.config.stop_at_time().is_some() {
+        let partitions = Vec::from_iter(ends.keys().cloned());
+        let committed = IsolationLevel::ReadCommitted;
+        let stable = logs.offsets(&partitions, OffsetTime::Latest, committed, stop)?;
+        lowered.retain(|(partition, log)| stable.found.get(*partition) == Some(&log.limit));
+    }
+    let mut transactions = OpenTransactions::default();
+    for (partition, log) in lowered {
+        transactions.add(partition.clone(), log.limit..log.highest);
+    }
+    Ok(transactions)
 }
 
 #[cfg(test)]
