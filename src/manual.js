@@ -4,7 +4,7 @@
   const page = document.currentScript.parentElement;
   for (const link of page.querySelectorAll("a[href]")) {
     const [, file, anchor] = link.getAttribute("href").match(/^([^#]*)(.*)/);
-    const module = file.match(/^([a-z_/]+)\.(md|rs|sh)$/);
+    const module = file.match(/^([a-z_/]+)\.(md|rs|sh|yml)$/);
     if (module) {
       link.setAttribute("href", `../${module[1]}/index.html${anchor}`);
     } else if (file && !file.includes("://")) {

@@ -49,8 +49,9 @@ page!(tour, "tour.md", "threads.svg", "demo.svg");
 page!(troubleshooting, "troubleshooting.md");
 page!(upgrading, "upgrading.md");
 
-/// Programs to [copy](guide#examples), and a script that moves a topic.
+/// Programs to [copy](guide#examples), rules for alerts, and a script that moves a topic.
 pub mod examples {
+    example!(alerts, ".yml", "yaml");
     example!(batch_job);
     example!(classic);
     example!(classic_group);

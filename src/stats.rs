@@ -193,7 +193,8 @@ impl PartitionStats {
 
     /// Returns the high watermark minus the consumed offset, at least 0.
     ///
-    /// This is the lag of the application, and the metric `kzc_lag`.
+    /// This is the lag of the application, and the metric `kzc_lag`. It is as of the last fetch, so it stays small
+    /// while the application is stuck.
     pub fn consumed_lag(&self) -> Option<u64> {
         self.lag_from(self.consumed?)
     }

@@ -35,9 +35,11 @@ const OF_PARTITION: [Metric<PartitionStats, Option<i64>>; 10] = [
     ("consumed_offset", "Next offset to commit.", |it| {
         it.consumed
     }),
-    ("lag", "High watermark minus consumed offset.", |it| {
-        it.consumed_lag()?.try_into().ok()
-    }),
+    (
+        "lag",
+        "High watermark as of the last fetch, minus consumed offset. Stays small in a stuck member.",
+        |it| it.consumed_lag()?.try_into().ok(),
+    ),
     ("fetch_lag", "High watermark minus fetched offset.", |it| {
         it.lag()?.try_into().ok()
     }),
@@ -85,17 +87,7 @@ const OF_PARTITION: [Metric<PartitionStats, Option<i64>>; 10] = [
 /// assert!(text.contains("kzc_messages_total{group=\"readers\"} 0\n"));
 /// ```
 ///
-/// These rules of Prometheus make useful alerts:
-///
-/// | alert | expression |
-/// |---|---|
-/// | a member does not consume | `max_over_time(kzc_consuming[5m]) == 0` |
-/// | lookups of leaders keep failing, as after a move to KRaft | `min_over_time(increase(kzc_leader_lookup_failures_total[10m])[20m:1m]) > 0` |
-/// | commits fail | `increase(kzc_commit_failures_total[10m]) > 0` |
-/// | lag does not fall | `min_over_time(kzc_lag[15m]) > 0 and deriv(kzc_lag[15m]) >= 0` |
-/// | a partition waits for the application | `kzc_stopped == 1` |
-/// | a handler has dropped a message | `kzc_abandoned_messages > 0` |
-/// | a handler hangs, with `kzc_unacknowledged_messages` in flight | `kzc_oldest_unacknowledged_seconds > 300` |
+/// The file [`alerts.yml`](crate::manual::examples::alerts) has rules for these metrics.
 pub fn prometheus_text(snapshots: &[(&[(&str, &str)], &StatsSnapshot)]) -> String {
     let mut text = String::new();
     for &(name, help, value) in COUNTERS {

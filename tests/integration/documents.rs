@@ -57,7 +57,10 @@ fn tour_and_design_name_only_what_exists() {
 fn rustdoc_gets_each_page_picture_and_example() {
     let manual = fs::read_to_string(root().join("src/manual.rs")).unwrap();
     let mut violations = Vec::new();
-    for file in ["md", "rs", "sh"].iter().flat_map(|it| files("docs", it)) {
+    for file in ["md", "rs", "sh", "yml"]
+        .iter()
+        .flat_map(|it| files("docs", it))
+    {
         let name = file.file_stem().unwrap().to_str().unwrap();
         let entry = if file.extension().unwrap() == "md" {
             let text = fs::read_to_string(&file).unwrap();

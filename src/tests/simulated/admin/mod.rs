@@ -1,5 +1,10 @@
 //! What do the tools for operators show?
 //!
+//! - `alerts`: the rules for Prometheus, on the samples of a `scraped_group`
 //! - `group_admins`: denied, missing and unreachable groups, seen from outside
 
+#[cfg(feature = "real-brokers")]
+mod alerts;
 mod group_admins;
+#[cfg(feature = "real-brokers")]
+mod scraped_group;
