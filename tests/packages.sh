@@ -73,6 +73,20 @@ servers() {
             lacks "MIT's KDC" krb5-kdc krb5-admin-server
         fi
     fi
+    has initdb postgres || postgresql
+}
+
+postgresql() {
+    if has apt-get; then
+        # setup.sh unpacks the server too, so only its libraries and time zones are installed.
+        has_library 'libpq\.so' || lacks libpq libpq5
+        has_library 'libxml2\.so' || lacks libxml2 libxml2
+        # The package of the library itself has a version in its name.
+        has_library 'libicui18n\.so' || lacks ICU libicu-dev
+        [ -e /usr/share/zoneinfo/UTC ] || lacks "the time zones" tzdata
+    else
+        lacks "PostgreSQL's initdb and postgres" postgresql
+    fi
 }
 
 # The default package of an older system would not help.

@@ -23,6 +23,7 @@ main() {
     esac
     mkdir -p "$components"
     kdc
+    postgresql
     duckdb
     : >"$not_there"
     jars kafka-0.8.2.2 kafka_2.10 \
@@ -113,6 +114,25 @@ kdc() {
         rm -r "$work"
     fi
     echo "kdc: $target"
+}
+
+postgresql() {
+    local target=$components/postgresql version
+    mkdir -p "$target"
+    if [ ! -x "$target/postgres" ] && ! link "$target" initdb postgres; then
+        # This package only names the present version.
+        unpack postgresql || fail "$output" "cannot download PostgreSQL; put initdb and postgres on the PATH"
+        version=$(dpkg-deb --field "$work"/*.deb Depends | grep -oP 'postgresql-\K[0-9]+')
+        unpack "postgresql-$version" || fail "$output" "cannot download PostgreSQL $version"
+        # Each test copies the folder, so it gets only the necessary parts.
+        rm -rf "${target:?}/usr" "$work"/usr/share/{doc,locale} "$work/usr/lib/postgresql/$version/lib/bitcode"
+        mv "$work/usr" "$target"
+        ln -sft "$target" "usr/lib/postgresql/$version/bin"/{initdb,postgres}
+        rm -r "$work"
+    fi
+    # Names a missing library.
+    quietly "$target/postgres" --version
+    echo "postgresql: $target"
 }
 
 # link FOLDER PROGRAM...: links to the programs of the system. Fails unless it has them all.

@@ -20,6 +20,7 @@ mod support;
 mod broker_groups;
 mod brokers;
 mod every_broker;
+mod exactly_once;
 mod jvm_members;
 mod kraft_migration;
 mod manual_queries;

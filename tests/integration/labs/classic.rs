@@ -2,7 +2,8 @@
 
 use std::process::Command;
 
-use super::programs::{assert_fails, assert_passes, example};
+use super::programs::{assert_fails, assert_passes};
+use crate::members::example::example;
 
 #[test]
 fn fetch_offset_moves_ahead_of_the_consumed_one() {

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use super::programs::{assert_passes, example};
+use super::programs::assert_passes;
+use crate::members::example::example;
 use crate::members::*;
 use crate::support::*;
 

@@ -1,8 +1,6 @@
 //! The programs of docs/labs.md, under `kzc drill` and beside `kzc consume`.
 
-#[path = "../../support/cargo.rs"]
-mod cargo;
 mod classic;
 mod classic_group;
-mod programs;
+pub(crate) mod programs;
 mod wrong_consumers;

@@ -6,6 +6,7 @@
 //!   reader                 threads that collect the messages of streams
 //!   member, journal        members of one test, and all their deliveries in order
 //!   process                members in other processes
+//!   example                the programs of docs/examples
 //!   owners, watch          owner nodes and stored offsets in ZooKeeper
 //!   broker_group           a group without ZooKeeper, and the clusters for it
 //!   one_coordinator        an embedded cluster for such a group, and its requests
@@ -30,6 +31,7 @@ mod blocking_listener;
 mod broker_group;
 mod embedded;
 mod events;
+pub(crate) mod example;
 pub(crate) mod job_cluster;
 mod journal;
 pub(crate) mod kafka_offsets;

@@ -35,6 +35,11 @@ impl Components {
         installed("kdc")
     }
 
+    /// The folder with `initdb` and `postgres`.
+    pub fn postgresql() -> PathBuf {
+        installed("postgresql")
+    }
+
     /// Logger that Kafka from 1.0 on needs but does not depend on.
     pub fn logger() -> String {
         ["slf4j-reload4j-1.7.36.jar", "reload4j-1.2.19.jar"]
