@@ -111,7 +111,7 @@ fn every_thread_has_an_owner_and_every_wait_a_limit() {
             let is_exception = exceptions
                 .iter()
                 .any(|(file, part)| source.path.ends_with(file) && word.contains(part));
-            if source.code.contains(word) && !is_exception {
+            if source.statements().any(|it| it.contains(word)) && !is_exception {
                 violations.push(format!("{} has {word}", source.path.display()));
             }
         }
