@@ -32,7 +32,7 @@ impl Context {
 impl Context {
     /// Creates a context from properties. Also returns the receiver of its events.
     pub(crate) fn with(properties: &[(&str, &str)]) -> (Self, Events) {
-        crate::support::init_logger();
+        crate::tests::init_logger();
         let mut config = ConsumerConfig::builder()
             .zookeeper_connect("unused:2181")
             .group_id("group");

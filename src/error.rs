@@ -453,7 +453,7 @@ pub enum Error {
     #[error(transparent)]
     Stream(Source),
 
-    /// A [`TopicProducer`](crate::net::TopicProducer) has timed out, or cannot use its topic.
+    /// A `net::TopicProducer` has timed out, or cannot use its topic.
     #[error("cannot send to topic {topic}: {reason}")]
     #[non_exhaustive]
     SendFailed {
@@ -465,7 +465,7 @@ pub enum Error {
         is_retriable: bool,
     },
 
-    /// No retry of a [`TopicProducer`](crate::net::TopicProducer) can send one of the messages.
+    /// No retry of a `net::TopicProducer` can send one of the messages.
     ///
     /// The message is too large, has headers that the broker cannot store, has a timestamp that the topic forbids, or
     /// lacks the key that a compacted topic needs.

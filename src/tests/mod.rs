@@ -25,3 +25,5 @@ mod search;
 #[cfg(feature = "embedded")]
 mod simulated;
 pub(crate) mod simulation;
+
+pub(crate) use crate::support::init_logger;
