@@ -1,7 +1,7 @@
 //! Chooses the offset that a commit stores.
 
 use crate::cluster::TopicPartition;
-use crate::partition::retry::{CommitId, Retry};
+use crate::partition::retry::{CommitId, CommitRetry};
 use crate::partition::uncommitted::{CommitEvent, Uncommitted};
 use crate::topics::TopicChange;
 
@@ -15,7 +15,7 @@ pub(crate) struct CommitHistory {
     is_in_doubt: bool,
     uncommitted: Uncommitted,
     /// Set by a failed commit of a job. Any other reason to repeat the messages clears it.
-    retry: Option<Retry>,
+    retry: Option<CommitRetry>,
     /// The highest offset from which a reset or a truncation has gone back.
     replaced_until: Option<i64>,
     /// Set once the topic is deleted. A stored offset would apply to the next topic of the same name.
@@ -126,7 +126,7 @@ impl CommitHistory {
     }
 
     /// Keeps the position of a failed commit, unless the application can have discarded results before that commit.
-    pub(super) fn allow_retry(&mut self, failed: Retry) {
+    pub(super) fn allow_retry(&mut self, failed: CommitRetry) {
         let applies = match self.retry_of(&failed.commit) {
             // The partition can have returned to its stored offset since the first attempt.
             Some(earlier) => failed.offset > earlier.offset,
@@ -151,12 +151,12 @@ impl CommitHistory {
         self.retry = None;
     }
 
-    pub(super) fn retry_of(&self, commit: &CommitId) -> Option<&Retry> {
+    pub(super) fn retry_of(&self, commit: &CommitId) -> Option<&CommitRetry> {
         self.retry.as_ref().filter(|it| it.belongs_to(commit))
     }
 
     /// Returns the retry that the application can still make, unless its offset is stored.
-    pub(crate) fn unstored_retry(&self) -> Option<&Retry> {
+    pub(crate) fn unstored_retry(&self) -> Option<&CommitRetry> {
         let retry = self.retry.as_ref()?;
         let is_stored = self.stored.is_some_and(|stored| stored >= retry.offset);
         (retry.is_open() && !is_stored).then_some(retry)

@@ -21,14 +21,14 @@ pub(crate) struct CommitId(Weak<()>);
 
 /// The position that a commit has failed to store.
 #[derive(Clone, Debug)]
-pub(crate) struct Retry {
+pub(crate) struct CommitRetry {
     pub(super) commit: CommitId,
     pub(super) offset: i64,
     /// The leader epoch of the message before `offset`.
     pub(super) leader_epoch: Option<i32>,
 }
 
-impl Retry {
+impl CommitRetry {
     /// Whether the application can still retry the commit.
     pub(super) fn is_open(&self) -> bool {
         self.commit.0.strong_count() > 0

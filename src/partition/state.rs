@@ -24,7 +24,7 @@ use crate::partition::gap::{EmptyResponse, Finding, Gap, GapStep};
 use crate::partition::identity::TopicIdentity;
 use crate::partition::jump::{Jump, JumpCause, Jumps};
 use crate::partition::leaders::{LeaderHistory, UnverifiedPosition};
-use crate::partition::retry::{CommitId, CommitResult, Retry};
+use crate::partition::retry::{CommitId, CommitResult, CommitRetry};
 use crate::partition::stop::{StopReason, Stoppage, StoppedAt};
 use crate::partition::stream_view::{Marker, Ownership, StreamView};
 use crate::partition::ticket::{LookupTicket, Ticket};
@@ -587,7 +587,7 @@ impl PartitionState {
 
     fn allow_retry(&mut self, commit: &CommitId) {
         if let Some(offset) = self.committable() {
-            self.commits.allow_retry(Retry {
+            self.commits.allow_retry(CommitRetry {
                 commit: commit.clone(),
                 offset,
                 leader_epoch: self.origin(offset).leader_epoch,
@@ -597,7 +597,7 @@ impl PartitionState {
 
     /// Continues after the messages that a retry of `commit` has stored.
     fn finish_retry(&mut self, commit: &CommitId) {
-        if let Some(&Retry {
+        if let Some(&CommitRetry {
             offset,
             leader_epoch,
             ..
