@@ -40,6 +40,8 @@ impl MemberThreads {
 
     /// Stops the threads, and waits for their ends.
     pub(super) fn stop(&mut self) {
+        // Signal all first, because `rebalance` can wait for a commit of another thread.
+        self.0.iter().for_each(ShutdownableThread::signal_stop);
         self.0.iter_mut().for_each(ShutdownableThread::stop);
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::embedded::{BrokerVersion, ConnectionFault};
 use crate::tests::simulated::members::*;
+use crate::zk::SHUTDOWN_GRACE;
 
 #[test]
 fn failed_last_commit_names_the_coordinator() {
@@ -24,5 +25,27 @@ fn failed_last_commit_names_the_coordinator() {
                 "the group's coordinator did not respond within the time limit of the shutdown"
             );
         }
+    });
+}
+
+#[test]
+fn a_silent_automatic_commit_does_not_delay_the_shutdown() {
+    simulate(|| {
+        let cluster = quick_cluster().version(BrokerVersion::V2_3);
+        let cluster = SimulatedCluster::start(cluster.topic(TOPIC, 1, 1));
+        let config = config_in_kafka(&cluster.connect_string(), GROUP)
+            .auto_commit_enable(true)
+            .auto_commit_interval(millis(100))
+            .offsets_channel_socket_timeout(SHUTDOWN_GRACE * 10);
+        let connector = connect(config);
+        let _stream = only_stream(&connector, TOPIC);
+        sleep(seconds(1));
+        cluster.disturb(0, ConnectionFault::Silence).unwrap();
+        sleep(millis(200));
+        // This rebalance waits for the automatic commit.
+        cluster.add_partitions(TOPIC, 2).unwrap();
+        sleep(millis(200));
+        let ((), took) = timed(|| connector.shutdown());
+        assert!(took < SHUTDOWN_GRACE * 2, "{took:?}");
     });
 }
