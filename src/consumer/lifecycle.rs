@@ -116,11 +116,14 @@ impl Lifecycle {
     ///
     /// Called when the application needs its partitions, for example to read them again.
     pub(crate) fn join_if_skipped(&self) -> Result<(), Error> {
-        if !self.delivery.job().is_some_and(|job| job.end_idleness()) {
+        let Some(job) = self.delivery.job() else {
+            return Ok(());
+        };
+        // Locked first, so that a second caller waits for the join.
+        let mut skipped_join = self.skipped_join.lock();
+        if skipped_join.is_none() || !job.end_idleness() {
             return Ok(());
         }
-        let _stage = self.stage.lock();
-        let mut skipped_join = self.skipped_join.lock();
         skipped_join.take().map_or(Ok(()), FirstRebalance::run)
     }
 

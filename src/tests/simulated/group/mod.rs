@@ -8,6 +8,7 @@
 //! - `listeners`: rebalance listeners during a slow shutdown
 //! - `other_members`: members that delay or disturb their group
 //! - `refusals`: seeks and commits that fail
+//! - `skipped_joins`: jobs that had nothing to do, and join later
 //! - `slow_handlers`: a shutdown while `process_batch` runs
 //! - `zookeeper_groups`: members that wait for ZooKeeper or for an owner
 
@@ -19,5 +20,6 @@ mod leases;
 mod listeners;
 mod other_members;
 mod refusals;
+mod skipped_joins;
 mod slow_handlers;
 mod zookeeper_groups;
