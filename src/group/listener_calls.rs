@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
-use crate::error::Error;
+use crate::error::{Error, chain_of};
 use crate::events::{Event, EventSender};
 use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::offsets::OwnedPartitions;
@@ -142,7 +142,7 @@ impl ListenerCalls {
     /// Returns whether the call succeeded.
     fn report(&self, call: &'static str, outcome: ListenerResult) -> bool {
         if let Err(error) = &outcome {
-            let reason = error.to_string();
+            let reason = chain_of(&**error);
             self.events.send(Event::ListenerFailed { call, reason });
         }
         outcome.is_ok()

@@ -51,6 +51,33 @@ fn calls_on_lost_if_the_session_expires_during_shutdown() {
     });
 }
 
+#[test]
+fn a_failed_on_revoke_is_reported_with_its_cause() {
+    simulate(|| {
+        let cluster = cluster_with_orders(1, 1);
+        let connector = connect(steady_config(&cluster, "g"));
+        connector.set_rebalance_listener(FullDisk).unwrap();
+        drop(only_stream(&connector, "orders"));
+        let expected = crate::Event::ListenerFailed {
+            call: "on_revoke",
+            reason: String::from("cannot flush: the disk is full"),
+        };
+        assert!(connector.events().any(|it| it == expected));
+    });
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("cannot flush")]
+struct FlushFailed(#[source] std::io::Error);
+
+struct FullDisk;
+
+impl RebalanceListener for FullDisk {
+    fn on_revoke(&mut self, _: &ConsumerConnector, _: &[TopicPartition]) -> ListenerResult {
+        Err(FlushFailed(std::io::Error::other("the disk is full")).into())
+    }
+}
+
 type Committed = Result<Vec<(TopicPartition, i64)>, Error>;
 
 /// Starts a shutdown in a revocation, and commits later. Sends the result and the thread of the shutdown.
