@@ -20,7 +20,6 @@ use crate::stats::Stats;
 use crate::sync;
 
 pub use event::Event;
-pub(crate) use event::late_messages;
 pub(crate) use loss::{OMITTED_MESSAGES, POSSIBLE_LOSS};
 pub(crate) use no_offset_text::NoOffsetText;
 pub(crate) use reported_reasons::ReportedReasons;

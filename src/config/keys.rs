@@ -54,7 +54,7 @@ keys! {
         zookeeper_connection_timeout("zookeeper.connection.timeout.ms"): Duration
             = (zookeeper_session_timeout, "`zookeeper.session.timeout.ms`"), at_least(1);
 
-        /// Default of `rebalance.backoff.ms`, without any other effect.
+        /// Default of `rebalance.backoff.ms`, and so of `drain.timeout.ms`.
         zookeeper_sync_time("zookeeper.sync.time.ms"): Duration = "2000";
 
         /// Group to join.

@@ -664,8 +664,9 @@ events! {
     /// A rebalance or the shutdown stopped waiting for messages in flight after `drain.timeout.ms`.
     ///
     /// With `consumed.on=next`, the last message of a stream stays in flight until the next call of that stream.
-    DrainTimedOut = Warn, Loss::None, "{}; call MessageStream::commit or acknowledge them when you stop reading",
-        late_messages(Duration::from_secs(2), 500);
+    DrainTimedOut = Warn, Loss::None, "messages in flight were not consumed in time and may be delivered again; \
+        take smaller batches, or set a longer drain.timeout.ms; \
+        call MessageStream::commit or acknowledge them when you stop reading";
 
     /// A commit by the timer, a rebalance or the shutdown failed.
     CommitFailed {
@@ -764,14 +765,4 @@ fn unread(partitions: &[TopicPartition]) -> String {
 
 fn or_none(offset: Option<i64>) -> String {
     offset.map_or_else(|| String::from("none"), |offset| offset.to_string())
-}
-
-/// Returns the part of [`Event::DrainTimedOut`] that applies to every program, for a `wait` and batches of `size`.
-pub(crate) fn late_messages(wait: Duration, size: usize) -> String {
-    let each = wait / u32::try_from(size).unwrap_or(u32::MAX).max(1);
-    format!(
-        "messages in flight were not consumed in time and may be delivered again; \
-         a wait of {wait:?} allows {each:?} for each of {size} messages, \
-         so take smaller batches, or set a longer drain.timeout.ms"
-    )
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::config::ConsumedOn;
 use crate::context::Context;
-use crate::events::{Event, late_messages};
+use crate::events::Event;
 use crate::stream::{Drain, StreamQueues};
 
 /// The wait for the messages of one assignment, whose delivery has stopped.
@@ -53,8 +53,14 @@ impl MessageWait<'_> {
             Some(ConsumedOn::Ack) => "; acknowledge each message when it is finished",
             Some(ConsumedOn::Next | ConsumedOn::Return) => "",
         };
-        let text = late_messages(wait, self.context.config.max_poll_records());
-        log::warn!(target: "kafka_zk_consumer::events", "{text}{cure}");
+        let size = self.context.config.max_poll_records();
+        let each = wait / u32::try_from(size).unwrap_or(u32::MAX).max(1);
+        log::warn!(
+            target: "kafka_zk_consumer::events",
+            "messages in flight were not consumed in time and may be delivered again; \
+             a wait of {wait:?} allows {each:?} for each of {size} messages, \
+             so take smaller batches, or set a longer drain.timeout.ms{cure}"
+        );
         self.context.events.send_unlogged(Event::DrainTimedOut);
     }
 
