@@ -227,7 +227,8 @@ keys! {
         /// `rebalance.max.retries` pauses of `rebalance.backoff.ms`, so a long time needs more retries there.
         ///
         /// Unless this key is set, a rebalance without ZooKeeper waits for four fifths of `rebalance.timeout.ms` minus
-        /// `heartbeat.interval.ms`, and a shutdown waits at least 20 seconds for a running handler of `process_batch`.
+        /// `heartbeat.interval.ms`, and a shutdown waits at least 20 seconds for a running handler of `process_batch`,
+        /// or less if a new member registers in ZooKeeper.
         drain_timeout("drain.timeout.ms", fixed_drain_timeout): Duration
             = (rebalance_backoff, "not set: `rebalance.backoff.ms`, or longer");
 

@@ -109,7 +109,8 @@ impl ConsumerConnector {
     ///
     /// Unless `drain.timeout.ms` is set, it waits up to 20 seconds for a running handler of
     /// [`process_batch`](MessageStream::process_batch). Automatic commits store the finished batches after the usual
-    /// wait, so a kill during a hung handler repeats only its batch.
+    /// wait, so a kill during a hung handler repeats only its batch. If a new member registers in ZooKeeper, the extra
+    /// wait ends after `rebalance.max.retries` minus 2 pauses of `rebalance.backoff.ms`, before that member gives up.
     ///
     /// With `consumed.on=next`, it does not wait for messages of a reading thread that itself calls `shutdown`. If the
     /// reading thread passes its messages to the thread that calls `shutdown`, it must first commit or drop the stream.

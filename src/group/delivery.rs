@@ -24,6 +24,7 @@ use crate::group::delivery::assignment_start::start_assignment;
 use crate::group::delivery::message_wait::{MessageWait, Waited};
 use crate::group::delivery::release::{Release, ReleaseKind};
 use crate::group::listener_calls::ListenerCalls;
+use crate::group::newcomers::Newcomers;
 use crate::group::pauses::Pauses;
 use crate::group::topic_tracker::TopicTracker;
 use crate::job::Job;
@@ -50,6 +51,7 @@ pub(crate) struct Delivery {
     /// Stopped when a shutdown begins. Ends the waits of a rebalance.
     pub(crate) shutdown_begun: StopSignal,
     pub(super) pauses: Pauses,
+    pub(super) newcomers: Newcomers,
     pub(crate) topics: Arc<TopicTracker>,
     /// The last assignment, from its loss until the member [recovers](Self::recover) or revokes it.
     lost: Mutex<Option<Arc<OwnedPartitions>>>,
@@ -146,6 +148,7 @@ impl Delivery {
             state,
             shutdown_begun: begin_shutdown.signal(),
             pauses: Pauses::default(),
+            newcomers: Newcomers::default(),
             lost: Mutex::default(),
             fetchers,
             queues: Mutex::new(Arc::new(StreamQueues::new(&[], &context.config))),

@@ -105,6 +105,7 @@ impl Member {
         self.ensure_registered()?;
         self.members = self.group.watch_members()?;
         self.release.on_join(&self.delivery, self.members.len() > 1);
+        self.delivery.newcomers.on_members(&self.members);
         Ok(())
     }
 

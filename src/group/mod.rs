@@ -20,6 +20,7 @@
 //!   - `shutdown`: the phases of a shutdown, its signals and its time limit
 //! - `topic_checks`: finds replaced, begun and denied topics
 //! - `topic_tracker`: applies the changes of topics to the owned partitions, and to the job if there is one
+//! - `newcomers`: notices new members that wait for a stopping one
 //! - `pauses`: keeps partitions paused across rebalances
 //! - `listener_calls`: calls the application's listener
 //! - `connector_state`: the state that the application sees
@@ -47,6 +48,7 @@ mod fixed_assignment;
 mod job_release;
 mod listener_calls;
 mod member;
+mod newcomers;
 mod pauses;
 mod rebalance_schedule;
 mod rebalancer;

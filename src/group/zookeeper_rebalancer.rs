@@ -379,6 +379,8 @@ impl ZooKeeperRebalancer {
                 self.member.view.report_no_brokers();
             }
             Rebalanced::Done => {
+                let newcomers = &self.delivery.newcomers;
+                newcomers.on_rebalanced(&self.member.members, &self.zk, &self.zk_events);
                 self.delivery.state.set(self.delivery.consuming_state());
                 self.attempts.succeeded();
                 // Sets the watches that spare the checks their requests. The next check reports a lost node.

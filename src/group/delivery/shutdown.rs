@@ -96,6 +96,8 @@ impl<'a> MemberShutdown<'a> {
         let manual_commit_follows = is_manual && delivery.has_handler();
         let owned = delivery.owned();
         let wait = delivery.message_wait(&owned);
+        let _member_watch = delivery.newcomers.start_watch(config);
+        let began = sync::now();
 
         let mut outcome = wait.for_messages(usual_time);
         let mut early_commit = None;
@@ -105,7 +107,7 @@ impl<'a> MemberShutdown<'a> {
                 // The process can be killed during the long wait.
                 early_commit = self.start_early_commit();
             }
-            outcome = wait.for_handlers(extra_time);
+            outcome = wait.for_handlers(extra_time, || delivery.newcomers.need_partitions(config));
             if outcome == Waited::InTime {
                 // A manual commit needs its own time. Otherwise only check for other late messages.
                 let commit_time = usual_time.min(extra_time);
@@ -115,7 +117,7 @@ impl<'a> MemberShutdown<'a> {
         match outcome {
             Waited::InTime => {}
             Waited::TimedOut if delivery.has_handler() => {
-                wait.report_late_messages(usual_time + extra_time)
+                wait.report_late_messages(in_tenths(sync::now() - began).max(usual_time))
             }
             Waited::TimedOut => wait.report_late_messages(usual_time),
         }
@@ -175,4 +177,9 @@ impl<'a> MemberShutdown<'a> {
         // The listener may hold a clone of the connector, and neither would ever be freed.
         delivery.listener.clear();
     }
+}
+
+/// Rounds down to tenths of a second, for a log line.
+fn in_tenths(time: Duration) -> Duration {
+    time - Duration::from_nanos((time.subsec_nanos() % 100_000_000).into())
 }

@@ -32,6 +32,56 @@ fn a_shutdown_keeps_a_batch_that_ends_within_20_seconds() {
 }
 
 #[test]
+fn a_new_member_shortens_the_wait_for_a_handler() {
+    // Times are seconds. The handler begins at -1, and the shutdown at 1.
+    for (key, value, work, joins, left, offset) in [
+        ("rebalance.max.retries", "4", 15, 2, 6, 1),
+        ("rebalance.max.retries", "4", 15, 8, 12, 1),
+        ("rebalance.max.retries", "4", 15, 0, 4, 1),
+        ("rebalance.max.retries", "4", 5, 1, 4, 2),
+        ("rebalance.max.retries", "6", 15, 2, 10, 1),
+        ("rebalance.max.retries", "1", 15, 2, 3, 1),
+        ("drain.timeout.ms", "7000", 15, 2, 8, 1),
+    ] {
+        simulate(move || {
+            let cluster = old_cluster();
+            let old = config(&cluster).consumer_id("b").set(key, value);
+            let (connector, reader) = in_second_batch(old, seconds(work));
+            let (new, began) = (config(&cluster).consumer_id("a"), now());
+            let successor = spawn(move || {
+                sleep(seconds(joins));
+                join(new)
+            });
+            sleep(seconds(1));
+            connector.shutdown();
+            let took = now() - began;
+            assert!(
+                took.abs_diff(seconds(left)) < millis(300),
+                "{took:?}, not {left}"
+            );
+            assert_eq!(stored(&cluster, 0), Some(offset));
+            let is_late = warnings(&connector).contains(&Event::DrainTimedOut);
+            assert_eq!(is_late, offset == 1);
+            let (successor, _stream) = successor.join().unwrap();
+            assert_eq!(successor.owned_partitions(), [orders(0)]);
+            reader.join().unwrap();
+        });
+    }
+}
+
+#[test]
+fn a_known_member_does_not_shorten_the_wait() {
+    simulate(|| {
+        let cluster = old_cluster();
+        let _other = join(config(&cluster).consumer_id("b"));
+        let (connector, reader) = in_second_batch(config(&cluster).consumer_id("a"), seconds(15));
+        connector.shutdown();
+        assert_eq!(stored(&cluster, 0), Some(2));
+        reader.join().unwrap();
+    });
+}
+
+#[test]
 fn finished_batches_are_committed_before_the_long_wait() {
     simulate(|| {
         let cluster = old_cluster();
