@@ -36,6 +36,11 @@ use crate::sync::unix_millis;
 /// Clones are handles of the same member, for any thread. The streams keep the member in the group, so a function
 /// may return a stream without its connector. The member shuts down when the last stream is dropped, or the last
 /// handle if there are no streams. A panic that drops any stream also shuts it down, so that the other threads end.
+///
+/// If another thread is shutting the member down already, the last drop returns at once. Its thread then waits at its
+/// own end, for at most 10 seconds more than the shutdown waits for messages. So does a thread whose join the shutdown
+/// has ended. With a listener or a commit hook, only the main thread waits. End `main` with a call of `shutdown` if
+/// other threads own all streams, and on Windows and with musl.
 #[derive(Clone)]
 pub struct ConsumerConnector {
     pub(crate) core: Arc<ConnectorCore>,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crossbeam_channel::Receiver;
 
+use crate::consumer::exit_wait::{is_main_thread, wait_at_exit};
 use crate::consumer::group_backend::GroupBackend;
 use crate::consumer::member_threads::{FirstRebalance, MemberThreads};
 use crate::error::Error;
@@ -13,6 +14,7 @@ use crate::job::JobStart;
 use crate::net::ClusterMetadata;
 use crate::stream::StreamQueues;
 use crate::sync::{Mutex, MutexGuard};
+use crate::thread::Stopper;
 
 /// Orders the start and the shutdown of a member, which any thread can request.
 pub(crate) struct Lifecycle {
@@ -22,6 +24,8 @@ pub(crate) struct Lifecycle {
     positions_found: Receiver<()>,
     /// Whether a shutdown has run. Locked during it, so that a second call waits for the first.
     shutting_down: Mutex<bool>,
+    /// Stopped at the end of the shutdown.
+    finished: Stopper,
     /// Locked during the start, so that a shutdown finds all threads.
     stage: Mutex<ConnectorStage>,
     /// The join that a job with nothing to do has skipped. Locked while that join runs.
@@ -43,6 +47,20 @@ enum ConnectorStage {
 impl Lifecycle {
     /// Starts to fetch the partitions of a plan into `queues`. Succeeds only once.
     pub(super) fn start(
+        &self,
+        queues: &StreamQueues,
+        plan: impl FnOnce(&GroupBackend) -> Result<StartPlan, Error>,
+    ) -> Result<(), Error> {
+        let Err(error) = self.try_start(queues, plan) else {
+            return Ok(());
+        };
+        if self.delivery.shutdown_begun.is_stopped() {
+            self.outlive_shutdown();
+        }
+        Err(error)
+    }
+
+    fn try_start(
         &self,
         queues: &StreamQueues,
         plan: impl FnOnce(&GroupBackend) -> Result<StartPlan, Error>,
@@ -81,10 +99,18 @@ impl Lifecycle {
         self.shut_down_once(&mut self.shutting_down.lock());
     }
 
-    /// Shuts the member down, unless another thread does. That thread may be waiting for this one, in a listener.
+    /// Shuts the member down, unless another thread does. That thread may be waiting for messages of this one.
     pub(super) fn try_shut_down(&self) {
-        if let Some(mut has_run) = self.shutting_down.try_lock() {
-            self.shut_down_once(&mut has_run);
+        match self.shutting_down.try_lock() {
+            Some(mut has_run) => self.shut_down_once(&mut has_run),
+            None => self.outlive_shutdown(),
+        }
+    }
+
+    /// Keeps the process alive for a running shutdown if `main` drops a stream, even while other threads hold theirs.
+    pub(super) fn on_stream_drop(&self) {
+        if self.delivery.shutdown_begun.is_stopped() && is_main_thread() {
+            self.outlive_shutdown();
         }
     }
 
@@ -99,6 +125,7 @@ impl Lifecycle {
             metadata: Arc::clone(metadata),
             positions_found,
             shutting_down: Mutex::new(false),
+            finished: Stopper::new(),
             stage: Mutex::new(ConnectorStage::Connected(backend)),
             skipped_join: Mutex::default(),
         }
@@ -127,6 +154,16 @@ impl Lifecycle {
         skipped_join.take().map_or(Ok(()), FirstRebalance::run)
     }
 
+    /// Makes the end of this thread wait for the shutdown that another thread runs.
+    fn outlive_shutdown(&self) {
+        let delivery = &self.delivery;
+        // A listener or a hook can join any thread but the main one.
+        let may_be_joined = delivery.listener.is_set() || delivery.committer.hook.is_set();
+        if is_main_thread() || !may_be_joined {
+            wait_at_exit(delivery, self.finished.signal());
+        }
+    }
+
     /// Makes the job idle if the group has committed everything already. Returns whether it has.
     fn try_skip_join(&self, job: &JobStart) -> bool {
         // A listener can seek, which the stored offsets do not show.
@@ -150,6 +187,7 @@ impl Lifecycle {
         self.metadata.connections().close();
         // The hook may hold a clone of the connector, and neither would ever be freed.
         self.delivery.committer.hook.set(None);
+        self.finished.stop();
     }
 
     /// Waits for a first rebalance in a thread of the application, and stops the member's own threads.

@@ -35,6 +35,10 @@ impl StreamOwner for MemberOwner {
     fn shut_down(&self) {
         self.core.lifecycle.try_shut_down();
     }
+
+    fn on_stream_drop(&self) {
+        self.core.lifecycle.on_stream_drop();
+    }
 }
 
 impl Drop for MemberOwner {

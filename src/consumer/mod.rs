@@ -12,6 +12,7 @@
 //! - `connector_core`: the state that all handles share; plans the rebalancer and the job
 //! - `lifecycle`: starts the member once, and shuts it down once
 //! - `member_threads`: the threads that run in between
+//! - `exit_wait`: keeps the process alive during a shutdown in another thread
 //! - `group_backend`: chooses the implementations for ZooKeeper or for a coordinating broker
 //! - `chosen_partitions`: reads partitions without a group
 //! - `chosen_ranges`: checks ranges of offsets
@@ -28,6 +29,7 @@ mod chosen_partitions;
 mod chosen_ranges;
 mod connector;
 mod connector_core;
+mod exit_wait;
 mod group_backend;
 mod lifecycle;
 mod lost_topics;

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::error::Error as StdError;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::cluster::TopicPartition;
 use crate::error::{Error, chain_of};
@@ -30,6 +31,8 @@ pub(crate) type Listener = dyn FnMut(ListenerMethod, &[TopicPartition]) -> Liste
 pub(crate) struct ListenerCalls {
     /// Taken out during a call, so that no lock is held while the application runs.
     listener: Mutex<Option<Box<Listener>>>,
+    /// Stays set during a call.
+    is_set: AtomicBool,
     state: Arc<StateCell>,
     calling: Mutex<Option<ListenerCall>>,
     /// Signalled after each call.
@@ -48,6 +51,7 @@ impl ListenerCalls {
     pub(crate) fn new(state: Arc<StateCell>, events: EventSender) -> Self {
         Self {
             listener: Mutex::default(),
+            is_set: AtomicBool::new(false),
             state,
             calling: Mutex::default(),
             returned: Condvar::new(),
@@ -57,12 +61,13 @@ impl ListenerCalls {
 
     pub(crate) fn set(&self, listener: Box<Listener>) {
         let before = self.listener.lock().replace(listener);
+        self.is_set.store(true, Ordering::SeqCst);
         drop(before);
     }
 
-    /// Returns whether there is a listener. Must not be called during one of its calls.
+    /// Returns whether the application has set a listener.
     pub(crate) fn is_set(&self) -> bool {
-        self.listener.lock().is_some()
+        self.is_set.load(Ordering::SeqCst)
     }
 
     pub(crate) fn clear(&self) {

@@ -546,6 +546,10 @@ impl CommitHook {
         drop(before);
     }
 
+    pub(crate) fn is_set(&self) -> bool {
+        self.0.lock().is_some()
+    }
+
     /// Runs the hook. Returns whether there is one.
     fn call(&self) -> Result<bool, Error> {
         let hook = self.0.lock().clone();

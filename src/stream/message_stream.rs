@@ -462,11 +462,12 @@ impl Drop for MessageStream {
         }
         // A rebalance or a shutdown must not wait for this thread.
         gate.close();
-        if thread::panicking()
-            && let Some(member) = &parts.member
-        {
-            // Otherwise the threads of the other streams would never end.
-            member.shut_down();
+        if let Some(member) = &parts.member {
+            member.on_stream_drop();
+            if thread::panicking() {
+                // Otherwise the threads of the other streams would never end.
+                member.shut_down();
+            }
         }
         // Shuts the member down if this was the last stream.
         drop(parts.member.take());

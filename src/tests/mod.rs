@@ -10,6 +10,7 @@
 //! - `search`: the seeds of the checkers, and the shrinking of a failure
 //! - `simulated`: named tests of whole clients and clusters, on the simulated clock and network
 //! - `simulation`: runs threads in an order that a seed chooses
+//! - `thread_exits`: threads that end during a shutdown
 
 mod checker;
 #[cfg(feature = "embedded")]
@@ -25,5 +26,7 @@ mod search;
 #[cfg(feature = "embedded")]
 mod simulated;
 pub(crate) mod simulation;
+#[cfg(all(feature = "embedded", unix))]
+mod thread_exits;
 
 pub(crate) use crate::support::init_logger;
