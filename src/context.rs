@@ -5,13 +5,15 @@ use std::sync::Arc;
 use crate::config::ConsumerConfig;
 use crate::events::{EventSender, Events, event_channel};
 use crate::stats::Stats;
+use crate::thread::ThreadFailure;
 
-/// The configuration, counters and events of a connector.
+/// The configuration, counters, events and dead threads of a connector.
 #[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) config: Arc<ConsumerConfig>,
     pub(crate) stats: Arc<Stats>,
     pub(crate) events: EventSender,
+    pub(crate) failure: ThreadFailure,
 }
 
 impl Context {
@@ -23,6 +25,7 @@ impl Context {
             config,
             stats,
             events: sender,
+            failure: ThreadFailure::default(),
         };
         (context, events)
     }

@@ -1,6 +1,9 @@
 //! Threads with a name and an owner, and the signal that stops them.
 
+mod failure;
+
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,6 +12,8 @@ use parking_lot::Mutex;
 
 use crate::error::Error;
 use crate::sync::{self, RawThread};
+
+pub(crate) use failure::{ThreadFailure, guarded_log, ignore_panic, panic_text, while_leaving};
 
 /// The message type of a stop channel. It has no values; only the disconnect matters.
 #[derive(Debug)]
@@ -121,6 +126,27 @@ impl ShutdownableThread {
         })
     }
 
+    /// As [`start`](Self::start), for a thread that no owner replaces. Records its panic in `failure`.
+    pub(crate) fn start_vital(
+        name: &'static str,
+        failure: &ThreadFailure,
+        body: impl FnOnce(StopSignal) + Send + 'static,
+    ) -> Result<Self, Error> {
+        let failure = failure.clone();
+        Self::start(name, move |stop| {
+            if let Err(panic) = catch_unwind(AssertUnwindSafe(|| body(stop))) {
+                failure.record(name, &*panic);
+                // A simulation must still fail.
+                resume_unwind(panic);
+            }
+        })
+    }
+
+    /// Signals the stop, and lets the thread end without an owner.
+    pub(crate) fn detach(mut self) {
+        self.handle = None;
+    }
+
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
@@ -145,7 +171,7 @@ impl ShutdownableThread {
             return;
         }
         if handle.join().is_err() {
-            log::error!("thread {} panicked", self.name);
+            ignore_panic(|| log::error!("thread {} panicked", self.name));
         }
     }
 }

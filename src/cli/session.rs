@@ -195,7 +195,7 @@ fn run_connector(
         session.closing.store(true, Ordering::SeqCst);
         session.connector.shutdown();
         let has_ended = session.ended_streams.load(Ordering::SeqCst) == streams.len();
-        let errors = streams
+        let errors: Vec<_> = streams
             .into_iter()
             .flatten()
             .filter_map(Result::err)
@@ -208,6 +208,11 @@ fn run_connector(
         (has_ended, errors, uncommitted)
     });
     denial.map_or(Ok(()), Err)?;
+    // A thread that dies after the last read prevents the last commit.
+    let is_death = |it: &&StreamError| matches!(it, StreamError::ThreadFailed { .. });
+    if let Some(error) = errors.iter().find(is_death) {
+        ending.fail(ExitError::stream(error));
+    }
     if joins_group && (!settings.is_temporary || session.has_group.load(Ordering::SeqCst)) {
         close_group(settings, uncommitted, has_ended, ending);
     }

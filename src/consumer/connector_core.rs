@@ -74,7 +74,7 @@ impl ConnectorCore {
             metadata,
             events,
             has_group,
-            lifecycle: Arc::new(lifecycle),
+            lifecycle,
         })
     }
 

@@ -90,7 +90,8 @@ impl GroupBackend {
     }
 
     fn connect_to_zookeeper(context: &Context) -> Result<Connected, Error> {
-        let (zk, events) = ZkClient::connect(ZkConfig::of(&context.config))?;
+        let (zk, events) =
+            ZkClient::connect_member(ZkConfig::of(&context.config), &context.failure)?;
         let directory = ZooKeeperDirectory::new(context.clone(), Arc::clone(&zk));
         let store = built_in_store(context, &zk, &directory);
         let metadata = metadata(context, Arc::new(directory));

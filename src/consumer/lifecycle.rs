@@ -1,6 +1,8 @@
 //! Starts a member once, and shuts it down once.
 
-use std::sync::Arc;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::{Arc, Weak};
+use std::thread;
 
 use crossbeam_channel::Receiver;
 
@@ -14,7 +16,7 @@ use crate::job::JobStart;
 use crate::net::ClusterMetadata;
 use crate::stream::StreamQueues;
 use crate::sync::{Mutex, MutexGuard};
-use crate::thread::Stopper;
+use crate::thread::{ShutdownableThread, Stopper, ignore_panic};
 
 /// Orders the start and the shutdown of a member, which any thread can request.
 pub(crate) struct Lifecycle {
@@ -57,7 +59,12 @@ impl Lifecycle {
         if self.delivery.shutdown_begun.is_stopped() {
             self.outlive_shutdown();
         }
-        Err(error)
+        Err(self
+            .delivery
+            .context
+            .failure
+            .error()
+            .map_or(error, Error::from))
     }
 
     fn try_start(
@@ -119,8 +126,8 @@ impl Lifecycle {
         delivery: &Arc<Delivery>,
         metadata: &Arc<ClusterMetadata>,
         positions_found: Receiver<()>,
-    ) -> Self {
-        Self {
+    ) -> Arc<Self> {
+        let lifecycle = Arc::new(Self {
             delivery: Arc::clone(delivery),
             metadata: Arc::clone(metadata),
             positions_found,
@@ -128,7 +135,13 @@ impl Lifecycle {
             finished: Stopper::new(),
             stage: Mutex::new(ConnectorStage::Connected(backend)),
             skipped_join: Mutex::default(),
-        }
+        });
+        let weak = Arc::downgrade(&lifecycle);
+        delivery
+            .context
+            .failure
+            .set_action(move || leave_after_failure(&weak));
+        lifecycle
     }
 
     /// Sets the listener, unless the streams exist.
@@ -183,11 +196,24 @@ impl Lifecycle {
             return;
         }
         *has_run = true;
-        MemberShutdown::of(&self.delivery).run(|| self.stop_threads());
+        let shutdown = MemberShutdown::of(&self.delivery);
+        let outcome = catch_unwind(AssertUnwindSafe(|| shutdown.run(|| self.stop_threads())));
+        if let Err(panic) = &outcome {
+            let caller = thread::current();
+            let name = caller.name().unwrap_or("shutdown");
+            self.delivery.context.failure.record(name, &**panic);
+            shutdown.finish_after_panic(|| self.stop_threads());
+        }
         self.metadata.connections().close();
         // The hook may hold a clone of the connector, and neither would ever be freed.
         self.delivery.committer.hook.set(None);
         self.finished.stop();
+        // A second panic in a drop would abort the process.
+        if let Err(panic) = outcome
+            && !thread::panicking()
+        {
+            resume_unwind(panic);
+        }
     }
 
     /// Waits for a first rebalance in a thread of the application, and stops the member's own threads.
@@ -207,5 +233,21 @@ impl ConnectorStage {
             Self::Connected(backend) => Ok(backend),
             Self::Started(_) => Err(Error::MessageStreamsExist),
         }
+    }
+}
+
+/// Shuts a member down in a new thread. The dying thread cannot do that, because the shutdown waits for its owner.
+fn leave_after_failure(lifecycle: &Weak<Lifecycle>) {
+    let Some(lifecycle) = lifecycle.upgrade() else {
+        return;
+    };
+    let delivery = Arc::clone(&lifecycle.delivery);
+    if let Some(error) = delivery.context.failure.error() {
+        ignore_panic(|| log::error!("{error}"));
+    }
+    match ShutdownableThread::start("shutdown", move |_| lifecycle.shut_down()) {
+        Ok(thread) => thread.detach(),
+        // The streams return the error, and their drop shuts the member down.
+        Err(_) => delivery.queues().all().for_each(|queue| queue.close()),
     }
 }

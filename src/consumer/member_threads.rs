@@ -28,7 +28,7 @@ impl MemberThreads {
         job: Option<JobStart>,
     ) -> Result<(Self, FirstRebalance), Error> {
         let (thread, handed_over) = bounded(1);
-        let mut threads = vec![start_rebalance(handed_over)?];
+        let mut threads = vec![start_rebalance(delivery, handed_over)?];
         if delivery.commits_automatically() {
             threads.push(start_auto_commit(delivery, positions_found)?);
         }
@@ -57,9 +57,10 @@ impl FirstRebalance {
 }
 
 fn start_rebalance(
+    delivery: &Delivery,
     handed_over: Receiver<Box<dyn Rebalancer>>,
 ) -> Result<ShutdownableThread, Error> {
-    ShutdownableThread::start("rebalance", move |stop| {
+    ShutdownableThread::start_vital("rebalance", &delivery.context.failure, move |stop| {
         if let Some(rebalancer) = stop.receive(&handed_over) {
             rebalancer.run();
         }
@@ -77,5 +78,7 @@ fn start_auto_commit(
         all_attempts: context.config.commit_attempts(),
         positions_found: positions_found.clone(),
     };
-    ShutdownableThread::start("auto-commit", move |stop| commits.run(&stop))
+    ShutdownableThread::start_vital("auto-commit", &context.failure, move |stop| {
+        commits.run(&stop)
+    })
 }

@@ -12,7 +12,8 @@ use crate::events::NoOffsetText;
 /// The size to which a compressed message may unpack with any `queued.max.bytes`.
 pub(crate) const LEAST_UNPACKED_LIMIT: usize = 64 << 20;
 
-/// An error that a stream returns instead of a message. The stream remains usable.
+/// An error that a stream returns instead of a message. Unless its variant states otherwise, the stream
+/// remains usable.
 ///
 /// `Debug` prints the same text as `Display`, for a `main` that returns the error.
 ///
@@ -135,6 +136,20 @@ pub enum StreamError {
     Blocked {
         /// The offset of the first [abandoned](crate::Event::MessageAbandoned) message of each partition.
         offsets: Vec<(TopicPartition, i64)>,
+    },
+
+    /// A thread of the connector has panicked, for example in the logger, so the member leaves without a last commit.
+    ///
+    /// Each stream returns this once, then the [`Incomplete`](Self::Incomplete) errors of its job, and ends.
+    #[error(
+        "the member has stopped, because its thread {thread} panicked: {reason}; restart the program"
+    )]
+    #[non_exhaustive]
+    ThreadFailed {
+        /// The name of the thread.
+        thread: String,
+        /// The message of the panic.
+        reason: String,
     },
 }
 

@@ -50,7 +50,10 @@ impl Fetchers for FetcherManager {
         let topics: BTreeSet<String> = topics.map(str::to_owned).collect();
         self.context.metadata.keep_only(topics);
         let finder = LeaderFinder::new(self.context.clone(), self.scaling.clone(), infos);
-        let thread = ShutdownableThread::start("leader-finder", move |stop| finder.run(&stop))?;
+        let failure = &self.context.connector.failure;
+        let thread = ShutdownableThread::start_vital("leader-finder", failure, move |stop| {
+            finder.run(&stop)
+        })?;
         *self.leader_finder.lock() = Some(thread);
         Ok(())
     }

@@ -137,7 +137,15 @@ impl Delivery {
         fetchers: Arc<dyn Fetchers>,
     ) -> Self {
         let of_committer = Arc::clone(&session);
-        let session_id = Box::new(move || of_committer.id());
+        let failure = context.failure.clone();
+        // A thread can die between a failed `on_revoke` and the release, and a commit would then pass unflushed messages.
+        let session_id = Box::new(move || {
+            if failure.has_occurred() {
+                None
+            } else {
+                of_committer.id()
+            }
+        });
         let committer = Arc::new(Committer::new(context.clone(), store, session_id));
         let (state, begin_shutdown) = (Arc::new(StateCell::new()), Stopper::new());
         Self {
@@ -235,9 +243,10 @@ impl Delivery {
         self.drain.ignore_caller();
     }
 
-    /// Returns whether no other member can own the partitions.
+    /// Returns whether no other member can own the partitions. A dead thread ends the lease, also outside a group.
     pub(super) fn is_leased(&self, owned: &OwnedPartitions) -> bool {
-        owned.session.is_none_or(|it| self.session.is_leased(it))
+        !self.context.failure.has_occurred()
+            && owned.session.is_none_or(|it| self.session.is_leased(it))
     }
 
     /// Returns the state of a connector that consumes the owned partitions.
@@ -360,8 +369,11 @@ impl Delivery {
         self.committer.withdraw();
     }
 
-    /// Names the service whose requests the time limit of the shutdown has cancelled.
+    /// Names the service whose requests the time limit of the shutdown has cancelled, or the dead thread.
     fn cancel_reason(&self) -> String {
+        if let Some(error) = self.context.failure.error() {
+            return error.to_string();
+        }
         let config = &self.context.config;
         let service = if config.stores_offsets_in_kafka() && self.session.is_connected() {
             String::from("the group's coordinator")

@@ -1,6 +1,5 @@
 //! Calls the application's rebalance listener.
 
-use std::any::Any;
 use std::error::Error as StdError;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -12,7 +11,7 @@ use crate::events::{Event, EventSender};
 use crate::group::connector_state::{ConnectorState, StateCell};
 use crate::offsets::OwnedPartitions;
 use crate::sync::{self, Condvar, Mutex, ThreadId};
-use crate::thread::StopSignal;
+use crate::thread::{StopSignal, panic_text};
 
 /// The result of a call to a [`RebalanceListener`](crate::RebalanceListener).
 pub type ListenerResult = Result<(), Box<dyn StdError + Send + Sync>>;
@@ -161,12 +160,4 @@ type Failure = Box<dyn StdError + Send + Sync>;
 pub(crate) fn guarded<T>(call: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
     catch_unwind(AssertUnwindSafe(call))
         .unwrap_or_else(|panic| Err(format!("panicked: {}", panic_text(&*panic)).into()))
-}
-
-fn panic_text(panic: &(dyn Any + Send)) -> &str {
-    match (panic.downcast_ref::<&str>(), panic.downcast_ref::<String>()) {
-        (Some(text), _) => text,
-        (None, Some(text)) => text,
-        (None, None) => "without a word",
-    }
 }

@@ -56,9 +56,12 @@ impl JobStart {
     /// Starts the threads `job` and `job-ends`.
     pub(crate) fn start_threads(self) -> Result<Vec<ShutdownableThread>, Error> {
         let (watcher, finder) = (self.watcher, self.finder);
-        let watching = ShutdownableThread::start("job", move |stop| watcher.run(&stop));
-        let finding =
-            finder.map(|it| ShutdownableThread::start("job-ends", move |stop| it.run(&stop)));
+        let failure = &self.client.context.failure;
+        let watching =
+            ShutdownableThread::start_vital("job", failure, move |stop| watcher.run(&stop));
+        let finding = finder.map(|it| {
+            ShutdownableThread::start_vital("job-ends", failure, move |stop| it.run(&stop))
+        });
         [watching].into_iter().chain(finding).collect()
     }
 

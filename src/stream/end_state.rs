@@ -17,6 +17,8 @@ pub(super) struct EndState {
     has_read: bool,
     /// Errors for the partitions that were not read to their end. `None` until the stream ends.
     unread: Option<vec::IntoIter<StreamError>>,
+    /// Whether the end has checked for a dead thread. A later death does not change the result.
+    has_checked_threads: bool,
 }
 
 impl EndState {
@@ -25,6 +27,7 @@ impl EndState {
             number,
             has_read: false,
             unread: None,
+            has_checked_threads: false,
         }
     }
 
@@ -75,12 +78,19 @@ impl EndState {
         self.unread = Some(errors.into_iter());
     }
 
-    /// Returns an error for each partition that the job has left short, and then `None` forever.
+    /// Returns an error for a dead thread, one for each partition that the job has left short, and then `None` forever.
     pub(super) fn next_unread<T>(&mut self, parts: &StreamParts) -> Result<Option<T>, StreamError> {
         let at_shutdown = || parts.end.as_ref().map(|end| end.at_shutdown(self.number));
         let unread = self
             .unread
             .get_or_insert_with(|| at_shutdown().unwrap_or_default().into_iter());
+        if !self.has_checked_threads {
+            self.has_checked_threads = true;
+            // First, because the errors of the job would suggest a retry, and hide the cause.
+            if let Some(error) = parts.context.failure.error() {
+                return Err(error);
+            }
+        }
         unread.next().map_or(Ok(None), Err)
     }
 }

@@ -27,7 +27,8 @@ use crate::sync;
 /// Read it with a `for` loop, which calls [`next`](Self::next), or with [`process_batch`](Self::process_batch).
 ///
 /// It ends when the connector is shut down, or when its [job](crate::ConsumerConfigBuilder::stop_at_end) ends. With
-/// `consumed.on=ack`, a job first waits for the last acknowledgement. Errors do not end it. The messages of a
+/// `consumed.on=ack`, a job first waits for the last acknowledgement. Errors do not end it, except
+/// [`StreamError::ThreadFailed`]. The messages of a
 /// partition are in order, and the partitions of a stream take turns.
 ///
 /// A stream belongs to one thread at a time. A stream that is not read delays only its own partitions. The member

@@ -6,7 +6,8 @@
 //! - `logged_warnings`: records the warnings of a call
 //! - `memory_bound`: the memory formula of `queued.max.bytes`
 //! - `mutated_bytes`: damaged input for all decoders
-//! - `own_process`: measures the memory of a test in another process
+//! - `own_process`: runs a test in another process, for its own logger or to measure its memory
+//! - `panicking_logger`: ends each vital thread of a member
 //! - `search`: the seeds of the checkers, and the shrinking of a failure
 //! - `simulated`: named tests of whole clients and clusters, on the simulated clock and network
 //! - `simulation`: runs threads in an order that a seed chooses
@@ -22,6 +23,8 @@ mod main_checker;
 mod memory_bound;
 pub(crate) mod mutated_bytes;
 mod own_process;
+#[cfg(feature = "embedded")]
+mod panicking_logger;
 mod search;
 #[cfg(feature = "embedded")]
 mod simulated;

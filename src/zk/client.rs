@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use crate::error::Error;
 use crate::sync;
-use crate::thread::{ShutdownableThread, StopSignal};
+use crate::thread::{ShutdownableThread, StopSignal, ThreadFailure};
 use crate::zk::call::call_all;
 use crate::zk::config::ZkConfig;
 use crate::zk::error::ZkError;
@@ -39,6 +39,14 @@ impl ZkClient {
     /// [`Error::MissingChroot`]: the chroot is never created (KAFKA-2088).
     /// [`Error::ZooKeeper`]: no server can be reached.
     pub(crate) fn connect(config: ZkConfig) -> Result<(Arc<Self>, Receiver<ZkEvent>), Error> {
+        Self::connect_member(config, &ThreadFailure::default())
+    }
+
+    /// As [`connect`](Self::connect), and records a panic of the thread `zk-session` in `failure`.
+    pub(crate) fn connect_member(
+        config: ZkConfig,
+        failure: &ThreadFailure,
+    ) -> Result<(Arc<Self>, Receiver<ZkEvent>), Error> {
         #[cfg(all(test, feature = "embedded"))]
         if let Some(connected) = crate::zk::tests::in_memory::connect(&config) {
             return Ok(connected);
@@ -46,7 +54,7 @@ impl ZkClient {
         let (session, receiver) = ZkSession::new(config)?;
         let (report, connected) = bounded(1);
         let supervised = Arc::clone(&session);
-        let thread = ShutdownableThread::start("zk-session", move |_| {
+        let thread = ShutdownableThread::start_vital("zk-session", failure, move |_| {
             supervisor::run(supervised, report);
         })?;
         // Fails only if the supervisor dies; it observes the connection timeout itself.

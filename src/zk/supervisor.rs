@@ -8,6 +8,7 @@ use zookeeper_client::{SessionInfo, SessionState};
 
 use crate::cluster::{BrokerAddress, address_order};
 use crate::error::Error;
+use crate::thread::ignore_panic;
 use crate::zk::addresses::{resolve, share};
 use crate::zk::diagnosis::ConnectFailures;
 use crate::zk::error::OpenError;
@@ -33,6 +34,7 @@ const DRAIN_LIMIT: Duration = Duration::from_millis(500);
 /// Runs `zk-session`: reports the result of the first connection, then keeps a session until the client is closed.
 pub(super) fn run(session: Arc<ZkSession>, report: Sender<Result<(), Error>>) {
     let executor = Arc::clone(&session.executor);
+    let _calls = CancelOnDrop(&session);
     async_io::block_on(async {
         let limited = Arc::clone(&session);
         let limit = executor.spawn(async move {
@@ -50,6 +52,15 @@ pub(super) fn run(session: Arc<ZkSession>, report: Sender<Result<(), Error>>) {
         };
         future::or(drain, pause(DRAIN_LIMIT)).await;
     });
+}
+
+/// Ends all calls after a panic of `zk-session`, because their responses and the time limit need that thread.
+struct CancelOnDrop<'a>(&'a ZkSession);
+
+impl Drop for CancelOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.cancel();
+    }
 }
 
 async fn supervise(session: Arc<ZkSession>, report: Sender<Result<(), Error>>) {
@@ -403,7 +414,7 @@ impl Supervisor {
         let OwnedLink {
             link, mut service, ..
         } = owned;
-        log::info!("zookeeper session {:#x}: closing", link.session());
+        ignore_panic(|| log::info!("zookeeper session {:#x}: closing", link.session()));
         self.session.withdraw();
         // The service sends the remaining requests, then closes the session.
         // Keep the watchers until then: a server 3.4 closes the connection when they are dropped, and

@@ -188,7 +188,9 @@ impl Measurement<'_> {
         if self.on_bad_message == OnBadMessage::Fail
             || matches!(
                 error,
-                StreamError::NoOffset { .. } | StreamError::Incomplete { .. }
+                StreamError::NoOffset { .. }
+                    | StreamError::Incomplete { .. }
+                    | StreamError::ThreadFailed { .. }
             )
         {
             self.ending.fail(ExitError::stream(error));

@@ -14,7 +14,7 @@ use crate::net::{
 };
 use crate::offsets::GroupSession;
 use crate::sync::{self, Mutex};
-use crate::thread::{ShutdownableThread, StopSignal, Stopper};
+use crate::thread::{ShutdownableThread, StopSignal, Stopper, while_leaving};
 use crate::topics::Sightings;
 use crate::zk::SHUTDOWN_GRACE;
 
@@ -40,13 +40,15 @@ impl BrokerSession {
         let channel = GroupChannel::new(directory, context);
         let membership = Arc::new(Membership::new(context.clone(), channel));
         let (shared, config) = (Arc::clone(&membership), Arc::clone(&context.config));
-        let heartbeat = ShutdownableThread::start("heartbeat", move |stop| {
-            send_heartbeats(&shared, &config, &stop);
-        })?;
+        let heartbeat =
+            ShutdownableThread::start_vital("heartbeat", &context.failure, move |stop| {
+                send_heartbeats(&shared, &config, &stop);
+            })?;
         let (shared, config) = (Arc::clone(&membership), Arc::clone(&context.config));
-        let coordinator_check = ShutdownableThread::start("coordinator-check", move |stop| {
-            confirm_coordinators(&shared, &config, &stop);
-        })?;
+        let coordinator_check =
+            ShutdownableThread::start_vital("coordinator-check", &context.failure, move |stop| {
+                confirm_coordinators(&shared, &config, &stop);
+            })?;
         Ok(Self {
             membership,
             metadata,
@@ -135,7 +137,7 @@ impl GroupSession for BrokerSession {
         self.requests_cancelled.stop();
         replace(&self.heartbeat, None);
         replace(&self.coordinator_check, None);
-        self.membership.leave();
+        while_leaving(|| self.membership.leave());
     }
 }
 

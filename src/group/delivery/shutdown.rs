@@ -22,7 +22,7 @@ use crate::net::PATIENCE;
 use crate::offsets::report_unstored;
 use crate::queue::PartitionTopicInfo;
 use crate::sync;
-use crate::thread::ShutdownableThread;
+use crate::thread::{ShutdownableThread, ignore_panic};
 use crate::zk::SHUTDOWN_GRACE;
 
 // A silent connection must leave time for a new one.
@@ -65,6 +65,19 @@ impl<'a> MemberShutdown<'a> {
 
         // Last, because a program can exit when its streams have ended.
         self.end_streams();
+    }
+
+    /// Leaves without a commit, after [`run`](Self::run) has panicked. Each step can panic again.
+    pub(crate) fn finish_after_panic(&self, stop_threads: impl FnOnce()) {
+        let delivery = self.delivery;
+        delivery.calls_ended.stop();
+        self.with_time_limit(|| {
+            ignore_panic(stop_threads);
+            ignore_panic(|| delivery.lose());
+            ignore_panic(|| delivery.session.close());
+            ignore_panic(|| delivery.committer.disconnect());
+        });
+        ignore_panic(|| self.end_streams());
     }
 
     pub(crate) fn of(delivery: &'a Delivery) -> Self {
@@ -126,6 +139,9 @@ impl<'a> MemberShutdown<'a> {
 
     /// Commits the finished batches in another thread. If that fails, the last commit still follows.
     fn start_early_commit(&self) -> Option<ShutdownableThread> {
+        if self.delivery.context.failure.has_occurred() {
+            return None;
+        }
         let committer = Arc::clone(&self.delivery.committer);
         let attempts = self.delivery.context.config.commit_attempts();
         let commit = move |stop| _ = committer.commit_changed(attempts, &stop, |_| true);
@@ -147,6 +163,7 @@ impl<'a> MemberShutdown<'a> {
             && delivery.commits_automatically()
             && !release.owned.partitions.is_empty()
         {
+            let error = delivery.context.failure.error().map_or(error, Into::into);
             delivery.committer.report(&release.owned, Err(error));
         }
         // Outside the group, a partition has no next owner.

@@ -13,6 +13,7 @@ use crate::error::Error;
 use crate::net::broker::cluster_identity::ForeignBroker;
 use crate::net::broker::transport::is_timeout;
 use crate::sync;
+use crate::thread::guarded_log;
 
 /// The operation in the error for an address that accepts no connection.
 pub(super) const CONNECTING: &str = "connecting";
@@ -81,7 +82,7 @@ impl AddressTurns {
     /// Records why `turn` has failed.
     pub(super) fn on_failure(&mut self, turn: AddressTurn, error: Error) {
         if !turn.is_last {
-            log::debug!("at {}: {}", turn.target, error.chain());
+            guarded_log(|| log::debug!("at {}: {}", turn.target, error.chain()));
         }
         if !matches!(error, Error::Closed) {
             address_order::put_last(turn.target);

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use crate::sync::{self, Condvar, Mutex, TcpStream};
-use crate::thread::StopSignal;
+use crate::thread::{StopSignal, ignore_panic};
 
 /// A handle that ends a blocked connect, write or read of another thread.
 ///
@@ -158,6 +158,6 @@ impl Canceller {
 fn shut_down(socket: &TcpStream) {
     if let Err(error) = socket.shutdown(Shutdown::Both) {
         // The peer has already closed the connection.
-        log::debug!("cancelling: {error}");
+        ignore_panic(|| log::debug!("cancelling: {error}"));
     }
 }

@@ -30,6 +30,7 @@ use crate::protocol::{
     ApiVersionsRequest, FetchRequest, FullMetadataRequest, MetadataRequest, Request, Response,
 };
 use crate::sync;
+use crate::thread::guarded_log;
 
 /// The first version of Metadata with the id of the cluster (0.10.1, KIP-78).
 const FIRST_WITH_CLUSTER_ID: i16 = 2;
@@ -234,7 +235,7 @@ impl Dialer {
         if !socket.pass_to(&self.canceller, &self.silence) {
             return Err(Error::Closed);
         }
-        log::debug!("connected to {}", self.address);
+        guarded_log(|| log::debug!("connected to {}", self.address));
         #[cfg(feature = "security")]
         if let Some(tls) = &self.options.security.credentials().tls {
             let transport = start_tls(socket, tls, &self.address, &self.options)?;

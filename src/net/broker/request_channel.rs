@@ -27,6 +27,7 @@ use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::transport::is_timeout;
 use crate::protocol::{ApiVersionsRequest, DecodeError, Reader, Request, Response};
 use crate::sync::{self, Mutex, MutexGuard};
+use crate::thread::guarded_log;
 
 /// How often a wait for a quota checks whether the broker has closed the connection.
 const QUOTA_CHECK: Duration = Duration::from_millis(250);
@@ -450,7 +451,7 @@ impl<'a> Call<'a> {
     ) -> Result<T, Error> {
         match attempt(&mut self.channel) {
             Err(error @ (Error::Broker { .. } | Error::Response { .. })) if may_repeat() => {
-                log::debug!("retrying: {}", error.chain());
+                guarded_log(|| log::debug!("retrying: {}", error.chain()));
                 attempt(&mut self.channel)
             }
             result => result,

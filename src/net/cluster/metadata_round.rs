@@ -20,6 +20,7 @@ use crate::net::cluster::metadata_round::quorum::{Opinion, Quorum};
 use crate::protocol::{
     FullMetadata, FullMetadataRequest, MetadataRequest, MetadataResponse, Request,
 };
+use crate::thread::guarded_log;
 
 /// The version that all brokers from 0.8.0 on support.
 const OLDEST: i16 = 0;
@@ -102,7 +103,9 @@ impl MetadataRound<'_> {
                 Err(Error::Closed) => return Err(Error::Closed),
                 Err(error) => {
                     self.has_timed_out |= is_timeout(&error);
-                    log::debug!("no metadata from broker {broker}: {}", error.chain());
+                    guarded_log(|| {
+                        log::debug!("no metadata from broker {broker}: {}", error.chain())
+                    });
                     failures.push((broker, error));
                     continue;
                 }

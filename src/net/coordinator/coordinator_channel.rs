@@ -20,6 +20,7 @@ use crate::net::cluster::broker_directory::BrokerDirectory;
 use crate::net::coordinator::coordinator_doubts::CoordinatorDoubts;
 use crate::protocol::{FindCoordinatorRequest, Request};
 use crate::sync::{self, Mutex};
+use crate::thread::guarded_log;
 
 /// The options of [`CoordinatorChannel`].
 #[derive(Clone, Debug)]
@@ -155,7 +156,7 @@ impl CoordinatorChannel {
             if !Q::IS_PROMPT {
                 channel.check_if_idle()?;
             }
-            log::debug!("sending {} v{version} to coordinator {broker}", Q::API);
+            guarded_log(|| log::debug!("sending {} v{version} to coordinator {broker}", Q::API));
             let timeout = timeout.unwrap_or(self.options.connection.socket_timeout);
             channel.call_within(request, version, timeout)
         });
@@ -221,7 +222,9 @@ impl CoordinatorChannel {
             let error = match self.request_from_any(end) {
                 Ok(broker) => {
                     let group = &self.options.group;
-                    log::info!("broker {broker} is the coordinator of group {group}");
+                    guarded_log(|| {
+                        log::info!("broker {broker} is the coordinator of group {group}")
+                    });
                     return Ok(broker);
                 }
                 Err(error) => error,
@@ -229,7 +232,7 @@ impl CoordinatorChannel {
             if left == 0 || !error.is_retriable() {
                 return Err(error);
             }
-            log::debug!("{}", error.chain());
+            guarded_log(|| log::debug!("{}", error.chain()));
             if !self.canceller.pause(self.options.backoff) {
                 return Err(Error::Closed);
             }

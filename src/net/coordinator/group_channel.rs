@@ -25,6 +25,7 @@ use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
 };
 use crate::sync;
+use crate::thread::guarded_log;
 
 /// Time for a response that the coordinator sends at the end of the rebalance timeout.
 const RESPONSE_TIME: Duration = Duration::from_secs(5);
@@ -206,7 +207,7 @@ impl GroupChannel {
     fn report_lost(&self, error: &Error) {
         if !matches!(error, Error::Closed) && self.coordinator.lock().take().is_some() {
             let reason = error.chain();
-            self.events.send(Event::CoordinatorLost { reason });
+            guarded_log(|| self.events.send(Event::CoordinatorLost { reason }));
         } else if matches!(error, Error::Broker { .. })
             && !self.is_reported.swap(true, Ordering::Relaxed)
         {

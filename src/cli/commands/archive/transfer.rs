@@ -142,7 +142,9 @@ impl<'a> Transfer<'a> {
                     taken.map_err(EarlyEnd::Discard)?;
                     self.lock.show(self.chain.count(), self.stage.receipt.end);
                 }
-                Err(error @ StreamError::Incomplete { .. }) => return Err(self.stopped(&error)),
+                Err(
+                    error @ (StreamError::Incomplete { .. } | StreamError::ThreadFailed { .. }),
+                ) => return Err(self.stopped(&error)),
                 Err(StreamError::Corrupt { .. } | StreamError::TooLarge { .. }) => {
                     self.has_skipped |= self.context.on_bad_message == OnBadMessage::Skip;
                 }

@@ -275,6 +275,12 @@ impl Worker<'_> {
                     });
                 }
                 Ok(Some(batch)) => setbacks.extend(batch.iter().filter_map(&mut difference)),
+                Err(error @ StreamError::ThreadFailed { .. }) => {
+                    return Err(TopicSetback {
+                        topic: None,
+                        setback: incomplete(&error),
+                    });
+                }
                 Err(error) => setbacks.extend(setback_of(&error)),
             }
         }

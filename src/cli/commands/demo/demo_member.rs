@@ -10,7 +10,7 @@ use console::style;
 use kafka_zk_consumer::net::BrokerAddress;
 use kafka_zk_consumer::{
     AutoOffsetReset, BatchLimits, ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, Event,
-    MessageStream,
+    MessageStream, StreamError,
 };
 
 use crate::cli::commands::demo::ledger::Ledger;
@@ -124,8 +124,15 @@ pub(super) fn config(name: &str, zookeeper: &str) -> ConsumerConfigBuilder {
 
 /// Records the next messages in the ledger. Returns `false` after the shutdown.
 pub(super) fn read_batch(stream: &mut MessageStream, limits: BatchLimits, ledger: &Ledger) -> bool {
-    // Errors need no report, because the ledger detects missing messages.
-    let batch = stream.next_batch(limits).unwrap_or(Some(Vec::new()));
+    let batch = match stream.next_batch(limits) {
+        Ok(batch) => batch,
+        Err(error @ StreamError::ThreadFailed { .. }) => {
+            ledger.member_failed(error.to_string());
+            None
+        }
+        // The ledger detects missing messages.
+        Err(_) => Some(Vec::new()),
+    };
     for message in batch.iter().flatten() {
         let number = message.value().and_then(parse);
         ledger.read(number, message.partition(), message.offset());

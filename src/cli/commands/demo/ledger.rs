@@ -61,6 +61,10 @@ impl Ledger {
         }
     }
 
+    pub(super) fn member_failed(&self, reason: String) {
+        self.records.lock().report.failure = Some(reason);
+    }
+
     /// Records a message that a member read. `number` is `None` if the value is not a number.
     pub(crate) fn read(&self, number: Option<usize>, partition: i32, offset: i64) {
         let records = &mut *self.records.lock();

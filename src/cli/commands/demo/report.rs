@@ -27,6 +27,8 @@ pub(crate) struct Report {
     pub(super) rewritten: u64,
     /// Messages that were read but never written.
     pub(super) strange: u64,
+    /// The error of a member whose thread has died.
+    pub(super) failure: Option<String>,
     pub(super) rebalances: Vec<Rebalance>,
     pub(super) leader_changes: Vec<LeaderChange>,
 }
@@ -92,9 +94,11 @@ impl Report {
         text
     }
 
-    /// Fails if messages were lost or never written.
+    /// Fails if a member has failed, or if messages were lost or never written.
     pub(super) fn check(&self) -> Result<(), ExitError> {
-        let reason = if !self.lost.is_empty() {
+        let reason = if let Some(failure) = &self.failure {
+            failure.clone()
+        } else if !self.lost.is_empty() {
             let lost = self.lost.iter().take(LISTED).map(usize::to_string);
             let lost = lost.collect::<Vec<_>>().join(", ");
             format!("{} messages lost: {lost} ...", self.lost.len())

@@ -1,5 +1,6 @@
 //! How do members join, share partitions and leave?
 //!
+//! - `dead_threads`: the shutdown after the death of a thread
 //! - `in_flight`: rebalances and shutdowns while the application is processing messages
 //! - `large_commits`: a last commit that takes many round trips
 //! - `large_groups`: the requests to ZooKeeper, and the warnings while a group grows
@@ -12,6 +13,7 @@
 //! - `slow_handlers`: a shutdown while `process_batch` runs
 //! - `zookeeper_groups`: members that wait for ZooKeeper or for an owner
 
+mod dead_threads;
 mod in_flight;
 mod large_commits;
 mod large_groups;

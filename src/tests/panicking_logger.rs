@@ -1,0 +1,241 @@
+//! The application's logger panics in a thread of a member, as `println!` does on a closed pipe.
+
+use std::thread;
+use std::time::Duration;
+
+use crossbeam_channel::{Sender, unbounded};
+use log::{LevelFilter, Log, Metadata, Record};
+use parking_lot::Mutex;
+
+use crate::cluster::OFFSETS_TOPIC;
+use crate::embedded::{Api, BrokerVersion, EmbeddedCluster};
+use crate::support::{LIMIT, wait_until};
+use crate::tests::own_process;
+use crate::{ConsumerConnector, ListenerResult, RebalanceListener, StreamError, TopicPartition};
+
+/// The vital threads of both kinds of group.
+const THREADS: [&str; 5] = [
+    "rebalance",
+    "auto-commit",
+    "leader-finder",
+    "job",
+    "job-ends",
+];
+
+#[test]
+fn each_dead_thread_ends_a_member_in_zookeeper() {
+    with_logger("each_dead_thread_ends_a_member_in_zookeeper", |spreads| {
+        for victim in THREADS.into_iter().chain(["zk-session"]) {
+            check_death(BrokerVersion::V2_3, victim, spreads);
+        }
+    });
+}
+
+#[test]
+fn each_dead_thread_ends_a_member_without_zookeeper() {
+    with_logger(
+        "each_dead_thread_ends_a_member_without_zookeeper",
+        |spreads| {
+            for victim in THREADS
+                .into_iter()
+                .chain(["heartbeat", "coordinator-check"])
+            {
+                check_death(BrokerVersion::V4_4, victim, spreads);
+            }
+        },
+    );
+}
+
+#[test]
+fn no_commit_follows_an_unlogged_failure_of_on_revoke() {
+    with_logger(
+        "no_commit_follows_an_unlogged_failure_of_on_revoke",
+        |spreads| {
+            let cluster = start_cluster(BrokerVersion::V2_3);
+            let connector = connect(&cluster, "rebalance");
+            connector
+                .set_rebalance_listener(FailingFlush { spreads })
+                .unwrap();
+            let mut stream = connector.create_message_stream("t").unwrap();
+            let committed = || {
+                connector
+                    .stats()
+                    .partitions
+                    .iter()
+                    .map(|it| it.committed)
+                    .collect::<Vec<_>>()
+            };
+            wait_until(LIMIT, "the first commit", || committed() == [Some(0); 2]);
+            stream.nth(1).unwrap().unwrap();
+            cluster.add_partitions("t", 3).unwrap();
+            let rest = Vec::from_iter(stream);
+            *FAULT.lock() = LogFault::None;
+            assert!(matches!(rest[..], [Err(StreamError::ThreadFailed { .. })]));
+            assert_eq!(committed(), [Some(0); 2]);
+        },
+    );
+}
+
+fn check_death(version: BrokerVersion, victim: &'static str, spreads: bool) {
+    println!("victim: {victim}, spreads: {spreads}");
+    let cluster = start_cluster(version);
+    if victim == "job-ends" {
+        cluster.stop(1).unwrap();
+    }
+    let (connector, (sender, losses)) = (connect(&cluster, victim), unbounded());
+    connector.set_rebalance_listener(Losses(sender)).unwrap();
+    let stream = connector.create_message_stream("t").unwrap();
+    // Keeps a job from finishing.
+    if victim.starts_with("job") {
+        connector.pause(&[TopicPartition::new("t", 1)]).unwrap();
+    }
+    // Otherwise the first automatic commit could leave nothing to the thread `job`.
+    wait_until(LIMIT, "the first commit", || {
+        connector.stats().partitions[0].committed.is_some()
+    });
+
+    *FAULT.lock() = LogFault::InThread { victim, spreads };
+    provoke_log_line(&cluster, &connector, victim);
+    let errors = Vec::from_iter(stream.filter_map(Result::err).take(4));
+    connector.events().for_each(drop);
+    *FAULT.lock() = LogFault::None;
+
+    let [StreamError::ThreadFailed { thread, .. }, of_job @ ..] = &errors[..] else {
+        panic!("{errors:?}");
+    };
+    // Another thread can die while the victim unwinds.
+    assert!(thread == victim || spreads, "{errors:?}");
+    assert!(of_job.iter().all(|it| it.incomplete_reason().is_some()));
+    assert_eq!(of_job.is_empty(), !victim.starts_with("job"), "{errors:?}");
+    assert!(!connector.stats().is_consuming);
+    assert!(!losses.is_empty());
+    if version == BrokerVersion::V2_3 {
+        let session = cluster.zookeeper().local_session();
+        let has_left = || session.children("/consumers/g/ids").unwrap().is_empty();
+        assert!(has_left() || victim == "zk-session");
+        wait_until(LIMIT, "the end of the session", has_left);
+    } else {
+        let has_left = cluster
+            .take_requests()
+            .iter()
+            .any(|it| it.0 == Api::LeaveGroup);
+        assert!(has_left);
+    }
+}
+
+fn provoke_log_line(cluster: &EmbeddedCluster, connector: &ConsumerConnector, victim: &str) {
+    // Another thread can open the next connection of the pool.
+    let cut_repeatedly = |broker| {
+        wait_until(LIMIT, "the death", || {
+            cluster.cut_connections(broker).unwrap();
+            let shutdown_begun = &connector.core.delivery.shutdown_begun;
+            !shutdown_begun.pause(Duration::from_millis(150))
+        });
+    };
+    match victim {
+        "rebalance" => cluster.add_partitions("t", 3).unwrap(),
+        "leader-finder" => cluster.stop(1).unwrap(),
+        "job-ends" => cut_repeatedly(0),
+        "zk-session" => cluster.zookeeper().drop_connections(),
+        "coordinator-check" => cut_repeatedly(1),
+        // The others log each commit or heartbeat.
+        _ => {}
+    }
+}
+
+/// Starts two brokers, each with one partition and one message. Broker 0 is the coordinator.
+fn start_cluster(version: BrokerVersion) -> EmbeddedCluster {
+    let cluster = EmbeddedCluster::builder().version(version).brokers(2);
+    let cluster = cluster.topic(OFFSETS_TOPIC, 1, 1).start().unwrap();
+    cluster
+        .create_assigned_topic("t", &[vec![0], vec![1]])
+        .unwrap();
+    for partition in [0, 1] {
+        cluster.produce("t", partition, ["a"]).unwrap();
+    }
+    cluster
+}
+
+fn connect(cluster: &EmbeddedCluster, victim: &str) -> ConsumerConnector {
+    let (often, session) = (Duration::from_millis(100), Duration::from_secs(4));
+    let config = cluster
+        .consumer_config("g")
+        .consumer_timeout(Some(LIMIT / 4))
+        .stop_at_end(victim.starts_with("job"))
+        .heartbeat_interval(often)
+        .session_timeout(session)
+        .zookeeper_session_timeout(session);
+    let config = match victim {
+        "auto-commit" => config.auto_commit_interval(often),
+        "rebalance" => config.metadata_max_age(often),
+        _ => config,
+    };
+    ConsumerConnector::connect(config.build().unwrap()).unwrap()
+}
+
+struct Losses(Sender<()>);
+
+impl RebalanceListener for Losses {
+    fn on_lost(&mut self, _: &[TopicPartition]) {
+        self.0.send(()).unwrap();
+    }
+}
+
+struct FailingFlush {
+    spreads: bool,
+}
+
+impl RebalanceListener for FailingFlush {
+    fn on_revoke(&mut self, _: &ConsumerConnector, _: &[TopicPartition]) -> ListenerResult {
+        let (victim, spreads) = ("rebalance", self.spreads);
+        *FAULT.lock() = LogFault::InThread { victim, spreads };
+        Err("the disk is full".into())
+    }
+}
+
+/// Runs `body` in its own process, for a fault that stays in one thread and for one that spreads.
+fn with_logger(test: &str, body: impl Fn(bool)) {
+    own_process::run(&format!("tests::panicking_logger::{test}"), || {
+        log::set_logger(&PanickingLogger).unwrap();
+        log::set_max_level(LevelFilter::Trace);
+        body(false);
+        body(true);
+    });
+}
+
+static FAULT: Mutex<LogFault> = Mutex::new(LogFault::None);
+
+#[derive(Clone, Copy)]
+enum LogFault {
+    None,
+    /// If the fault `spreads`, all threads have it after the first panic.
+    InThread {
+        victim: &'static str,
+        spreads: bool,
+    },
+    Everywhere,
+}
+
+struct PanickingLogger;
+
+impl Log for PanickingLogger {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        !metadata.target().contains("::embedded")
+    }
+
+    fn log(&self, record: &Record<'_>) {
+        if !self.enabled(record.metadata()) {
+            return;
+        }
+        let mut fault = FAULT.lock();
+        match *fault {
+            LogFault::None => return,
+            LogFault::InThread { victim, .. } if thread::current().name() != Some(victim) => return,
+            LogFault::InThread { spreads: true, .. } => *fault = LogFault::Everywhere,
+            LogFault::InThread { .. } | LogFault::Everywhere => {}
+        }
+        panic!("cannot print: {}", record.args());
+    }
+
+    fn flush(&self) {}
+}
