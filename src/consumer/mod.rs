@@ -20,6 +20,22 @@
 //! - `member_owner`: shuts the member down when the application has dropped its handles
 //! - `rebalance_listener`: the listener that an application implements
 //! - `topics`: the topics of a stream
+//!
+//! | term | meaning |
+//! |---|---|
+//! | handle | a `ConsumerConnector` or one of its clones |
+//! | owner | a value whose last drop shuts the member down |
+//! | backend | the connection to the service that coordinates the group |
+//! | plan | the rebalancer and the job with which a member starts |
+//! | stage | whether the member has created its streams |
+//! | chosen | named by the application, instead of assigned by the group |
+//! | skipped join | the first rebalance of an *idle* job, which had nothing to do; a seek runs it later |
+//! | bounded stream | one that ends when this member has consumed its own partitions |
+//! | proof | what a job needs for its success: the commits of the group, its own commits, or its consumed messages |
+//! | reach | whether a log has a message from before a requested time |
+//! | vital thread | one that no owner replaces, so its death shuts the member down |
+//!
+//! The page of `group` has the terms of a rebalance.
 
 #[cfg(feature = "async")]
 mod async_stream;
