@@ -7,6 +7,7 @@ use clap::{Arg, Command, CommandFactory};
 use crate::cli::arguments::Arguments;
 use crate::cli::exit_error::ExitError;
 
+mod dead_threads;
 #[path = "../../tests/released/listing.rs"]
 mod listing;
 
