@@ -509,6 +509,15 @@ impl EmbeddedCluster {
         self.with_broker(broker, |server| server.faults().set_quota(bytes_per_second))
     }
 
+    /// Empties responses, as Kafka 2.0 and later do over a quota.
+    ///
+    /// `cycle` has the throttle time of each next fetch, or `None` for a usual response.
+    #[cfg(test)]
+    pub(crate) fn set_emptied_fetches(&self, broker: i32, cycle: &[Option<Duration>]) {
+        self.with_broker(broker, |server| server.faults().set_emptied_fetches(cycle))
+            .unwrap();
+    }
+
     /// Stops or resumes the replication to a broker. While stopped, it holds back high watermarks.
     pub fn set_replicating(&self, broker: i32, is_replicating: bool) -> Result<(), Error> {
         self.with_broker(broker, |_| {

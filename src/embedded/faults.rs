@@ -100,6 +100,9 @@ struct ActiveFaults {
     responses: VecDeque<(Api, ResponseFault)>,
     /// Bytes of messages per second, for each connection.
     quota: Option<NonZeroU32>,
+    /// The throttle time of each next fetch, in a cycle. A response that has one is emptied.
+    #[cfg(test)]
+    emptied_fetches: VecDeque<Option<Duration>>,
 }
 
 impl BrokerFaults {
@@ -114,6 +117,20 @@ impl BrokerFaults {
 
     pub(crate) fn quota(&self) -> Option<NonZeroU32> {
         self.active.lock().quota
+    }
+
+    #[cfg(test)]
+    pub(crate) fn set_emptied_fetches(&self, cycle: &[Option<Duration>]) {
+        self.active.lock().emptied_fetches = cycle.iter().copied().collect();
+    }
+
+    /// Counts a fetch. Returns its throttle time if the response must be empty.
+    #[cfg(test)]
+    pub(crate) fn take_emptied_fetch(&self) -> Option<Duration> {
+        let cycle = &mut self.active.lock().emptied_fetches;
+        let throttle_time = cycle.pop_front()?;
+        cycle.push_back(throttle_time);
+        throttle_time
     }
 
     pub(crate) fn add_response(&self, api: Api, fault: ResponseFault) {

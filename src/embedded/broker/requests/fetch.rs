@@ -61,6 +61,17 @@ impl RequestHandler {
                 };
             }
         };
+        #[cfg(test)]
+        if let Some(time) = self.faults.take_emptied_fetch() {
+            context.muted.set(time);
+            // As in Kafka: a session continues, but none begins.
+            let continues = request.metadata.is_incremental();
+            return FetchResponse {
+                throttle_time: Some(time),
+                session_id: if continues { fetch.session_id } else { None },
+                ..FetchResponse::default()
+            };
+        }
         let found = self.await_min_bytes(request, &fetch, context);
         let parts = fetch.wanted.iter().zip(found);
         let mut partitions: Vec<FetchedPartition> = parts

@@ -18,7 +18,9 @@ impl RequestHandler {
     ) -> FullFetchResponse {
         let mut response = self.fetch(&request.basic, context);
         let sets = response.partitions.iter().map(|it| &it.message_set);
-        response.throttle_time = self.throttle(sets, true, context);
+        response.throttle_time = self
+            .throttle(sets, true, context)
+            .or(response.throttle_time);
         FullFetchResponse {
             basic: response,
             ..FullFetchResponse::default()
