@@ -22,13 +22,13 @@ use crate::fetch::request::slots::{Slot, Slots};
 use crate::net::FetchSession;
 use crate::partition::{FetchNeeds, LookupTicket, Next, Ticket, UnverifiedPosition};
 use crate::protocol::FetchRequest;
-use crate::queue::{Changes, PartitionTopicInfo};
+use crate::queue::{Changes, PartitionTopicInfo, QueueId};
 use crate::sync;
 
 /// The number of partitions without room after which a round skips the rest of a line.
 ///
 /// More than one, because a later partition can need less room, or have the next turn.
-const MOST_REFUSALS: usize = 64;
+const MOST_OMITTED: usize = 64;
 
 /// The partitions of a fetcher, with their parts of the current request and its result.
 ///
@@ -68,6 +68,14 @@ struct Draft<'a> {
     has_paused: bool,
 }
 
+/// The next partition that a round visits in a line.
+struct LineFront {
+    queue: QueueId,
+    partition: TopicPartition,
+    /// The number of earlier partitions of the line that have got no room.
+    omitted: usize,
+}
+
 impl FetchRound {
     /// `wake` receives a token when there may be more to request.
     pub(crate) fn new(wake: Sender<()>) -> Self {
@@ -102,7 +110,9 @@ impl FetchRound {
         if let Some(lookup) = self.next_lookup(&mut draft) {
             return Plan::LookUp(lookup);
         }
-        let idle = self.serve_lines(&mut draft);
+        let full_queues = self.serve_lines(&mut draft);
+        // Their idle partitions need no request. The fetcher waits for room, which a waiting fetch would not notice.
+        let idle = self.slots.idle().count_except(&full_queues);
         let now = draft.request.now;
         let Some((request, idle_pause)) = draft.request.build(idle) else {
             let awaits_room = !self.slots.lines().queues().is_empty();
@@ -149,27 +159,40 @@ impl FetchRound {
         }
     }
 
-    /// Adds the front of each line to the request. Returns the number of idle partitions that need a request.
+    /// Adds the front of each line to the request. Returns the queues for which partitions still wait.
     ///
-    /// Those of a full queue need none. The fetcher waits for room instead, which a waiting fetch would not notice.
-    fn serve_lines(&mut self, draft: &mut Draft) -> usize {
-        let (mut blocked, lines) = (0, self.slots.lines());
-        let front = |queue| lines.first_from(queue, 0).map(|it| (it, (queue, 0)));
-        // By rank over all lines, because they share `fetch.max.bytes`.
-        let mut fronts = BTreeMap::from_iter(lines.queues().into_iter().filter_map(front));
-        while let Some(((rank, partition), (queue, mut refused))) = fronts.pop_first() {
-            refused += usize::from(!self.serve(&partition, draft));
-            let lines = self.slots.lines();
-            match lines.first_from(queue, rank + 1) {
-                Some(next) if refused < MOST_REFUSALS => _ = fronts.insert(next, (queue, refused)),
-                _ if refused > 0 => {
-                    blocked += self.slots.idle().count_of(queue);
-                    draft.request.skip(lines.length(queue) - refused);
-                }
-                _ => {}
+    /// Merges the lines by rank, because `fetch.max.bytes` limits them all together.
+    fn serve_lines(&mut self, draft: &mut Draft) -> Vec<QueueId> {
+        let mut fronts = BTreeMap::new();
+        for queue in self.slots.lines().queues() {
+            if let Some((rank, partition)) = self.slots.lines().first_from(queue, 0) {
+                fronts.insert(
+                    rank,
+                    LineFront {
+                        queue,
+                        partition,
+                        omitted: 0,
+                    },
+                );
             }
         }
-        self.slots.idle().count() - blocked
+        let mut full_queues = Vec::new();
+        while let Some((rank, mut front)) = fronts.pop_first() {
+            if !self.serve(&front.partition, draft) {
+                front.omitted += 1;
+            }
+            let lines = self.slots.lines();
+            if front.omitted < MOST_OMITTED
+                && let Some((rank, partition)) = lines.first_from(front.queue, rank + 1)
+            {
+                fronts.insert(rank, LineFront { partition, ..front });
+            } else if front.omitted > 0 {
+                let unvisited = lines.length(front.queue) - front.omitted;
+                draft.request.skip(unvisited);
+                full_queues.push(front.queue);
+            }
+        }
+        full_queues
     }
 
     /// Takes the next step for a partition of a line. Returns `false` if it must wait for room.

@@ -307,11 +307,9 @@ impl IdlePartitions {
         self.partitions.iter()
     }
 
-    pub(super) fn count(&self) -> usize {
-        self.partitions.len()
-    }
-
-    pub(super) fn count_of(&self, queue: QueueId) -> usize {
-        self.counts.get(&queue).copied().unwrap_or(0)
+    /// Returns the number of idle partitions that belong to none of these `queues`.
+    pub(super) fn count_except(&self, queues: &[QueueId]) -> usize {
+        let excluded: usize = queues.iter().filter_map(|it| self.counts.get(it)).sum();
+        self.partitions.len() - excluded
     }
 }
