@@ -93,33 +93,54 @@ impl Gap {
         limit: i64,
     ) -> Option<GapStep> {
         let end = self.readable?.min(limit);
-        let (is_remote, is_truncated) =
-            (self.remote_at(ticket).is_some(), self.is_truncated(limit));
-        // One report covers all offsets in tiered storage.
-        let run = self.run.take().filter(|run| run.continues(ticket, end));
-        self.is_reported &= run.is_some() || is_remote;
-        let run = self.run.insert(run.unwrap_or(EmptyRun::new(ticket, end)));
-        let check = run.count(response, end);
-        if let Some(remote) = self.remote.as_mut().filter(|_| is_remote) {
-            remote.wait = LONGEST_REMOTE_WAIT.min(remote.wait * 2);
+        let is_remote = self.remote_at(ticket).is_some();
+        let continues = self
+            .run
+            .as_ref()
+            .is_some_and(|run| run.continues(ticket, end));
+        if !continues {
+            self.run = Some(EmptyRun::new(ticket, end));
+            // One report covers all offsets in tiered storage.
+            if !is_remote {
+                self.is_reported = false;
+            }
+        }
+        let check = self.run.as_mut()?.count(response, end);
+        if is_remote {
+            self.extend_remote_wait();
         } else if check.is_some() {
             return check;
         }
-        if self.is_reported || run.complete <= COMPLETE_BEFORE_CHECK {
+        if self.is_reported {
             return None;
         }
-        let reason = match &run.finding {
-            _ if is_remote => REMOTE.to_owned(),
-            Some(Finding::Unexplained(reason)) => reason.clone(),
-            _ if is_truncated => {
-                format!(
-                    "the log ends at {end}, before {limit}; it was truncated, or a new leader lags"
-                )
-            }
-            _ => return None,
-        };
+        let reason = self.stall_reason(end, limit)?;
         self.is_reported = true;
         Some(GapStep::Report(reason))
+    }
+
+    fn extend_remote_wait(&mut self) {
+        if let Some(remote) = &mut self.remote {
+            remote.wait = LONGEST_REMOTE_WAIT.min(remote.wait * 2);
+        }
+    }
+
+    /// Returns why the partition does not advance, if the responses stay empty after the first check.
+    fn stall_reason(&self, end: i64, limit: i64) -> Option<String> {
+        let run = self.run.as_ref()?;
+        if run.complete <= COMPLETE_BEFORE_CHECK {
+            None
+        } else if self.remote_at(run.ticket).is_some() {
+            Some(REMOTE.to_owned())
+        } else if let Some(Finding::Unexplained(reason)) = &run.finding {
+            Some(reason.clone())
+        } else if self.is_truncated(limit) {
+            Some(format!(
+                "the log ends at {end}, before {limit}; it was truncated, or a new leader lags"
+            ))
+        } else {
+            None
+        }
     }
 
     /// Records the result of the check that the last empty response required.
