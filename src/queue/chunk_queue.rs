@@ -451,7 +451,7 @@ impl Charge {
     fn replace(&mut self, by: UsedBytes, needs_room: bool) -> bool {
         // Locked for both the check and the change, because several fetchers receive responses at the same time.
         let mut state = self.queue.state.lock();
-        let is_allowed = !needs_room || state.room.allows(self.used, by.bytes, sync::now());
+        let is_allowed = !needs_room || state.room.admit(self.used, by.bytes, sync::now());
         if is_allowed {
             state.change_room(|room| room.replace(&mut self.used, by));
         }

@@ -87,7 +87,7 @@ impl Room {
             bytes: 0,
             reserved_at,
         };
-        if is_open && self.allows_more(used, bytes, now) {
+        if is_open && self.admit_more(used, bytes, now) {
             self.replace(&mut used, UsedBytes { bytes, reserved_at });
             Ok(())
         } else if is_open && self.fits(self.received(), bytes) {
@@ -124,33 +124,41 @@ impl Room {
         reserved
     }
 
-    /// Whether `used` can become `bytes`. An otherwise empty queue always has room.
+    /// Admits `bytes` in place of `used`. Returns `false` if they have no room; an otherwise empty queue always has.
     ///
     /// A reservation is void if the room is overbooked and the queue is full. A single message set does not count as
     /// full, or a broker whose sets each fill the queue would starve a slow one.
-    pub(super) fn allows(&mut self, used: UsedBytes, bytes: usize, now: Instant) -> bool {
+    pub(super) fn admit(&mut self, used: UsedBytes, bytes: usize, now: Instant) -> bool {
         if bytes > used.bytes {
-            return self.allows_more(used, bytes, now);
+            return self.admit_more(used, bytes, now);
         }
         !self.is_overbooked || self.chunks <= 1 || self.received() <= self.max_bytes
     }
 
-    /// Whether `bytes` fit in place of `used`, if necessary into the room of overdue requests.
-    fn allows_more(&mut self, used: UsedBytes, bytes: usize, now: Instant) -> bool {
+    /// Admits more than `used`. Overbooks the room if `bytes` fit only in place of overdue reservations.
+    fn admit_more(&mut self, used: UsedBytes, bytes: usize, now: Instant) -> bool {
         let others = self.bytes.saturating_sub(used.bytes);
         if self.fits(others, bytes) {
             return true;
         }
-        let is_overdue = |since: &Instant| now.duration_since(*since) >= TURN_TIMEOUT;
-        let overdue = self.reserved.iter().take_while(|it| is_overdue(it.0));
-        let overdue: usize = overdue.map(|(_, bytes)| bytes).sum();
-        let own = used
-            .reserved_at
-            .filter(is_overdue)
-            .map_or(0, |_| used.bytes);
-        let fits = self.fits((others + own).saturating_sub(overdue), bytes);
-        self.is_overbooked |= fits;
-        fits
+        let without_overdue = others.saturating_sub(self.overdue_bytes(used, now));
+        if self.fits(without_overdue, bytes) {
+            self.is_overbooked = true;
+            return true;
+        }
+        false
+    }
+
+    /// Returns the bytes that have been reserved for [`TURN_TIMEOUT`] or longer, except for the caller's `own`.
+    fn overdue_bytes(&self, own: UsedBytes, now: Instant) -> usize {
+        let is_overdue = |since: Instant| now.duration_since(since) >= TURN_TIMEOUT;
+        let overdue = self.reserved.iter().take_while(|it| is_overdue(*it.0));
+        let all: usize = overdue.map(|(_, bytes)| bytes).sum();
+        if own.reserved_at.is_some_and(is_overdue) {
+            all.saturating_sub(own.bytes)
+        } else {
+            all
+        }
     }
 
     /// Replaces the bytes of a message set.
@@ -404,7 +412,7 @@ mod tests {
             assert_eq!(room.reserve(10, false, now), Err(Full::Reserved));
         }
         for mut used in sets {
-            let fits = room.allows(used, 10, late);
+            let fits = room.admit(used, 10, late);
             let (bytes, reserved_at) = (if fits { 10 } else { 0 }, None);
             room.replace(&mut used, UsedBytes { bytes, reserved_at });
             room.chunks += usize::from(fits);
