@@ -90,10 +90,17 @@ impl Room {
         if is_open && self.admit_more(used, bytes, now) {
             self.replace(&mut used, UsedBytes { bytes, reserved_at });
             Ok(())
-        } else if is_open && self.fits(self.received(), bytes) {
-            Err(Full::Reserved)
         } else {
-            Err(Full::Since(*self.full_since.get_or_insert(now)))
+            Err(self.record_full(is_open, bytes, now))
+        }
+    }
+
+    /// Returns why `bytes` get no room, and records since when the stream is too slow.
+    fn record_full(&mut self, is_open: bool, bytes: usize, now: Instant) -> Full {
+        if is_open && self.fits(self.received(), bytes) {
+            Full::Reserved
+        } else {
+            Full::Since(*self.full_since.get_or_insert(now))
         }
     }
 
@@ -114,7 +121,8 @@ impl Room {
                 now,
             )
         } else {
-            Err(Full::Reserved)
+            // With `Reserved` for a full queue, the fetcher would poll its broker until the stream continues.
+            Err(self.record_full(is_open, bytes, now))
         };
         match reserved {
             // Fetchers may have left out other partitions because of this one.

@@ -64,6 +64,30 @@ fn large_messages_get_turns_beside_other_backlogs() {
 }
 
 #[test]
+fn a_busy_handler_costs_the_fetches_of_an_idle_member() {
+    // Some partitions wait for the turn of others, and the quiet topic keeps the fetcher sending requests.
+    simulate(|| {
+        let cluster = cluster(modern(), &[0; 20]);
+        cluster.create_topic("quiet", 1, 1).unwrap();
+        (0..20).for_each(|it| fill(&cluster, it, 4));
+        network(|it| it.round_trip = millis(1));
+        let connector = connect(small(&cluster).set("queued.max.bytes", (32 * SIZE).to_string()));
+        let mut streams = connector
+            .create_message_streams([(TOPIC, 1), ("quiet", 1)])
+            .unwrap();
+        let mut stream = streams.remove(TOPIC).unwrap().remove(0);
+        for _ in 0..3 {
+            take(&mut stream, 12);
+            sleep(seconds(1));
+            cluster.take_requests();
+            sleep(seconds(1));
+            let fetches = requests(&cluster, Api::Fetch);
+            assert!(fetches <= 11, "{fetches} fetches wait for 100 ms each");
+        }
+    });
+}
+
+#[test]
 fn a_reset_that_times_out_leaves_time_for_the_others() {
     // The reset needs a second broker, and each attempt takes 45 s.
     simulate(|| {
