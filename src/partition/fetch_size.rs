@@ -26,8 +26,8 @@ const MIN_BYTES: usize = 4096;
 pub(crate) struct FetchSize {
     /// The bytes to request. `None` before the first full message set.
     grown: Option<i32>,
-    /// Twice the memory of the last response.
-    expected: Option<usize>,
+    /// The memory of the last response.
+    last: Option<usize>,
 }
 
 /// What a response has shown about the size of a partition's message sets.
@@ -77,41 +77,41 @@ impl FetchSize {
     /// At most the fetch size, unless the last response was larger: from Fetch 3 on, one large message can exceed it.
     pub(crate) fn expected_bytes(&self, configured: i32) -> usize {
         let size = usize::try_from(self.bytes(configured)).unwrap_or(0);
-        let expected = self.expected.map_or(size, |it| it.min(size.max(it / 2)));
+        let expected = match self.last {
+            Some(last) => {
+                let twice = last.saturating_mul(2).max(MIN_BYTES);
+                twice.min(size.max(twice / 2))
+            }
+            None => size,
+        };
         // The estimate is too small if the size has just grown.
         let is_grown = self.bytes(configured) > configured;
         expected.max(if is_grown { size } else { 0 })
     }
 
-    /// Returns the bytes to count towards `fetch.max.bytes`, for a `backlog` of this many offsets.
-    pub(crate) fn share(&self, configured: i32, backlog: usize) -> usize {
-        let full = usize::try_from(self.bytes(configured)).unwrap_or(0);
-        let expected = self.expected.map_or(0, |_| self.expected_bytes(configured));
-        expected.max(full.min(backlog.saturating_mul(MIN_BYTES)))
+    /// Returns the memory of the last message set, which a backlog counts towards `fetch.max.bytes`.
+    pub(crate) fn last_bytes(&self) -> usize {
+        self.last.unwrap_or(0)
     }
 
     pub(crate) fn on_response(&mut self, set: SetSize, config: &ConsumerConfig) {
         let configured = config.fetch_message_max_bytes();
         match set {
-            SetSize::Memory(bytes) => self.expect(bytes),
+            SetSize::Memory(bytes) => self.last = Some(bytes),
             SetSize::Full(_) if config.fixed_fetch_size().is_some() => {}
             SetSize::Full(set) => self.grown = Some(self.adapted(set, config)),
             SetSize::Short => self.grown = None,
             SetSize::Empty => {
                 self.grown = None;
-                self.expect(0);
+                self.last = Some(0);
             }
             SetSize::Failed => {
                 // Otherwise each retry would reserve room for a large set, which the partitions of other brokers need.
                 if self.grown.take() > Some(configured) {
-                    self.expect(usize::try_from(configured).unwrap_or(0));
+                    self.last = usize::try_from(configured).ok();
                 }
             }
         }
-    }
-
-    fn expect(&mut self, last_bytes: usize) {
-        self.expected = Some(last_bytes.saturating_mul(2).max(MIN_BYTES));
     }
 
     /// Doubles the size for each wait of the stream, as long as the fetch stays within its target time.

@@ -16,8 +16,8 @@ pub(crate) struct FetchNeeds {
     pub(crate) size: FetchSize,
     /// Whether the log may have readable messages from the fetch offset on.
     pub(crate) has_backlog: bool,
-    /// The number of offsets that are known to be unfetched. `None` at the end, in a gap, and in tiered storage.
-    pub(crate) backlog: Option<usize>,
+    /// Whether messages are known to be unfetched. Not at the end, in a gap, or in tiered storage.
+    pub(crate) is_behind: bool,
     /// The wait that reads of tiered storage need.
     pub(crate) least_wait: Duration,
     pub(crate) leader_epoch: Option<i32>,
@@ -38,7 +38,7 @@ impl FetchNeeds {
                 && !state.damage.is_known(),
             size: state.size,
             has_backlog: end.is_none_or(|end| end > ticket.offset),
-            backlog: state.gap.backlog(ticket),
+            is_behind: state.gap.is_behind(ticket),
             least_wait: state.gap.least_wait(ticket),
             leader_epoch: state.leaders.epoch(),
             topic_id: state.identity.id_for_fetch(),

@@ -180,16 +180,13 @@ impl Gap {
         Some(self.high_watermark?.min(self.readable.unwrap_or(i64::MAX)))
     }
 
-    /// Returns the number of offsets from `ticket` on. `None` at the end, in a gap, and in tiered storage.
-    pub(super) fn backlog(&self, ticket: Ticket) -> Option<usize> {
-        let is_empty =
-            |run: &EmptyRun| run.ticket == ticket && run.complete >= COMPLETE_BEFORE_CHECK;
-        let is_withheld =
-            self.run.as_ref().is_some_and(is_empty) || self.remote_at(ticket).is_some();
-        let end = self.readable_end().filter(|_| !is_withheld)?;
-        usize::try_from(end.saturating_sub(ticket.offset))
-            .ok()
-            .filter(|it| *it > 0)
+    /// Whether the log has messages from `ticket` on. Not in a gap, or in tiered storage.
+    pub(super) fn is_behind(&self, ticket: Ticket) -> bool {
+        let may_be_gap = self
+            .run
+            .as_ref()
+            .is_some_and(|run| run.ticket == ticket && run.complete >= COMPLETE_BEFORE_CHECK);
+        !may_be_gap && self.remote_at(ticket).is_none() && !self.is_caught_up(ticket.offset)
     }
 
     /// Whether the log is not known to have readable messages from `offset` on.

@@ -211,7 +211,7 @@ impl FetchRound {
                 confirmed: 0,
             }
         } else if let Some(request) = draft.request.add(&slot.info, slot.rank(), needs) {
-            if slot.on_request(needs.backlog.is_some(), draft.request.len() == 1) {
+            if slot.on_request(needs.is_behind, draft.request.len() == 1) {
                 // Only a full request sets the order of a session.
                 draft.session.restart();
             }

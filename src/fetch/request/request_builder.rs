@@ -77,20 +77,21 @@ impl<'a> RequestBuilder<'a> {
         rank: u64,
         needs: FetchNeeds,
     ) -> Option<RequestedPartition> {
-        let configured = self.config.fetch_message_max_bytes();
-        let share = needs
-            .backlog
-            .map_or(0, |it| needs.size.share(configured, it));
+        let bytes = if needs.is_behind {
+            needs.size.last_bytes()
+        } else {
+            0
+        };
         let most = usize::try_from(self.config.fetch_max_bytes()).unwrap_or(0);
         let is_only_backlog = self.expected == 0;
-        // An old broker would cut off the same partitions of a fetch session each time (KAFKA-12330).
-        let charge = if share == 0 || is_only_backlog || self.expected + share <= most {
+        // A backlog that the broker cuts off would reserve room in vain.
+        let charge = if bytes == 0 || is_only_backlog || self.expected + bytes <= most {
             self.reserve(info, needs)
         } else {
             Err(Full::Reserved)
         };
         let charge = charge.map_err(|full| self.refuse(full, needs)).ok()?;
-        self.expected += share;
+        self.expected += bytes;
         let partition = self.partition(info.topic_partition(), needs);
         let fetch_size = partition.max_bytes;
         self.least_wait = self.least_wait.max(needs.least_wait);

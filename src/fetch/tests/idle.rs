@@ -5,6 +5,7 @@ use crate::fetch::Fetcher;
 use crate::fetch::request::{FetchRound, Plan};
 use crate::fetch::response::ResponseCheck;
 use crate::net::{Absence, FetchSession};
+use crate::partition::SetSize;
 use crate::protocol::{Reader, response_frame};
 use crate::queue::{Chunk, UPDATES};
 use crate::sync;
@@ -57,14 +58,16 @@ fn partitions_at_an_open_transaction_use_long_polls() {
 
 #[test]
 fn only_backlogs_count_towards_the_size_of_a_response() {
-    for (most, end, fitting) in [("1", 9999, 1), ("3500000", 9999, 3), ("1048576", 9, 5)] {
+    for (most, last, fitting) in [("1", 1000, 1), ("3500", 1000, 3), ("3500", 9, 5)] {
         let mut rounds = Rounds::new(7, 2000, usize::MAX);
         rounds.context = unconnected_context(Context::with(&[("fetch.max.bytes", most)]).0);
         rounds.fetch();
         assert_eq!(rounds.named, 2000);
         for info in &rounds.infos[..5] {
             info.seek(1);
-            info.update(|state| state.on_log_end(state.ticket().at(1), Some(end), Some(end)));
+            info.update(|state| state.on_log_end(state.ticket().at(1), Some(9), Some(9)));
+            let config = rounds.context.config();
+            info.update(|state| state.size.on_response(SetSize::Memory(last), config));
         }
         let plan = rounds.plan();
         assert!(matches!(plan, Plan::Fetch { request, .. } if request.partitions.len() == fitting));

@@ -88,6 +88,20 @@ fn a_busy_handler_costs_the_fetches_of_an_idle_member() {
 }
 
 #[test]
+fn small_backlogs_fill_each_response() {
+    // Each backlog has many offsets, and ten backlogs fit into a response.
+    simulate(|| {
+        let cluster = cluster(modern(), &[0; 50]);
+        (0..50).for_each(|it| _ = cluster.produce(TOPIC, it, [[1; 10]; 50]).unwrap());
+        let config = config(&cluster).set("fetch.max.bytes", (10 * SIZE).to_string());
+        let (_connector, mut stream) = read(config, (0..50).map(orders));
+        take(&mut stream, 50 * 50);
+        let fetches = requests(&cluster, Api::Fetch);
+        assert!(fetches <= 7, "{fetches}");
+    });
+}
+
+#[test]
 fn a_reset_that_times_out_leaves_time_for_the_others() {
     // The reset needs a second broker, and each attempt takes 45 s.
     simulate(|| {
