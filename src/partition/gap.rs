@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use crate::partition::ticket::{LookupTicket, Ticket};
 
-/// Empty responses before a check. One is not enough: the log can grow while the broker reads it.
-const COMPLETE_BEFORE_CHECK: u32 = 2;
+/// Empty responses of one kind before a check. One is not enough: the log can grow while the broker reads it.
+const EMPTY_BEFORE_CHECK: u32 = 2;
 
-/// The same if other partitions had messages, which is normal once a response reaches `fetch.max.bytes`.
+/// The same if earlier partitions had messages, which is normal once a response reaches `fetch.max.bytes`.
 const CROWDED_BEFORE_CHECK: u32 = 8;
 
 /// The first and the longest wait of a request for messages in tiered storage.
@@ -39,6 +39,8 @@ pub(crate) struct Gap {
 pub(crate) enum EmptyResponse {
     /// Other partitions may have used up the response.
     Crowded,
+    /// Only later partitions had messages, so none has crowded this one out.
+    BeforeData,
     /// No partition had messages, and the client is within its quota.
     Complete,
 }
@@ -61,7 +63,9 @@ pub(crate) enum Finding {
     Gap { end: i64 },
     /// The offset is in tiered storage, like all before `local_start`.
     Remote { local_start: i64 },
-    /// There is no evidence of either, for this reason.
+    /// A separate fetch at `offset` has returned messages.
+    Messages { offset: i64 },
+    /// There is no evidence of any of these, for this reason.
     Unexplained(String),
 }
 
@@ -71,7 +75,9 @@ struct EmptyRun {
     ticket: Ticket,
     /// Whether the log has later offsets.
     is_behind: bool,
-    all: u32,
+    /// The numbers of responses, by their [`EmptyResponse`].
+    crowded: u32,
+    before_data: u32,
     complete: u32,
     finding: Option<Finding>,
 }
@@ -128,10 +134,14 @@ impl Gap {
     /// Returns why the partition does not advance, if the responses stay empty after the first check.
     fn stall_reason(&self, end: i64, limit: i64) -> Option<String> {
         let run = self.run.as_ref()?;
-        if run.complete <= COMPLETE_BEFORE_CHECK {
+        if run.complete <= EMPTY_BEFORE_CHECK {
             None
         } else if self.remote_at(run.ticket).is_some() {
             Some(REMOTE.to_owned())
+        } else if let Some(Finding::Messages { offset }) = run.finding {
+            Some(format!(
+                "the broker returns messages only for a separate fetch at {offset}"
+            ))
         } else if let Some(Finding::Unexplained(reason)) = &run.finding {
             Some(reason.clone())
         } else if self.is_truncated(limit) {
@@ -185,7 +195,7 @@ impl Gap {
         let may_be_gap = self
             .run
             .as_ref()
-            .is_some_and(|run| run.ticket == ticket && run.complete >= COMPLETE_BEFORE_CHECK);
+            .is_some_and(|run| run.ticket == ticket && run.may_be_gap());
         !may_be_gap && self.remote_at(ticket).is_none() && !self.is_caught_up(ticket.offset)
     }
 
@@ -245,7 +255,8 @@ impl EmptyRun {
         Self {
             ticket,
             is_behind: ticket.offset < end,
-            all: 0,
+            crowded: 0,
+            before_data: 0,
             complete: 0,
             finding: None,
         }
@@ -258,17 +269,24 @@ impl EmptyRun {
 
     /// Counts a response, and returns the check that is due. The distance between two checks doubles.
     fn count(&mut self, response: EmptyResponse, end: i64) -> Option<GapStep> {
-        let is_complete = response == EmptyResponse::Complete;
-        self.all = self.all.saturating_add(1);
-        self.complete = self.complete.saturating_add(is_complete.into());
-        let is_due = |count: u32, first| count >= first && count.is_power_of_two();
-        if !self.is_behind || self.gap_end().is_some() {
-            None
-        } else if is_complete && is_due(self.complete, COMPLETE_BEFORE_CHECK) {
-            Some(GapStep::Prove { end })
-        } else {
-            (!is_complete && is_due(self.all, CROWDED_BEFORE_CHECK)).then_some(GapStep::Locate)
+        let prove = GapStep::Prove { end };
+        let (count, first, check) = match response {
+            EmptyResponse::Crowded => (&mut self.crowded, CROWDED_BEFORE_CHECK, GapStep::Locate),
+            EmptyResponse::BeforeData => (&mut self.before_data, EMPTY_BEFORE_CHECK, prove),
+            EmptyResponse::Complete => (&mut self.complete, EMPTY_BEFORE_CHECK, prove),
+        };
+        *count = count.saturating_add(1);
+        let is_due = *count >= first && count.is_power_of_two();
+        if !is_due || !self.is_behind || self.gap_end().is_some() {
+            return None;
         }
+        Some(check)
+    }
+
+    /// Whether the responses had room for messages, and the check has not found any either.
+    fn may_be_gap(&self) -> bool {
+        let has_messages = matches!(self.finding, Some(Finding::Messages { .. }));
+        self.complete.max(self.before_data) >= EMPTY_BEFORE_CHECK && !has_messages
     }
 
     fn gap_end(&self) -> Option<i64> {
@@ -281,7 +299,7 @@ impl EmptyRun {
 
 #[cfg(test)]
 mod tests {
-    use super::EmptyResponse::{Complete, Crowded};
+    use super::EmptyResponse::{BeforeData, Complete, Crowded};
     use super::*;
 
     const AT_4: Ticket = Ticket {
@@ -325,6 +343,24 @@ mod tests {
     fn crowded_responses_never_lead_to_a_proof() {
         let found = steps(&mut log_until(10), AT_4, Crowded, 20);
         assert_eq!(found, [(8, GapStep::Locate), (16, GapStep::Locate)]);
+    }
+
+    #[test]
+    fn empty_sets_before_data_start_a_proof_but_no_report() {
+        for (finding, is_backlog) in [
+            (Finding::Messages { offset: 4 }, true),
+            (Finding::Gap { end: 10 }, false),
+            (Finding::Remote { local_start: 8 }, false),
+            (Finding::Unexplained("why".into()), false),
+        ] {
+            let mut gap = log_until(10);
+            gap.on_high_watermark(Some(10));
+            assert_eq!(steps(&mut gap, AT_4, BeforeData, 2), [(2, PROVE)]);
+            gap.on_finding(AT_4, finding.clone());
+            let later = steps(&mut gap, AT_4, BeforeData, 20);
+            assert!(later.iter().all(|it| it.1 == PROVE), "{later:?}");
+            assert_eq!(gap.is_behind(AT_4), is_backlog, "{finding:?}");
+        }
     }
 
     #[test]

@@ -278,6 +278,7 @@ fn only_a_gap_up_to_the_end_moves_the_position() {
         (Finding::Gap { end: 10 }, 10, false),
         (Finding::Gap { end: 9 }, 4, false),
         (Finding::Remote { local_start: 5 }, 4, true),
+        (Finding::Messages { offset: 9 }, 4, true),
         (Finding::Unexplained(String::new()), 4, true),
     ] {
         let mut state = PartitionState::new(Some(4)).with_limit(Some(10));

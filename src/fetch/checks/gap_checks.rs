@@ -91,9 +91,7 @@ impl GapChecks<'_> {
         match found.header.error {
             Some(code) => Err(failed(&code.to_string())),
             // The broker returns the first entry that reaches the offset, so this is one that the partition lacks.
-            None if !found.message_set.as_bytes().is_empty() => Err(Finding::Unexplained(format!(
-                "the broker returns messages only for a separate fetch at {offset}"
-            ))),
+            None if !found.message_set.as_bytes().is_empty() => Err(Finding::Messages { offset }),
             None if found.header.readable_end(request.isolation) < Some(end) => {
                 Err(failed("the log has become shorter"))
             }

@@ -38,6 +38,8 @@ pub(crate) struct ResponseCheck<'a> {
     has_data: bool,
     /// Partitions without new messages.
     empty: Vec<(Arc<PartitionTopicInfo>, Ticket)>,
+    /// The number of them that came before the first data. 0 without any data.
+    empty_before_data: usize,
     /// Partitions whose message set has about the requested size.
     full: Vec<Arc<PartitionTopicInfo>>,
     /// How well the streams have kept up.
@@ -233,6 +235,7 @@ impl<'a> ResponseCheck<'a> {
             current: None,
             has_data: false,
             empty: Vec::new(),
+            empty_before_data: 0,
             full: Vec::new(),
             streams: HashMap::new(),
             sent: sync::now(),
@@ -294,7 +297,13 @@ impl<'a> ResponseCheck<'a> {
     }
 
     fn apply_empty(&self, response: EmptyResponse) -> Wanted<(Ticket, GapStep)> {
-        let steps = self.empty.iter().filter_map(|(info, ticket)| {
+        let numbered = self.empty.iter().enumerate();
+        let steps = numbered.filter_map(|(index, (info, ticket))| {
+            let response = if index < self.empty_before_data {
+                EmptyResponse::BeforeData
+            } else {
+                response
+            };
             let step = info.update(|state| {
                 // Before the end of the log, other partitions have used up the response.
                 if state.gap.is_caught_up(ticket.offset) {
@@ -321,7 +330,10 @@ impl<'a> ResponseCheck<'a> {
             state.on_log_end(requested.ticket, header.high_watermark, readable);
             state.pass_damage(requested.ticket, set, readable)
         });
-        self.has_data |= self.parts.size() > 0;
+        if !self.has_data && self.parts.size() > 0 {
+            self.has_data = true;
+            self.empty_before_data = self.empty.len();
+        }
         match start {
             SetStart::At(ticket, begin) => return Some((ticket, begin)),
             SetStart::Searching if set.is_empty() => {
