@@ -17,7 +17,7 @@ use crate::fetch::checks::{GapChecks, Lookup, Lookups};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::record_cause;
 use crate::fetch::request::{FetchRound, Plan};
-use crate::fetch::response::{ResponseCheck, ResponseSummary};
+use crate::fetch::response::{ResponseCheck, ResponseKind, ResponseSummary};
 use crate::fetch::scaling::LoadMeter;
 use crate::net::{
     Absence, ArrivingResponse, FetchSession, LeaderConnection, ProtocolVersion, SimpleConsumer,
@@ -148,7 +148,7 @@ impl Fetcher {
         stop: &StopSignal,
     ) -> Pause {
         self.report_recovered();
-        let resets = self.round.lock().finish(response.has_data);
+        let resets = self.round.lock().finish(response.kind);
         let has_failed = self.release_failed();
         if !response.gap_steps.is_empty() {
             let checks = GapChecks {
@@ -161,11 +161,11 @@ impl Fetcher {
         }
         if let Some(resets) = resets {
             self.look_up(&resets, stop)
-        } else if response.has_data || has_failed {
+        } else if response.kind == ResponseKind::Data || has_failed {
             Pause::None
         } else {
             // Any other response can have arrived early, while this process was suspended.
-            if idle_pause.is_none() && !response.is_throttled {
+            if idle_pause.is_none() && response.kind == ResponseKind::Empty {
                 let waited = response.took.min(max_wait);
                 self.round.lock().record_wait(waited);
             }

@@ -118,6 +118,11 @@ impl ChunkQueue {
         })
     }
 
+    /// See [`Room::return_turn`].
+    pub(crate) fn return_turn(&self, partition: &TopicPartition) {
+        self.state.lock().room.return_turn(partition);
+    }
+
     /// Reserves room out of turn.
     #[cfg(test)]
     pub(crate) fn reserve(

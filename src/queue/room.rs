@@ -132,6 +132,13 @@ impl Room {
         reserved
     }
 
+    /// Records that the last reservation of `partition` has brought no messages, and so was no turn.
+    pub(super) fn return_turn(&mut self, partition: &TopicPartition) {
+        if let Some(turn) = self.turns.partitions.get_mut(partition) {
+            turn.served = 0;
+        }
+    }
+
     /// Admits `bytes` in place of `used`. Returns `false` if they have no room; an otherwise empty queue always has.
     ///
     /// A reservation is void if the room is overbooked and the queue is full. A single message set does not count as
@@ -276,7 +283,7 @@ struct Turns {
 
 #[derive(Debug, Default)]
 struct Turn {
-    /// When it last got room. 0 means never.
+    /// When it last got room. 0 means never, or that it has got no messages for that room.
     served: u64,
     /// When it was first refused room after that.
     refused: Option<u64>,

@@ -19,6 +19,7 @@ use crate::fetch::request::id_timer::{IdTimer, LastSeen};
 use crate::fetch::request::place::{PartitionResult, Place};
 use crate::fetch::request::request_builder::{RequestBuilder, RequestedPartition};
 use crate::fetch::request::slots::{Slot, Slots};
+use crate::fetch::response::ResponseKind;
 use crate::net::FetchSession;
 use crate::partition::{FetchNeeds, LookupTicket, Next, Ticket, UnverifiedPosition};
 use crate::protocol::FetchRequest;
@@ -211,7 +212,9 @@ impl FetchRound {
                 confirmed: 0,
             }
         } else if let Some(request) = draft.request.add(&slot.info, slot.rank(), needs) {
-            if slot.on_request(needs.is_behind, draft.request.len() == 1) {
+            slot.was_behind = needs.is_behind;
+            slot.was_first = draft.request.len() == 1;
+            if slot.needs_full_request {
                 // Only a full request sets the order of a session.
                 draft.session.restart();
             }
@@ -380,16 +383,17 @@ impl FetchRound {
     ///
     /// Backlogs that got no messages come first, then omitted partitions, and those with messages last. The room of a
     /// queue and of the response goes to the first ones.
-    pub(crate) fn finish(&mut self, has_data: bool) -> Option<Lookup> {
+    pub(crate) fn finish(&mut self, response: ResponseKind) -> Option<Lookup> {
         debug_assert!(!self.slots.due().any(|it| it.place().has_request()));
-        self.slots.rank_requested(has_data);
+        self.slots.rank_requested(response);
         let out_of_range = |slot: &Slot| match slot.place().result()? {
             PartitionResult::OutOfRange(it) => {
                 Some((Arc::clone(&slot.info), it.at(Some(it.offset))))
             }
             _ => None,
         };
-        self.failed_lookups.on_turn(has_data, sync::now());
+        self.failed_lookups
+            .on_turn(response == ResponseKind::Data, sync::now());
         let wanted: Vec<_> = self.slots.due().filter_map(out_of_range).collect();
         let resets = (!wanted.is_empty()).then_some(Lookup::Resets(wanted));
         resets.filter(|it| self.failed_lookups.allows(it))
@@ -404,7 +408,7 @@ impl FetchRound {
 
     /// Fails all partitions after a failed request. They return in this order, so the next request begins with others.
     pub(crate) fn fail_all(&mut self, reason: &str) {
-        self.slots.rank_requested(false);
+        self.slots.rank_requested(ResponseKind::Empty);
         let mut all = Vec::from_iter(self.slots.all());
         all.sort_unstable_by_key(|slot| slot.rank());
         let failed = all.iter().map(|it| (Arc::clone(&it.info), reason.into()));

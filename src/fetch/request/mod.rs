@@ -14,8 +14,10 @@
 //! - `failed_lookups`: when a lookup is repeated
 //! - `id_timer`: when topic ids need a check
 //!
-//! A request names no more backlogs than fit into `fetch.max.bytes`, so that the order of a broker's session does not
-//! matter. If the broker cuts a response nevertheless, the partitions without messages move to the front.
+//! A request names as many backlogs as fit into `fetch.max.bytes`, by their last message sets. A backlog that the
+//! response passes over keeps its rank and its turn. If it was the first, its next request is a full one, which sets the
+//! order of the broker's session (KAFKA-12330). So it becomes the first of a response, as a message above the fetch
+//! size must. If it gets nothing even there, `GapChecks` finds the reason.
 //!
 //! A *turn* is one message set. While a partition with a backlog waits for room, each other partition of its queue gets
 //! at most two turns: one that is under way, and one more. Four rules keep that true during a fault:

@@ -46,7 +46,7 @@ pub(super) enum Place {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PartitionResult {
     Nothing,
-    /// Messages are in the queue.
+    /// The partition has had its turn. Its new messages, if any, are in the queue.
     Delivered,
     /// The request has failed at this partition, which may be the cause.
     Broken,

@@ -11,6 +11,7 @@ use crate::fetch::fetch_failure::Failures;
 use crate::fetch::request::id_timer::LastSeen;
 use crate::fetch::request::place::{PartitionResult, Place};
 use crate::fetch::request::request_builder::RequestedPartition;
+use crate::fetch::response::ResponseKind;
 use crate::net::FetchSession;
 use crate::queue::{PartitionTopicInfo, QueueId};
 
@@ -38,8 +39,12 @@ pub(super) struct Slot {
     /// Whether the partition has not been requested since it was added.
     pub(super) is_new: bool,
     pub(super) seen: LastSeen,
-    /// How often it was the first of a request since its last message set. `None` without a backlog.
-    leads: Option<u8>,
+    /// Whether it had a known backlog at its last request.
+    pub(super) was_behind: bool,
+    /// Whether it was the first partition of that request.
+    pub(super) was_first: bool,
+    /// Whether the response has passed it over nevertheless, so that the broker's session may have another order.
+    pub(super) needs_full_request: bool,
 }
 
 impl Slots {
@@ -74,7 +79,9 @@ impl Slots {
             place: Place::Due,
             rank: self.last_rank,
             is_new: true,
-            leads: None,
+            was_behind: false,
+            was_first: false,
+            needs_full_request: false,
             seen,
         };
         self.slots.insert(partition.clone(), slot);
@@ -88,9 +95,8 @@ impl Slots {
 
     /// Ranks the requested partitions after all others. Those with messages come later, and a broken one last.
     ///
-    /// If the response `is_crowded`, a backlog without messages keeps its rank until it has led two requests: a message
-    /// above the fetch size is sent only as the first of a response.
-    pub(super) fn rank_requested(&mut self, is_crowded: bool) {
+    /// A backlog that the response has passed over keeps its rank and its turn.
+    pub(super) fn rank_requested(&mut self, response: ResponseKind) {
         let requested = self.due.iter().filter_map(|partition| {
             let (index, _, slot) = self.slots.get_full(partition)?;
             let class = match slot.place.result()? {
@@ -102,13 +108,18 @@ impl Slots {
         });
         let mut order: Vec<_> = requested.collect();
         order.sort_unstable();
-        for (class, _, index) in order {
-            if let Some((_, slot)) = self.slots.get_index_mut(index) {
-                slot.leads.take_if(|_| class > 0);
-                if !is_crowded || slot.leads.is_none_or(|it| it >= 2) {
-                    self.last_rank += 1;
-                    slot.rank = self.last_rank;
-                }
+        for (_, _, index) in order {
+            let Some((partition, slot)) = self.slots.get_index_mut(index) else {
+                continue;
+            };
+            let has_nothing = slot.place.result() == Some(PartitionResult::Nothing);
+            let is_passed_over = response == ResponseKind::Data && slot.was_behind && has_nothing;
+            slot.needs_full_request = is_passed_over && slot.was_first;
+            if is_passed_over {
+                slot.info.queue().return_turn(partition);
+            } else {
+                self.last_rank += 1;
+                slot.rank = self.last_rank;
             }
         }
     }
@@ -193,15 +204,6 @@ impl Slot {
 
     pub(super) fn rank(&self) -> u64 {
         self.rank
-    }
-
-    /// Records a request. Returns `true` if the partition is its first, and got no messages when it last was.
-    ///
-    /// The broker may then read its session in another order. Returns `true` only once for each message set.
-    pub(super) fn on_request(&mut self, has_backlog: bool, is_first: bool) -> bool {
-        let before = self.leads.unwrap_or(0);
-        self.leads = has_backlog.then(|| before.saturating_add(is_first.into()));
-        before == 1 && self.leads == Some(2)
     }
 
     /// Returns the request of a partition that has no response yet.

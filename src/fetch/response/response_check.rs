@@ -52,11 +52,20 @@ pub(crate) struct ResponseCheck<'a> {
 
 /// What the fetcher needs to know of a whole response.
 pub(crate) struct ResponseSummary {
-    pub(crate) has_data: bool,
-    pub(crate) is_throttled: bool,
+    pub(crate) kind: ResponseKind,
     pub(crate) took: Duration,
     /// What the partitions without messages require.
     pub(crate) gap_steps: Wanted<(Ticket, GapStep)>,
+}
+
+/// What a whole response contains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ResponseKind {
+    /// At least one message set, with or without a throttle time.
+    Data,
+    Empty,
+    /// A throttle time in place of all partitions.
+    EmptiedByQuota,
 }
 
 impl<'a> ResponseCheck<'a> {
@@ -288,9 +297,15 @@ impl<'a> ResponseCheck<'a> {
         if let (Some(meter), Some(_)) = (self.meter, absence) {
             meter.on_response(took, self.round);
         }
+        let kind = if self.has_data {
+            ResponseKind::Data
+        } else if absence == Some(Absence::Throttled) {
+            ResponseKind::EmptiedByQuota
+        } else {
+            ResponseKind::Empty
+        };
         ResponseSummary {
-            has_data: self.has_data,
-            is_throttled: absence == Some(Absence::Throttled),
+            kind,
             took,
             gap_steps,
         }
@@ -383,7 +398,13 @@ impl<'a> ResponseCheck<'a> {
         let reason = match end {
             // After a part, the damage is not at the requested offset. The next fetch begins there.
             _ if self.parts.is_split() => return,
-            SetEnd::Whole | SetEnd::Filler => return self.empty.push((info, ticket)),
+            SetEnd::Whole | SetEnd::Filler => {
+                // Otherwise a partition that gets only a filler would keep its rank forever.
+                if !set.is_empty() {
+                    self.set_result(&info, PartitionResult::Delivered);
+                }
+                return self.empty.push((info, ticket));
+            }
             SetEnd::TooShort { size, least, .. } => CorruptReason::EntrySize { size, least },
             SetEnd::Corrupt(reason) => reason,
             SetEnd::Cut { needed, .. } => match needs(needed).filter(|it| *it <= fetch_size) {

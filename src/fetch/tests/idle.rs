@@ -3,7 +3,7 @@
 use super::*;
 use crate::fetch::Fetcher;
 use crate::fetch::request::{FetchRound, Plan};
-use crate::fetch::response::ResponseCheck;
+use crate::fetch::response::{ResponseCheck, ResponseKind};
 use crate::net::{Absence, FetchSession};
 use crate::partition::SetSize;
 use crate::protocol::{Reader, response_frame};
@@ -279,7 +279,7 @@ impl Rounds {
         let mut check = ResponseCheck::new(&self.round, &self.context, None);
         Fetcher::receive(&mut response, &mut check).unwrap();
         check.finish(Some(absence));
-        self.round.lock().finish(true);
+        self.round.lock().finish(ResponseKind::Data);
     }
 
     /// Applies the next request to the session of the broker.

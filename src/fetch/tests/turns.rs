@@ -86,6 +86,37 @@ fn serves_a_partition_with_large_messages_as_often_as_others() {
 
 #[test]
 #[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
+fn a_set_with_only_a_filler_counts_as_a_turn() {
+    // Only one backlog fits into a request, and partition 0 never advances.
+    simulate(|| {
+        let cluster = Arc::new(ScriptedCluster::default());
+        let respond = |request: FetchRequest| {
+            sleep(Duration::from_millis(100));
+            let partitions = request.partitions.iter().map(|requested| {
+                let from = requested.fetch_offset;
+                let set = match requested.topic_partition.partition() {
+                    0 => MessageSet::from((-1_i64).to_be_bytes().to_vec()),
+                    _ => messages(from..from + 1),
+                };
+                response_to(requested, 100, set)
+            });
+            FetchResponse {
+                partitions: partitions.collect(),
+                ..FetchResponse::default()
+            }
+        };
+        let broker = scripted(&cluster).respond(respond).start();
+        cluster.brokers.lock().push(broker.as_broker(0));
+        let properties = [("fetch.max.bytes", "1")];
+        let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(5); 2], &properties);
+        for offset in 5..10 {
+            assert_eq!(harness.next_chunk(1), offset);
+        }
+    });
+}
+
+#[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn requests_room_again_despite_a_long_backoff() {
     // An expired turn does not wake the fetcher.
     simulate(|| {

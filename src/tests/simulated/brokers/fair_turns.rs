@@ -102,6 +102,19 @@ fn small_backlogs_fill_each_response() {
 }
 
 #[test]
+fn backlogs_that_are_passed_over_cause_no_pause() {
+    // Each response has one message. The others must not wait for the turn of a partition at the end of the line.
+    simulate(|| {
+        let cluster = cluster(modern(), &[0; 150]);
+        (0..150).for_each(|it| _ = cluster.produce(TOPIC, it, [[1; 3 * SIZE]]).unwrap());
+        let config = small(&cluster).set("queued.max.bytes", (100 * SIZE).to_string());
+        let (_connector, mut stream) = read(config, (0..150).map(orders));
+        let (_, took) = timed(|| take(&mut stream, 150));
+        assert!(took < seconds(1), "{took:?}");
+    });
+}
+
+#[test]
 fn a_reset_that_times_out_leaves_time_for_the_others() {
     // The reset needs a second broker, and each attempt takes 45 s.
     simulate(|| {

@@ -111,6 +111,27 @@ fn busy_partition_does_not_starve_one_in_tiered_storage() {
 }
 
 #[test]
+fn job_passes_a_gap_beside_a_backlog() {
+    // No response is empty. Without a proof, the gap would be the first of a full request each time.
+    simulate(|| {
+        for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
+            let cluster = cluster_of(version, 2);
+            cluster.compact("orders", 1, 6..10).unwrap();
+            for _ in 0..50 {
+                cluster.produce("orders", 0, ["x".repeat(2000)]).unwrap();
+            }
+            let settings = config(&cluster, version).fetch_message_max_bytes(3000);
+            let connector = connect(settings.stop_at_end(true));
+            let mut stream = only_stream(&connector, "orders");
+            take(&mut stream, 30);
+            connector.commit_offsets().unwrap();
+            assert_eq!(committed(&connector)[1], Some(10), "{version}");
+            assert!(!events_so_far(&connector).any(|it| is_stall(&it)));
+        }
+    });
+}
+
+#[test]
 fn member_checks_a_gap_once_and_continues() {
     simulate(|| {
         let cluster = cluster_of(BrokerVersion::V4_4, 1);
