@@ -95,7 +95,8 @@ impl Slots {
 
     /// Ranks the requested partitions after all others. Those with messages come later, and a broken one last.
     ///
-    /// A backlog that the response has passed over keeps its rank and its turn.
+    /// A backlog that the response has passed over keeps its rank and its turn. So do all partitions of a response that a
+    /// quota has emptied, or the same ones could meet each such response.
     pub(super) fn rank_requested(&mut self, response: ResponseKind) {
         let requested = self.due.iter().filter_map(|partition| {
             let (index, _, slot) = self.slots.get_full(partition)?;
@@ -115,7 +116,7 @@ impl Slots {
             let has_nothing = slot.place.result() == Some(PartitionResult::Nothing);
             let is_passed_over = response == ResponseKind::Data && slot.was_behind && has_nothing;
             slot.needs_full_request = is_passed_over && slot.was_first;
-            if is_passed_over {
+            if is_passed_over || response == ResponseKind::EmptiedByQuota {
                 slot.info.queue().return_turn(partition);
             } else {
                 self.last_rank += 1;

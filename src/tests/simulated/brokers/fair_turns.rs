@@ -1,4 +1,6 @@
-//! A partition or a broker that fails, hangs or is distant, beside others that must get their turns.
+//! A partition or a broker that fails, hangs, is distant or has an uneven load, beside others that need their turns.
+
+use std::num::NonZeroU32;
 
 use crate::embedded::AccessRight;
 use crate::tests::simulated::harness::*;
@@ -112,6 +114,31 @@ fn backlogs_that_are_passed_over_cause_no_pause() {
         let (_, took) = timed(|| take(&mut stream, 150));
         assert!(took < seconds(1), "{took:?}");
     });
+}
+
+#[test]
+fn a_quota_takes_the_turn_of_no_backlog() {
+    // Two requests name all partitions once, so each emptied response could meet the same half.
+    for is_emptying in [true, false] {
+        for key in ["fetch.max.bytes", "queued.max.bytes"] {
+            simulate(move || {
+                let cluster = cluster(modern(), &[0; 8]);
+                (0..8).for_each(|it| fill(&cluster, it, 12));
+                if is_emptying {
+                    cluster.set_emptied_fetches(0, &[None, Some(millis(200))]);
+                } else {
+                    cluster.set_quota(0, NonZeroU32::new(20_000)).unwrap();
+                }
+                let config = small(&cluster).set(key, (9 * SIZE / 2).to_string());
+                let (_connector, stream) = read(config, (0..8).map(orders));
+                let mut turns = [0; 8];
+                for message in stream.take(48) {
+                    turns[usize::try_from(message.unwrap().partition()).unwrap()] += 1;
+                }
+                assert!(turns.iter().all(|it| *it >= 5), "{key}: {turns:?}");
+            });
+        }
+    }
 }
 
 #[test]
