@@ -280,6 +280,10 @@ impl EmptyRun {
         if !is_due || !self.is_behind || self.gap_end().is_some() {
             return None;
         }
+        // A backlog that is passed over becomes the first of a response, which shows more than a lookup.
+        if response == EmptyResponse::Crowded && !self.may_be_gap() {
+            return None;
+        }
         Some(check)
     }
 
@@ -341,7 +345,12 @@ mod tests {
 
     #[test]
     fn crowded_responses_never_lead_to_a_proof() {
-        let found = steps(&mut log_until(10), AT_4, Crowded, 20);
+        assert_eq!(steps(&mut log_until(10), AT_4, Crowded, 20), []);
+        // They only repeat a lookup that has failed.
+        let mut gap = log_until(10);
+        steps(&mut gap, AT_4, BeforeData, 2);
+        gap.on_finding(AT_4, Finding::Unexplained("why".into()));
+        let found = steps(&mut gap, AT_4, Crowded, 20);
         assert_eq!(found, [(8, GapStep::Locate), (16, GapStep::Locate)]);
     }
 

@@ -113,6 +113,9 @@ fn backlogs_that_are_passed_over_cause_no_pause() {
         let (_connector, mut stream) = read(config, (0..150).map(orders));
         let (_, took) = timed(|| take(&mut stream, 150));
         assert!(took < seconds(1), "{took:?}");
+        // Only the starts need a lookup, which can begin before the fetcher has all partitions.
+        let lookups = requests(&cluster, Api::ListOffsets);
+        assert!(lookups <= 10, "{lookups}");
     });
 }
 
