@@ -44,7 +44,7 @@ impl FetchContext {
     }
 
     /// Returns the failure for a broker's error `code`. Refreshes the metadata if the code means another leader.
-    pub(super) fn refusal(&self, code: ErrorCode, reason: String) -> FetchFailure {
+    pub(super) fn broker_failure(&self, code: ErrorCode, reason: String) -> FetchFailure {
         let mut failure = FetchFailure::from(reason);
         failure.is_denial = code == ErrorCode::TopicAuthorizationFailed;
         if means_stale(code) {

@@ -28,7 +28,7 @@ use crate::sync::{self, Mutex};
 use crate::thread::{ShutdownableThread, StopSignal};
 
 /// The pause between two checks whether further fetchers have taken their partitions.
-const HOLD_CHECK: Duration = Duration::from_millis(5);
+const SCALING_CHECK: Duration = Duration::from_millis(5);
 
 /// The body of a fetcher thread.
 pub(crate) struct Fetcher {
@@ -71,8 +71,8 @@ impl Fetcher {
 
     /// Builds one request for all partitions that have room in their queues, and sends it.
     pub(crate) fn step(&mut self, stop: &StopSignal) -> Pause {
-        if self.meter.as_ref().is_some_and(LoadMeter::holds) {
-            return Pause::Backoff(HOLD_CHECK);
+        if self.meter.as_ref().is_some_and(LoadMeter::delays_fetch) {
+            return Pause::Backoff(SCALING_CHECK);
         }
         // A planned request would reserve room in the queues during the wait, and miss a restart of the broker.
         self.consumer.await_quota();
@@ -484,8 +484,8 @@ mod tests {
             panic!("on purpose");
         });
         assert!(thread.join().is_err());
-        let left: Vec<_> = leaderless.snapshot();
-        assert_eq!(left.len(), 1);
-        assert_eq!(*left[0].topic_partition(), of);
+        let returned: Vec<_> = leaderless.snapshot();
+        assert_eq!(returned.len(), 1);
+        assert_eq!(*returned[0].topic_partition(), of);
     }
 }

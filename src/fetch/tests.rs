@@ -220,7 +220,7 @@ fn requests_exclude_only_paused_partitions() {
     let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0), Some(0)], &[]);
     assert_eq!(harness.next_chunk(0), 0);
     harness.infos[0].pause();
-    // After two more responses, no request from before the pause is left.
+    // After two more responses, no request from before the pause remains.
     let await_responses = |count: i64| {
         for _ in 0..count {
             harness.next_chunk(1);
@@ -246,11 +246,11 @@ fn a_full_queue_holds_back_its_own_partition_only() {
     for round in 0..50 {
         assert_eq!(harness.next_chunk(1), 2 * round);
     }
-    let held_back = harness.infos[0].queue().chunks();
-    assert_eq!(held_back, 2, "queued.max.message.chunks");
+    let queued = harness.infos[0].queue().chunks();
+    assert_eq!(queued, 2, "queued.max.message.chunks");
     assert_eq!(
         harness.requested(0).len(),
-        held_back,
+        queued,
         "requests only what fits"
     );
     assert_eq!(

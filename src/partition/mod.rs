@@ -9,7 +9,7 @@
 //! - `state`: the offsets, and everything that moves them
 //! - `ticket`: the position at which a request was sent
 //!
-//! A reset to a later offset keeps the queue, and appends a marker that moves the consumed offset. Damage counts once a
+//! A reset to a later offset keeps the queue, and appends a notice that moves the consumed offset. Damage counts once a
 //! second fetch returns it too. An empty response never moves the position; a job moves over a gap only after a proof.
 //!
 //! Each refinement sees only its own state, and returns a decision:
@@ -93,5 +93,5 @@ pub(crate) use retry::{CommitId, CommitResult, OpenCommit};
 pub(crate) use state::{Arrived, Next, PartitionState};
 pub(crate) use statistics::statistics;
 pub(crate) use stop::{REPORT_INTERVAL, StoppedAt};
-pub(crate) use stream_view::{Marker, Ownership, StreamView};
+pub(crate) use stream_view::{Notice, Ownership, StreamView};
 pub(crate) use ticket::{LookupTicket, Ticket};

@@ -26,7 +26,7 @@ use crate::partition::jump::{Jump, JumpCause, Jumps};
 use crate::partition::leaders::{LeaderHistory, UnverifiedPosition};
 use crate::partition::retry::{CommitId, CommitResult, CommitRetry};
 use crate::partition::stop::{StopReason, Stoppage, StoppedAt};
-use crate::partition::stream_view::{Marker, Ownership, StreamView};
+use crate::partition::stream_view::{Notice, Ownership, StreamView};
 use crate::partition::ticket::{LookupTicket, Ticket};
 use crate::partition::uncommitted::CommitEvent;
 use crate::topics::TopicChange;
@@ -48,7 +48,7 @@ pub(crate) struct PartitionState {
     ownership: Ownership,
     /// The stream drops the queued messages of a paused partition, which would take the room of other partitions.
     pub(crate) is_paused: bool,
-    marker: Option<Marker>,
+    notice: Option<Notice>,
     /// The epoch that the last seek began.
     seek_epoch: u64,
     /// The consumed offset at the release. The application can finish its messages in flight afterwards.
@@ -132,7 +132,7 @@ impl PartitionState {
         if next >= self.end.limit() {
             self.fetched = Some(self.end.limit());
             // The last messages before the end may be missing, so no message would move the consumed offset there.
-            self.marker = self.fetched.map(Marker::Reposition);
+            self.notice = self.fetched.map(Notice::Reposition);
         }
         true
     }
@@ -200,7 +200,7 @@ impl PartitionState {
         let continuation = self.damage.on_response(ticket, set, end);
         self.fetched = Some(continuation.fetched);
         if continuation.is_jump {
-            self.marker = Some(Marker::Reposition(continuation.fetched));
+            self.notice = Some(Notice::Reposition(continuation.fetched));
         }
         continuation.start
     }
@@ -215,7 +215,7 @@ impl PartitionState {
         let applies = self.awaits(ticket) && !self.end.ends_before(ticket.offset);
         if applies {
             self.stop.set_bad_message(at, false);
-            self.marker = Some(Marker::Halt(Box::new(error)));
+            self.notice = Some(Notice::Halt(Box::new(error)));
         }
         applies
     }
@@ -300,7 +300,7 @@ impl PartitionState {
         let applies = self.awaits(ticket);
         if applies {
             self.stop.set(StopReason::NoOffset);
-            self.marker = Some(Marker::Halt(Box::new(error)));
+            self.notice = Some(Notice::Halt(Box::new(error)));
         }
         applies
     }
@@ -324,7 +324,7 @@ impl PartitionState {
             self.end_topic(TopicChange::Deleted);
             // The response to a request that is planned already would have messages of the new topic.
             self.leaders.add();
-            self.marker = self.fetched.map(Marker::Reposition);
+            self.notice = self.fetched.map(Notice::Reposition);
             return false;
         }
         self.identity.replace(id);
@@ -574,10 +574,10 @@ impl PartitionState {
         }
     }
 
-    /// Returns the marker that the last change has left for the stream.
+    /// Returns the notice that the last change has left for the stream.
     #[inline]
-    pub(crate) fn take_marker(&mut self) -> Option<Marker> {
-        self.marker.take()
+    pub(crate) fn take_notice(&mut self) -> Option<Notice> {
+        self.notice.take()
     }
 
     /// Whether a revocation or a seek has invalidated the messages of `epoch`. Permanent, unlike a pause.
@@ -623,7 +623,7 @@ impl PartitionState {
         if self.consumed == self.fetched || self.fetched.is_none() {
             (self.returned, self.consumed) = (Some(offset), Some(offset));
         } else {
-            self.marker = Some(Marker::Reposition(offset));
+            self.notice = Some(Notice::Reposition(offset));
         }
         self.fetched = Some(offset);
         self.leaders.forget_batch();

@@ -26,7 +26,7 @@ pub(crate) enum Ownership {
 
 /// An entry for the stream's queue, after the messages so far.
 #[derive(Debug)]
-pub(crate) enum Marker {
+pub(crate) enum Notice {
     /// The next messages begin at this later offset.
     Reposition(i64),
     /// Fetching has stopped.

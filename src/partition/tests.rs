@@ -90,12 +90,12 @@ fn a_pause_does_not_delay_a_start_at_the_end() {
 
 #[test]
 fn a_reset_backwards_acts_at_once() {
-    // A pause or a rebalance drops the queue. After a marker there, a commit would skip the new messages before 90.
+    // A pause or a rebalance drops the queue. After a notice there, a commit would skip the new messages before 90.
     for (reset, next) in [(0, 0), (95, 90)] {
         let mut state = PartitionState::new(Some(90));
         receive(&mut state, 100);
         assert!(state.on_start(state.ticket(), reset));
-        assert!(state.take_marker().is_none());
+        assert!(state.take_notice().is_none());
         assert_eq!(state.begin_commit(), Some(next));
         assert_eq!(position(&mut state), (next, 1));
     }
@@ -266,7 +266,7 @@ fn without_an_offset_a_partition_waits_for_a_seek() {
         assert_eq!(state.next(), Next::Wait);
         assert_eq!(stats(&state).stopped_at, start);
         assert_eq!(state.skip(), None, "there is no message to skip");
-        assert!(matches!(state.take_marker(), Some(Marker::Halt(_))));
+        assert!(matches!(state.take_notice(), Some(Notice::Halt(_))));
         assert!(state.seek(15));
         assert_eq!(position(&mut state), (15, 1));
     }
@@ -319,7 +319,7 @@ fn an_empty_response_does_not_end_the_search_after_damage() {
                 // In a fetch session, the response lacks the partition.
                 state.on_finding(ticket, finding.clone());
             }
-            if let Some(Marker::Reposition(offset)) = state.take_marker() {
+            if let Some(Notice::Reposition(offset)) = state.take_notice() {
                 assert!(requested.contains(&7), "{requested:?}");
                 state.on_marks(Some(offset), Some(offset));
             }

@@ -20,8 +20,8 @@ use crate::sync::{self, AtomicU64, Condvar, Mutex, MutexGuard};
 
 /// A bounded first-in, first-out queue of fetched message sets ("chunks"), from any number of fetchers to one stream.
 ///
-/// A fetcher reserves room before it sends a request, and leaves out partitions whose queue is full. So a slow stream
-/// holds back only its own partitions. The chunk limit can be exceeded by one chunk for each partition.
+/// A fetcher reserves room before it sends a request, and omits partitions whose queue is full. So a slow stream
+/// delays only its own partitions. The chunk limit can be exceeded by one chunk for each partition.
 ///
 /// A reservation keeps other fetchers waiting for one second at most. So a slow broker, too, delays only its own.
 #[derive(Debug)]
@@ -79,7 +79,7 @@ impl ChunkQueue {
         })
     }
 
-    /// `max_chunks` is `queued.max.message.chunks`, `max_bytes` this stream's share of `queued.max.bytes`.
+    /// `max_chunks` is `queued.max.message.chunks`, `max_bytes` this stream's part of `queued.max.bytes`.
     ///
     /// `max_unacknowledged` is `ack.max.pending` with `consumed.on=ack`, and `None` otherwise.
     pub(crate) fn new(
@@ -289,7 +289,7 @@ impl ChunkQueue {
         self.state.lock().entries.len()
     }
 
-    /// Returns the bytes that are reserved, queued, or held by the stream.
+    /// Returns the bytes that are reserved, queued, or in use by the stream.
     #[cfg(test)]
     pub(crate) fn bytes(&self) -> usize {
         self.state.lock().room.bytes().0
@@ -495,8 +495,8 @@ mod tests {
         // wait.
         let queue = ChunkQueue::without_acks(10, 100);
         let (waiter, _token) = bounded(1);
-        let mut held = vec![queue.reserve(10, &waiter).unwrap()];
-        assert!(held[0].settle(10));
+        let mut kept = vec![queue.reserve(10, &waiter).unwrap()];
+        assert!(kept[0].settle(10));
         let full_since = || match queue.reserve(100, &waiter) {
             Err(Full::Since(since)) => since,
             other => panic!("{other:?}"),
@@ -506,12 +506,12 @@ mod tests {
             let mut request = queue.reserve(80, &waiter).unwrap();
             assert!(request.settle(bytes));
             assert_eq!(full_since(), since);
-            held.push(request);
+            kept.push(request);
         }
     }
 
     #[test]
-    fn a_full_queue_refuses_and_notifies_when_there_is_room() {
+    fn a_full_queue_notifies_when_there_is_room() {
         let queue = ChunkQueue::without_acks(2, 1000);
         let (waiter, token) = bounded(1);
         for _ in 0..2 {
@@ -536,20 +536,20 @@ mod tests {
         let (waiter, token) = bounded(1);
         let charge = queue.reserve(60, &waiter).unwrap();
         queue.push(chunk(&queue, charge));
-        let Ok(Some(QueueEntry::Messages(mut held))) = queue.take(None) else {
+        let Ok(Some(QueueEntry::Messages(mut kept))) = queue.take(None) else {
             panic!("a chunk is there");
         };
         assert!(queue.reserve(60, &waiter).is_err(), "60 of 100 are in use");
-        held.charge.resize(20);
+        kept.charge.resize(20);
         assert!(token.try_recv().is_ok());
         let second = queue.reserve(60, &waiter).unwrap();
         drop(second);
-        held.charge.resize(500);
+        kept.charge.resize(500);
         assert!(
             queue.reserve(1, &waiter).is_err(),
             "decompressed bytes count"
         );
-        drop(held);
+        drop(kept);
         assert!(queue.reserve(100, &waiter).is_ok());
     }
 

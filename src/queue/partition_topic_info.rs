@@ -7,14 +7,14 @@ use std::time::Instant;
 use crate::cluster::TopicPartition;
 use crate::events::Event;
 use crate::partition::{
-    AckCounts, Marker, MessageId, Ownership, PartitionState, StreamView, fetcher_view, statistics,
+    AckCounts, MessageId, Notice, Ownership, PartitionState, StreamView, fetcher_view, statistics,
 };
 use crate::queue::changes::Watcher;
 use crate::queue::chunk_queue::{Chunk, ChunkQueue, Halt, QueueEntry};
 use crate::stats::PartitionStats;
 use crate::sync::{self, AtomicI64, AtomicU8, AtomicU64, Mutex, MutexGuard};
 
-/// Bits of `hold`: the reasons to deliver nothing. Only a pause ends.
+/// Bits of `barriers`: the reasons to deliver nothing. Only a pause ends.
 const PAUSED: u8 = 1;
 const REVOKING: u8 = 2;
 const REVOKED: u8 = 4;
@@ -27,7 +27,7 @@ thread_local! {
 
 /// A partition that the member owns: its [`PartitionState`] under a lock, and the queue of its stream.
 ///
-/// The stream takes no lock for a message. It reads `epoch` and `hold`, which are copies of the state, and writes two
+/// The stream takes no lock for a message. It reads `epoch` and `barriers`, which are copies of the state, and writes two
 /// marks, which the state adopts. A rebalance revokes this object and creates another one.
 #[derive(Debug)]
 pub(crate) struct PartitionTopicInfo {
@@ -38,7 +38,7 @@ pub(crate) struct PartitionTopicInfo {
     returned: StreamMark,
     epoch: AtomicU64,
     /// [`PAUSED`], [`REVOKING`] and [`REVOKED`]. One number, because it is read for each message.
-    hold: AtomicU8,
+    barriers: AtomicU8,
     /// Is notified when the [`fetcher_view`] changes.
     pub(crate) watcher: Watcher,
 }
@@ -56,8 +56,8 @@ impl PartitionTopicInfo {
         let result = change(&mut state);
         let after = state.stream_view();
         self.publish(&before, &after);
-        if let Some(marker) = state.take_marker() {
-            self.push_marker(marker, after.epoch);
+        if let Some(notice) = state.take_notice() {
+            self.push_notice(notice, after.epoch);
         }
         self.count_in_flight(before.unacknowledged, after.unacknowledged);
         let concerns_fetcher = fetcher_view(&state) != of_fetcher;
@@ -82,7 +82,7 @@ impl PartitionTopicInfo {
             }
             chunk.next = next;
             state.gap.raise_high_watermark(chunk.high_watermark);
-            // Under the lock, so that a marker follows the chunk.
+            // Under the lock, so that a notice follows the chunk.
             self.queue.push(QueueEntry::Messages(chunk));
             true
         })
@@ -101,7 +101,7 @@ impl PartitionTopicInfo {
             consumed: StreamMark::new(),
             returned: StreamMark::new(),
             epoch: AtomicU64::new(view.epoch),
-            hold: AtomicU8::new(hold(&view)),
+            barriers: AtomicU8::new(barriers(&view)),
             watcher: Watcher::default(),
         })
     }
@@ -165,21 +165,21 @@ impl PartitionTopicInfo {
 
     /// Whether delivery has stopped, because the partition will be revoked or was revoked.
     pub(crate) fn is_revoking(&self) -> bool {
-        self.hold.load(Ordering::Acquire) & REVOKING != 0
+        self.barriers.load(Ordering::Acquire) & REVOKING != 0
     }
 
     pub(crate) fn is_revoked(&self) -> bool {
-        self.hold.load(Ordering::Acquire) & REVOKED != 0
+        self.barriers.load(Ordering::Acquire) & REVOKED != 0
     }
 
     pub(crate) fn is_paused(&self) -> bool {
-        self.hold.load(Ordering::Acquire) & PAUSED != 0
+        self.barriers.load(Ordering::Acquire) & PAUSED != 0
     }
 
     /// Whether a chunk or message of `epoch` may be delivered now. Called for each message.
     #[inline]
     pub(crate) fn is_current(&self, epoch: u64) -> bool {
-        self.hold.load(Ordering::Acquire) == 0 && self.epoch.load(Ordering::Acquire) == epoch
+        self.barriers.load(Ordering::Acquire) == 0 && self.epoch.load(Ordering::Acquire) == epoch
     }
 
     /// Whether a revocation or a seek has invalidated the messages of `epoch`. Permanent, unlike a pause.
@@ -262,7 +262,7 @@ impl PartitionTopicInfo {
     fn publish(&self, before: &StreamView, after: &StreamView) {
         debug_assert!(before.epoch <= after.epoch && before.ownership <= after.ownership);
         if (after.ownership, after.is_paused) != (before.ownership, before.is_paused) {
-            self.hold.store(hold(after), Ordering::Release);
+            self.barriers.store(barriers(after), Ordering::Release);
         }
         if after.epoch != before.epoch {
             self.epoch.store(after.epoch, Ordering::Release);
@@ -274,15 +274,15 @@ impl PartitionTopicInfo {
         }
     }
 
-    fn push_marker(self: &Arc<Self>, marker: Marker, epoch: u64) {
+    fn push_notice(self: &Arc<Self>, notice: Notice, epoch: u64) {
         let info = Arc::clone(self);
-        self.queue.push(match marker {
-            Marker::Reposition(offset) => QueueEntry::Reposition {
+        self.queue.push(match notice {
+            Notice::Reposition(offset) => QueueEntry::Reposition {
                 info,
                 epoch,
                 offset,
             },
-            Marker::Halt(error) => QueueEntry::Halt(Halt { info, epoch, error }),
+            Notice::Halt(error) => QueueEntry::Halt(Halt { info, epoch, error }),
         });
     }
 
@@ -305,7 +305,7 @@ impl PartitionTopicInfo {
     }
 }
 
-fn hold(view: &StreamView) -> u8 {
+fn barriers(view: &StreamView) -> u8 {
     let ownership = match view.ownership {
         Ownership::Owned => 0,
         Ownership::Revoking => REVOKING,

@@ -23,7 +23,7 @@ pub(super) struct Room {
     max_bytes: usize,
     /// Queued message sets.
     chunks: usize,
-    /// Bytes that are reserved, queued, or held by the stream. Includes decompressed ones.
+    /// Bytes that are reserved, queued, or in use by the stream. Includes decompressed ones.
     bytes: usize,
     /// The part of `bytes` that current requests have reserved, by the time of the request.
     reserved: BTreeMap<Instant, usize>,
@@ -31,7 +31,7 @@ pub(super) struct Room {
     is_overbooked: bool,
     full_since: Option<Instant>,
     turns: Turns,
-    /// Whether a refused partition may get room now.
+    /// Whether an omitted partition may get room now.
     has_changed: bool,
 }
 
@@ -125,9 +125,9 @@ impl Room {
             Err(self.record_full(is_open, bytes, now))
         };
         match reserved {
-            // Fetchers may have left out other partitions because of this one.
+            // Fetchers may have omitted other partitions because of this one.
             Ok(()) => self.has_changed |= self.turns.serve(partition, is_open.then_some(fetcher)),
-            Err(_) => self.turns.refuse(partition, has_backlog, now),
+            Err(_) => self.turns.omit(partition, has_backlog, now),
         }
         reserved
     }
@@ -222,7 +222,7 @@ impl Room {
         self.made_room();
     }
 
-    /// Returns whether a refused partition may get room since the last call.
+    /// Returns whether an omitted partition may get room since the last call.
     pub(super) fn take_change(&mut self) -> bool {
         std::mem::take(&mut self.has_changed)
     }
@@ -264,7 +264,7 @@ impl Room {
 /// The order in which partitions get room in a queue.
 ///
 /// While a partition waits, every other one gets room at most once more. Without this rule, short message sets always
-/// take the room that a long one needs. This orders the fetchers and requests that share a queue; the order within
+/// take the room that a long one needs. This orders the fetchers and requests of one queue; the order within
 /// one request is that of its `FetchRound`.
 ///
 /// The others do not wait for a partition without a known backlog, or whose fetcher is busy. Such a partition can miss
@@ -277,7 +277,7 @@ struct Turns {
     /// When a partition last got room within the limit on message sets, and the channel that wakes its fetcher.
     opened: Option<(u64, Sender<()>)>,
     partitions: HashMap<TopicPartition, Turn>,
-    /// The partitions for which others wait, by the number of the first refusal. With the time of the last one.
+    /// The partitions for which others wait, by the number of the first omission. With the time of the last one.
     waiting: BTreeMap<u64, (TopicPartition, Instant)>,
 }
 
@@ -285,8 +285,8 @@ struct Turns {
 struct Turn {
     /// When it last got room. 0 means never, or that it has got no messages for that room.
     served: u64,
-    /// When it was first refused room after that.
-    refused: Option<u64>,
+    /// When it was first omitted after that.
+    omitted: Option<u64>,
 }
 
 impl Turns {
@@ -294,11 +294,11 @@ impl Turns {
     fn is_next(&mut self, partition: &TopicPartition, now: Instant) -> bool {
         let served = self.partitions.get(partition).map_or(0, |turn| turn.served);
         while let Some(first) = self.waiting.first_entry() {
-            let (waiting, last_refused) = first.get();
+            let (waiting, last_omitted) = first.get();
             if waiting == partition || served < *first.key() {
                 return true;
             }
-            if now.duration_since(*last_refused) < TURN_TIMEOUT {
+            if now.duration_since(*last_omitted) < TURN_TIMEOUT {
                 return false;
             }
             first.remove();
@@ -307,8 +307,8 @@ impl Turns {
     }
 
     fn is_overtaken(&self, partition: &TopicPartition, fetcher: &Sender<()>) -> bool {
-        let refused = self.partitions.get(partition).and_then(|it| it.refused);
-        let overtaking = refused.zip(self.opened.as_ref());
+        let omitted = self.partitions.get(partition).and_then(|it| it.omitted);
+        let overtaking = omitted.zip(self.opened.as_ref());
         // Otherwise the partitions that did not fit into a request would add a second response to a full queue.
         overtaking.is_some_and(|(since, (at, by))| since < *at && !by.same_channel(fetcher))
     }
@@ -321,15 +321,15 @@ impl Turns {
         }
         let turn = self.partitions.entry(partition.clone()).or_default();
         turn.served = tick;
-        let refused = turn.refused.take();
-        refused.is_some_and(|since| self.waiting.remove(&since).is_some())
+        let omitted = turn.omitted.take();
+        omitted.is_some_and(|since| self.waiting.remove(&since).is_some())
     }
 
     /// Records that the partition got no room.
-    fn refuse(&mut self, partition: &TopicPartition, has_backlog: bool, now: Instant) {
+    fn omit(&mut self, partition: &TopicPartition, has_backlog: bool, now: Instant) {
         let tick = self.tick();
         let turn = self.partitions.entry(partition.clone()).or_default();
-        let since = *turn.refused.get_or_insert(tick);
+        let since = *turn.omitted.get_or_insert(tick);
         if has_backlog {
             self.waiting.insert(since, (partition.clone(), now));
         }
@@ -352,11 +352,11 @@ mod tests {
         let [large, small, other] = [0, 1, 2].map(|n| TopicPartition::new("t", n));
         let (mut turns, now) = (Turns::default(), Instant::now());
         turns.serve(&small, None);
-        turns.refuse(&large, true, now);
+        turns.omit(&large, true, now);
         for partition in [&small, &other] {
             assert!(turns.is_next(partition, now));
             turns.serve(partition, None);
-            turns.refuse(partition, true, now);
+            turns.omit(partition, true, now);
             assert!(
                 !turns.is_next(partition, now),
                 "{partition} was served already"
@@ -400,17 +400,17 @@ mod tests {
 
     #[test]
     fn a_fetcher_does_not_overtake_its_own_partitions() {
-        let [first, left_out] = [0, 1].map(|n| TopicPartition::new("t", n));
+        let [first, omitted] = [0, 1].map(|n| TopicPartition::new("t", n));
         let (mut room, fetcher, now) = (Room::new(1, 100), bounded(1).0, Instant::now());
         let reserve = |room: &mut Room, of| room.reserve_in_turn(of, true, 1, &fetcher, now);
         room.add_chunk(now);
-        assert!(reserve(&mut room, &first).is_err() && reserve(&mut room, &left_out).is_err());
+        assert!(reserve(&mut room, &first).is_err() && reserve(&mut room, &omitted).is_err());
         room.remove_entry(true);
         assert_eq!(reserve(&mut room, &first), Ok(()));
         room.add_chunk(now);
-        assert_eq!(reserve(&mut room, &left_out), Err(Full::Since(now)));
+        assert_eq!(reserve(&mut room, &omitted), Err(Full::Since(now)));
         room.remove_entry(true);
-        assert_eq!(reserve(&mut room, &left_out), Ok(()));
+        assert_eq!(reserve(&mut room, &omitted), Ok(()));
     }
 
     #[test]

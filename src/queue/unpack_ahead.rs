@@ -27,7 +27,7 @@ const LEAST_OFFERED: usize = 64 << 10;
 /// The assumed compression ratio. A fetcher skips a batch whose content is unlikely to fit.
 const RATIO: usize = 8;
 
-/// The fetcher pauses at this many ready batches, until half of them are left.
+/// The fetcher pauses at this many ready batches, until half of them remain.
 const MOST_READY: usize = 16;
 
 /// With fewer ready batches, the fetcher leaves every second one to the stream, which would otherwise overtake it.

@@ -42,7 +42,7 @@ pub(super) fn check_topic_ids(wanted: &Wanted<LookupTicket>, lookups: &Lookups<'
     let mut restarted = Vec::new();
     let failures = lookups.apply(&wanted, ids, |info, ticket, id| {
         let id = id.ok_or("left out of the response with topic ids")?;
-        let id = id.map_err(|code| context.refusal(code, format!("no topic id: {code}")))?;
+        let id = id.map_err(|code| context.broker_failure(code, format!("no topic id: {code}")))?;
         let id = confirmed_id(info, id, || &confirmed)?;
         if info.update(|state| state.on_topic_id(ticket, id)) {
             restarted.push(Arc::clone(info));

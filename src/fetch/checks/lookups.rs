@@ -249,9 +249,9 @@ impl Lookups<'_> {
         time: OffsetTime,
     ) -> Result<Vec<Result<i64, FetchFailure>>, Error> {
         let failure = |error| match error {
-            Error::Partition { code, .. } => {
-                self.context.refusal(code, format!("no offset: {code}"))
-            }
+            Error::Partition { code, .. } => self
+                .context
+                .broker_failure(code, format!("no offset: {code}")),
             error => {
                 self.context.metadata.request_refresh();
                 error.to_string().into()
@@ -335,7 +335,7 @@ impl Lookups<'_> {
             }
             Some(code) => {
                 let reason = format!("no end of the leader epoch: {code}");
-                return Err(self.context.refusal(code, reason));
+                return Err(self.context.broker_failure(code, reason));
             }
         };
         let ticket = position.ticket;

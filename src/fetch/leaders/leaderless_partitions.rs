@@ -61,7 +61,7 @@ impl LeaderlessPartitions {
         let _ = self.token.try_send(());
     }
 
-    /// Returns a copy, so that no lock is held during a lookup.
+    /// Returns a copy, so that a lookup runs without the lock.
     pub(crate) fn snapshot(&self) -> Vec<Arc<PartitionTopicInfo>> {
         let partitions = &mut self.state.lock().partitions;
         partitions.retain(|_, info| !info.is_revoking());

@@ -21,7 +21,7 @@
 //!   `metadata.max.age.ms`, through a `Quorum` of responses.
 //! - The brokers have moved to KRaft, and still serve the known partitions. The same confirmation then fails, which
 //!   the leader finder reports. It tries no other brokers, because a job would succeed without the added partitions.
-//! - The log is another one. `ClusterIdentity` refuses another cluster, and the fetcher compares topic ids and leader
+//! - The log is another one. `ClusterIdentity` rejects another cluster, and the fetcher compares topic ids and leader
 //!   epochs. A commit to Kafka stores all three, so that the next owner can run the same checks.
 
 mod leader_finder;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::fetch::checks::Lookup;
 
-/// The kinds of lookup that have failed, and are postponed until the other kinds and a fetch have had their turn.
+/// The kinds of lookup that have failed, and are postponed until the other kinds and a fetch have run.
 ///
 /// The leader finder can return a failed partition within a round trip, so its lookup would always be due. A failure
 /// can also take a socket timeout. So the fetches then get as much time, as long as they return messages.
@@ -26,8 +26,8 @@ impl FailedLookups {
         !self.kinds.contains(&mem::discriminant(lookup))
     }
 
-    /// Records a turn of the fetches. `is_busy` is whether they have messages, or wait for room.
-    pub(super) fn on_turn(&mut self, is_busy: bool, now: Instant) {
+    /// Records a fetch, or the attempt to plan one. `is_busy` is whether partitions have messages, or wait for room.
+    pub(super) fn on_fetch(&mut self, is_busy: bool, now: Instant) {
         if !is_busy || self.until <= Some(now) {
             *self = Self::default();
         }

@@ -117,7 +117,7 @@ impl FetchRound {
         let now = draft.request.now;
         let Some((request, idle_pause)) = draft.request.build(idle) else {
             let awaits_room = !self.slots.lines().queues().is_empty();
-            self.failed_lookups.on_turn(awaits_room, now);
+            self.failed_lookups.on_fetch(awaits_room, now);
             return self
                 .next_lookup(&mut draft)
                 .map_or(Plan::Wait, Plan::LookUp);
@@ -299,7 +299,7 @@ impl FetchRound {
         self.failed_lookups.add(lookup, took, sync::now());
     }
 
-    /// Records that the broker has held the last request for this `time`.
+    /// Records that the broker has delayed the last response for this `time`.
     pub(crate) fn record_wait(&mut self, time: Duration) {
         self.id_timer.on_wait(time);
         self.slots
@@ -393,7 +393,7 @@ impl FetchRound {
             _ => None,
         };
         self.failed_lookups
-            .on_turn(response == ResponseKind::Data, sync::now());
+            .on_fetch(response == ResponseKind::Data, sync::now());
         let wanted: Vec<_> = self.slots.due().filter_map(out_of_range).collect();
         let resets = (!wanted.is_empty()).then_some(Lookup::Resets(wanted));
         resets.filter(|it| self.failed_lookups.allows(it))

@@ -13,8 +13,8 @@ use crate::protocol::{FetchPartition, FetchRequest};
 use crate::queue::{Charge, Full, PartitionTopicInfo, QueueId, TURN_RENEWAL};
 use crate::sync;
 
-/// Minimum wait of a request that shares `fetch.wait.max.ms` with others. Less would be sent as 0.
-const SHORTEST_SHARE: Duration = Duration::from_millis(1);
+/// Minimum wait of a request that gets only a part of `fetch.wait.max.ms`. Less would be sent as 0.
+const SHORTEST_WAIT: Duration = Duration::from_millis(1);
 
 /// Pause after an empty response that the broker does not delay. Prevents a busy loop on both sides.
 const IDLE_PAUSE: Duration = Duration::from_millis(10);
@@ -34,10 +34,10 @@ pub(super) struct RequestBuilder<'a> {
     max_wait: Duration,
     /// The wait that reads of tiered storage need.
     least_wait: Duration,
-    /// Number of partitions left out because others have the room.
+    /// Number of partitions omitted because others have the room.
     omitted: usize,
-    /// Why the last partition was left out.
-    refusal: Option<Full>,
+    /// Why the last partition was omitted.
+    last_omission: Option<Full>,
     /// The room reserved for partitions whose fetch size has grown.
     enlarged: HashMap<QueueId, usize>,
 }
@@ -62,7 +62,7 @@ impl<'a> RequestBuilder<'a> {
             max_wait: config.fetch_wait_max(),
             least_wait: Duration::ZERO,
             omitted: 0,
-            refusal: None,
+            last_omission: None,
             enlarged: HashMap::new(),
         }
     }
@@ -90,7 +90,7 @@ impl<'a> RequestBuilder<'a> {
         } else {
             Err(Full::Reserved)
         };
-        let charge = charge.map_err(|full| self.refuse(full, needs)).ok()?;
+        let charge = charge.map_err(|full| self.omit(full, needs)).ok()?;
         self.expected += bytes;
         let partition = self.partition(info.topic_partition(), needs);
         let fetch_size = partition.max_bytes;
@@ -108,9 +108,9 @@ impl<'a> RequestBuilder<'a> {
         self.partitions.len()
     }
 
-    /// Leaves out `count` more partitions, for the same reason as the last one.
+    /// Omits `count` more partitions, for the same reason as the last one.
     pub(super) fn skip(&mut self, count: usize) {
-        if self.refusal == Some(Full::Reserved) {
+        if self.last_omission == Some(Full::Reserved) {
             self.omitted += count;
         }
     }
@@ -139,14 +139,14 @@ impl<'a> RequestBuilder<'a> {
             0 => idle,
             named => named,
         };
-        // It takes this many requests to include every partition once. They share `fetch.wait.max.ms`.
+        // It takes this many requests to include every partition once. Each gets a part of `fetch.wait.max.ms`.
         let requests = u32::try_from(self.omitted.div_ceil(requested) + 1).unwrap_or(u32::MAX);
-        let share = (self.max_wait / requests).max(SHORTEST_SHARE.min(self.max_wait));
+        let wait = (self.max_wait / requests).max(SHORTEST_WAIT.min(self.max_wait));
         // The other half of the timeout is for the transfer.
         let least_wait = self.least_wait.min(self.config.socket_timeout() / 2);
         self.partitions.sort_unstable_by_key(|(rank, _)| *rank);
         let request = FetchRequest {
-            max_wait: share.max(least_wait),
+            max_wait: wait.max(least_wait),
             min_bytes: self.config.fetch_min_bytes(),
             max_bytes: self.config.fetch_max_bytes(),
             isolation: self.config.isolation_level(),
@@ -174,8 +174,8 @@ impl<'a> RequestBuilder<'a> {
         reserve().inspect(|_| *enlarged += bytes)
     }
 
-    /// Shortens the wait for a partition that is left out.
-    fn refuse(&mut self, full: Full, needs: FetchNeeds) {
+    /// Shortens the wait for a partition that is omitted.
+    fn omit(&mut self, full: Full, needs: FetchNeeds) {
         let longest_wait = match full {
             Full::Since(since) => self.now.duration_since(since).min(TURN_RENEWAL),
             Full::Reserved if needs.has_backlog => WAIT_BEFORE_BACKLOG,
@@ -183,6 +183,6 @@ impl<'a> RequestBuilder<'a> {
         };
         self.max_wait = self.max_wait.min(longest_wait);
         self.omitted += usize::from(full == Full::Reserved);
-        self.refusal = Some(full);
+        self.last_omission = Some(full);
     }
 }

@@ -254,8 +254,8 @@ impl Lines {
 
     fn leave(&mut self, info: &PartitionTopicInfo, rank: u64) {
         let queue = info.queue().id();
-        let left = self.0.get_mut(&queue).and_then(|line| line.remove(&rank));
-        debug_assert_eq!(left.as_ref(), Some(info.topic_partition()));
+        let removed = self.0.get_mut(&queue).and_then(|line| line.remove(&rank));
+        debug_assert_eq!(removed.as_ref(), Some(info.topic_partition()));
         if self.length(queue) == 0 {
             self.0.swap_remove(&queue);
         }

@@ -1,4 +1,4 @@
-//! Turns the message sets of a fetch response into chunks, while they arrive.
+//! Converts the message sets of a fetch response into chunks, while they arrive.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -149,7 +149,7 @@ impl<'a> ResponseCheck<'a> {
         drop(round);
         match (requested, header.error) {
             (Some(requested), None) => return self.valid_entries(requested, &header, set),
-            (Some(requested), Some(code)) => self.refused(&requested, code),
+            (Some(requested), Some(code)) => self.on_error_code(&requested, code),
             (None, _) => log::debug!("dropped a response for {of}: moved or not requested"),
         }
         None
@@ -192,7 +192,7 @@ impl<'a> ResponseCheck<'a> {
         self.with_room(Chunk { aborted, ..chunk })
     }
 
-    /// Turns the reservation of `chunk` into the room that it needs.
+    /// Converts the reservation of `chunk` into the room that it needs.
     fn with_room(&mut self, mut chunk: Chunk) -> Option<Chunk> {
         self.record_pace(chunk.info.queue());
         if let Some(meter) = self.meter {
@@ -380,14 +380,17 @@ impl<'a> ResponseCheck<'a> {
         }
     }
 
-    fn refused(&self, requested: &RequestedPartition, code: ErrorCode) {
+    fn on_error_code(&self, requested: &RequestedPartition, code: ErrorCode) {
         let RequestedPartition { info, ticket, .. } = requested;
         if code == ErrorCode::OffsetOutOfRange {
             return self.set_result(info, PartitionResult::OutOfRange(*ticket));
         }
         let topic = info.topic_partition().topic();
         let hint = self.context.authorization_hint(code, topic);
-        self.fail(info, self.context.refusal(code, reason(code) + &hint));
+        self.fail(
+            info,
+            self.context.broker_failure(code, reason(code) + &hint),
+        );
     }
 
     /// Handles a message set that does not begin with a complete and valid entry.

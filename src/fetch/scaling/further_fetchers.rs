@@ -60,7 +60,7 @@ impl FurtherFetchers {
             log::debug!("no further fetchers for broker {id}: {}", error.chain());
             // The open ones close too. At `max.connections.per.ip`, they would lock other clients of this host out.
             self.opening.remove(&id);
-            self.end(id, ScalingEnd::Refused);
+            self.end(id, ScalingEnd::NoConnection);
         }
     }
 
@@ -221,18 +221,18 @@ impl Drop for Opening {
 
 /// Divides the partitions with a backlog evenly, but only if a fetcher has none: a move discards a requested set.
 fn balance(first: &FetcherThread, further: &[FetcherThread]) {
-    let mut shares = Vec::from_iter(iter::once(first).chain(further).map(|fetcher| {
+    let mut by_fetcher = Vec::from_iter(iter::once(first).chain(further).map(|fetcher| {
         let mut infos = fetcher.partitions();
         infos.retain(|it| unfetched(it) > 0);
         infos.sort_by_cached_key(unfetched);
         (fetcher, infos)
     }));
-    if shares.iter().all(|(_, infos)| !infos.is_empty()) {
+    if by_fetcher.iter().all(|(_, infos)| !infos.is_empty()) {
         return;
     }
     loop {
-        shares.sort_by_key(|(_, infos)| infos.len());
-        let [(to, fewest), .., (from, most)] = shares.as_mut_slice() else {
+        by_fetcher.sort_by_key(|(_, infos)| infos.len());
+        let [(to, fewest), .., (from, most)] = by_fetcher.as_mut_slice() else {
             return;
         };
         if most.len() <= fewest.len() + 1 {

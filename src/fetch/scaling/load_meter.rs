@@ -49,8 +49,9 @@ impl ScalingRules {
 
 impl LoadMeter {
     /// Whether the fetcher must send no request, because its partitions are about to move.
-    pub(crate) fn holds(&self) -> bool {
-        self.rules.update(self.broker, |rule, now| rule.holds(now))
+    pub(crate) fn delays_fetch(&self) -> bool {
+        self.rules
+            .update(self.broker, |rule, now| rule.delays_fetch(now))
     }
 
     /// Limits the size of the response. Returns `None` for a near broker, whose responses are not measured.

@@ -25,7 +25,7 @@
 //! when one of them fails. After an attempt without gain, the next one follows after 10 s, and that pause doubles up to
 //! ten minutes.
 //!
-//! If the broker refuses one of their connections, the member continues with one fetcher, and retries after five
+//! If the broker rejects one of their connections, the member continues with one fetcher, and retries after five
 //! minutes or more. It also ends the further fetchers when it cannot open a connection that it needs.
 
 mod backlog;

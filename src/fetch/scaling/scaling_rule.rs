@@ -34,7 +34,7 @@ const SHORTEST_REVIEW: Duration = Duration::from_secs(2);
 const LONG_BACKLOG: Duration = Duration::from_secs(1);
 
 /// How long the first fetcher waits for the connections. Most of its next response would be for moved partitions.
-const LONGEST_HOLD: Duration = Duration::from_millis(500);
+const LONGEST_DELAY: Duration = Duration::from_millis(500);
 
 /// The longest time between an ending and the next attempt.
 const LONGEST_PAUSE: Duration = Duration::from_secs(600);
@@ -73,7 +73,7 @@ pub(super) enum ScalingEnd {
     /// A further connection has broken, or has yielded to a necessary one.
     Lost,
     /// A further connection could not be opened.
-    Refused,
+    NoConnection,
 }
 
 /// The chunks and responses since the last decision.
@@ -109,8 +109,8 @@ impl ScalingRule {
     }
 
     /// Whether the first fetcher must delay its next request.
-    pub(super) fn holds(&self, now: Instant) -> bool {
-        self.phase == ScalingPhase::Opening && now < self.sample.since + LONGEST_HOLD
+    pub(super) fn delays_fetch(&self, now: Instant) -> bool {
+        self.phase == ScalingPhase::Opening && now < self.sample.since + LONGEST_DELAY
     }
 
     /// Returns the most bytes for the response, if there is a limit. It doubles during a backlog.
@@ -197,7 +197,7 @@ impl ScalingRule {
         backlog.messages as f64 * self.message_size > self.capacity * LONG_BACKLOG.as_secs_f64()
     }
 
-    /// Records a throttle time. All connections of a client share its quota.
+    /// Records a throttle time. One quota covers all connections of a client.
     pub(super) fn on_throttle(&mut self, now: Instant) {
         self.end(ScalingEnd::NoGain, now);
         self.next_attempt = self.next_attempt.max(now + Duration::from_secs(60));
@@ -218,7 +218,7 @@ impl ScalingRule {
             ScalingEnd::CaughtUp => Duration::ZERO,
             ScalingEnd::NoGain => doubled(10),
             ScalingEnd::Lost => doubled(60),
-            ScalingEnd::Refused => doubled(300),
+            ScalingEnd::NoConnection => doubled(300),
         };
         self.next_attempt = now + self.pause;
     }

@@ -176,8 +176,8 @@ impl FetchHarness {
 
     pub(super) fn await_event(&self, is_it: impl Fn(&Event) -> bool) -> Event {
         let deadline = now() + TIMEOUT;
-        while let Some(left) = deadline.checked_duration_since(now()) {
-            match self.events.next_timeout(left) {
+        while let Some(remaining) = deadline.checked_duration_since(now()) {
+            match self.events.next_timeout(remaining) {
                 Some(event) if is_it(&event) => return event,
                 Some(_) => {}
                 None => break,

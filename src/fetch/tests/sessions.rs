@@ -37,12 +37,12 @@ fn a_full_queue_removes_only_its_partition_from_the_session() {
     let is_forgotten = || later.requests().iter().any(|it| !it.forgotten.is_empty());
     let deadline = Instant::now() + TIMEOUT;
     while !is_forgotten() {
-        assert!(Instant::now() < deadline, "partition 1 was never left out");
+        assert!(Instant::now() < deadline, "partition 1 was never omitted");
         assert_eq!(harness.next_chunk(0), offset);
         offset += 2;
     }
-    let held = later.await_request(|it| !it.forgotten.is_empty());
-    assert!(held.metadata.is_incremental());
+    let omitting = later.await_request(|it| !it.forgotten.is_empty());
+    assert!(omitting.metadata.is_incremental());
     assert_eq!(harness.next_chunk(1), 0);
     // Now there is room, and the partition returns to the same session.
     later.requests.lock().clear();
