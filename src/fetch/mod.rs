@@ -22,6 +22,24 @@
 //! - `fetch_context`: the handles that all fetchers share
 //! - `fetch_failure`: why a partition returns to the leader finder
 //!
+//! The layer `queue` defines *room* and *turn*. The other terms are:
+//!
+//! - *backlog*: the unfetched messages of a partition, or a partition that has some
+//! - *round*: one request of a fetcher, from its plan to its response
+//! - *slot*: the state of a partition in a fetcher. Its *place* is its step in the round
+//! - *line*: the partitions of a fetcher that wait for room in one queue
+//! - *rank*: the number that orders a line and a request. A partition gets the highest one after its turn
+//! - *due*: the next round must find the partition's next step
+//! - *idle*: at the end of its log. The fetch session repeats its *standing* request
+//! - *parked*: paused, stopped or finished, until another thread changes it
+//! - *omitted*: not in a request, for lack of room
+//! - *passed over*: requested with a backlog, but only other partitions got messages
+//! - *crowded*: an empty set after the data of other partitions, which is no sign of a gap
+//! - *proof*: the separate fetches which show that a log ends with a gap
+//! - *full request*: names all partitions, and so begins a new fetch session
+//! - *lookup*: a request for offsets, epochs or topic ids, between two fetches
+//! - *further fetcher*: an additional one for a distant broker
+//!
 //! This layer sends no request to ZooKeeper or to a group's coordinator. It reaches a stream only through the layer
 //! `queue`: it fills the stream's queue, and decompresses the batches that the stream has put into `Offers`.
 

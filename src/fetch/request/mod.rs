@@ -19,8 +19,8 @@
 //! order of the broker's session (KAFKA-12330). So it becomes the first of a response, as a message above the fetch
 //! size must. If it gets nothing even there, `GapChecks` finds the reason.
 //!
-//! A *turn* is one message set. While a partition with a backlog waits for room, each other partition of its queue gets
-//! at most two turns: one that is under way, and one more. Four rules keep that true during a fault:
+//! While a partition with a backlog waits for room, each other partition of its queue gets at most two turns: one that
+//! is under way, and one more. Four rules keep that true during a fault:
 //!
 //! - A fetcher keeps others waiting for one second at most. Then they pass its waiting partitions, and may use the room
 //!   that it has reserved. A partition that was passed may exceed `queued.max.message.chunks` when its fetcher returns,
