@@ -12,7 +12,7 @@ use crate::ours::Mode;
 pub(crate) struct Arguments {
     /// Run only benchmarks whose names contain one of these
     ///
-    /// The default is backlog, first, quiet, start and produce. A part such as zstd, 0.8 or TLS selects some of them.
+    /// The default is backlog, first, quiet, small, start and produce. A part such as zstd, 0.8 or TLS selects some.
     /// The others are archive, jobs, latency, network and rebalance.
     filters: Vec<String>,
     /// Rounds of each benchmark

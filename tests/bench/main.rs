@@ -5,6 +5,7 @@
 //! - `backlog`: speed, CPU time and memory while a member catches up, in clear text and over TLS
 //! - `first_message`: the time to join and to receive a message, over TLS on a slow link
 //! - `quiet`: CPU time of a member with many partitions and few messages, or none
+//! - `small_backlogs`: the number of fetches for many partitions with few messages each
 //! - `start`: CPU time and memory to start with very many partitions
 //! - `produce`: `kzc produce` beside kcat
 //!
@@ -59,6 +60,7 @@ mod reader;
 mod rebalance;
 mod report;
 mod slow_link;
+mod small_backlogs;
 mod start;
 mod topic;
 mod tunnel;
@@ -103,6 +105,9 @@ fn main() {
     }
     if starts("quiet", true) {
         quiet::run(&broker.node, arguments, report);
+    }
+    if starts(small_backlogs::NAME, true) {
+        small_backlogs::run(&broker.node, arguments, report);
     }
     if starts("produce", true) {
         produce::run(&broker.node, arguments, report);

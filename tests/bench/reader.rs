@@ -123,7 +123,8 @@ impl Reader {
             self.sample();
         }
         let group = format!("group.id={}", Uuid::new_v4());
-        let words = [&[topic, &group], settings, self.tuning].concat();
+        // Of two values for a key, the later one applies.
+        let words = [&[topic, &group], self.tuning, settings].concat();
         self.process().send(&words.join("\t"));
     }
 

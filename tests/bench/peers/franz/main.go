@@ -11,6 +11,7 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -46,6 +47,10 @@ func read(words []string) {
 			options = append(options, kgo.SeedBrokers(value))
 		case key == "group.id":
 			options = append(options, kgo.ConsumerGroup(value))
+		case key == "fetch.max.bytes":
+			bytes, err := strconv.ParseInt(value, 10, 32)
+			check(err)
+			options = append(options, kgo.FetchMaxBytes(int32(bytes)))
 		case key == "ssl.ca.location":
 			options = append(options, kgo.DialTLSConfig(trusting(value)))
 		case word == "auto.offset.reset=latest":
