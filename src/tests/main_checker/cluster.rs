@@ -52,6 +52,7 @@ struct Cluster {
 impl Cluster {
     fn new(history: History) -> Self {
         let servers = Arc::new(Servers::start(&history));
+        servers.set_quota(history.load.and_then(|it| it.quota));
         let mut cluster = Self {
             history: history.clone(),
             requests: Requests::observe(&servers),
@@ -63,7 +64,7 @@ impl Cluster {
             deleted: BTreeMap::new(),
         };
         for name in history.names() {
-            cluster.create(name, history.partitions, history.messages);
+            cluster.create(name, history.partitions_of(name), history.messages);
         }
         cluster
     }
@@ -152,6 +153,7 @@ impl Cluster {
         let is_armed = self.in_zookeeper(Server::disarm) == Some(true);
         self.ledger.lock().has_unused_faults = has_traps || is_armed;
         network(|it| (it.heal(Route::All), it.link = None));
+        self.servers.set_quota(None);
         self.servers.grant();
         let is_needed = |of: &TopicPartition| self.history.is_job || of.topic() == OFFSETS_TOPIC;
         if self.servers.by_reach().1.iter().any(is_needed) {
@@ -227,14 +229,21 @@ impl Cluster {
         let (since, (mut healthy, _)) = (now(), self.servers.by_reach());
         healthy.retain(|of| of.topic() != OFFSETS_TOPIC);
         healthy.retain(|of| !self.ledger.lock().denied.contains(&of.topic()));
-        // A plain member would have to read the new messages too.
-        let is_written = self.history.is_job && self.history.load.is_some_and(|it| it.is_written);
+        let load = self.history.load.unwrap();
+        let quiet = healthy.iter().filter(|it| load.is_quiet(it.topic()));
+        let mut quiet = quiet.cycle();
         while self.ledger.lock().check_shares(&healthy, since) {
-            if is_written && worker.has_ends() {
+            // A plain member has no ends, and would have to read all these messages too.
+            if load.is_written && worker.has_ends() {
                 healthy.iter().for_each(|of| self.change().append_short(of));
+            } else if load.is_written
+                && let Some(partition) = quiet.next()
+            {
+                self.change().append_short(partition);
             }
             sleep(Duration::from_millis(250));
         }
+        self.ledger.lock().check_costs();
     }
 
     /// Lets all workers read to the end.

@@ -38,10 +38,9 @@ fn written_partitions_get_turns_in_an_old_fetch_session() {
     // Each broker leads four partitions, and two of them fill a response.
     let load = Load {
         handler: Duration::from_millis(300),
-        link: None,
-        room: 4000,
         response: 2,
         is_written: true,
+        ..Load::EVEN
     };
     let history = History {
         messages: 0,

@@ -8,7 +8,7 @@ use crate::embedded::{AccessRight, Api};
 use crate::support::Random;
 use crate::tests::group_checker::{MEMBERS, interruption, pick, trap};
 use crate::tests::main_checker::layout::Layout;
-use crate::tests::main_checker::load::Load;
+use crate::tests::main_checker::load::{Backlog, Load};
 use crate::tests::main_checker::topics::NAMES;
 use crate::zk::tests::in_memory::Trap;
 
@@ -17,7 +17,7 @@ use crate::zk::tests::in_memory::Trap;
 pub(super) struct History {
     /// Whether ZooKeeper or the broker coordinates the group and stores its offsets.
     pub(super) has_zookeeper: bool,
-    /// `stop.at.end`. Without it, the workers are plain members with one stream each.
+    /// `stop.at.end`. Without it, the workers are plain members.
     pub(super) is_job: bool,
     pub(super) streams: Streams,
     /// The number of topics that the workers read.
@@ -49,7 +49,7 @@ pub(super) struct History {
     pub(super) steps: Vec<Step>,
 }
 
-/// The streams of a worker. One thread reads them in turn.
+/// The streams of a worker. A job reads them one after the other, and a member in a thread each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Streams {
     /// One stream for all topics, by their names.
@@ -113,9 +113,15 @@ pub(super) enum Step {
     Distance(i32),
     /// Each log gets the backlog of a load.
     Fill,
-    /// Waits until the backlogs on healthy leaders are read, and checks that each gets its share.
+    /// Waits until the backlogs on healthy leaders are read, and checks their shares and the costs.
     Watch,
     Wait(u64),
+}
+
+impl Step {
+    fn is_lasting_fault(&self) -> bool {
+        matches!(self, Self::Fail(..) | Self::Deny(..) | Self::Distance(_))
+    }
 }
 
 /// What an application does with a message whose partition it has lost.
@@ -258,9 +264,52 @@ impl History {
                 pace: 10,
                 ..Layout::NEAR
             },
-            load: Some(Load::random(random)),
+            load: Some(Load::even(random)),
             ..Self::new(pick(random, &[3, 6]), &steps)
         }
+    }
+
+    /// Returns a history of one worker with many uneven backlogs, mostly without a fault.
+    pub(super) fn uneven(random: &mut Random) -> Self {
+        let load = Load::uneven(random);
+        let mut history = Self {
+            load: Some(load),
+            topics: if load.has_quiet_topic { 2 } else { 1 },
+            partitions: match load.backlog {
+                Backlog::Even | Backlog::SomeLarge => pick(random, &[12, 20]),
+                // More than a round visits in a line without room.
+                Backlog::OnlyLarge => 150,
+                Backlog::Small => 80,
+            },
+            ..Self::loaded(random)
+        };
+        if !load.has_quiet_topic || !random.is_one_in(4) {
+            history.steps.retain(|step| !step.is_lasting_fault());
+            if let [Step::Fill, ..] = history.steps[..] {
+                // Idle time after the backlogs would hide a flood.
+                history.steps.retain(|step| !matches!(step, Step::Wait(_)));
+            }
+        }
+        // A job does not fetch a quiet topic.
+        if load.has_quiet_topic {
+            history.is_job = false;
+            history.streams = pick(random, &[Streams::Names, Streams::ByTopic]);
+        }
+        history
+    }
+
+    /// Returns the number of partitions at the start. A quiet topic has few, which keeps the search fast.
+    pub(super) fn partitions_of(&self, topic: &str) -> usize {
+        match self.load {
+            Some(load) if load.is_quiet(topic) => self.partitions.min(20),
+            _ => self.partitions,
+        }
+    }
+
+    /// Whether it has a load without a fault, a quota or a thin link.
+    pub(super) fn is_unhindered(&self) -> bool {
+        let is_fast = |load: Load| load.link.is_none() && load.quota.is_none();
+        self.load.is_some_and(is_fast) && !self.steps.iter().any(Step::is_lasting_fault)
     }
 
     fn random(layout: Layout, random: &mut Random) -> Self {

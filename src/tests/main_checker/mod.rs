@@ -15,6 +15,8 @@
 //! | timer | within `Layout::recovery` after the last fault, a job ends without `stop.wait.ms`, also after a deletion or beside an ended stream |
 //! | flow | within `Layout::recovery` after the last fault, members read each partition whose leader they can reach |
 //! | share | *while* a fault or a thin link lasts, each partition with a backlog and a healthy leader gets a message within `Load::patience`: three turns of the others |
+//! | flood | a load takes at most three times the requests that its partitions, bytes and time need, and a few more whenever one of several queues fills |
+//! | pause | without a fault, a quota or a thin link, no stream waits for a second while a leader has its messages |
 //! | lease | distance, a limit on connections, a new leader or one loss of connections costs no lease, and fails no start |
 //! | exists | no worker takes a topic for deleted that has always existed |
 //! | foreign | no message of another cluster is delivered |
@@ -45,12 +47,14 @@
 //! - `worker`: one connector and its application
 //! - `topics`: the logs, and what has happened to their messages
 //! - `layout`: the brokers and the network of a history
-//! - `load`: its backlog, its producers, its slow application and its thin link
+//! - `load`: its backlogs, its producers, its slow application, its quota and its thin link
+//! - `costs`: the requests and the waits under that load
 //! - `servers`, `requests`: the changes of topics and brokers, and the faults of single requests
 //! - `old_logs`: the search for the rule `time`, which has its own histories
 //! - `examples`: histories with a name
 
 mod cluster;
+mod costs;
 mod examples;
 mod history;
 mod layout;

@@ -79,6 +79,9 @@ impl RequestTap for Requests {
         api: Api,
         request: &dyn Any,
     ) -> ControlFlow<(), Option<ResponseFault>> {
+        if matches!(api, Api::Fetch | Api::ListOffsets) {
+            self.servers.ledger.lock().costs.on_request();
+        }
         if api == Api::Fetch && self.servers.holds_fetches(broker) {
             return ControlFlow::Continue(Some(ResponseFault::NoResponse));
         }

@@ -9,8 +9,9 @@ use crate::error::{Error, IncompleteReason, StreamError};
 use crate::events::{Event, Events};
 use crate::offsets::Offsets;
 use crate::stream::Message;
+use crate::tests::main_checker::costs::Costs;
 use crate::tests::main_checker::history::{History, Streams};
-use crate::tests::main_checker::load::{BACKLOG, DISTANCE};
+use crate::tests::main_checker::load::DISTANCE;
 use crate::tests::main_checker::topics::{FOREIGN, Log, Topic, Topics, number};
 use crate::tests::simulation::now;
 
@@ -19,6 +20,7 @@ use crate::tests::simulation::now;
 pub(super) struct Ledger {
     history: History,
     pub(super) topics: Topics,
+    pub(super) costs: Costs,
     /// By the number of the process.
     pub(super) workers: Vec<WorkerRecord>,
     /// Whether a fault or a slow application can have caused a repetition.
@@ -65,6 +67,7 @@ impl Ledger {
         Self {
             history: history.clone(),
             topics: Topics::default(),
+            costs: Costs::default(),
             workers: Vec::new(),
             is_disturbed: false,
             had_outage: history.load.is_some_and(|it| it.ends_leases()),
@@ -166,13 +169,14 @@ impl Ledger {
 
     /// Checks the `healthy` partitions, which have waited at most `since`. Returns whether one has a backlog left.
     pub(super) fn check_shares(&mut self, healthy: &[TopicPartition], since: Instant) -> bool {
-        let History { load, layout, .. } = self.history;
-        let logs = self.topics.existing().map(|it| it.logs.len()).sum();
+        let (load, layout) = (self.history.load.unwrap(), self.history.layout);
+        let filled = self.topics.existing().filter(|it| !load.is_quiet(it.name));
+        let logs = filled.map(|it| it.logs.len()).sum();
         let round_trip = Duration::from_micros(layout.round_trip) + DISTANCE;
-        let patience = load.unwrap().patience(logs, round_trip);
+        let patience = load.patience(logs, round_trip);
         let waiting = healthy.iter().filter_map(|of| {
             let log = self.topics.log(of)?;
-            (log.start..log.end.min(BACKLOG)).find(|it| !log.processed.contains(it))?;
+            (log.start..log.backlog_end).find(|it| !log.processed.contains(it))?;
             Some((log.served.unwrap_or(since).max(since), of))
         });
         let Some((served, of)) = waiting.min() else {
@@ -186,6 +190,12 @@ impl Ledger {
             ));
         }
         self.failure.is_none()
+    }
+
+    pub(super) fn check_costs(&mut self) {
+        if let Err(failure) = self.costs.check(&self.history) {
+            self.fail(failure);
+        }
     }
 
     /// Records that a worker has lost its partitions, or may have.

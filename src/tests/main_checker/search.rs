@@ -26,6 +26,11 @@ fn random_loads_keep_the_rules() {
 }
 
 #[test]
+fn random_loads_of_uneven_topics_keep_the_rules() {
+    search(12, History::uneven, |it| &mut it.steps, failure);
+}
+
+#[test]
 fn a_seed_replays_its_network() {
     for seed in seeds(3) {
         let history = History::far(&mut Random::new(!seed));

@@ -1,5 +1,6 @@
 //! Changes the topics and brokers of the embedded cluster, and keeps the ledger in step.
 
+use std::num::NonZeroU32;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -7,8 +8,9 @@ use parking_lot::Mutex;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicId, TopicPartition};
 use crate::embedded::{AccessRight, BrokerVersion, ClusterBuilder, EmbeddedCluster};
+use crate::tests::main_checker::costs::Costs;
 use crate::tests::main_checker::history::{History, Outage};
-use crate::tests::main_checker::load::{BACKLOG, DISTANCE, MESSAGE};
+use crate::tests::main_checker::load::{DISTANCE, Load, MESSAGE, Quota, THROTTLE};
 use crate::tests::main_checker::rules::Ledger;
 use crate::tests::main_checker::topics::{FOREIGN, Log, NAMES, number};
 use crate::tests::simulation::{FOREVER, NetworkFault, Route, SimulatedCluster, network};
@@ -26,7 +28,8 @@ pub(super) struct Servers {
     outage: Mutex<Option<(i32, Outage)>>,
     foreign: OnceLock<EmbeddedCluster>,
     builder: ClusterBuilder,
-    message_size: usize,
+    brokers: i32,
+    load: Option<Load>,
 }
 
 impl Servers {
@@ -82,12 +85,19 @@ impl Servers {
             outage: Mutex::default(),
             foreign: OnceLock::new(),
             builder,
-            message_size: history.load.map_or(1, |_| MESSAGE),
+            brokers: layout.brokers,
+            load: history.load,
         }
     }
 
     pub(super) fn create(&self, name: &'static str, partitions: usize, messages: i64) {
-        if self.cluster.create_topic(name, id(partitions), 2).is_ok() {
+        let created = if self.load.is_some_and(|it| it.has_one_leader) {
+            self.cluster
+                .create_assigned_topic(name, &vec![vec![0, 1]; partitions])
+        } else {
+            self.cluster.create_topic(name, id(partitions), 2)
+        };
+        if created.is_ok() {
             self.ledger.lock().topics.create(name, partitions, messages);
             (0..partitions).for_each(|it| self.write(name, it, messages));
         }
@@ -133,25 +143,53 @@ impl Servers {
         }
     }
 
-    /// Moves the end of a log by one short message.
-    pub(super) fn append_short(&self, of: &TopicPartition) {
+    /// Moves the end of a log by one short message, while a worker reads a load.
+    pub(super) fn append_short(&self, partition: &TopicPartition) {
         let mut ledger = self.ledger.lock();
-        let topic = ledger.topics.find_mut(of.topic()).unwrap();
-        topic.logs[usize::try_from(of.partition()).unwrap()].end += 1;
-        let value = [u8::try_from(topic.index).unwrap()];
+        let offset = ledger.topics.log(partition).unwrap().end;
+        ledger.costs.on_write(partition, offset);
         drop(ledger);
-        self.cluster
-            .produce(of.topic(), of.partition(), [value])
-            .unwrap();
+        self.append(partition.topic(), number(partition));
     }
 
     /// Writes the backlog of a load to each log.
     pub(super) fn fill(&self) {
+        self.ledger.lock().costs = Costs::default();
         let topics = self.ledger.lock().topics.clone();
         for topic in topics.existing() {
             for partition in 0..topic.logs.len() {
-                (0..BACKLOG).for_each(|_| self.append(topic.name, partition));
+                for size in self.load.unwrap().sizes(topic.name, partition) {
+                    let mut ledger = self.ledger.lock();
+                    let log = ledger.topics.log_mut(topic.name, partition).unwrap();
+                    log.end += 1;
+                    log.backlog_end = log.end;
+                    drop(ledger);
+                    let value = vec![u8::try_from(topic.index).unwrap(); size];
+                    self.cluster
+                        .produce(topic.name, id(partition), [value])
+                        .unwrap();
+                }
             }
+        }
+    }
+
+    /// Sets the quota of all brokers.
+    pub(super) fn set_quota(&self, quota: Option<Quota>) {
+        let (mut rate, mut emptied) = (None, Vec::new());
+        match quota {
+            Some(Quota::Delaying) => {
+                let bytes_per_second = 1000 * MESSAGE as u128 / THROTTLE.as_millis();
+                rate = NonZeroU32::new(bytes_per_second.try_into().unwrap());
+            }
+            Some(Quota::Emptying(period)) => {
+                emptied = vec![None; period - 1];
+                emptied.push(Some(THROTTLE));
+            }
+            None => {}
+        }
+        for broker in 0..self.brokers {
+            self.cluster.set_quota(broker, rate).unwrap();
+            self.cluster.set_emptied_fetches(broker, &emptied);
         }
     }
 
@@ -277,7 +315,7 @@ impl Servers {
         let value = u8::try_from(self.ledger.lock().topics.find(name).unwrap().index).unwrap();
         for _ in 0..count {
             self.cluster
-                .produce(name, id(partition), [vec![value; self.message_size]])
+                .produce(name, id(partition), [[value]])
                 .unwrap();
         }
     }

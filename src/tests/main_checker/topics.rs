@@ -28,6 +28,8 @@ pub(super) struct Log {
     pub(super) end: i64,
     /// The end when the log was created.
     pub(super) first_end: i64,
+    /// The end after the backlog of a load was written.
+    pub(super) backlog_end: i64,
     /// The group's offset, unless its metadata names an earlier topic.
     pub(super) stored: Option<i64>,
     /// Whether it was added after the group had stored an offset of its topic.

@@ -104,8 +104,13 @@ impl Worker {
     fn run(self: &Arc<Self>, config: ConsumerConfig) {
         let mut kept = Vec::new();
         match self.create_streams(config) {
-            Ok(streams) => {
+            Ok(mut streams) => {
                 let commits_itself = streams.len() == 1 && self.history.commit_retries > 0;
+                if !self.history.is_job {
+                    for mut stream in streams.split_off(1) {
+                        self.spawn(move |worker| worker.read(&mut stream, commits_itself));
+                    }
+                }
                 for mut stream in streams {
                     self.read(&mut stream, commits_itself);
                     // Dropping the last stream would shut the connector down before the commit.
@@ -196,14 +201,16 @@ impl Worker {
                 self.commit(commits_itself.then_some(&mut *stream));
                 continue;
             }
+            let since = now();
             match stream.next_batch(limits(1)) {
                 Ok(None) => return,
                 Ok(Some(batch)) => {
                     let may_repeat = self.note_assignments();
                     for message in batch.iter().filter(|it| self.accepts(it)) {
                         self.record(|ledger, _| ledger.deliver(self.process, message, may_repeat));
+                        self.record(|ledger, _| ledger.costs.on_message(message, since));
                     }
-                    self.work();
+                    self.work(batch.iter().map(|it| it.value().unwrap().len()).sum());
                 }
                 Err(error) => self.record(|ledger, _| ledger.on_error(self.process, error)),
             }
@@ -235,9 +242,12 @@ impl Worker {
         false
     }
 
-    fn work(self: &Arc<Self>) {
+    fn work(self: &Arc<Self>, bytes: usize) {
         let mut state = self.state.lock();
-        let least = self.history.load.map_or(Duration::ZERO, |it| it.handler);
+        let least = self
+            .history
+            .load
+            .map_or(Duration::ZERO, |it| it.handler_time(bytes));
         let time = std::mem::take(&mut state.work).max(least);
         state.credit = state.credit.saturating_sub(1);
         state.was_slow |= time
