@@ -30,6 +30,10 @@
 //! - A request keeps its room while the fetcher checks the topic ids after a pause.
 //! - After a failed request, the partitions without messages come first, and the one at which it broke comes last.
 //!
+//! Three costs remain. The first fetch of a partition reserves a whole fetch size. A set that exceeds its reservation
+//! is fetched twice if its request has reserved the whole queue. And each time a queue fills, the requests for other
+//! queues begin with short waits, which double up to `fetch.wait.max.ms`.
+//!
 //! On a thin link, each 4 KiB of a response restart the socket timeout, and bytes that no earlier response had restart
 //! the timer of a job.
 
