@@ -16,8 +16,8 @@ use crate::events::Event;
 use crate::fetch::checks::{GapChecks, Lookup, Lookups};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::record_cause;
-use crate::fetch::request::{FetchRound, Plan};
-use crate::fetch::response::{ResponseCheck, ResponseKind, ResponseSummary};
+use crate::fetch::request::{FetchRound, Plan, ResponseKind};
+use crate::fetch::response::{ResponseCheck, ResponseSummary};
 use crate::fetch::scaling::LoadMeter;
 use crate::net::{
     Absence, ArrivingResponse, FetchSession, LeaderConnection, ProtocolVersion, SimpleConsumer,

@@ -27,8 +27,8 @@ thread_local! {
 
 /// A partition that the member owns: its [`PartitionState`] under a lock, and the queue of its stream.
 ///
-/// The stream takes no lock for a message. It reads `epoch` and `barriers`, which are copies of the state, and writes two
-/// marks, which the state adopts. A rebalance revokes this object and creates another one.
+/// The stream takes no lock for a message. It reads `epoch` and `barriers`, which are copies of the state, and writes
+/// two marks, which the state adopts. A rebalance revokes this object and creates another one.
 #[derive(Debug)]
 pub(crate) struct PartitionTopicInfo {
     topic_partition: TopicPartition,

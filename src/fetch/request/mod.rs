@@ -15,8 +15,8 @@
 //! - `id_timer`: when topic ids need a check
 //!
 //! A request names as many backlogs as fit into `fetch.max.bytes`, by their last message sets. A backlog that the
-//! response passes over keeps its rank and its turn. If it was the first, its next request is a full one, which sets the
-//! order of the broker's session (KAFKA-12330). So it becomes the first of a response, as a message above the fetch
+//! response passes over keeps its rank and its turn. If it was the first, its next request is a full one, which sets
+//! the order of the broker's session (KAFKA-12330). So it becomes the first of a response, as a message above the fetch
 //! size must. If it gets nothing even there, `GapChecks` finds the reason.
 //!
 //! While a partition with a backlog waits for room, each other partition of its queue gets at most two turns: one that
@@ -45,5 +45,5 @@ mod request_builder;
 mod slots;
 
 pub(crate) use fetch_round::{FetchRound, Plan};
-pub(crate) use place::PartitionResult;
+pub(crate) use place::{PartitionResult, ResponseKind};
 pub(crate) use request_builder::RequestedPartition;

@@ -42,6 +42,16 @@ pub(super) enum Place {
     Failed(FetchFailure),
 }
 
+/// What a whole response contains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ResponseKind {
+    /// At least one message set, with or without a throttle time.
+    Data,
+    Empty,
+    /// A throttle time in place of all partitions.
+    EmptiedByQuota,
+}
+
 /// What the response has done for a requested partition.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PartitionResult {

@@ -9,9 +9,8 @@ use indexmap::{IndexMap, IndexSet};
 use crate::cluster::TopicPartition;
 use crate::fetch::fetch_failure::Failures;
 use crate::fetch::request::id_timer::LastSeen;
-use crate::fetch::request::place::{PartitionResult, Place};
+use crate::fetch::request::place::{PartitionResult, Place, ResponseKind};
 use crate::fetch::request::request_builder::RequestedPartition;
-use crate::fetch::response::ResponseKind;
 use crate::net::FetchSession;
 use crate::queue::{PartitionTopicInfo, QueueId};
 
@@ -95,8 +94,8 @@ impl Slots {
 
     /// Ranks the requested partitions after all others. Those with messages come later, and a broken one last.
     ///
-    /// A backlog that the response has passed over keeps its rank and its turn. So do all partitions of a response that a
-    /// quota has emptied, or the same ones could meet each such response.
+    /// A backlog that the response has passed over keeps its rank and its turn. So do all partitions of a response that
+    /// a quota has emptied, or the same ones could meet each such response.
     pub(super) fn rank_requested(&mut self, response: ResponseKind) {
         let requested = self.due.iter().filter_map(|partition| {
             let (index, _, slot) = self.slots.get_full(partition)?;

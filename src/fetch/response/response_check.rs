@@ -10,7 +10,7 @@ use crate::error::{ErrorCode, StreamError};
 use crate::fetch::checks::Wanted;
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::FetchFailure;
-use crate::fetch::request::{FetchRound, PartitionResult, RequestedPartition};
+use crate::fetch::request::{FetchRound, PartitionResult, RequestedPartition, ResponseKind};
 use crate::fetch::response::parts::{PADDING, PART_SIZE, SetParts};
 use crate::fetch::scaling::LoadMeter;
 use crate::net::Absence;
@@ -56,16 +56,6 @@ pub(crate) struct ResponseSummary {
     pub(crate) took: Duration,
     /// What the partitions without messages require.
     pub(crate) gap_steps: Wanted<(Ticket, GapStep)>,
-}
-
-/// What a whole response contains.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ResponseKind {
-    /// At least one message set, with or without a throttle time.
-    Data,
-    Empty,
-    /// A throttle time in place of all partitions.
-    EmptiedByQuota,
 }
 
 impl<'a> ResponseCheck<'a> {

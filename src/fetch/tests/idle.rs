@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::fetch::Fetcher;
-use crate::fetch::request::{FetchRound, Plan};
-use crate::fetch::response::{ResponseCheck, ResponseKind};
+use crate::fetch::request::{FetchRound, Plan, ResponseKind};
+use crate::fetch::response::ResponseCheck;
 use crate::net::{Absence, FetchSession};
 use crate::partition::SetSize;
 use crate::protocol::{Reader, response_frame};
