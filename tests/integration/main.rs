@@ -39,6 +39,7 @@ mod on_embedded;
 #[cfg(target_os = "linux")]
 mod random_jobs;
 mod random_run;
+mod relay;
 #[cfg(feature = "security")]
 mod security;
 mod streams;
