@@ -83,17 +83,19 @@ impl ClusterLeaders {
     /// [`Error::Metadata`] if no broker of the cluster responds. The response contains the topic's error.
     pub fn topic_metadata(&self, topic: &str) -> Result<MetadataResponse, Error> {
         let never = Stopper::new();
-        self.find_or_create(topic, Duration::MAX, &never.signal())
+        self.find_or_create(topic, 0, Duration::MAX, &never.signal())
     }
 
     /// See [`ClusterMetadata::find_or_create`].
     pub(crate) fn find_or_create(
         &self,
         topic: &str,
+        known_partitions: usize,
         first_timeout: Duration,
         stop: &StopSignal,
     ) -> Result<MetadataResponse, Error> {
-        self.metadata.find_or_create(topic, first_timeout, stop)
+        self.metadata
+            .find_or_create(topic, known_partitions, first_timeout, stop)
     }
 
     /// Creates an unconnected producer. Its calls fail with [`Error::Broker`] while `address` leads to another cluster.

@@ -103,6 +103,7 @@ pub(super) fn call_all(
 pub(super) fn request_metadata(
     cluster: &Arc<ClusterLeaders>,
     topic: &str,
+    known_partitions: usize,
     limit: Duration,
 ) -> Option<Result<MetadataResponse, Error>> {
     let (cluster, topic) = (Arc::clone(cluster), topic.to_owned());
@@ -110,7 +111,7 @@ pub(super) fn request_metadata(
     // A silent broker must leave time for the others.
     let first_timeout = (limit / 3).max(Duration::from_millis(1));
     let _thread = start_or_run(move |stop| {
-        let _ = sender.send(cluster.find_or_create(&topic, first_timeout, &stop));
+        let _ = sender.send(cluster.find_or_create(&topic, known_partitions, first_timeout, &stop));
     });
     sync::receive(&receiver, sync::now() + limit).ok()
 }

@@ -117,7 +117,9 @@ impl TopicLeaders {
     /// Requests the leaders from two brokers. Keeps the known ones if that takes longer than `limit`.
     pub fn refresh(&mut self, limit: Duration) -> Result<(), Error> {
         self.refreshed = Some(sync::now());
-        if let Some(response) = request_metadata(&self.cluster, &self.topic, limit) {
+        if let Some(response) =
+            request_metadata(&self.cluster, &self.topic, self.leaders.len(), limit)
+        {
             self.update_leaders(response?);
         }
         Ok(())

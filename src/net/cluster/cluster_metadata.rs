@@ -376,15 +376,22 @@ impl ClusterMetadata {
 
     /// Requests the metadata of `topic` from two brokers, which may create it. Does not change the view.
     ///
-    /// `first_timeout` can shorten the wait for a silent broker.
+    /// A response with fewer than `known_partitions` needs a second broker. `first_timeout` can shorten the wait for
+    /// a silent broker.
     pub(crate) fn find_or_create(
         &self,
         topic: &str,
+        known_partitions: usize,
         first_timeout: Duration,
         stop: &StopSignal,
     ) -> Result<MetadataResponse, Error> {
         let names = [topic.to_owned()];
+        let has_shrunk = |response: &FullMetadata| {
+            let mut topics = response.basic.topics.iter();
+            topics.any(|it| it.error.is_none() && it.partitions.len() < known_partitions)
+        };
         let query = MetadataQuery {
+            is_doubtful: &has_shrunk,
             may_create: true,
             first_timeout,
             ..MetadataQuery::new(&names, Confirmation::IfReachable)

@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU32;
 
+use crate::config::ConsumerConfig;
 use crate::tests::simulated::producer::harness::*;
 
 #[test]
@@ -120,6 +121,29 @@ fn replaces_connections_that_were_dropped_while_idle() {
             let ((), took) = timed(|| producer.send(numbered(1..2)).unwrap());
             assert!(took < seconds(3), "{took:?}");
             assert_eq!(log_of(&cluster, 0), [0, 1]);
+        });
+    }
+}
+
+#[test]
+fn old_metadata_of_one_broker_moves_no_key() {
+    for version in [V0_8_2, V4_4] {
+        simulate(move || {
+            let cluster = SimulatedCluster::start(modern().version(version).brokers(2));
+            cluster.create_assigned_topic(TOPIC, &[vec![0]]).unwrap();
+            cluster.set_isolated(0, true).unwrap();
+            cluster.add_partitions(TOPIC, 2).unwrap();
+            let config = ConsumerConfig::builder().group_id("unused");
+            let servers = cluster.bootstrap()[1].to_string();
+            let mut producer = try_producer(config.bootstrap_servers(servers)).unwrap();
+            producer.send(numbered(1..2)).unwrap();
+            cluster.disturb(1, ConnectionFault::Refuse).unwrap();
+            let error = producer.send(numbered(3..4)).unwrap_err();
+            let leader = cluster.bootstrap()[1].to_string();
+            assert!(error.to_string().contains(&leader), "{error}");
+            cluster.heal(1).unwrap();
+            producer.send(numbered(3..4)).unwrap();
+            assert_eq!(log_of(&cluster, 1), [1, 3]);
         });
     }
 }
