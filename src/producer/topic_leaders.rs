@@ -116,10 +116,10 @@ impl TopicLeaders {
 
     /// Requests the leaders from two brokers. Keeps the known ones if that takes longer than `limit`.
     pub fn refresh(&mut self, limit: Duration) -> Result<(), Error> {
+        let response = request_metadata(&self.cluster, &self.topic, self.leaders.len(), limit);
+        // Otherwise a request that outlasts `max_age` would precede every batch.
         self.refreshed = Some(sync::now());
-        if let Some(response) =
-            request_metadata(&self.cluster, &self.topic, self.leaders.len(), limit)
-        {
+        if let Some(response) = response {
             self.update_leaders(response?);
         }
         Ok(())

@@ -148,6 +148,19 @@ fn old_metadata_of_one_broker_moves_no_key() {
     }
 }
 
+#[test]
+fn a_slow_lookup_does_not_precede_every_call() {
+    simulate(|| {
+        let cluster = two_leaders(V4_4);
+        let mut producer = try_producer(config(&cluster).metadata_max_age(seconds(1))).unwrap();
+        cluster.disturb(1, ConnectionFault::Silence).unwrap();
+        sleep(seconds(1));
+        let mut send = || timed(|| producer.send(numbered(0..1)).unwrap()).1;
+        assert!(send() > seconds(1));
+        assert!(send() < seconds(1));
+    });
+}
+
 /// Starts two brokers, each of which leads the partition with its number.
 fn two_leaders(version: BrokerVersion) -> SimulatedCluster {
     let cluster = SimulatedCluster::start(modern().version(version).brokers(2));
