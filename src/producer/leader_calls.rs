@@ -34,14 +34,14 @@ pub(super) struct LeaderCall {
     pub(super) leader: BrokerAddress,
     pub(super) connection: Arc<SyncProducer>,
     /// The connection was idle for so long that a firewall may have dropped it.
-    pub(super) was_idle: bool,
+    pub(super) needs_test: bool,
     pub(super) partitions: Vec<ProducePartition>,
 }
 
 impl LeaderCall {
     fn run(self) -> LeaderReply {
         let failed = |error| SendFailure::of_connection(&error);
-        if self.was_idle
+        if self.needs_test
             && let Some(first) = self.partitions.first()
         {
             // This request replaces a silent connection after a second. Produce would wait for its whole timeout.

@@ -45,6 +45,8 @@ pub struct TopicLeaders {
     max_age: Duration,
     /// The connection to each leader, and the start of its idle time.
     connections: HashMap<BrokerAddress, (Arc<SyncProducer>, Instant)>,
+    /// Whether to test an idle connection first. That saves time, but can drop the connection to a paused broker.
+    pub(super) tests_idle_connections: bool,
     /// When the throttle times of all leaders end. `None` before the first.
     throttled_until: Option<Instant>,
     /// The oldest message format of the leaders that have responded.
@@ -67,6 +69,7 @@ impl TopicLeaders {
             refreshed: None,
             max_age: config.metadata_max_age(),
             connections: HashMap::new(),
+            tests_idle_connections: false,
             throttled_until: None,
             format: None,
         })
@@ -187,7 +190,7 @@ impl TopicLeaders {
         LeaderCall {
             leader,
             connection,
-            was_idle,
+            needs_test: was_idle && self.tests_idle_connections,
             partitions,
         }
     }

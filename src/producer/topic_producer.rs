@@ -95,6 +95,7 @@ impl TopicProducer {
             }) if !cause.is_retriable() => return Err(*cause),
             Err(error) => return Err(error),
         }
+        leaders.tests_idle_connections = true;
         let mut sender = BatchSender::new(leaders, DEFAULT_TIMEOUT);
         sender.finds_invalid_message = true;
         Ok(Self {

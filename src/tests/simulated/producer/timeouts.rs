@@ -3,6 +3,8 @@
 use std::num::NonZeroU32;
 
 use crate::config::ConsumerConfig;
+use crate::net::for_kzc::{SendDeadline, TopicLeaders};
+use crate::protocol::{MessageSetBuilder, NewMessage};
 use crate::tests::simulated::producer::harness::*;
 
 #[test]
@@ -158,6 +160,25 @@ fn a_slow_lookup_does_not_precede_every_call() {
         let mut send = || timed(|| producer.send(numbered(0..1)).unwrap()).1;
         assert!(send() > seconds(1));
         assert!(send() < seconds(1));
+    });
+}
+
+#[test]
+fn the_tool_waits_for_a_slow_broker_after_an_idle_time() {
+    simulate(|| {
+        let cluster = empty(modern(), 1);
+        let config = config(&cluster).build().unwrap();
+        let mut leaders = TopicLeaders::connect(&config, TOPIC, "tool").unwrap();
+        leaders.await_partitions().unwrap();
+        for delay in [millis(1), seconds(25)] {
+            sleep(seconds(20));
+            cluster.disturb(0, ConnectionFault::Delay(delay)).unwrap();
+            let mut set = MessageSetBuilder::new();
+            set.add(0, &NewMessage::default()).unwrap();
+            let mut deadline = SendDeadline::new(now(), seconds(120));
+            let failures = leaders.send([(0, set.build().unwrap())].into(), &mut deadline);
+            assert!(failures.is_empty(), "{failures:?}");
+        }
     });
 }
 
