@@ -57,17 +57,17 @@ impl WarningKind {
         let reports_losses = held_lines::passes_losses();
         let passes = match self {
             Self::Setting | Self::Retry | Self::Remnant | Self::Content | Self::MovedFiles => false,
+            // Python's `subprocess.DEVNULL` looks the same, and is intended.
+            Self::DiscardedOutput => false,
             // A busy producer nearly always has an open transaction.
             Self::OpenTransaction { is_stuck } => is_stuck,
             Self::Gap => {
                 let earlier = GAPS.fetch_add(1, Ordering::Relaxed);
                 reports_losses && earlier < LISTED_GAPS
             }
-            Self::GapCount
-            | Self::DiscardedOutput
-            | Self::DeletedTopic
-            | Self::OutdatedOffset
-            | Self::LateStart => reports_losses,
+            Self::GapCount | Self::DeletedTopic | Self::OutdatedOffset | Self::LateStart => {
+                reports_losses
+            }
             Self::RestartedTopic | Self::Outage => true,
         };
         held_lines::pass_if(passes, log);

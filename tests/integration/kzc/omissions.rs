@@ -60,13 +60,17 @@ fn unprintable_messages_make_a_few_lines_and_a_count() {
 }
 
 #[test]
-fn a_closed_output_is_reported() {
+fn an_output_like_pythons_devnull_causes_no_mail() {
     let cluster = cluster_with_orders(1, 3);
-    for (options, is_reported) in [(&[][..], false), (&[STRICT], true)] {
+    for (options, is_reported) in [(&[][..], true), (&["--quiet"], false)] {
         let output = assert_cmd::Command::new("sh")
-            .args(["-c", r#"exec "$0" "$@" >&-"#, env!("CARGO_BIN_EXE_kzc")])
+            .args([
+                "-c",
+                r#"exec "$0" "$@" 1<>/dev/null"#,
+                env!("CARGO_BIN_EXE_kzc"),
+            ])
             .args(words(&cluster, "consume", options))
-            .args(["--from-beginning", "--exit-at-end", "--quiet"])
+            .args(["--from-beginning", "--exit-at-end", STRICT])
             .timeout(LIMIT)
             .unwrap();
         let stderr = String::from_utf8(output.stderr).unwrap();
