@@ -84,6 +84,11 @@ impl JobLogs for ClusterLogs {
         }
     }
 
+    fn has_owner(&self, partition: &TopicPartition, stop: &StopSignal) -> bool {
+        let group = self.context.config.group_id();
+        self.session.has_owner(group, partition, stop)
+    }
+
     fn first_messages(&self, from: &OffsetMap, stop: &StopSignal) -> Result<OffsetMap, Error> {
         let isolation = self.context.config.isolation_level();
         let partitions = Vec::from_iter(from.keys().cloned());

@@ -331,17 +331,14 @@ impl Job {
     /// Reports the transactions that the group had reached before the job, once the worker knows its partitions.
     pub(super) fn report_transactions(&self) {
         let mut locked = self.locked.lock();
-        let is_idle = locked.state.phase == JobPhase::Idle;
-        if !is_idle && locked.state.phase != JobPhase::Assigned {
+        if locked.state.phase != JobPhase::Assigned {
             return;
         }
         let transactions = mem::take(&mut locked.reached_transactions);
         let owned = Arc::clone(&locked.owned);
         drop(locked);
-        // Another member can keep up with a busy producer. A worker that need not join reports for the whole group.
-        transactions.report(&self.context.events, |it| {
-            is_idle || owned.info(it).is_some()
-        });
+        // Another member can keep up with a busy producer.
+        transactions.report(&self.context.events, |it| owned.info(it).is_some());
     }
 
     /// Records that the worker releases its partitions, after its last automatic commit.

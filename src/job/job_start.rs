@@ -1,5 +1,7 @@
 //! Starts a job: notes its topics, finds its ends, and decides whether the worker joins its group.
 
+use std::mem;
+
 use crate::error::Error;
 use crate::job::end_finder::EndFinder;
 use crate::job::job_client::JobClient;
@@ -49,7 +51,9 @@ impl JobStart {
         let is_idle = !committer.may_expire()
             && ticket.is_some_and(|it| self.client.read_offsets(it, stop).is_ok())
             && job.update(|job| job.state.try_idle());
-        job.report_transactions();
+        if is_idle {
+            self.report_transactions(stop);
+        }
         is_idle
     }
 
@@ -63,6 +67,16 @@ impl JobStart {
             ShutdownableThread::start_vital("job-ends", failure, move |stop| it.run(&stop))
         });
         [watching].into_iter().chain(finding).collect()
+    }
+
+    /// Reports the transactions that the group had reached, for a worker that gets no assignment.
+    fn report_transactions(&self, stop: &StopSignal) {
+        let JobClient {
+            job, logs, context, ..
+        } = &self.client;
+        let transactions = job.update(|job| mem::take(&mut job.reached_transactions));
+        // A running member can keep up with a busy producer.
+        transactions.report(&context.events, |it| !logs.has_owner(it, stop));
     }
 
     fn new(client: JobClient, finder: Option<EndFinder>) -> Self {

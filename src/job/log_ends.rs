@@ -33,6 +33,11 @@ pub(crate) trait JobLogs: Send + Sync {
         Err(Error::GroupChanged)
     }
 
+    /// Returns whether a member of the group is known to own `partition`.
+    fn has_owner(&self, _partition: &TopicPartition, _stop: &StopSignal) -> bool {
+        false
+    }
+
     /// Returns the offset of the first message from each offset on, or the end of its log.
     fn first_messages(&self, from: &OffsetMap, _stop: &StopSignal) -> Result<OffsetMap, Error> {
         Ok(from.clone())

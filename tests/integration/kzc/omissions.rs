@@ -139,6 +139,8 @@ fn a_worker_is_silent_about_the_partition_of_another() {
     assert_eq!(job(&kzc, COMMITTED), (1, vec![]));
     let other = connect(steady_config(&cluster, "g").set("consumer.id", "a"));
     let _stream = only_stream(&other, TOPIC);
+    // With commits, the job need not join.
+    assert_eq!(job(&kzc, &format!("{COMMITTED} {STRICT}")), (0, vec![]));
     let options = format!("{COMMITTED} {STRICT} --no-commit --property consumer.id=b");
     assert_eq!(job(&kzc, &options), (0, vec![]));
 }
