@@ -297,7 +297,7 @@ pub enum Error {
     Metadata {
         /// The requested topics.
         topics: Vec<String>,
-        /// The addresses of the brokers, `host:port`.
+        /// The addresses of the brokers, `host:port`, or a description of the missing one. Empty if none is registered.
         brokers: Vec<String>,
         /// The first broker's error; `None` if there was no broker.
         source: Option<Box<Error>>,
