@@ -27,7 +27,7 @@ pub(crate) fn open() -> Result<File, ExitError> {
 /// Writes `text`. Returns `false` if the reader has closed the pipe.
 pub(crate) fn write(text: impl AsRef<[u8]>) -> Result<bool, ExitError> {
     // The texts of several threads must not mix.
-    let _turn = io::stdout().lock();
+    let _guard = io::stdout().lock();
     match open()?.write_all(text.as_ref()) {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),

@@ -81,7 +81,7 @@ impl PartitionAssignor for RoundRobinAssignor {
             .flat_map(|(_, context)| &context.consumers)
             .collect();
         let mut assignment = Assignment::default();
-        let mut turns = ring.iter().cycle();
+        let mut rotation = ring.iter().cycle();
         for (_, topic, partition) in self.partitions_by_hash(&topics) {
             let consumers = topics
                 .binary_search_by_key(&topic, |(topic, _)| topic)
@@ -92,7 +92,7 @@ impl PartitionAssignor for RoundRobinAssignor {
                 consumers.is_some_and(|consumers| consumers.binary_search(thread).is_ok())
             };
             // One round finds a thread, because every topic has a subscriber.
-            if let Some(thread) = turns.by_ref().take(ring.len()).find(subscribes) {
+            if let Some(thread) = rotation.by_ref().take(ring.len()).find(subscribes) {
                 let partition = TopicPartition::new(topic, partition);
                 assignment.owners.insert(partition, (*thread).clone());
             }

@@ -12,7 +12,7 @@ use crate::error::{Error, StreamError};
 use crate::stream::{Message, MessageStream};
 
 /// Longest wait for one of several streams. A thread can wait for only one queue, so this may delay the others.
-const TURN: Duration = Duration::from_millis(10);
+const STREAM_WAIT: Duration = Duration::from_millis(10);
 
 /// Reads streams in turn. A batch counts as consumed at the next [`poll`](Self::poll).
 ///
@@ -74,7 +74,7 @@ impl Poller {
                 0 => return None,
                 _ if wait.is_zero() && self.deferred.is_none() => return Some(Ok(batch)),
                 1 => {}
-                _ => wait = wait.min(TURN),
+                _ => wait = wait.min(STREAM_WAIT),
             }
         }
         self.deferred.take().map(Err)
@@ -114,10 +114,10 @@ impl Poller {
     /// Reads each stream once, until the batch is full or one fails. Waits only for the first stream.
     fn read_each(&mut self, mut wait: Duration) -> Vec<Message> {
         let mut batch = Vec::new();
-        let mut turns = 0..self.streams.len();
+        let mut rotation = 0..self.streams.len();
         while batch.len() < self.most
             && self.deferred.is_none()
-            && let Some(mut stream) = turns.next().and_then(|_| self.streams.pop_front())
+            && let Some(mut stream) = rotation.next().and_then(|_| self.streams.pop_front())
         {
             match stream.next_batch(at_most(self.most - batch.len(), mem::take(&mut wait))) {
                 Ok(Some(messages)) => batch.extend(messages),

@@ -59,7 +59,7 @@ pub struct MessageBatch<'a> {
     /// The messages that have no key and no partition yet.
     keyless: PartitionQueue,
     /// Number of messages without a key in earlier batches. It selects the partition of the next one.
-    turn: usize,
+    keyless_before: usize,
     /// Bytes in the largest queue.
     largest: usize,
     bytes: usize,
@@ -97,8 +97,8 @@ struct MessageStore<'a> {
 }
 
 impl<'a> MessageBatch<'a> {
-    /// Starts an empty batch. `turn` is the [`next_turn`](Self::next_turn) of the previous one.
-    pub fn new(format: BatchFormat<'a>, partitions: Vec<i32>, turn: usize) -> Self {
+    /// Starts an empty batch. `keyless_before` is the [`keyless_total`](Self::keyless_total) of the previous one.
+    pub fn new(format: BatchFormat<'a>, partitions: Vec<i32>, keyless_before: usize) -> Self {
         debug_assert!(!partitions.is_empty());
         let (data, messages) = (Vec::new(), Vec::new());
         Self {
@@ -110,7 +110,7 @@ impl<'a> MessageBatch<'a> {
             partitions,
             queues: BTreeMap::new(),
             keyless: PartitionQueue::default(),
-            turn,
+            keyless_before,
             largest: 0,
             bytes: 0,
             has_keys: false,
@@ -137,8 +137,9 @@ impl<'a> MessageBatch<'a> {
         self.bytes
     }
 
-    pub fn next_turn(&self) -> usize {
-        self.turn.wrapping_add(self.keyless.messages.len())
+    pub fn keyless_total(&self) -> usize {
+        self.keyless_before
+            .wrapping_add(self.keyless.messages.len())
     }
 
     /// Returns whether one request for each leader is likely to suffice with another `bytes`.
@@ -248,7 +249,7 @@ impl<'a> MessageBatch<'a> {
     /// Gives each partition its share of a rotation. In a large batch, that share is a run of consecutive messages.
     fn assign_keyless(&mut self) {
         let (count, width) = (self.keyless.messages.len(), self.partitions.len().max(1));
-        let (first, mut start) = (self.turn % width, 0);
+        let (first, mut start) = (self.keyless_before % width, 0);
         let rotation = self.partitions.iter().cycle().skip(first);
         for (index, partition) in rotation.take(width.min(count)).enumerate() {
             let (all, share) = (&self.keyless.messages, (count - index).div_ceil(width));
@@ -263,7 +264,7 @@ impl<'a> MessageBatch<'a> {
                 queue.make_contiguous().sort();
             }
         }
-        self.turn = self.next_turn();
+        self.keyless_before = self.keyless_total();
         self.keyless = PartitionQueue::default();
     }
 }
@@ -358,9 +359,9 @@ mod tests {
     };
 
     impl MessageBatch<'_> {
-        fn of(partitions: i32, turn: usize) -> Self {
+        fn of(partitions: i32, keyless_before: usize) -> Self {
             let format = BatchFormat::new(Partitioner::HashCode);
-            Self::new(format, (0..partitions).collect(), turn)
+            Self::new(format, (0..partitions).collect(), keyless_before)
         }
 
         /// Acknowledges all messages, and returns the values of each partition.
@@ -391,8 +392,8 @@ mod tests {
         }
     }
 
-    fn numbered(count: usize, turn: usize) -> MessageBatch<'static> {
-        let mut batch = MessageBatch::of(3, turn);
+    fn numbered(count: usize, keyless_before: usize) -> MessageBatch<'static> {
+        let mut batch = MessageBatch::of(3, keyless_before);
         (0..count).for_each(|number| batch.add(None, &number.to_string()));
         batch
     }
@@ -401,7 +402,7 @@ mod tests {
     fn few_messages_without_keys_rotate_one_by_one() {
         let mut batch = numbered(4, 2);
         assert_eq!(batch.values(LIMITS), [&["1"][..], &["2"], &["0", "3"]]);
-        assert_eq!(batch.next_turn(), 6);
+        assert_eq!(batch.keyless_total(), 6);
     }
 
     #[test]

@@ -66,7 +66,7 @@ pub struct TopicProducer {
     sender: BatchSender,
     format: BatchFormat<'static>,
     /// Number of messages without a key so far. It selects the partition of the next one.
-    turn: usize,
+    keyless_before: usize,
 }
 
 impl TopicProducer {
@@ -101,7 +101,7 @@ impl TopicProducer {
         Ok(Self {
             sender,
             format: BatchFormat::new(partitioner),
-            turn: 0,
+            keyless_before: 0,
         })
     }
 
@@ -121,8 +121,11 @@ impl TopicProducer {
         &mut self,
         messages: impl IntoIterator<Item = impl Borrow<OutgoingMessage>>,
     ) -> Result<(), Error> {
-        let mut batch =
-            MessageBatch::new(self.format, self.sender.leaders().partitions(), self.turn);
+        let mut batch = MessageBatch::new(
+            self.format,
+            self.sender.leaders().partitions(),
+            self.keyless_before,
+        );
         for (index, message) in messages.into_iter().enumerate() {
             if batch.push(message.borrow().to_input(index)) > LARGEST_MESSAGE {
                 return Err(Error::MessageRejected {
@@ -136,7 +139,7 @@ impl TopicProducer {
         if batch.is_empty() {
             return Ok(());
         }
-        self.turn = batch.next_turn();
+        self.keyless_before = batch.keyless_total();
         match self.sender.send(&mut batch, &mut LogObserver) {
             Ok(()) => Ok(()),
             Err(BatchError::Failed(failure)) => Err(self.error_of(failure)),

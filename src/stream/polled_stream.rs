@@ -19,11 +19,11 @@ use crate::stream::stream_gate::GateGuard;
 use crate::stream::stream_parts::StreamParts;
 use crate::sync;
 
-/// The most items of one turn. Without turns, a backlog would starve the other tasks of the thread.
-const TURN_ITEMS: u32 = 128;
+/// The most items of one time slice. Without slices, a backlog would starve the other tasks of the thread.
+const SLICE_ITEMS: u32 = 128;
 
-/// The time after which a turn ends at the next chunk or compressed message, whose unpacking can be slow.
-const TURN_TIME: Duration = Duration::from_millis(1);
+/// The time after which a time slice ends at the next chunk or compressed message, whose unpacking can be slow.
+const SLICE_TIME: Duration = Duration::from_millis(1);
 
 /// The result of a poll for a batch.
 pub(crate) type BatchPoll = Poll<Result<Option<Vec<Message>>, StreamError>>;
@@ -39,10 +39,10 @@ pub(crate) type BatchPoll = Poll<Result<Option<Vec<Message>>, StreamError>>;
 pub(crate) struct PolledStream {
     stream: MessageStream,
     batch: PolledBatch,
-    /// The items that are left in this turn. 0 while `batch` has messages, so that `poll` needs no other check.
+    /// The items that are left in this time slice. 0 while `batch` has messages, so that `poll` needs no other check.
     left: u32,
-    /// When this turn first needed more than the open chunk.
-    turn_began: Option<Instant>,
+    /// When this time slice first needed more than the open chunk.
+    slice_began: Option<Instant>,
     /// The end of `consumer.timeout.ms`. `None` until a poll finds no message.
     timeout: Option<Wait>,
 }
@@ -52,8 +52,8 @@ impl PolledStream {
         Self {
             stream,
             batch: PolledBatch::new(),
-            left: TURN_ITEMS,
-            turn_began: None,
+            left: SLICE_ITEMS,
+            slice_began: None,
             timeout: None,
         }
     }
@@ -62,13 +62,13 @@ impl PolledStream {
     #[inline]
     pub(crate) fn poll(&mut self, task: &Waker) -> Poll<Option<Result<Message, StreamError>>> {
         if self.left == 0 {
-            self.end_turn(task);
+            self.end_slice(task);
             return Poll::Pending;
         }
         self.left -= 1;
         let next = self.stream.next_within(|_| {
             let now = sync::now();
-            if now > *self.turn_began.get_or_insert(now) + TURN_TIME {
+            if now > *self.slice_began.get_or_insert(now) + SLICE_TIME {
                 self.left = 0;
             }
             Wait::Not
@@ -80,7 +80,7 @@ impl PolledStream {
         Poll::Ready(next)
     }
 
-    /// As [`poll`](Self::poll), for a call of `next_batch` that began at `called`. Each batch is a turn.
+    /// As [`poll`](Self::poll), for a call of `next_batch` that began at `called`. Each batch is a time slice.
     pub(crate) fn poll_batch(
         &mut self,
         limits: BatchLimits,
@@ -100,7 +100,7 @@ impl PolledStream {
         if !self.stream.reader.handed_out.unprocessed.is_empty() {
             // A handler that fails without waiting must not starve the other tasks.
             if self.left == 0 {
-                self.yield_turn(task);
+                self.yield_to_runtime(task);
                 return Poll::Pending;
             }
             if let Some(batch) = self.stream.take_failed(limits) {
@@ -127,7 +127,7 @@ impl PolledStream {
         // The batch of a cancelled call continues without `mark_consumed`.
         self.stream.reader.failed_commit = None;
         if self.left == 0 && self.batch.is_empty() {
-            self.end_turn(task);
+            self.end_slice(task);
             return Poll::Pending;
         }
         self.left = 0;
@@ -144,7 +144,7 @@ impl PolledStream {
             BatchStep::Pending(wait) => wait,
         };
         if self.batch.is_empty() {
-            (self.left, self.turn_began) = (TURN_ITEMS, None);
+            (self.left, self.slice_began) = (SLICE_ITEMS, None);
         }
         let check = &mut self.stream.reader.next_check;
         *check = wait.deadline().into_iter().chain(*check).min();
@@ -220,16 +220,16 @@ impl PolledStream {
         self.stream
     }
 
-    /// Consumes the returned messages, and ends the turn.
+    /// Consumes the returned messages, and ends the time slice.
     #[cold]
-    fn end_turn(&mut self, task: &Waker) {
+    fn end_slice(&mut self, task: &Waker) {
         self.batch.put_back(&mut self.stream.reader);
-        self.yield_turn(task);
+        self.yield_to_runtime(task);
     }
 
     /// Continues after the other tasks.
-    fn yield_turn(&mut self, task: &Waker) {
-        (self.left, self.turn_began) = (TURN_ITEMS, None);
+    fn yield_to_runtime(&mut self, task: &Waker) {
+        (self.left, self.slice_began) = (SLICE_ITEMS, None);
         // The caller may cancel the call, and a rebalance must not wait for its next one.
         self.stream.reader.gate.close();
         task.wake_by_ref();
@@ -245,7 +245,7 @@ impl PolledStream {
         if timeout.is_over(sync::now()) {
             return false;
         }
-        (self.left, self.turn_began) = (TURN_ITEMS, None);
+        (self.left, self.slice_began) = (SLICE_ITEMS, None);
         self.wake_when_ready(task);
         true
     }

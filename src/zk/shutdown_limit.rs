@@ -19,13 +19,14 @@ pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 pub(super) const SHUTDOWN_SILENCE: Duration = Duration::from_secs(1);
 
 /// How long a new connection may take under the limit, with TLS and a login.
-const SHUTDOWN_TURN: Duration = Duration::from_millis(1500);
+const SHUTDOWN_ATTEMPT: Duration = Duration::from_millis(1500);
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const _: () = assert!(CHECK_INTERVAL.as_millis() < SHUTDOWN_SILENCE.as_millis());
 // A silent connection must leave time for a new one.
-const _: () =
-    assert!(SHUTDOWN_SILENCE.as_millis() + SHUTDOWN_TURN.as_millis() < SHUTDOWN_GRACE.as_millis());
+const _: () = assert!(
+    SHUTDOWN_SILENCE.as_millis() + SHUTDOWN_ATTEMPT.as_millis() < SHUTDOWN_GRACE.as_millis()
+);
 
 /// The time at which a shutdown cancels all calls.
 ///
@@ -94,9 +95,9 @@ impl ShutdownLimit {
     }
 
     /// Waits until the `deadline` of an attempt to connect, or for a shorter time under the limit.
-    pub(super) async fn end_of_turn(&self, began: Instant, deadline: Instant) {
+    pub(super) async fn end_of_attempt(&self, began: Instant, deadline: Instant) {
         let usual = async { _ = Timer::at(deadline).await };
-        future::or(usual, self.when(|| began.elapsed() >= SHUTDOWN_TURN)).await;
+        future::or(usual, self.when(|| began.elapsed() >= SHUTDOWN_ATTEMPT)).await;
     }
 
     /// Waits until the limit is set and `is_due` holds, and at least for one check interval.

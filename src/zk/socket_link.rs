@@ -79,7 +79,10 @@ pub(super) async fn open(
     };
     let deadline = opened + connect_timeout;
     let late = async {
-        session.shutdown_limit.end_of_turn(opened, deadline).await;
+        session
+            .shutdown_limit
+            .end_of_attempt(opened, deadline)
+            .await;
         Err(OpenError::Failed("no response".into()))
     };
     let connected = future::or(

@@ -25,7 +25,7 @@ const SLOW_PACE: Duration = Duration::from_secs(1);
 /// The longest pause after a rejected login.
 const SLOWEST_LOGIN_PACE: Duration = Duration::from_secs(60);
 /// The shortest time that a host gets to respond.
-const SHORTEST_TURN: Duration = Duration::from_millis(500);
+const SHORTEST_ATTEMPT: Duration = Duration::from_millis(500);
 /// The longest wait for the response when a session is closed.
 const CLOSE_LIMIT: Duration = Duration::from_millis(1500);
 /// The longest wait for abandoned tasks.
@@ -124,7 +124,7 @@ impl Supervisor {
                 },
                 Err(OpenError::Interrupted) => continue,
                 // An attempt with too little time has a less exact reason than the earlier one.
-                Err(OpenError::Failed(_)) if time < SHORTEST_TURN && failures.has(&server) => {}
+                Err(OpenError::Failed(_)) if time < SHORTEST_ATTEMPT && failures.has(&server) => {}
                 Err(error) => {
                     let max_wait = remaining(deadline).min(SLOW_PACE);
                     failures.add(&server, error, max_wait).await;
@@ -310,12 +310,16 @@ impl Supervisor {
         mut limit: Duration,
     ) -> Result<OwnedLink, OpenError> {
         let start = Instant::now();
-        let addresses = resolve(server, start + self.turn(1, info.is_some()).min(limit)).await;
+        let addresses = resolve(
+            server,
+            start + self.attempt_time(1, info.is_some()).min(limit),
+        )
+        .await;
         let addresses = addresses.map_err(|error| OpenError::Failed(error.to_string()))?;
         if self.session.connect.len() > 1 {
-            // The addresses share the turn of their host, or the other hosts would get theirs too late.
-            let least = SHORTEST_TURN.saturating_mul(addresses.len().try_into().unwrap_or(1));
-            limit = limit.min(self.turn(1, info.is_some()).max(least));
+            // The addresses share the time of their host, or the other hosts would get theirs too late.
+            let least = SHORTEST_ATTEMPT.saturating_mul(addresses.len().try_into().unwrap_or(1));
+            limit = limit.min(self.attempt_time(1, info.is_some()).max(least));
         }
         let mut failures = Vec::new();
         for (index, &address) in addresses.iter().enumerate() {
@@ -324,7 +328,9 @@ impl Supervisor {
                 addresses.len() - index,
                 limit.saturating_sub(start.elapsed()),
             );
-            let max_wait = self.turn(untried, info.is_some()).min(share(left, untried));
+            let max_wait = self
+                .attempt_time(untried, info.is_some())
+                .min(share(left, untried));
             let (session, info) = (&self.session, info.clone());
             let opening = open(server, address, session, info, self.generation, max_wait);
             // A debug build copies this large future in each caller, which can overflow the stack.
@@ -349,14 +355,15 @@ impl Supervisor {
     }
 
     /// Returns the time for one of the `untried` addresses of a host.
-    fn turn(&self, untried: usize, resumes: bool) -> Duration {
+    fn attempt_time(&self, untried: usize, resumes: bool) -> Duration {
         let timeout = self.session.timeout();
-        // Every host gets its turn before the session expires, even if all of them hang.
-        let turn = share(timeout, self.session.connect.len() + untried).max(SHORTEST_TURN);
+        // Every host gets an attempt before the session expires, even if all of them hang.
+        let attempt_time =
+            share(timeout, self.session.connect.len() + untried).max(SHORTEST_ATTEMPT);
         if resumes {
-            turn.min(timeout * 2 / 5)
+            attempt_time.min(timeout * 2 / 5)
         } else {
-            turn
+            attempt_time
         }
     }
 
@@ -430,7 +437,7 @@ impl Supervisor {
     /// Closes the session over a link that is opened for this purpose.
     async fn close_without_link(&mut self, info: SessionInfo) {
         let now = Instant::now();
-        let lease = self.session.lease_ends().max(now + SHORTEST_TURN);
+        let lease = self.session.lease_ends().max(now + SHORTEST_ATTEMPT);
         let deadline = lease.min(now + self.close_limit());
         // An expired session needs no request to close it.
         while self.session.id().is_some()
@@ -454,7 +461,7 @@ impl Supervisor {
     fn close_limit(&self) -> Duration {
         if self.session.shutdown_limit.has_passed() {
             // The shutdown has waited for the servers already.
-            return SHORTEST_TURN;
+            return SHORTEST_ATTEMPT;
         }
         self.session.timeout().min(CLOSE_LIMIT)
     }

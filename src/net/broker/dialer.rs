@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::{BrokerAddress, address_order};
 use crate::error::{Error, ErrorCode};
-use crate::net::broker::address_turns::{AddressTurn, AddressTurns, CONNECTING, is_final};
+use crate::net::broker::address_attempts::{AddressAttempt, AddressAttempts, CONNECTING, is_final};
 use crate::net::broker::canceller::Canceller;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connect::{connect, resolve};
@@ -118,28 +118,28 @@ impl Dialer {
         let reachable = self.options.address_map.reachable(&self.address);
         let targets = resolve(reachable.unwrap_or(&self.address), timeout, &self.canceller);
         let targets = targets.map_err(|source| self.explain(self.not_connected(source)))?;
-        let mut turns = AddressTurns::new(targets, deadline);
-        while let Some(turn) = turns.next_turn() {
-            match self.open(turn) {
+        let mut attempts = AddressAttempts::new(targets, deadline);
+        while let Some(attempt) = attempts.next_attempt() {
+            match self.open(attempt) {
                 Ok(connection) => return Ok(connection),
-                Err(error) => turns.on_failure(turn, self.explain(error)),
+                Err(error) => attempts.on_failure(attempt, self.explain(error)),
             }
         }
         let no_address = || io::Error::new(ErrorKind::NotFound, "host has no address");
-        Err(turns
+        Err(attempts
             .into_failure()
             .unwrap_or_else(|| self.not_connected(no_address())))
     }
 
     /// Connects to one address: TCP, TLS, the probe, the login or ApiVersions, and the check of the cluster.
-    fn open(&mut self, turn: AddressTurn) -> Result<Connection, Error> {
-        let (target, cluster, began) = (turn.target, self.cluster.id(), sync::now());
+    fn open(&mut self, attempt: AddressAttempt) -> Result<Connection, Error> {
+        let (target, cluster, began) = (attempt.target, self.cluster.id(), sync::now());
         let probed = self.probed.take().filter(|it| it.0 == target);
         let mut version = probed.map_or(self.configured_version(), |it| it.1);
         let has_login = self.options.security.protocol().has_login();
         // An old broker has no handshake. The caller's request may not be repeatable at the next address.
-        let needs_response = !turn.is_last && !has_login && !address_order::has_worked(target);
-        let mut stream = self.dial(target, turn.timeout)?;
+        let needs_response = !attempt.is_last && !has_login && !address_order::has_worked(target);
+        let mut stream = self.dial(target, attempt.timeout)?;
         if version == Probe || version != V0_10 && needs_response {
             let found = self.probe(&mut stream)?;
             if self.options.broker_version == Probe {
@@ -219,18 +219,18 @@ impl Dialer {
         }
     }
 
-    /// Connects, and runs the TLS handshake. `turn` limits only the wait for the first byte.
-    fn dial(&self, target: SocketAddr, turn: Duration) -> Result<RequestStream, Error> {
+    /// Connects, and runs the TLS handshake. `first_byte` limits only the wait for the first byte.
+    fn dial(&self, target: SocketAddr, first_byte: Duration) -> Result<RequestStream, Error> {
         let (began, timeout) = (sync::now(), self.options.socket_timeout);
         let socket = connect(
             target,
             self.options.receive_buffer_bytes,
-            turn,
+            first_byte,
             &self.canceller,
         );
         let handshake = sync::now() - began;
         let socket = Arc::new(socket.map_err(|source| self.not_connected(source))?);
-        let mut socket = DeadlineSocket::new(socket, began + turn);
+        let mut socket = DeadlineSocket::new(socket, began + first_byte);
         socket.extend_after_each(1, timeout, Some(began + timeout.max(self.handshake_time)));
         if !socket.pass_to(&self.canceller, &self.silence) {
             return Err(Error::Closed);

@@ -20,10 +20,10 @@
 //! - `protocol_version`, `probe`, `node_api_versions`: what is known of a broker, and the versions that follow
 //! - `connect`, `transport`: connecting, the TLS handshake, the login, reading and writing within a time limit
 //! - `distance`: whether a broker is near
-//! - `address_turns`: tries one address of a host name after the other
+//! - `address_attempts`: tries one address of a host name after the other
 //! - `canceller`, `silence_timer`: end a blocked call, and measure how long a broker has sent nothing
 
-mod address_turns;
+mod address_attempts;
 pub(crate) mod canceller;
 pub(crate) mod cluster_identity;
 mod connect;

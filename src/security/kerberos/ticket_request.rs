@@ -14,7 +14,7 @@ use crate::security::login::Exchange;
 use crate::security::oauth::TokenFailure;
 
 /// How long a request waits for another one. A silent KDC must not delay logins whose ticket is in the cache.
-const TURN: Duration = Duration::from_secs(1);
+const LOCK_WAIT: Duration = Duration::from_secs(1);
 
 const CANCEL_CHECK: Duration = Duration::from_millis(50);
 
@@ -35,7 +35,7 @@ impl TicketRequest {
     pub(crate) fn start(login: &KerberosLogin, host: &str) -> Self {
         let (login, host) = (login.clone(), host.to_owned());
         Self(unblock(move || {
-            let _turn = CACHE.try_lock_for(TURN);
+            let _guard = CACHE.try_lock_for(LOCK_WAIT);
             start_login(&login, &host)
         }))
     }

@@ -99,7 +99,7 @@ impl<'a> Production<'a> {
                 if let Some(result) = self.lines.take_end() {
                     return result;
                 }
-                batch = self.batch_after(0, batch.messages.next_turn());
+                batch = self.batch_after(0, batch.messages.keyless_total());
                 self.lines.fill(&mut batch, SLICE);
                 let due = Instant::now() + LINGER;
                 if !batch.is_empty() {
@@ -114,7 +114,7 @@ impl<'a> Production<'a> {
 
     /// Sends a batch, and returns the next one with the lines that have arrived in that time.
     fn send(&mut self, batch: MessageBatch<'a>) -> Result<LineBatch<'a>, ExitError> {
-        let mut next = self.batch_after(batch.bytes(), batch.next_turn());
+        let mut next = self.batch_after(batch.bytes(), batch.keyless_total());
         thread::scope(|scope| {
             let sending = thread::Builder::new()
                 .name(String::from("sender"))
@@ -131,12 +131,12 @@ impl<'a> Production<'a> {
     }
 
     /// Starts the batch that follows `bytes` unsent ones.
-    fn batch_after(&self, bytes: usize, turn: usize) -> LineBatch<'a> {
+    fn batch_after(&self, bytes: usize, keyless_before: usize) -> LineBatch<'a> {
         let batches = &self.sender.batches;
         let partitions = self
             .partition
             .map_or_else(|| batches.leaders().partitions(), |it| vec![it]);
-        let messages = MessageBatch::new(self.format, partitions, turn);
+        let messages = MessageBatch::new(self.format, partitions, keyless_before);
         LineBatch::new(messages, batches.limits_after(bytes), self.keeps_partitions)
     }
 }

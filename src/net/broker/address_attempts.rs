@@ -19,17 +19,17 @@ use crate::thread::guarded_log;
 pub(super) const CONNECTING: &str = "connecting";
 
 /// How long an address may stay silent while another one has not been tried.
-const FIRST_TURN: Duration = Duration::from_secs(3);
+const FIRST_ATTEMPT: Duration = Duration::from_secs(3);
 
-/// Many addresses must not make a turn too short for the first byte of a distant broker.
-const SHORTEST_TURN: Duration = Duration::from_secs(1);
-const _: () = assert!(SHORTEST_TURN.as_millis() < FIRST_TURN.as_millis());
+/// Many addresses must not make an attempt too short for the first byte of a distant broker.
+const SHORTEST_ATTEMPT: Duration = Duration::from_secs(1);
+const _: () = assert!(SHORTEST_ATTEMPT.as_millis() < FIRST_ATTEMPT.as_millis());
 
 /// The addresses that one connection can still try.
 ///
-/// Each address first gets a short turn for its first byte, so that a silent one delays little. Those that were too
+/// Each address first gets a short time for its first byte, so that a silent one delays little. Those that were too
 /// slow for it then share the remaining time.
-pub(super) struct AddressTurns {
+pub(super) struct AddressAttempts {
     untried: VecDeque<SocketAddr>,
     slow: VecDeque<SocketAddr>,
     deadline: Instant,
@@ -40,7 +40,7 @@ pub(super) struct AddressTurns {
 
 /// One attempt to connect.
 #[derive(Clone, Copy)]
-pub(super) struct AddressTurn {
+pub(super) struct AddressAttempt {
     pub(super) target: SocketAddr,
     pub(super) timeout: Duration,
     /// Whether no other address follows after a failure.
@@ -48,20 +48,20 @@ pub(super) struct AddressTurn {
     is_first: bool,
 }
 
-impl AddressTurns {
+impl AddressAttempts {
     pub(super) fn new(mut targets: Vec<SocketAddr>, deadline: Instant) -> Self {
         address_order::sort(&mut targets);
         Self {
             untried: targets.into(),
             slow: VecDeque::new(),
             deadline,
-            shortest: SHORTEST_TURN.min((deadline - sync::now()) / 2),
+            shortest: SHORTEST_ATTEMPT.min((deadline - sync::now()) / 2),
             failure: None,
         }
     }
 
     /// Returns `None` when all addresses have failed, or the time is over.
-    pub(super) fn next_turn(&mut self) -> Option<AddressTurn> {
+    pub(super) fn next_attempt(&mut self) -> Option<AddressAttempt> {
         let left = self.deadline.saturating_duration_since(sync::now());
         if left.is_zero() && self.failure.is_some() {
             return None;
@@ -71,26 +71,26 @@ impl AddressTurns {
         let target = self.untried.pop_front().or_else(|| self.slow.pop_front())?;
         let (share, is_last) = ((left / count).max(self.shortest).min(left), count == 1);
         let is_short = is_first && !is_last;
-        Some(AddressTurn {
+        Some(AddressAttempt {
             target,
-            timeout: share.min(if is_short { FIRST_TURN } else { left }),
+            timeout: share.min(if is_short { FIRST_ATTEMPT } else { left }),
             is_last,
             is_first,
         })
     }
 
-    /// Records why `turn` has failed.
-    pub(super) fn on_failure(&mut self, turn: AddressTurn, error: Error) {
-        if !turn.is_last {
-            guarded_log(|| log::debug!("at {}: {}", turn.target, error.chain()));
+    /// Records why `attempt` has failed.
+    pub(super) fn on_failure(&mut self, attempt: AddressAttempt, error: Error) {
+        if !attempt.is_last {
+            guarded_log(|| log::debug!("at {}: {}", attempt.target, error.chain()));
         }
         if !matches!(error, Error::Closed) {
-            address_order::put_last(turn.target);
+            address_order::put_last(attempt.target);
         }
         if is_final(&error) {
             (self.untried, self.slow) = Default::default();
-        } else if is_timeout(&error) && turn.is_first && !turn.is_last {
-            self.slow.push_back(turn.target);
+        } else if is_timeout(&error) && attempt.is_first && !attempt.is_last {
+            self.slow.push_back(attempt.target);
         }
         let earlier = self.failure.take().filter(|it| weight(it) > weight(&error));
         self.failure = earlier.or(Some(error));
