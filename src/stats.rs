@@ -209,7 +209,7 @@ impl PartitionStats {
 #[derive(Debug, Default)]
 pub(crate) struct Counter {
     count: AtomicU64,
-    shares: Mutex<Vec<Arc<CounterShare>>>,
+    parts: Mutex<Vec<Arc<CounterPart>>>,
 }
 
 /// The part of a count that one thread at a time raises. Cheap enough for each message.
@@ -217,9 +217,9 @@ pub(crate) struct Counter {
 /// It has its own cache line, so that threads do not slow each other down.
 #[derive(Debug, Default)]
 #[repr(align(128))]
-pub(crate) struct CounterShare(AtomicU64);
+pub(crate) struct CounterPart(AtomicU64);
 
-impl CounterShare {
+impl CounterPart {
     #[inline]
     pub(crate) fn add(&self, count: usize) {
         let sum = self.0.load(Ordering::Relaxed).wrapping_add(count as u64);
@@ -240,15 +240,15 @@ impl Counter {
         self.add(1);
     }
 
-    pub(crate) fn share(&self) -> Arc<CounterShare> {
-        let share = Arc::default();
-        self.shares.lock().push(Arc::clone(&share));
-        share
+    pub(crate) fn add_part(&self) -> Arc<CounterPart> {
+        let part = Arc::default();
+        self.parts.lock().push(Arc::clone(&part));
+        part
     }
 
     pub(crate) fn get(&self) -> u64 {
-        let shares = self.shares.lock();
-        let counts = shares.iter().map(|share| &share.0).chain([&self.count]);
+        let parts = self.parts.lock();
+        let counts = parts.iter().map(|part| &part.0).chain([&self.count]);
         counts.map(|count| count.load(Ordering::Relaxed)).sum()
     }
 }

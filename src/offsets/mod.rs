@@ -75,7 +75,7 @@ pub(crate) use memory_offsets::MemoryOffsets;
 pub(crate) use other_storage::OtherStorage;
 pub(crate) use owned_partitions::OwnedPartitions;
 pub(crate) use start::Keeping;
-pub(crate) use starting_positions::{Share, StartingPositions, report_unstored};
+pub(crate) use starting_positions::{AssignedPartition, StartingPositions, report_unstored};
 pub(crate) use zookeeper_directory::ZooKeeperDirectory;
 #[cfg(all(test, feature = "embedded"))]
 pub(crate) use zookeeper_offsets::ZooKeeperOffsets;

@@ -17,7 +17,7 @@ use crate::queue::{ChunkQueue, PartitionTopicInfo, report_jumps};
 use crate::topics::{TopicHistory, TopicStamp};
 
 /// A partition, the thread that it is for, and that thread's queue.
-pub(crate) type Share = (TopicPartition, ConsumerThreadId, Arc<ChunkQueue>);
+pub(crate) type AssignedPartition = (TopicPartition, ConsumerThreadId, Arc<ChunkQueue>);
 
 /// Creates assignments from stored offsets.
 pub(crate) struct StartingPositions<'a> {
@@ -35,7 +35,7 @@ impl StartingPositions<'_> {
     /// Creates the partitions of the next assignment, which start at the `stored` offsets.
     pub(crate) fn create_partitions(
         &self,
-        shares: Vec<Share>,
+        with_queues: Vec<AssignedPartition>,
         stored: &StoredOffsets,
     ) -> OwnedPartitions {
         let mut owned = OwnedPartitions {
@@ -44,7 +44,7 @@ impl StartingPositions<'_> {
             ..OwnedPartitions::default()
         };
         let with_offsets = BTreeSet::from_iter(stored.offsets.keys().map(TopicPartition::topic));
-        for (partition, thread, queue) in shares {
+        for (partition, thread, queue) in with_queues {
             let mut state = self.state_of(&partition, stored, &with_offsets);
             self.inherit_retry(&mut state, &partition, &queue);
             let info = PartitionTopicInfo::new(partition.clone(), queue, state);

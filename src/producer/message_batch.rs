@@ -246,21 +246,21 @@ impl<'a> MessageBatch<'a> {
         }
     }
 
-    /// Gives each partition its share of a rotation. In a large batch, that share is a run of consecutive messages.
+    /// Gives each partition its portion of a rotation. In a large batch, that portion is a run of consecutive messages.
     fn assign_keyless(&mut self) {
         let (count, width) = (self.keyless.messages.len(), self.partitions.len().max(1));
         let (first, mut start) = (self.keyless_before % width, 0);
         let rotation = self.partitions.iter().cycle().skip(first);
         for (index, partition) in rotation.take(width.min(count)).enumerate() {
-            let (all, share) = (&self.keyless.messages, (count - index).div_ceil(width));
+            let (all, portion) = (&self.keyless.messages, (count - index).div_ceil(width));
             let queue = &mut self.queues.entry(*partition).or_default().messages;
             if count <= MOST_ROTATED {
                 queue.extend(all.range(index..).step_by(width));
             } else {
-                queue.extend(all.range(start..start + share));
+                queue.extend(all.range(start..start + portion));
             }
-            start += share;
-            if queue.len() > share {
+            start += portion;
+            if queue.len() > portion {
                 queue.make_contiguous().sort();
             }
         }

@@ -11,7 +11,7 @@ use crate::offsets::Offsets;
 use crate::partition::OpenCommit;
 use crate::protocol::RawMessage;
 use crate::queue::ChunkQueue;
-use crate::stats::CounterShare;
+use crate::stats::CounterPart;
 use crate::stream::batch_limits::BatchLimits;
 use crate::stream::demand::{Demand, Handover, Wait};
 use crate::stream::held_messages::warn_if_consumed;
@@ -43,7 +43,7 @@ use crate::sync;
 pub struct MessageStream {
     pub(super) reader: QueueReader,
     /// Counts the messages for the statistics.
-    returned: Arc<CounterShare>,
+    returned: Arc<CounterPart>,
     /// The size of the last batch with messages.
     last_batch: usize,
 }
@@ -85,7 +85,7 @@ impl MessageStream {
 
     pub(super) fn new(queue: Arc<ChunkQueue>, number: usize, parts: StreamParts) -> Self {
         Self {
-            returned: parts.context.stats.messages.share(),
+            returned: parts.context.stats.messages.add_part(),
             last_batch: 0,
             reader: QueueReader::new(queue, number, parts),
         }

@@ -36,12 +36,12 @@ impl StreamQueues {
         Self { by_thread }
     }
 
-    /// Creates queues with an equal share of `queued.max.bytes` each.
+    /// Creates queues with an equal part of `queued.max.bytes` each.
     fn of_threads(threads: Vec<(Option<String>, usize)>, config: &ConsumerConfig) -> Self {
         let total = usize::try_from(config.queued_max_bytes()).unwrap_or(usize::MAX);
-        let share = total.checked_div(threads.len()).unwrap_or(total);
+        let bytes_for_each = total.checked_div(threads.len()).unwrap_or(total);
         let max_chunks = config.queued_max_message_chunks();
-        let queue = || ChunkQueue::new(max_chunks, share, max_unacknowledged(config));
+        let queue = || ChunkQueue::new(max_chunks, bytes_for_each, max_unacknowledged(config));
         Self {
             by_thread: threads.into_iter().map(|it| (it, queue())).collect(),
         }

@@ -30,7 +30,7 @@ pub(super) async fn resolve(
 }
 
 /// Returns one of `parts` equal parts of `time`.
-pub(super) fn share(time: Duration, parts: usize) -> Duration {
+pub(super) fn divide(time: Duration, parts: usize) -> Duration {
     time / u32::try_from(parts).unwrap_or(u32::MAX).max(1)
 }
 

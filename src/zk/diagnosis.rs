@@ -9,7 +9,7 @@ use async_net::TcpStream;
 use futures_lite::{AsyncReadExt, AsyncWriteExt, future};
 
 use crate::cluster::BrokerAddress;
-use crate::zk::addresses::{join_reasons, resolve, share, time_out};
+use crate::zk::addresses::{divide, join_reasons, resolve, time_out};
 use crate::zk::error::OpenError;
 
 /// A Kafka metadata request for an illegal topic, whose name ends with an empty line.
@@ -125,7 +125,7 @@ async fn diagnose(server: &BrokerAddress, timeout: Duration) -> io::Result<Diagn
     let mut errors = Vec::new();
     for (index, address) in addresses.iter().enumerate() {
         let left = deadline.saturating_duration_since(Instant::now());
-        match find_service(*address, share(left, addresses.len() - index)).await {
+        match find_service(*address, divide(left, addresses.len() - index)).await {
             Ok(service) => return Ok(Diagnosis::OtherService(service)),
             Err(error) => errors.push((*address, error)),
         }

@@ -9,7 +9,7 @@ use zookeeper_client::{SessionInfo, SessionState};
 use crate::cluster::{BrokerAddress, address_order};
 use crate::error::Error;
 use crate::thread::ignore_panic;
-use crate::zk::addresses::{resolve, share};
+use crate::zk::addresses::{divide, resolve};
 use crate::zk::diagnosis::ConnectFailures;
 use crate::zk::error::OpenError;
 use crate::zk::event::{SessionEvent, ZkEvent};
@@ -330,7 +330,7 @@ impl Supervisor {
             );
             let max_wait = self
                 .attempt_time(untried, info.is_some())
-                .min(share(left, untried));
+                .min(divide(left, untried));
             let (session, info) = (&self.session, info.clone());
             let opening = open(server, address, session, info, self.generation, max_wait);
             // A debug build copies this large future in each caller, which can overflow the stack.
@@ -359,7 +359,7 @@ impl Supervisor {
         let timeout = self.session.timeout();
         // Every host gets an attempt before the session expires, even if all of them hang.
         let attempt_time =
-            share(timeout, self.session.connect.len() + untried).max(SHORTEST_ATTEMPT);
+            divide(timeout, self.session.connect.len() + untried).max(SHORTEST_ATTEMPT);
         if resumes {
             attempt_time.min(timeout * 2 / 5)
         } else {

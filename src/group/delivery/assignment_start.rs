@@ -6,7 +6,7 @@ use crate::cluster::TopicPartition;
 use crate::error::Error;
 use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::offsets::offset_store::StoredOffsets;
-use crate::offsets::{Keeping, OwnedPartitions, Share, StartingPositions};
+use crate::offsets::{AssignedPartition, Keeping, OwnedPartitions, StartingPositions};
 use crate::topics::{Incarnation, TopicStamp};
 
 /// Starts at the stored offsets, or at the positions of the last assignment if that `is_recovered`.
@@ -20,7 +20,7 @@ pub(super) fn start_assignment(
         delivery.owned().partitions.is_empty(),
         "an assignment starts before a release"
     );
-    let shares = find_queues(delivery, assigned)?;
+    let with_queues = find_queues(delivery, assigned)?;
     let partitions: Vec<_> = assigned.iter().map(|(it, _)| it.clone()).collect();
     let stored_offsets = stored_offsets(delivery, &partitions, session)?;
     delivery.report_topics(
@@ -40,7 +40,7 @@ pub(super) fn start_assignment(
         let owned = create_partitions(
             delivery,
             before,
-            shares,
+            with_queues,
             &stored_offsets,
             session,
             is_recovered,
@@ -56,7 +56,10 @@ pub(super) fn start_assignment(
 }
 
 /// Adds the queue of its stream to each partition.
-fn find_queues(delivery: &Delivery, assigned: &[ThreadPartition]) -> Result<Vec<Share>, Error> {
+fn find_queues(
+    delivery: &Delivery,
+    assigned: &[ThreadPartition],
+) -> Result<Vec<AssignedPartition>, Error> {
     let (queues, job) = (delivery.queues(), delivery.job());
     let with_queue = |(partition, thread): &ThreadPartition| {
         // Without a queue, another process has changed our registration. The next attempt restores it.
@@ -88,7 +91,7 @@ fn stored_offsets(
 fn create_partitions(
     delivery: &Delivery,
     before: &OwnedPartitions,
-    shares: Vec<Share>,
+    with_queues: Vec<AssignedPartition>,
     stored: &StoredOffsets,
     session: Option<i64>,
     is_recovered: bool,
@@ -113,7 +116,7 @@ fn create_partitions(
             is_job: of_job.is_some(),
             keeping,
         };
-        let owned = positions.create_partitions(shares, stored);
+        let owned = positions.create_partitions(with_queues, stored);
         delivery.pauses.restore(&owned, topics);
         Arc::new(owned)
     })

@@ -69,11 +69,11 @@ impl AddressAttempts {
         let count = u32::try_from(self.untried.len() + self.slow.len()).unwrap_or(u32::MAX);
         let is_first = !self.untried.is_empty();
         let target = self.untried.pop_front().or_else(|| self.slow.pop_front())?;
-        let (share, is_last) = ((left / count).max(self.shortest).min(left), count == 1);
+        let (time_for_each, is_last) = ((left / count).max(self.shortest).min(left), count == 1);
         let is_short = is_first && !is_last;
         Some(AddressAttempt {
             target,
-            timeout: share.min(if is_short { FIRST_ATTEMPT } else { left }),
+            timeout: time_for_each.min(if is_short { FIRST_ATTEMPT } else { left }),
             is_last,
             is_first,
         })

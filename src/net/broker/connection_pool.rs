@@ -99,7 +99,7 @@ pub(crate) enum Tenure {
 }
 
 /// The access of one channel to the pool.
-pub(super) struct PoolShare {
+pub(super) struct PoolUser {
     pub(super) pool: ConnectionPool,
     pub(super) tenure: Tenure,
     broker: Broker,
@@ -146,7 +146,7 @@ impl ConnectionPool {
         let end = end.clone();
         let canceller = Canceller::with_reason(move || end.is_reached());
         let mut channel = RequestChannel::new(broker.address.clone(), options, canceller);
-        channel.share(self, broker, Tenure::Borrowed);
+        channel.use_pool(self, broker, Tenure::Borrowed);
         channel
     }
 
@@ -176,7 +176,7 @@ impl ConnectionPool {
     }
 }
 
-impl PoolShare {
+impl PoolUser {
     pub(super) fn new(pool: &ConnectionPool, broker: &Broker, tenure: Tenure) -> Self {
         Self {
             pool: pool.clone(),

@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::net::broker::canceller::Canceller;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection::{Connection, Throttle};
-use crate::net::broker::connection_pool::{ConnectionPool, PoolShare, Tenure};
+use crate::net::broker::connection_pool::{ConnectionPool, PoolUser, Tenure};
 use crate::net::broker::dialer::Dialer;
 use crate::net::broker::node_api_versions::NodeApiVersions;
 use crate::net::broker::optional_connections::OptionalConnections;
@@ -51,7 +51,7 @@ const LEAST_PROGRESS: usize = 4096;
 /// The throttle time of a quota does not count towards the socket timeout of the next request.
 pub(crate) struct RequestChannel {
     pub(super) dialer: Dialer,
-    share: Option<PoolShare>,
+    pool_user: Option<PoolUser>,
     connection: Option<Connection>,
     /// The number of connections so far.
     pub(super) connections: u64,
@@ -80,7 +80,7 @@ impl RequestChannel {
         };
         Self {
             dialer,
-            share: None,
+            pool_user: None,
             connection: None,
             connections: 0,
             throttle: Throttle::None,
@@ -89,11 +89,11 @@ impl RequestChannel {
     }
 
     /// Takes connections to `broker` from `pool`, and accepts only its cluster. An open connection must lead there.
-    pub(crate) fn share(&mut self, pool: &ConnectionPool, broker: &Broker, tenure: Tenure) {
+    pub(crate) fn use_pool(&mut self, pool: &ConnectionPool, broker: &Broker, tenure: Tenure) {
         self.dialer.cluster = pool.cluster.clone();
         self.dialer.handshake_time = pool.handshake_time;
         self.dialer.all_optional = pool.optional.clone();
-        self.share = Some(PoolShare::new(pool, broker, tenure));
+        self.pool_user = Some(PoolUser::new(pool, broker, tenure));
         if let Some(connection) = &mut self.connection {
             connection.cluster = pool.cluster.id();
         }
@@ -104,10 +104,10 @@ impl RequestChannel {
         if self.is_stale() || self.has_expired() {
             self.disconnect();
         }
-        if let (None, Some(share)) = (&self.connection, &mut self.share)
-            && share.tenure != Tenure::Kept
+        if let (None, Some(pool_user)) = (&self.connection, &mut self.pool_user)
+            && pool_user.tenure != Tenure::Kept
         {
-            self.connection = share.take(&self.dialer, share.tenure == Tenure::Reserved);
+            self.connection = pool_user.take(&self.dialer, pool_user.tenure == Tenure::Reserved);
         }
         self.connection.is_some()
     }
@@ -126,8 +126,12 @@ impl RequestChannel {
 
     /// Returns a borrowed connection to the pool.
     pub(crate) fn release(&mut self) {
-        if let Some(share) = self.share.as_mut().filter(|it| it.tenure != Tenure::Kept) {
-            share.give_back(self.connection.take(), &self.dialer);
+        if let Some(pool_user) = self
+            .pool_user
+            .as_mut()
+            .filter(|it| it.tenure != Tenure::Kept)
+        {
+            pool_user.give_back(self.connection.take(), &self.dialer);
         }
     }
 
@@ -140,15 +144,15 @@ impl RequestChannel {
     /// Opens a connection that yields to necessary ones. The channel never uses another one.
     pub(super) fn connect_optionally(&mut self) -> Result<(), Error> {
         let connection = self.connection.insert(self.dialer.connect_optionally()?);
-        if let Some(share) = &self.share {
-            share.record_distance(connection.stream.distance);
+        if let Some(pool_user) = &self.pool_user {
+            pool_user.record_distance(connection.stream.distance);
         }
         self.connections += 1;
         Ok(())
     }
 
     pub(super) fn is_near(&self) -> bool {
-        self.share.as_ref().is_some_and(PoolShare::is_near)
+        self.pool_user.as_ref().is_some_and(PoolUser::is_near)
     }
 
     pub(super) fn is_throttled(&self) -> bool {
@@ -285,8 +289,8 @@ impl RequestChannel {
             connection.latency =
                 (sync::now() - connection.stream.sent).max(connection.latency * 7 / 8);
         }
-        if let Some(share) = &self.share {
-            share.record_distance(connection.stream.distance);
+        if let Some(pool_user) = &self.pool_user {
+            pool_user.record_distance(connection.stream.distance);
         }
         self.throttle = Throttle::new(throttle_time, connection.supported.mutes_over_quota());
         connection.throttle = self.throttle;
@@ -377,7 +381,7 @@ impl RequestChannel {
     /// Sends the last request over the replacement of a silent connection. Returns the deadline.
     fn send_again(&mut self, new: &mut Connection) -> Result<Instant, Error> {
         log::debug!("replacing a silent connection to {}", self.dialer.address);
-        self.share.iter().for_each(PoolShare::close_idle);
+        self.pool_user.iter().for_each(PoolUser::close_idle);
         self.connections += 1;
         let deadline = self.deadline();
         new.stream.socket().set_deadline(deadline);
@@ -394,14 +398,16 @@ impl RequestChannel {
             return Ok(open);
         }
         self.connections += 1;
-        match &mut self.share {
-            Some(share) if self.dialer.optional.is_none() => share.acquire(&mut self.dialer),
+        match &mut self.pool_user {
+            Some(pool_user) if self.dialer.optional.is_none() => {
+                pool_user.acquire(&mut self.dialer)
+            }
             _ => self.dialer.connect(self.dialer.options.socket_timeout),
         }
     }
 
     fn has_expired(&self) -> bool {
-        let max_idle = self.share.as_ref().and_then(|it| it.pool.max_idle);
+        let max_idle = self.pool_user.as_ref().and_then(|it| it.pool.max_idle);
         self.connection
             .as_ref()
             .is_some_and(|it| it.has_expired(max_idle))
@@ -418,7 +424,7 @@ impl RequestChannel {
         let error = self.dialer.on_failure(connection, error);
         // After a silent connection, each further one would take another timeout.
         if is_timeout(&error) {
-            self.share.iter().for_each(PoolShare::close_idle);
+            self.pool_user.iter().for_each(PoolUser::close_idle);
         }
         error
     }

@@ -103,7 +103,7 @@ impl SimpleConsumer {
 
     /// Restricts the client to the cluster of `pool`, which can provide its connections.
     pub(crate) fn supplied_by(self, pool: &ConnectionPool, broker: &Broker) -> Self {
-        self.channel.lock().share(pool, broker, Tenure::Kept);
+        self.channel.lock().use_pool(pool, broker, Tenure::Kept);
         self
     }
 

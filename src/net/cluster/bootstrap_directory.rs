@@ -170,7 +170,7 @@ fn first_pool(
     pool.cluster.learn(response.cluster_id.as_deref());
     pool.cluster.on_listed(server, &response.brokers);
     if let Some(broker) = response.brokers.iter().find(|it| it.address == *server) {
-        channel.share(&pool, broker, Tenure::Borrowed);
+        channel.use_pool(&pool, broker, Tenure::Borrowed);
     }
     pool
 }

@@ -35,7 +35,7 @@ pub(crate) struct LeaderRequests<'a> {
 }
 
 impl<'a> LeaderRequests<'a> {
-    /// Calls `request` with each leader and its share of `partitions`, and again where the leader may have moved.
+    /// Calls `request` with each leader and its part of `partitions`, and again where the leader may have moved.
     ///
     /// # Errors
     ///
@@ -198,10 +198,10 @@ fn by_leader<'v>(
     partitions: Vec<TopicPartition>,
     failed: &mut Vec<(Vec<TopicPartition>, Error)>,
 ) -> BTreeMap<&'v Broker, Vec<TopicPartition>> {
-    let mut shares: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let mut of_leaders: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for of in partitions {
         if let Some(leader) = view.leader(&of) {
-            shares.entry(leader).or_default().push(of);
+            of_leaders.entry(leader).or_default().push(of);
             continue;
         }
         let (topic, nearest) = (of.topic().to_owned(), None);
@@ -225,7 +225,7 @@ fn by_leader<'v>(
             _ => failed.push((vec![of], error)),
         }
     }
-    shares
+    of_leaders
 }
 
 /// Removes the partitions that `error` concerns from `led`: one, those of a topic, or all.

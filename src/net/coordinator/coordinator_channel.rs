@@ -197,7 +197,7 @@ impl CoordinatorChannel {
             .with_version(version.without_probe());
         let mut channel =
             RequestChannel::new(broker.address.clone(), options, self.canceller.clone());
-        channel.share(&self.pool, &broker, self.options.tenure);
+        channel.use_pool(&self.pool, &broker, self.options.tenure);
         Ok(Coordinator {
             channel,
             broker,

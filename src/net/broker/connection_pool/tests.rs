@@ -124,7 +124,7 @@ fn a_channel_keeps_a_recent_connection_and_can_cancel_it() {
     let (broker, canceller) = (&fake.as_broker(1), Canceller::new());
     let supplied = || {
         let mut channel = RequestChannel::new(fake.address(), options.clone(), canceller.clone());
-        channel.share(&pool, broker, Tenure::Kept);
+        channel.use_pool(&pool, broker, Tenure::Kept);
         metadata(&mut channel).unwrap();
         channel
     };
@@ -147,7 +147,7 @@ fn a_channel_leaves_connections_that_it_cannot_take_over() {
             ..options
         };
         let mut channel = RequestChannel::new(fake.address(), options, Canceller::new());
-        channel.share(&pool, broker, Tenure::Kept);
+        channel.use_pool(&pool, broker, Tenure::Kept);
         metadata(&mut channel).unwrap();
         assert_eq!((fake.connections(), pool.has(broker)), (2, true));
     }
