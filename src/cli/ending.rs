@@ -67,11 +67,11 @@ impl Ending {
     pub(crate) fn pause(&self, time: Duration) -> bool {
         let deadline = Instant::now() + time;
         while !self.is_due() {
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
                 return true;
             }
-            thread::sleep(left.min(SLICE));
+            thread::sleep(remaining.min(SLICE));
         }
         false
     }

@@ -23,30 +23,30 @@ pub(crate) const fn batch_limits(messages: usize, wait: Duration) -> BatchLimits
 #[derive(Debug)]
 pub(crate) struct MessageLimit {
     /// `None` without a limit.
-    left: Option<Mutex<u64>>,
+    remaining: Option<Mutex<u64>>,
 }
 
 impl MessageLimit {
     pub(crate) fn new(messages: Option<u64>) -> Self {
         Self {
-            left: messages.map(Mutex::new),
+            remaining: messages.map(Mutex::new),
         }
     }
 
     /// Returns `batch`, or the number of messages left if that is smaller. Does not claim them.
     pub(crate) fn at_most(&self, batch: usize) -> usize {
-        let left = self.left.as_ref();
-        left.map_or(batch, |left| bounded(batch, *left.lock()))
+        let remaining = self.remaining.as_ref();
+        remaining.map_or(batch, |remaining| bounded(batch, *remaining.lock()))
     }
 
     /// Claims up to `batch` messages and returns their number.
     pub(crate) fn claim(&self, batch: usize) -> usize {
-        let Some(left) = &self.left else {
+        let Some(remaining) = &self.remaining else {
             return batch;
         };
-        let mut left = left.lock();
-        let granted = bounded(batch, *left);
-        *left = left.saturating_sub(u64::try_from(granted).unwrap_or(u64::MAX));
+        let mut remaining = remaining.lock();
+        let granted = bounded(batch, *remaining);
+        *remaining = remaining.saturating_sub(u64::try_from(granted).unwrap_or(u64::MAX));
         granted
     }
 
@@ -55,8 +55,8 @@ impl MessageLimit {
     }
 }
 
-fn bounded(batch: usize, left: u64) -> usize {
-    usize::try_from(left).map_or(batch, |left| left.min(batch))
+fn bounded(batch: usize, remaining: u64) -> usize {
+    usize::try_from(remaining).map_or(batch, |remaining| remaining.min(batch))
 }
 
 /// Measures the time since any stream had a message.

@@ -43,7 +43,7 @@ impl MessageProgress {
     }
 
     /// Updates the bar with the number of messages left to read.
-    pub(crate) fn set_left(&self, messages: u64) {
+    pub(crate) fn set_remaining(&self, messages: u64) {
         let all = BAR.position().saturating_add(messages).min(self.limit);
         // Before the first response the ends of the logs are unknown.
         if all == 0 {

@@ -338,7 +338,7 @@ impl<'a> ConnectorRun<'a> {
                 None => {}
             }
             if self.progress.is_shown() {
-                self.progress.set_left(self.unread());
+                self.progress.set_remaining(self.unread());
             }
             if self.is_start_overdue(began.elapsed()) {
                 self.ending.fail(ExitError::Runtime(NO_ENDS.into()));

@@ -87,10 +87,10 @@ impl ConsumerConfig {
             return self.drain_timeout();
         }
         // A member notices the rebalance up to one heartbeat late, and must still call the listener and commit.
-        let left = self
+        let remaining = self
             .rebalance_timeout()
             .saturating_sub(self.heartbeat_interval());
-        (left * 4 / 5).max(self.drain_timeout())
+        (remaining * 4 / 5).max(self.drain_timeout())
     }
 
     /// Returns how long a shutdown waits for a running handler of `process_batch`.

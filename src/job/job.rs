@@ -473,7 +473,7 @@ impl Job {
     /// Reports the messages that the worker has not read, when its last stream ends. The program can exit next.
     fn report_unread(&self) {
         let (owned, partitions) =
-            self.update(|it| (Arc::clone(&it.owned), it.state.left_to_others()));
+            self.update(|it| (Arc::clone(&it.owned), it.state.owned_by_others()));
         report_skipped(owned.infos(), SkipOccasion::End, &self.context);
         if !partitions.is_empty() {
             self.context

@@ -385,7 +385,7 @@ impl JobState {
     }
 
     /// Returns the partitions of other members for which the worker has no proof, and will not wait.
-    pub(super) fn left_to_others(&self) -> Vec<TopicPartition> {
+    pub(super) fn owned_by_others(&self) -> Vec<TopicPartition> {
         if self.awaits_group() || self.is_bounded {
             return Vec::new();
         }

@@ -371,7 +371,7 @@ impl Committer {
         mut attempt: impl FnMut(&MutexGuard<'_, ()>) -> Option<Result<Offsets, Error>>,
     ) -> Result<Offsets, Error> {
         let backoff = self.context.config.offsets_channel_backoff();
-        let mut left = attempts;
+        let mut remaining = attempts;
         let mut outcome = Ok(Offsets::new());
         loop {
             let next = attempt(&self.writing.lock());
@@ -383,10 +383,10 @@ impl Committer {
                 return outcome;
             }
             outcome = next;
-            left = left.saturating_sub(1);
+            remaining = remaining.saturating_sub(1);
             let is_final = match &outcome {
                 Ok(_) => true,
-                Err(error) => left == 0 || !error.is_retriable(),
+                Err(error) => remaining == 0 || !error.is_retriable(),
             };
             if is_final || !stop.pause(backoff) {
                 return outcome;

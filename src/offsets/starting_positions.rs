@@ -52,10 +52,14 @@ impl StartingPositions<'_> {
                 .partitions
                 .insert(partition, OwnedPartition { info, thread });
         }
-        let is_left = |it: &&Arc<PartitionTopicInfo>| owned.info(it.topic_partition()).is_none();
-        report_unstored(self.before.former.values().filter(is_left), self.context);
+        let is_given_up =
+            |it: &&Arc<PartitionTopicInfo>| owned.info(it.topic_partition()).is_none();
+        report_unstored(
+            self.before.former.values().filter(is_given_up),
+            self.context,
+        );
         if self.is_job {
-            for info in Vec::from_iter(self.before.released().filter(is_left)) {
+            for info in Vec::from_iter(self.before.released().filter(is_given_up)) {
                 info.update(|state| state.commits.on_loss());
                 owned
                     .away

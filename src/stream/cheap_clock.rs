@@ -18,7 +18,7 @@ pub(super) struct CheapClock {
     time: Instant,
     /// The number of calls that share `time`, and how many of them are left.
     shared: u32,
-    left: u32,
+    remaining: u32,
 }
 
 impl CheapClock {
@@ -26,22 +26,22 @@ impl CheapClock {
         Self {
             time: sync::now(),
             shared: 1,
-            left: 0,
+            remaining: 0,
         }
     }
 
     #[inline]
     pub(super) fn now(&mut self) -> Instant {
-        if self.left == 0 {
+        if self.remaining == 0 {
             self.set(sync::now());
         }
-        self.left -= 1;
+        self.remaining -= 1;
         self.time
     }
 
     /// Makes the next call read the system's clock. Called after a wait.
     pub(super) fn expire(&mut self) {
-        self.left = 0;
+        self.remaining = 0;
     }
 
     fn set(&mut self, now: Instant) {
@@ -51,7 +51,7 @@ impl CheapClock {
         } else {
             1
         };
-        (self.time, self.left) = (now, self.shared);
+        (self.time, self.remaining) = (now, self.shared);
     }
 }
 
@@ -64,7 +64,7 @@ mod tests {
         let mut clock = CheapClock::new();
         let mut shared_after = |gap| {
             clock.set(clock.time + gap);
-            clock.left
+            clock.remaining
         };
         let fast = [0; 7].map(|_| shared_after(PRECISION / 2));
         assert_eq!(fast, [2, 4, 8, 16, 32, 64, 64]);

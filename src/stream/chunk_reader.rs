@@ -42,8 +42,8 @@ pub(super) struct ChunkReader {
     inner: Vec<Level>,
     /// The buffers of finished compressed messages.
     held: HeldBuffers,
-    /// Whether the last visit left the lent message of the innermost level. The position is still before it.
-    is_left: bool,
+    /// Whether the last visit only peeked at the lent message of the innermost level. The position is still before it.
+    is_peeked: bool,
     /// Maximum unpacked size of a compressed message, including nested ones.
     limit: usize,
     /// Reserves room in the queue for the bytes in use here.
@@ -125,7 +125,7 @@ impl ChunkReader {
             outer: Level::new(buffer, cursor, None),
             inner: Vec::new(),
             held: HeldBuffers::default(),
-            is_left: false,
+            is_peeked: false,
             limit,
             charge: chunk.charge,
             fetched_bytes,
@@ -160,9 +160,9 @@ impl ChunkReader {
         open.for_each(|it| held.add(&it.buffer));
     }
 
-    /// Returns the message that the last visit left.
-    pub(super) fn left(&self) -> Option<&Message> {
-        self.is_left.then(|| self.lent())
+    /// Returns the message that the last visit has only peeked at.
+    pub(super) fn peeked(&self) -> Option<&Message> {
+        self.is_peeked.then(|| self.lent())
     }
 
     /// Returns the message to which the last visitor has moved.
@@ -184,8 +184,8 @@ impl ChunkReader {
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> (usize, Rest) {
         let mut count = 0;
-        if self.is_left {
-            let (taken, rest) = self.visit_left(visit);
+        if self.is_peeked {
+            let (taken, rest) = self.visit_peeked(visit);
             if let Some(rest) = rest {
                 return (taken, rest);
             }
@@ -219,8 +219,8 @@ impl ChunkReader {
                 Break(Stop::End) => return (count, Rest::End),
                 Break(Stop::HeldBack) => return (count, self.held_back()),
                 Break(Stop::Taken) => return (count, Rest::Stopped),
-                Break(Stop::Left) => {
-                    self.is_left = true;
+                Break(Stop::Peeked) => {
+                    self.is_peeked = true;
                     return (count, Rest::Stopped);
                 }
             };
@@ -247,7 +247,7 @@ impl ChunkReader {
             let is_full = lent.origin().0.queue().in_flight().is_full();
             lent.replace_holder(true);
             let visited = visit(lent, raw);
-            if matches!(visited, Break(Stop::Left)) {
+            if matches!(visited, Break(Stop::Peeked)) {
                 // The flag stays set, so that the partition counts the clones.
                 lent.origin().0.set_peeked(id);
             } else if lent.replace_holder(false) {
@@ -261,13 +261,13 @@ impl ChunkReader {
         })
     }
 
-    /// Passes the message that the last visit left. Separate from [`visit`](Self::visit), to keep that loop fast.
+    /// Passes the message that the last visit has only peeked at. Separate from [`visit`](Self::visit), to keep that loop fast.
     #[cold]
-    fn visit_left(
+    fn visit_peeked(
         &mut self,
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> (usize, Option<Rest>) {
-        self.is_left = false;
+        self.is_peeked = false;
         if !self.info.is_current(self.epoch) {
             return (0, Some(self.held_back()));
         }
@@ -277,8 +277,8 @@ impl ChunkReader {
         let visited = visit(&mut level.lent, raw);
         match visited {
             Continue(()) | Break(Stop::Taken) => {}
-            Break(Stop::Left) => {
-                self.is_left = true;
+            Break(Stop::Peeked) => {
+                self.is_peeked = true;
                 return (0, Some(Rest::Stopped));
             }
             Break(_) => return (0, Some(Rest::End)),

@@ -38,8 +38,8 @@ pub(super) enum Stop {
     HeldBack,
     /// The visitor took it as its last one.
     Taken,
-    /// The visitor has moved the lent message to it, and left it for the next visit.
-    Left,
+    /// The visitor has moved the lent message to it, but only peeked at it, so the next visit gets it again.
+    Peeked,
 }
 
 impl<V: FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>> Lender<'_, V> {

@@ -296,9 +296,9 @@ impl MessageStream {
             .reader
             .fill(&mut demand, &mut |lent: &mut Message, raw: RawMessage| {
                 lent.move_to(raw);
-                Break(Stop::Left)
+                Break(Stop::Peeked)
             })?;
-        Ok(found.and(self.reader.left()))
+        Ok(found.and(self.reader.peeked()))
     }
 
     pub(crate) fn queue_and_parts(&mut self) -> (&Arc<ChunkQueue>, &mut StreamParts) {

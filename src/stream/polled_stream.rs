@@ -40,7 +40,7 @@ pub(crate) struct PolledStream {
     stream: MessageStream,
     batch: PolledBatch,
     /// The items that are left in this time slice. 0 while `batch` has messages, so that `poll` needs no other check.
-    left: u32,
+    remaining: u32,
     /// When this time slice first needed more than the open chunk.
     slice_began: Option<Instant>,
     /// The end of `consumer.timeout.ms`. `None` until a poll finds no message.
@@ -52,7 +52,7 @@ impl PolledStream {
         Self {
             stream,
             batch: PolledBatch::new(),
-            left: SLICE_ITEMS,
+            remaining: SLICE_ITEMS,
             slice_began: None,
             timeout: None,
         }
@@ -61,15 +61,15 @@ impl PolledStream {
     /// Returns the next item, or wakes `task` later. The caller must also poll again at [`due`](Self::due).
     #[inline]
     pub(crate) fn poll(&mut self, task: &Waker) -> Poll<Option<Result<Message, StreamError>>> {
-        if self.left == 0 {
+        if self.remaining == 0 {
             self.end_slice(task);
             return Poll::Pending;
         }
-        self.left -= 1;
+        self.remaining -= 1;
         let next = self.stream.next_within(|_| {
             let now = sync::now();
             if now > *self.slice_began.get_or_insert(now) + SLICE_TIME {
-                self.left = 0;
+                self.remaining = 0;
             }
             Wait::Not
         });
@@ -99,12 +99,12 @@ impl PolledStream {
     ) -> BatchPoll {
         if !self.stream.reader.handed_out.unprocessed.is_empty() {
             // A handler that fails without waiting must not starve the other tasks.
-            if self.left == 0 {
+            if self.remaining == 0 {
                 self.yield_to_runtime(task);
                 return Poll::Pending;
             }
             if let Some(batch) = self.stream.take_failed(limits) {
-                self.left = 0;
+                self.remaining = 0;
                 return Poll::Ready(Ok(Some(batch)));
             }
         }
@@ -126,11 +126,11 @@ impl PolledStream {
         self.timeout = None;
         // The batch of a cancelled call continues without `mark_consumed`.
         self.stream.reader.failed_commit = None;
-        if self.left == 0 && self.batch.is_empty() {
+        if self.remaining == 0 && self.batch.is_empty() {
             self.end_slice(task);
             return Poll::Pending;
         }
-        self.left = 0;
+        self.remaining = 0;
         // The caller may cancel a pending call, and a rebalance must not wait for its next one.
         let gate = self.stream.reader.gate.guard();
         let wait = match self
@@ -144,7 +144,7 @@ impl PolledStream {
             BatchStep::Pending(wait) => wait,
         };
         if self.batch.is_empty() {
-            (self.left, self.slice_began) = (SLICE_ITEMS, None);
+            (self.remaining, self.slice_began) = (SLICE_ITEMS, None);
         }
         let check = &mut self.stream.reader.next_check;
         *check = wait.deadline().into_iter().chain(*check).min();
@@ -229,7 +229,7 @@ impl PolledStream {
 
     /// Continues after the other tasks.
     fn yield_to_runtime(&mut self, task: &Waker) {
-        (self.left, self.slice_began) = (SLICE_ITEMS, None);
+        (self.remaining, self.slice_began) = (SLICE_ITEMS, None);
         // The caller may cancel the call, and a rebalance must not wait for its next one.
         self.stream.reader.gate.close();
         task.wake_by_ref();
@@ -245,7 +245,7 @@ impl PolledStream {
         if timeout.is_over(sync::now()) {
             return false;
         }
-        (self.left, self.slice_began) = (SLICE_ITEMS, None);
+        (self.remaining, self.slice_began) = (SLICE_ITEMS, None);
         self.wake_when_ready(task);
         true
     }

@@ -107,9 +107,9 @@ impl QueueReader {
         (applies && fits(batch)).then(|| mem::take(batch))
     }
 
-    /// Returns the message that the last visit left.
-    pub(super) fn left(&self) -> Option<&Message> {
-        self.current.as_ref()?.left()
+    /// Returns the message that the last visit has only peeked at.
+    pub(super) fn peeked(&self) -> Option<&Message> {
+        self.current.as_ref()?.peeked()
     }
 
     /// Removes the messages that a seek or a rebalance has replaced while `batch` was collected.

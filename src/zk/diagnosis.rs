@@ -124,8 +124,8 @@ async fn diagnose(server: &BrokerAddress, timeout: Duration) -> io::Result<Diagn
     let addresses = resolve(server, deadline).await?;
     let mut errors = Vec::new();
     for (index, address) in addresses.iter().enumerate() {
-        let left = deadline.saturating_duration_since(Instant::now());
-        match find_service(*address, divide(left, addresses.len() - index)).await {
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        match find_service(*address, divide(remaining, addresses.len() - index)).await {
             Ok(service) => return Ok(Diagnosis::OtherService(service)),
             Err(error) => errors.push((*address, error)),
         }

@@ -190,9 +190,9 @@ impl Supervisor {
         let interval = (timeout / 8).max(Duration::from_millis(10));
         let beat = async {
             loop {
-                let left = remaining(self.session.last_contact() + interval);
-                if !left.is_zero() {
-                    pause(left).await;
+                let remaining = remaining(self.session.last_contact() + interval);
+                if !remaining.is_zero() {
+                    pause(remaining).await;
                     continue;
                 }
                 let sent = Instant::now();
@@ -206,13 +206,13 @@ impl Supervisor {
             loop {
                 // The crate has the same limit for a silent server. It leaves time to try another one.
                 let limit = self.session.last_response() + timeout * 2 / 5;
-                let left = remaining(limit.min(self.session.lease_ends()));
-                if left.is_zero() {
+                let remaining = remaining(limit.min(self.session.lease_ends()));
+                if remaining.is_zero() {
                     let session = link.session();
                     log::info!("zookeeper session {session:#x}: no response to writes and syncs");
                     return;
                 }
-                pause(left).await;
+                pause(remaining).await;
             }
         };
         let broken = future::or(changed, &mut owned.service);
@@ -324,13 +324,13 @@ impl Supervisor {
         let mut failures = Vec::new();
         for (index, &address) in addresses.iter().enumerate() {
             self.generation += 1;
-            let (untried, left) = (
+            let (untried, remaining) = (
                 addresses.len() - index,
                 limit.saturating_sub(start.elapsed()),
             );
             let max_wait = self
                 .attempt_time(untried, info.is_some())
-                .min(divide(left, untried));
+                .min(divide(remaining, untried));
             let (session, info) = (&self.session, info.clone());
             let opening = open(server, address, session, info, self.generation, max_wait);
             // A debug build copies this large future in each caller, which can overflow the stack.

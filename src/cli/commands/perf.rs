@@ -155,8 +155,8 @@ impl Measurement<'_> {
         }
         self.progress.add(new.messages);
         counts.added = counts.total;
-        let left = self.limit.saturating_sub(counters.add(new));
-        if left == 0 {
+        let remaining = self.limit.saturating_sub(counters.add(new));
+        if remaining == 0 {
             self.ending.end();
         }
         if self
@@ -170,7 +170,10 @@ impl Measurement<'_> {
         }
         // The CPU clock starts after the first batch, so that batch has a single message.
         let max_messages = if counts.total.messages == 0 { 1 } else { BATCH };
-        Some(usize::try_from(left).map_or(max_messages, |left| left.min(max_messages)))
+        Some(
+            usize::try_from(remaining)
+                .map_or(max_messages, |remaining| remaining.min(max_messages)),
+        )
     }
 
     fn print_row(&self, counts: &mut StreamCounts) {

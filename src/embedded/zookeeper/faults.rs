@@ -20,9 +20,9 @@ impl Faults {
     /// Returns `data`, damaged if a fault is due.
     pub(crate) fn data_read(&self, path: &str, mut data: Option<Vec<u8>>) -> Option<Vec<u8>> {
         let mut damaged = self.damaged.lock();
-        let left = damaged.get_mut(path).filter(|left| **left > 0);
-        if let (Some(left), Some(first)) = (left, data.iter_mut().flatten().next()) {
-            *left -= 1;
+        let remaining = damaged.get_mut(path).filter(|remaining| **remaining > 0);
+        if let (Some(remaining), Some(first)) = (remaining, data.iter_mut().flatten().next()) {
+            *remaining -= 1;
             *first = !*first;
         }
         data

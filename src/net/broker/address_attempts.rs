@@ -62,18 +62,21 @@ impl AddressAttempts {
 
     /// Returns `None` when all addresses have failed, or the time is over.
     pub(super) fn next_attempt(&mut self) -> Option<AddressAttempt> {
-        let left = self.deadline.saturating_duration_since(sync::now());
-        if left.is_zero() && self.failure.is_some() {
+        let remaining = self.deadline.saturating_duration_since(sync::now());
+        if remaining.is_zero() && self.failure.is_some() {
             return None;
         }
         let count = u32::try_from(self.untried.len() + self.slow.len()).unwrap_or(u32::MAX);
         let is_first = !self.untried.is_empty();
         let target = self.untried.pop_front().or_else(|| self.slow.pop_front())?;
-        let (time_for_each, is_last) = ((left / count).max(self.shortest).min(left), count == 1);
+        let (time_for_each, is_last) = (
+            (remaining / count).max(self.shortest).min(remaining),
+            count == 1,
+        );
         let is_short = is_first && !is_last;
         Some(AddressAttempt {
             target,
-            timeout: time_for_each.min(if is_short { FIRST_ATTEMPT } else { left }),
+            timeout: time_for_each.min(if is_short { FIRST_ATTEMPT } else { remaining }),
             is_last,
             is_first,
         })

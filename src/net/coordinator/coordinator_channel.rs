@@ -216,9 +216,9 @@ impl CoordinatorChannel {
 
     /// Searches for the coordinator in rounds.
     fn find(&self, end: &CallEnd) -> Result<Broker, Error> {
-        let mut left = self.options.rounds;
+        let mut remaining = self.options.rounds;
         loop {
-            left = left.saturating_sub(1);
+            remaining = remaining.saturating_sub(1);
             let error = match self.request_from_any(end) {
                 Ok(broker) => {
                     let group = &self.options.group;
@@ -229,7 +229,7 @@ impl CoordinatorChannel {
                 }
                 Err(error) => error,
             };
-            if left == 0 || !error.is_retriable() {
+            if remaining == 0 || !error.is_retriable() {
                 return Err(error);
             }
             guarded_log(|| log::debug!("{}", error.chain()));

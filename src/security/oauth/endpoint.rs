@@ -199,12 +199,12 @@ impl EndpointSocket {
         call: impl FnOnce(&TcpStream) -> io::Result<usize>,
     ) -> io::Result<usize> {
         let late = || io::Error::new(ErrorKind::TimedOut, "sasl.login.read.timeout.ms has passed");
-        let left = self.deadline.saturating_duration_since(Instant::now());
-        if left.is_zero() {
+        let remaining = self.deadline.saturating_duration_since(Instant::now());
+        if remaining.is_zero() {
             return Err(late());
         }
-        self.socket.set_read_timeout(Some(left))?;
-        self.socket.set_write_timeout(Some(left))?;
+        self.socket.set_read_timeout(Some(remaining))?;
+        self.socket.set_write_timeout(Some(remaining))?;
         call(&self.socket).map_err(|error| match error.kind() {
             ErrorKind::WouldBlock => late(),
             _ => error,

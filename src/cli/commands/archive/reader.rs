@@ -22,7 +22,7 @@ pub(super) struct StoredLines {
     head: Vec<u8>,
     /// The offsets that the next line can have.
     allowed: Range<i64>,
-    lines_left: u64,
+    remaining_lines: u64,
 }
 
 impl StoredLines {
@@ -42,7 +42,7 @@ impl StoredLines {
             prefix: format!("{{\"topic\":\"{topic}\",\"partition\":{partition},\"offset\":"),
             head: Vec::new(),
             allowed: receipt.start..receipt.end,
-            lines_left: entry.count,
+            remaining_lines: entry.count,
         })
     }
 
@@ -56,7 +56,7 @@ impl StoredLines {
         for _ in 0..3 {
             input.read_until(b',', &mut self.head)?;
         }
-        if self.head.is_empty() && self.lines_left == 0 {
+        if self.head.is_empty() && self.remaining_lines == 0 {
             return Ok(None);
         }
         let digits = self.head.strip_prefix(self.prefix.as_bytes());
@@ -69,7 +69,7 @@ impl StoredLines {
         let offset = offset
             .filter(|it| self.allowed.contains(it))
             .ok_or_else(changed)?;
-        self.lines_left = self.lines_left.checked_sub(1).ok_or_else(changed)?;
+        self.remaining_lines = self.remaining_lines.checked_sub(1).ok_or_else(changed)?;
         self.allowed.start = offset + 1;
         Ok(Some(offset))
     }

@@ -147,7 +147,7 @@ impl Worker<'_> {
         let offsets = |(_, leg): &(_, Leg)| leg.range.end.abs_diff(leg.range.start);
         self.context
             .progress
-            .set_left(behind.iter().map(offsets).sum());
+            .set_remaining(behind.iter().map(offsets).sum());
         let mut silent = Vec::from_iter(behind.extract_if(.., |(it, _)| it.silences > 0));
         // Each further wave could wait for the same dead broker.
         let mut has_timed_out = false;

@@ -31,12 +31,12 @@ pub(crate) fn drill(arguments: &DrillArguments, ending: &Ending) -> Result<(), E
         named => named,
     };
     let mut failed = Vec::new();
-    let mut left = drills.len();
+    let mut remaining = drills.len();
     for drill in drills {
         let verdict = judge(*drill, arguments, PATIENCE, ending)?;
         let name = drill.to_possible_value().unwrap_or_default();
         let name = name.get_name();
-        left -= 1;
+        remaining -= 1;
         if !verdict.has_passed {
             failed.push(name.to_owned());
         }
@@ -46,14 +46,14 @@ pub(crate) fn drill(arguments: &DrillArguments, ending: &Ending) -> Result<(), E
         }
     }
     let failed = failed.join(", ");
-    match (failed.is_empty(), left) {
+    match (failed.is_empty(), remaining) {
         (true, 0) => Ok(()),
         (true, _) => Err(ExitError::Runtime(format!(
-            "standard output was closed; {left} more not run"
+            "standard output was closed; {remaining} more not run"
         ))),
         (false, 0) => Err(ExitError::Unhealthy(format!("failed: {failed}"))),
         (false, _) => Err(ExitError::Unhealthy(format!(
-            "failed: {failed}; {left} more not run"
+            "failed: {failed}; {remaining} more not run"
         ))),
     }
 }

@@ -393,14 +393,14 @@ fn cut(entries: &[StoredEntry], max_bytes: usize, limit: i64, oversize: Oversize
             Oversize::Omit => return Vec::new(),
         }
     }
-    let mut left = max_bytes;
+    let mut remaining = max_bytes;
     let mut bytes = Vec::new();
     for entry in entries {
-        if left == 0 || entry.last_offset >= limit {
+        if remaining == 0 || entry.last_offset >= limit {
             break;
         }
-        let part = entry.bytes.slice(..left.min(entry.bytes.len()));
-        left = left.saturating_sub(part.len());
+        let part = entry.bytes.slice(..remaining.min(entry.bytes.len()));
+        remaining = remaining.saturating_sub(part.len());
         bytes.push(part);
     }
     bytes

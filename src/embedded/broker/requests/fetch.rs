@@ -145,17 +145,17 @@ impl RequestHandler {
         wanted: &[FetchPartition],
     ) -> Vec<Result<LogRead, ErrorCode>> {
         let is_bounded = version >= 3;
-        let (mut left, mut oversize) = if is_bounded {
+        let (mut remaining, mut oversize) = if is_bounded {
             (request.max_bytes, Oversize::Whole)
         } else {
             (i32::MAX, Oversize::Cut)
         };
         let mut read_one = |wanted: &FetchPartition| {
-            let max_bytes = wanted.max_bytes.min(left.max(0));
+            let max_bytes = wanted.max_bytes.min(remaining.max(0));
             let found = self.read(state, (request, version), wanted, max_bytes, oversize)?;
             if is_bounded && !found.set.is_empty() {
                 let size = i32::try_from(found.size()).unwrap_or(i32::MAX);
-                left = left.saturating_sub(size);
+                remaining = remaining.saturating_sub(size);
                 oversize = Oversize::Omit;
             }
             Ok(found)

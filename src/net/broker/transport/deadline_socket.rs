@@ -95,11 +95,11 @@ impl DeadlineSocket {
 
     /// Sets the socket's timeout. Fails with `late` at the deadline.
     fn limit_wait(&mut self, late: &'static str) -> io::Result<()> {
-        let left = self.interim.unwrap_or(self.deadline) - sync::now();
-        if left.is_zero() {
+        let remaining = self.interim.unwrap_or(self.deadline) - sync::now();
+        if remaining.is_zero() {
             return Err(io::Error::new(ErrorKind::TimedOut, late));
         }
-        let wait = Some(left.min(self.canceller.longest_wait()).max(SHORTEST));
+        let wait = Some(remaining.min(self.canceller.longest_wait()).max(SHORTEST));
         if self.timeout != wait {
             self.socket.set_read_timeout(wait)?;
             self.socket.set_write_timeout(wait)?;
