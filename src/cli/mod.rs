@@ -29,7 +29,7 @@
 //! - `standard_output`: writes results, and reports every failure
 //! - `message_progress`, `status_line`: the progress bar, and other lines on standard error
 //! - `terminal_log`, `warnings`: print the log, and keep its warnings
-//! - `held_lines`: holds all these lines back for `--quiet`
+//! - `delayed_lines`: holds all these lines back for `--quiet`
 //! - `warning_kind`: which warnings of the tool pass `--quiet`
 //! - `keyboard`, `key_decoder`: read keys, and restore the terminal
 //! - `printable`: encodes control characters for the terminal, and writes plurals
@@ -40,13 +40,13 @@ mod arguments;
 mod broker_wait;
 mod commands;
 mod consume_arguments;
+mod delayed_lines;
 #[cfg(feature = "embedded")]
 mod embedded_arguments;
 mod ending;
 mod exit_error;
 mod files;
 mod headings;
-mod held_lines;
 mod key_decoder;
 mod keyboard;
 mod left_out;

@@ -28,7 +28,7 @@ use crate::cli::printable::printable;
 use crate::cli::status_line::print_status_lines;
 use crate::cli::terminal_log::start_log;
 use crate::cli::value_parsers::duration_ago;
-use crate::cli::{held_lines, standard_output};
+use crate::cli::{delayed_lines, standard_output};
 
 /// The options of kcat, and their replacements.
 const KCAT_OPTIONS: [(&str, &str); 15] = [
@@ -68,7 +68,7 @@ pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
     match dispatch(&arguments.command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            held_lines::release();
+            delayed_lines::release();
             print_status_lines(&format!("kzc: {}", failure.text()));
             ExitCode::from(failure.status())
         }

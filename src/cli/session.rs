@@ -12,10 +12,10 @@ use kafka_zk_consumer::{
 };
 use parking_lot::Mutex;
 
+use crate::cli::delayed_lines;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::ranges_file::RangesFile;
-use crate::cli::held_lines;
 use crate::cli::left_out::LeftOut;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::missing_topics::with_missing_topics;
@@ -399,7 +399,7 @@ impl<'a> ConnectorRun<'a> {
             return;
         }
         // A job fails, and then prints all its warnings.
-        let is_hidden = held_lines::is_holding() && !config.stop_at_end();
+        let is_hidden = delayed_lines::is_holding() && !config.stop_at_end();
         if was_denied {
             self.ending.fail(ExitError::Runtime(DENIED.into()));
         } else if was_cut_off

@@ -12,9 +12,9 @@ use kafka_zk_consumer::{
 
 use crate::cli::broker_wait::BrokerWait;
 use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments, PerfArguments};
+use crate::cli::delayed_lines::pass_losses;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::held_lines::pass_losses;
 use crate::cli::listed_names::exact_names;
 use crate::cli::printable::printable;
 use crate::cli::restart::build_or_restart;

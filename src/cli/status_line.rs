@@ -5,7 +5,7 @@
 
 use std::io::Write;
 
-use crate::cli::held_lines::StandardError;
+use crate::cli::delayed_lines::StandardError;
 use crate::cli::message_progress::suspend_bar;
 use crate::cli::printable::{printable, printable_lines};
 

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use crate::cli::arguments::Arguments;
 #[cfg(feature = "embedded")]
 use crate::cli::arguments::Command;
-use crate::cli::held_lines::{self, StandardError};
+use crate::cli::delayed_lines::{self, StandardError};
 use crate::cli::message_progress::suspend_bar;
 use crate::cli::printable::printable;
 use crate::cli::warning_kind::{WarningKind, warning};
@@ -38,9 +38,9 @@ impl Log for TerminalLog {
             warnings::record(&text);
         }
         let is_urgent = record.target() == OMITTED_MESSAGES
-            || (record.target() == POSSIBLE_LOSS && held_lines::passes_losses());
+            || (record.target() == POSSIBLE_LOSS && delayed_lines::passes_losses());
         suspend_bar(|| {
-            held_lines::pass_if(is_urgent, || {
+            delayed_lines::pass_if(is_urgent, || {
                 self.0.log(
                     &Record::builder()
                         .metadata(record.metadata().clone())
@@ -99,7 +99,7 @@ pub(crate) fn start_log(arguments: &Arguments) {
         }
     }
     if arguments.is_quiet() {
-        held_lines::hold();
+        delayed_lines::hold();
         builder.target(Target::Pipe(Box::new(StandardError)));
     }
     let logger = builder.parse_default_env().build();

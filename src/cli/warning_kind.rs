@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::cli::held_lines;
+use crate::cli::delayed_lines;
 
 /// The number of gaps that a quiet run lists. It reports their total too.
 pub(crate) const LISTED_GAPS: usize = 5;
@@ -54,7 +54,7 @@ impl WarningKind {
     /// Calls `log`, and lets its line pass `--quiet` if this kind does.
     pub(crate) fn report(self, log: impl FnOnce()) {
         static GAPS: AtomicUsize = AtomicUsize::new(0);
-        let reports_losses = held_lines::passes_losses();
+        let reports_losses = delayed_lines::passes_losses();
         let passes = match self {
             Self::Setting | Self::Retry | Self::Remnant | Self::Content | Self::MovedFiles => false,
             // Python's `subprocess.DEVNULL` looks the same, and is intended.
@@ -70,6 +70,6 @@ impl WarningKind {
             }
             Self::RestartedTopic | Self::Outage => true,
         };
-        held_lines::pass_if(passes, log);
+        delayed_lines::pass_if(passes, log);
     }
 }

@@ -98,7 +98,7 @@ impl GroupRegistry {
             match self.try_register(&path, registration.as_bytes())? {
                 Registration::Registered => return Ok(()),
                 Registration::Vanished => {}
-                Registration::HeldBy(session) => {
+                Registration::TakenBy(session) => {
                     let end = *deadline.get_or_insert_with(|| {
                         let limit = self.crashed_member_lasts();
                         log::warn!(
@@ -269,7 +269,7 @@ impl GroupRegistry {
         };
         let session = node.ephemeral_owner.unwrap_or_default();
         if !self.zk.owns(&node) {
-            return Ok(Registration::HeldBy(session));
+            return Ok(Registration::TakenBy(session));
         }
         if node.data == registration {
             return Ok(Registration::Registered);
@@ -293,7 +293,7 @@ enum Registration {
     /// The node was deleted or changed in between.
     Vanished,
     /// The node belongs to this session; 0 means a persistent node, created by hand.
-    HeldBy(i64),
+    TakenBy(i64),
 }
 
 impl RegisteredMember {

@@ -93,11 +93,11 @@ impl OwnerRegistry {
         let paths = self.paths_of(claims.iter().map(|(partition, _)| partition));
         let nodes = self.zk.get_watched(&paths);
         for ((path, node), (_, thread)) in paths.into_iter().zip(nodes).zip(claims) {
-            let is_held = |node: Option<Znode>| {
+            let is_taken = |node: Option<Znode>| {
                 node.is_some_and(|it| self.zk.owns(&it) && it.data == thread.as_str().as_bytes())
             };
             // Read again, because one response may be damaged.
-            if !is_held(node?) && !is_held(self.zk.get(&path)?) {
+            if !is_taken(node?) && !is_taken(self.zk.get(&path)?) {
                 return Ok(Some(path));
             }
         }

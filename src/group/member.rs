@@ -133,12 +133,12 @@ impl Member {
         let Some(lost) = self.delivery.recoverable(session) else {
             return Ok(());
         };
-        let held = lost.threads();
-        if lost.has_deleted_topic() || self.group.owners.first_lost(&held)?.is_some() {
+        let owned_before = lost.threads();
+        if lost.has_deleted_topic() || self.group.owners.first_lost(&owned_before)?.is_some() {
             return Ok(());
         }
         match self.delivery.recover(&lost) {
-            Err(error) if error.is_retriable() && held == mine => Err(error),
+            Err(error) if error.is_retriable() && owned_before == mine => Err(error),
             // A lasting failure must not keep partitions from other members.
             Ok(()) | Err(_) => Ok(()),
         }

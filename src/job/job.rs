@@ -221,11 +221,11 @@ impl Job {
                 .for_each(|it| _ = topics.remove(it.topic()));
         }
         let LockedJob { state, owned, .. } = &*locked;
-        let is_held = |topic: &&String| {
+        let is_owned = |topic: &&String| {
             let mut all = owned.partitions.keys();
             all.any(|it| it.topic() == *topic && !state.partitions.contains_key(it))
         };
-        topics.extend(state.unlisted.iter().filter(is_held).cloned());
+        topics.extend(state.unlisted.iter().filter(is_owned).cloned());
         topics
     }
 

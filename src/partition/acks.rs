@@ -33,7 +33,7 @@ impl MessageId {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AckCounts {
     /// Messages that the application can still acknowledge.
-    pub(crate) held: usize,
+    pub(crate) pending: usize,
     /// Messages whose last holder was dropped.
     pub(crate) abandoned: usize,
 }
@@ -231,7 +231,7 @@ impl Unacknowledged {
     #[inline]
     pub(crate) fn counts(&self) -> AckCounts {
         AckCounts {
-            held: self.len - self.abandoned,
+            pending: self.len - self.abandoned,
             abandoned: self.abandoned,
         }
     }

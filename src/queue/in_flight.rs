@@ -153,7 +153,7 @@ impl InFlight {
             return AckCounts::default();
         }
         AckCounts {
-            held: self.unacknowledged.load(Ordering::SeqCst),
+            pending: self.unacknowledged.load(Ordering::SeqCst),
             abandoned: self.abandoned(),
         }
     }
@@ -169,7 +169,7 @@ impl InFlight {
     #[cfg(feature = "async")]
     pub(crate) fn room(&self) -> usize {
         let (max, counts) = (self.max_unacknowledged.unwrap_or(usize::MAX), self.counts());
-        max.saturating_sub(counts.held + counts.abandoned)
+        max.saturating_sub(counts.pending + counts.abandoned)
     }
 
     /// Whether abandoned messages alone have reached `ack.max.pending`, so that no acknowledgement can help.

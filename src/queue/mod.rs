@@ -34,7 +34,7 @@
 //! - *mark*: an offset that the stream writes without a lock
 //! - *barrier*: a reason to deliver nothing, which is a pause or a revocation
 //! - *gate*: a stream passes it before it returns messages, so that a rebalance knows for which thread to wait
-//! - *holder*: a `Message` or an `Acker`. An unacknowledged message is *held* while it has one, and then *abandoned*
+//! - *holder*: a `Message` or an `Acker`. An unacknowledged message is *pending* while it has one, and then *abandoned*
 //! - *nudge*: wakes a stream without an entry. A *token* in a channel wakes a fetcher or a rebalance
 //! - *offer*: compressed batches that a fetcher may decompress for a stream
 //! - *hints*: the results of the fetcher's check of a message set, which save the stream that work

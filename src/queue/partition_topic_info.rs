@@ -294,10 +294,10 @@ impl PartitionTopicInfo {
         if wakes {
             in_flight.change_abandoned(before.abandoned, after.abandoned);
         }
-        if after.held > before.held {
-            in_flight.add(after.held - before.held);
-        } else if after.held < before.held {
-            wakes |= in_flight.remove(before.held - after.held);
+        if after.pending > before.pending {
+            in_flight.add(after.pending - before.pending);
+        } else if after.pending < before.pending {
+            wakes |= in_flight.remove(before.pending - after.pending);
         }
         if wakes {
             self.queue.nudge();

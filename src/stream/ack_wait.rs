@@ -81,7 +81,7 @@ impl AckWait {
         parts: &StreamParts,
     ) -> Option<AckCheck> {
         let counts = queue.in_flight().counts();
-        if counts.held + counts.abandoned == 0 {
+        if counts.pending + counts.abandoned == 0 {
             self.standstill = None;
             return None;
         }
@@ -109,8 +109,8 @@ impl AckWait {
                 Duration::ZERO
             }
         };
-        if counts.held > 0 && waited >= WARNING_WAIT && !self.has_warned {
-            self.warn(counts.held, queue, ending, parts);
+        if counts.pending > 0 && waited >= WARNING_WAIT && !self.has_warned {
+            self.warn(counts.pending, queue, ending, parts);
         }
 
         let time_for_seek = if is_paused {
@@ -127,7 +127,7 @@ impl AckWait {
         Some(AckCheck {
             next: now + interval,
             awaits_seek,
-            gives_up: !awaits_seek && counts.held == 0,
+            gives_up: !awaits_seek && counts.pending == 0,
         })
     }
 

@@ -63,7 +63,7 @@ pub(super) enum Rest {
     More,
     /// The chunk has no more messages to deliver.
     End,
-    /// The rest must be fetched again, for example because a pause has held the next message back.
+    /// The rest must be fetched again, for example because a pause has barred the next message.
     Again,
     Corrupt(CorruptEntry),
 }
@@ -217,7 +217,7 @@ impl ChunkReader {
                 Break(Stop::Before(_)) if self.later.is_skipping(self.position) => continue,
                 Break(Stop::Before(offset)) => Some(Err(out_of_order(offset, self.position))),
                 Break(Stop::End) => return (count, Rest::End),
-                Break(Stop::HeldBack) => return (count, self.held_back()),
+                Break(Stop::Barred) => return (count, self.why_barred()),
                 Break(Stop::Taken) => return (count, Rest::Stopped),
                 Break(Stop::Peeked) => {
                     self.is_peeked = true;
@@ -242,7 +242,7 @@ impl ChunkReader {
             let id = lent.id_at(&raw);
             // Before the visit, because the visitor may acknowledge the message.
             if !lent.origin().0.add_unacknowledged(id, clock.now()) {
-                return Break(Stop::HeldBack);
+                return Break(Stop::Barred);
             }
             let is_full = lent.origin().0.queue().in_flight().is_full();
             lent.replace_holder(true);
@@ -269,7 +269,7 @@ impl ChunkReader {
     ) -> (usize, Option<Rest>) {
         self.is_peeked = false;
         if !self.info.is_current(self.epoch) {
-            return (0, Some(self.held_back()));
+            return (0, Some(self.why_barred()));
         }
         let level = self.inner.last_mut().unwrap_or(&mut self.outer);
         let raw = level.lent.raw().clone();
@@ -292,9 +292,9 @@ impl ChunkReader {
         self.inner.last().unwrap_or(&self.outer)
     }
 
-    /// Returns why a message is not delivered: the chunk is outdated, or a pause held it, which may be over.
+    /// Returns why a message is not delivered: the chunk is outdated, or a pause barred it, which may be over.
     #[cold]
-    fn held_back(&self) -> Rest {
+    fn why_barred(&self) -> Rest {
         if self.info.is_outdated(self.epoch) {
             return Rest::End;
         }
@@ -327,7 +327,7 @@ impl ChunkReader {
             return Continue(());
         }
         if !self.info.is_current(self.epoch) {
-            return Break(self.held_back());
+            return Break(self.why_barred());
         }
         match self.open(wrapper) {
             Ok(()) => Continue(()),

@@ -19,7 +19,7 @@ const SHORTEST_SESSION: Duration = Duration::from_secs(2);
 /// The current token, and the state of the request for the next one.
 #[derive(Default)]
 pub(super) struct TokenSchedule {
-    current: Option<HeldToken>,
+    current: Option<CachedToken>,
     /// The start of the running request.
     requested: Option<Instant>,
     /// The last failure, and the pause after it.
@@ -27,7 +27,7 @@ pub(super) struct TokenSchedule {
     failures: u32,
 }
 
-struct HeldToken {
+struct CachedToken {
     token: Arc<OauthToken>,
     received: Instant,
     replacement: Instant,
@@ -50,10 +50,10 @@ impl TokenSchedule {
     pub(super) fn next(&mut self, wait: &RangeInclusive<Instant>, now: Instant) -> TokenStep {
         let (start, deadline) = (*wait.start(), *wait.end());
         // The broker decides on a token that arrives expired, because the clock of this host can be wrong.
-        if let Some(held) = &self.current
-            && (now < held.replacement || held.received >= start)
+        if let Some(cached) = &self.current
+            && (now < cached.replacement || cached.received >= start)
         {
-            return TokenStep::Use(Arc::clone(&held.token));
+            return TokenStep::Use(Arc::clone(&cached.token));
         }
         let can_retry = |failure: &TokenFailure| {
             matches!(failure, TokenFailure::Temporary(_)) && self.failures < ATTEMPTS
@@ -66,16 +66,18 @@ impl TokenSchedule {
             self.requested = Some(now);
             return TokenStep::Request;
         }
-        if let Some(held) = &self.current
-            && held.expiry.is_none_or(|expiry| now < expiry)
+        if let Some(cached) = &self.current
+            && cached.expiry.is_none_or(|expiry| now < expiry)
         {
             // The login needs the other half of the remaining time.
-            let end = held.expiry.map_or(deadline, |expiry| expiry.min(deadline));
+            let end = cached
+                .expiry
+                .map_or(deadline, |expiry| expiry.min(deadline));
             let is_worth_waiting = self.requested.is_some_and(|since| {
                 now < since + PATIENCE.min(end.saturating_duration_since(since) / 2)
             });
             if !is_worth_waiting {
-                return TokenStep::Use(Arc::clone(&held.token));
+                return TokenStep::Use(Arc::clone(&cached.token));
             }
         }
         match pausing {
@@ -97,7 +99,7 @@ impl TokenSchedule {
         let usable = life.filter(|_| is_reusable).unwrap_or_default();
         let reuse = usable - (usable / 5).max(SHORTEST_SESSION.min(usable / 2));
         *self = Self {
-            current: Some(HeldToken {
+            current: Some(CachedToken {
                 token: Arc::new(token),
                 received: now,
                 replacement: now.checked_add(reuse).unwrap_or(now),
@@ -123,6 +125,7 @@ impl TokenSchedule {
 
     /// Drops `token`, unless another one has replaced it.
     pub(super) fn on_refusal(&mut self, token: &Arc<OauthToken>) {
-        self.current.take_if(|held| Arc::ptr_eq(&held.token, token));
+        self.current
+            .take_if(|cached| Arc::ptr_eq(&cached.token, token));
     }
 }

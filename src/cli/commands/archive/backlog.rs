@@ -161,8 +161,8 @@ impl Backlog {
     }
 
     fn warn_of_transaction(&self) {
-        let is_held = |it: &LogExtent| it.end < it.high_watermark && self.has_reached(Some(it));
-        let Some(log) = self.first_log.filter(is_held) else {
+        let is_blocked = |it: &LogExtent| it.end < it.high_watermark && self.has_reached(Some(it));
+        let Some(log) = self.first_log.filter(is_blocked) else {
             return;
         };
         let text = format!(

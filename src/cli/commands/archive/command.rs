@@ -28,7 +28,7 @@ use crate::cli::files::summary_file::with_summary;
 use crate::cli::message_progress::MessageProgress;
 use crate::cli::printable::{counted, printable};
 use crate::cli::warning_kind::{WarningKind, warning};
-use crate::cli::{held_lines, standard_output};
+use crate::cli::{delayed_lines, standard_output};
 
 /// The open files of `--by-day`, and its memory for further days. The streams share both.
 const OPEN_FILES: usize = 32;
@@ -61,7 +61,7 @@ pub(crate) fn archive(arguments: &ArchiveArguments, ending: &Ending) -> Result<(
     });
     if result.is_err() {
         // The losses must be printed before they count as reported.
-        held_lines::release();
+        delayed_lines::release();
     }
     report.acknowledge(&root);
     result

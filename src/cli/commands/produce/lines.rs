@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_the_run_releases_held_lines() {
+    fn the_end_of_the_run_releases_delayed_lines() {
         for input in [
             &b"a\rb\rpart"[..],
             b"\xff\xfea\0\r\0b\0\r\0p",

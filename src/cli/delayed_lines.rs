@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 const MOST_LINES: usize = 1_000;
 
 /// `None` while lines are printed at once.
-static HELD: Mutex<Option<HeldLines>> = Mutex::new(None);
+static DELAYED: Mutex<Option<DelayedLines>> = Mutex::new(None);
 
 static PASSES_LOSSES: AtomicBool = AtomicBool::new(true);
 
@@ -21,7 +21,7 @@ thread_local! {
 }
 
 #[derive(Default)]
-struct HeldLines {
+struct DelayedLines {
     latest: VecDeque<Vec<u8>>,
     omitted: u64,
 }
@@ -31,8 +31,9 @@ pub(crate) struct StandardError;
 
 impl Write for StandardError {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
-        let is_held = !IS_URGENT.get() && HELD.lock().as_mut().map(|it| it.push(lines)).is_some();
-        if !is_held {
+        let is_delayed =
+            !IS_URGENT.get() && DELAYED.lock().as_mut().map(|it| it.push(lines)).is_some();
+        if !is_delayed {
             io::stderr().write_all(lines)?;
         }
         Ok(lines.len())
@@ -45,11 +46,11 @@ impl Write for StandardError {
 
 /// Holds all further lines of [`StandardError`] back.
 pub(crate) fn hold() {
-    *HELD.lock() = Some(HeldLines::default());
+    *DELAYED.lock() = Some(DelayedLines::default());
 }
 
 pub(crate) fn is_holding() -> bool {
-    HELD.lock().is_some()
+    DELAYED.lock().is_some()
 }
 
 /// Prints the lines that `print` writes at once, if `is_urgent` is set.
@@ -70,12 +71,12 @@ pub(crate) fn passes_losses() -> bool {
 
 /// Prints the held lines, and further ones at once.
 pub(crate) fn release() {
-    let held = HELD.lock().take();
+    let delayed = DELAYED.lock().take();
     // Standard error can be closed.
-    let _ = io::stderr().write_all(&held.unwrap_or_default().text());
+    let _ = io::stderr().write_all(&delayed.unwrap_or_default().text());
 }
 
-impl HeldLines {
+impl DelayedLines {
     fn push(&mut self, lines: &[u8]) {
         if self.latest.len() == MOST_LINES {
             self.latest.pop_front();
@@ -97,11 +98,11 @@ mod tests {
 
     #[test]
     fn keeps_the_latest_lines_and_counts_the_others() {
-        let mut held = HeldLines::default();
+        let mut delayed = DelayedLines::default();
         for number in 0..MOST_LINES + 2 {
-            held.push(format!("{number}\n").as_bytes());
+            delayed.push(format!("{number}\n").as_bytes());
         }
-        let text = String::from_utf8(held.text()).unwrap();
+        let text = String::from_utf8(delayed.text()).unwrap();
         assert!(text.starts_with("kzc: --quiet has dropped 2 earlier lines\n2\n3\n"));
         assert_eq!(text.lines().count(), MOST_LINES + 1);
     }
