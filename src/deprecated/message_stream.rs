@@ -49,7 +49,7 @@ impl MessageStream {
     /// Has no effect if they are consumed already, after a seek, and for a message of another stream.
     #[deprecated = "use `consumed.on=ack` and `Message::ack`"]
     pub fn mark_consumed_through(&mut self, message: &Message) {
-        let (info, epoch) = message.origin();
+        let (info, epoch) = message.info_and_epoch();
         let view = info.update(|state| state.stream_view());
         // `peek` shows a message that the stream has not returned.
         let next = view.returned.min(Some(message.offset().saturating_add(1)));

@@ -16,7 +16,7 @@ use crate::embedded::broker::control::cluster_state::{
 use crate::embedded::broker::control::controller::Controller;
 use crate::embedded::broker::control::registry::Registry;
 use crate::embedded::broker::control::replica_assignment::{checked, offsets_topic, spread};
-use crate::embedded::broker::log::append_rules::AppendOrigin;
+use crate::embedded::broker::log::append_rules::AppendSource;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::log::transaction_batch::TransactionMarker;
 use crate::embedded::broker::requests::offset_expiry::{age_groups, delete_unused_groups};
@@ -247,7 +247,7 @@ impl EmbeddedCluster {
         acks: RequiredAcks,
     ) -> Result<i64, Error> {
         let sets = vec![(topic_partition.clone(), set.clone())];
-        append(&self.shared, AppendOrigin::Producer, acks, |_| Ok(sets))
+        append(&self.shared, AppendSource::Producer, acks, |_| Ok(sets))
     }
 
     /// Begins a transaction. It stays open until it is committed or aborted, and never times out.
@@ -348,8 +348,8 @@ impl EmbeddedCluster {
             state.check_version(BrokerVersion::V4_4, "simulated expiry of offsets")?;
             Ok(age_groups(state, time))
         };
-        let origin = AppendOrigin::Producer;
-        let deleted = append(&self.shared, origin, RequiredAcks::All, tombstones);
+        let source = AppendSource::Producer;
+        let deleted = append(&self.shared, source, RequiredAcks::All, tombstones);
         self.shared.change(delete_unused_groups);
         deleted.map(drop)
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::embedded::broker::control::cluster_state::{ClusterState, SharedState};
-use crate::embedded::broker::log::append_rules::AppendOrigin;
+use crate::embedded::broker::log::append_rules::AppendSource;
 use crate::embedded::broker::requests::produce::{append_set, replication};
 use crate::error::{Error, ErrorCode};
 use crate::protocol::{MessageSet, RequiredAcks};
@@ -19,14 +19,14 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The state cannot change between `sets` and the appends. A failed append does not prevent the others.
 pub(crate) fn append(
     shared: &SharedState,
-    origin: AppendOrigin,
+    source: AppendSource,
     acks: RequiredAcks,
     sets: impl FnOnce(&mut ClusterState) -> Result<Vec<(TopicPartition, MessageSet)>, Error>,
 ) -> Result<i64, Error> {
     let appends = shared.change(|state| {
         let appends = sets(state)?.into_iter().map(|(tp, set)| {
             let appended = running_leader(state, &tp).and_then(|leader| {
-                Ok((leader, append_set(state, leader, &tp, &set, acks, origin)?))
+                Ok((leader, append_set(state, leader, &tp, &set, acks, source)?))
             });
             (tp, appended)
         });

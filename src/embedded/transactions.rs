@@ -10,7 +10,7 @@ use crate::cluster::TopicPartition;
 use crate::embedded::broker::control::cluster_state::{
     ClusterState, SharedState, missing_partition, partition_of,
 };
-use crate::embedded::broker::log::append_rules::AppendOrigin;
+use crate::embedded::broker::log::append_rules::AppendSource;
 use crate::embedded::broker::log::replica_log::ReplicaLog;
 use crate::embedded::broker::log::transaction_batch::{
     FIRST_PRODUCER_ID, TransactionMarker, transactional,
@@ -112,8 +112,8 @@ impl Transactions {
             let open = partitions.filter(|(_, it)| it.leading_log().is_some_and(is_open));
             Ok(open.map(|(tp, _)| (tp, set.clone())).collect())
         };
-        let origin = AppendOrigin::Marker;
-        append(&self.shared, origin, RequiredAcks::All, markers).map(drop)
+        let source = AppendSource::Marker;
+        append(&self.shared, source, RequiredAcks::All, markers).map(drop)
     }
 
     fn append(
@@ -128,8 +128,8 @@ impl Transactions {
                 None => Ok(vec![set(state)?]),
             }
         };
-        let origin = AppendOrigin::Producer;
-        append(&self.shared, origin, RequiredAcks::All, sets)
+        let source = AppendSource::Producer;
+        append(&self.shared, source, RequiredAcks::All, sets)
     }
 }
 

@@ -241,18 +241,18 @@ impl ChunkReader {
         self.visit(&mut |lent, raw| {
             let id = lent.id_at(&raw);
             // Before the visit, because the visitor may acknowledge the message.
-            if !lent.origin().0.add_unacknowledged(id, clock.now()) {
+            if !lent.info_and_epoch().0.add_unacknowledged(id, clock.now()) {
                 return Break(Stop::Barred);
             }
-            let is_full = lent.origin().0.queue().in_flight().is_full();
+            let is_full = lent.info_and_epoch().0.queue().in_flight().is_full();
             lent.replace_holder(true);
             let visited = visit(lent, raw);
             if matches!(visited, Break(Stop::Peeked)) {
                 // The flag stays set, so that the partition counts the clones.
-                lent.origin().0.set_peeked(id);
+                lent.info_and_epoch().0.set_peeked(id);
             } else if lent.replace_holder(false) {
                 // The visitor has neither taken the message nor acknowledged it.
-                lent.origin().0.remove_holder(id);
+                lent.info_and_epoch().0.remove_holder(id);
             }
             match visited {
                 Continue(()) if is_full => Break(Stop::Taken),

@@ -58,7 +58,7 @@ impl HandedOut {
         // The first message of a partition decides, and threads report their failures in any order.
         all.sort_by_key(|it| it.offset());
         for message in all {
-            let (info, epoch) = message.origin();
+            let (info, epoch) = message.info_and_epoch();
             if self.forget(info, epoch) {
                 // A message of an earlier batch must not move the consumed offset back.
                 let consumed = info.update(|state| state.stream_view().consumed);

@@ -226,7 +226,7 @@ impl Message {
 
     /// Returns the partition, and the epoch of the position at which the message was fetched.
     #[inline]
-    pub(crate) fn origin(&self) -> (&Arc<PartitionTopicInfo>, u64) {
+    pub(crate) fn info_and_epoch(&self) -> (&Arc<PartitionTopicInfo>, u64) {
         (&self.buffer.info, self.buffer.epoch)
     }
 

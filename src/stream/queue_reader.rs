@@ -126,7 +126,7 @@ impl QueueReader {
             // Once for each partition, so that a second seek cannot remove only some of its messages.
             let mut seeks = HashMap::new();
             batch.retain(|message| {
-                let (info, epoch) = message.origin();
+                let (info, epoch) = message.info_and_epoch();
                 let last_seek = || info.update(|state| state.seek_epoch());
                 *seeks.entry(Arc::as_ptr(info)).or_insert_with(last_seek) <= epoch
             });
@@ -449,7 +449,7 @@ impl QueueReader {
             // Once for each partition, so that a resume cannot leave a gap.
             let mut current = HashMap::new();
             let rest = Vec::from_iter(batch.extract_if(.., |message| {
-                let (info, epoch) = message.origin();
+                let (info, epoch) = message.info_and_epoch();
                 let known = current.entry((Arc::as_ptr(info), epoch));
                 !*known.or_insert_with(|| message.is_current())
             }));

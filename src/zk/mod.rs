@@ -5,7 +5,7 @@
 //!
 //!  ZkClient ---- call: rounds of requests ----> Link, one connection --> server
 //!     ^            (deadline, cancel, retry)      ^
-//!     |                                           | opens, keeps alive, abandons
+//!     |                                           | opens, keeps alive, drops
 //!  Receiver<ZkEvent> <-- EventQueue <-- Watches   |
 //!                             ^           ^       |
 //!                             +-----------+-- Supervisor: one session after the other

@@ -53,7 +53,7 @@ impl ShutdownLimit {
         *self.last_progress.lock() = Some(sync::now());
     }
 
-    /// Records the response to a request of a commit. The reads of its retries after a refusal are no progress.
+    /// Records the response to a request of a commit. The reads of its retries after a rejection are no progress.
     pub(super) fn on_response(&self, request: &ZkRequest, outcome: &Outcome) {
         // A commit continues after these errors.
         let is_usual = matches!(

@@ -28,7 +28,7 @@ const SLOWEST_LOGIN_PACE: Duration = Duration::from_secs(60);
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(500);
 /// The longest wait for the response when a session is closed.
 const CLOSE_LIMIT: Duration = Duration::from_millis(1500);
-/// The longest wait for abandoned tasks.
+/// The longest wait for the tasks of dropped links.
 const DRAIN_LIMIT: Duration = Duration::from_millis(500);
 
 /// Runs `zk-session`: reports the result of the first connection, then keeps a session until the client is closed.
@@ -120,7 +120,7 @@ impl Supervisor {
                             hosts: self.session.connect.hosts(),
                         });
                     }
-                    None => self.abandon(owned),
+                    None => self.drop_link(owned),
                 },
                 Err(OpenError::Interrupted) => continue,
                 // An attempt with too little time has a less exact reason than the earlier one.
@@ -161,7 +161,7 @@ impl Supervisor {
                 }
                 return;
             }
-            self.abandon(owned);
+            self.drop_link(owned);
             log::debug!("zookeeper session {}: disconnected", info.id());
             self.emit(SessionEvent::Disconnected);
             let next = self.next_link(&info);
@@ -406,7 +406,7 @@ impl Supervisor {
     }
 
     /// Drops a broken link and keeps the session.
-    fn abandon(&self, owned: OwnedLink) {
+    fn drop_link(&self, owned: OwnedLink) {
         address_order::put_last(owned.address);
         self.session.withdraw();
         // The watchers come first, because they panic if the service ends before them.

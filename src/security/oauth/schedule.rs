@@ -124,7 +124,7 @@ impl TokenSchedule {
     }
 
     /// Drops `token`, unless another one has replaced it.
-    pub(super) fn on_refusal(&mut self, token: &Arc<OauthToken>) {
+    pub(super) fn on_rejection(&mut self, token: &Arc<OauthToken>) {
         self.current
             .take_if(|cached| Arc::ptr_eq(&cached.token, token));
     }

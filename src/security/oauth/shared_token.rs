@@ -52,7 +52,7 @@ impl SharedToken {
 
     /// Drops a token that a broker has rejected.
     pub(crate) fn refused(&self, token: &Arc<OauthToken>) {
-        self.schedule.lock().on_refusal(token);
+        self.schedule.lock().on_rejection(token);
     }
 
     /// Uses a detached thread, because neither a callback nor the system's resolver can be cancelled.

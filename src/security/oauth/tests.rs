@@ -343,9 +343,9 @@ fn a_callback_that_fails_panics_or_hangs_is_an_error() {
 #[test]
 fn debug_output_and_refusals_hide_the_token() {
     let token = OauthToken::new("header-hunter2.claims-hunter2.").extension("a", "value-hunter2");
-    let refusal =
+    let rejection =
         token.hide_in("claims-hunter2 of header-hunter2.claims-hunter2. with value-hunter2");
-    let text = format!("{token:?} {refusal}");
+    let text = format!("{token:?} {rejection}");
     assert!(
         !text.contains("hunter2") && token.cure().contains("audience"),
         "{text}"

@@ -9,7 +9,7 @@ use crate::cluster::{Broker, BrokerAddress, OFFSETS_TOPIC, TopicPartition, java_
 use crate::embedded::access_right::DeniedRights;
 use crate::embedded::broker::control::consumer_group::ConsumerGroup;
 use crate::embedded::broker::control::group_age::GroupAge;
-use crate::embedded::broker::log::append_rules::{AppendOrigin, AppendRules};
+use crate::embedded::broker::log::append_rules::{AppendRules, AppendSource};
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker_settings::BrokerSettings;
 use crate::embedded::broker_version::{Behaviour, BrokerVersion};
@@ -124,7 +124,7 @@ impl ClusterState {
     }
 
     /// Returns the rules by which a broker stores sets at the time `now`, in milliseconds since 1970.
-    pub(crate) fn append_rules(&self, broker: i32, origin: AppendOrigin, now: i64) -> AppendRules {
+    pub(crate) fn append_rules(&self, broker: i32, source: AppendSource, now: i64) -> AppendRules {
         let behaviour = self.behaviour(broker);
         let format = self.message_format(broker);
         let stamps = self.settings.has_log_append_time && format > MessageFormat::V0;
@@ -135,7 +135,7 @@ impl ClusterState {
             has_zstd: behaviour.has_zstd,
             flattens: behaviour.flattens_produced_sets,
             log_append_time: stamps.then_some(now),
-            origin,
+            source,
         }
     }
 

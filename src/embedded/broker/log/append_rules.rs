@@ -24,11 +24,11 @@ pub(crate) struct AppendRules {
     pub(crate) flattens: bool,
     /// The new timestamp of the messages, in milliseconds since 1970. `None` keeps those of the producer.
     pub(crate) log_append_time: Option<i64>,
-    pub(crate) origin: AppendOrigin,
+    pub(crate) source: AppendSource,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AppendOrigin {
+pub(crate) enum AppendSource {
     /// Messages, which the broker checks.
     Producer,
     /// The control batch that ends a transaction.
@@ -63,7 +63,7 @@ impl AppendRules {
             entries: Vec::new(),
             log_end: next_offset,
         };
-        if self.origin == AppendOrigin::Marker {
+        if self.source == AppendSource::Marker {
             self.keep(set.as_bytes(), MessageFormat::V2, 1, &mut assigned);
             return Ok(assigned);
         }
@@ -276,7 +276,7 @@ mod tests {
             known: MessageFormat::V0,
             has_zstd: true,
             flattens: true,
-            origin: AppendOrigin::Producer,
+            source: AppendSource::Producer,
             log_append_time: None,
         };
         rules.assign(set, next)

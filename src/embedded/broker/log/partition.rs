@@ -367,7 +367,7 @@ fn follow(log: &mut ReplicaLog, leader: &ReplicaLog) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::embedded::broker::log::append_rules::AppendOrigin;
+    use crate::embedded::broker::log::append_rules::AppendSource;
     use crate::embedded::broker::log::replica_log::Oversize;
     use crate::protocol::{MessageFormat, MessageSetBuilder};
 
@@ -377,7 +377,7 @@ mod tests {
         known: MessageFormat::V0,
         has_zstd: false,
         flattens: true,
-        origin: AppendOrigin::Producer,
+        source: AppendSource::Producer,
         log_append_time: None,
     };
 

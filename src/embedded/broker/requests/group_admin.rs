@@ -127,7 +127,7 @@ impl RequestHandler {
                 .iter()
                 .flat_map(|it| decode_subscription(&it.subscription).unwrap_or_default())
                 .collect();
-            let refusal = |topic: &str| {
+            let rejection = |topic: &str| {
                 let subscribed = topics
                     .contains(topic)
                     .then_some(ErrorCode::GroupSubscribedToTopic);
@@ -136,11 +136,11 @@ impl RequestHandler {
                     .or(subscribed)
             };
             let mut unused = request.partitions.clone();
-            unused.retain(|it| refusal(it.topic()).is_none());
+            unused.retain(|it| rejection(it.topic()).is_none());
             self.delete_offsets(&request.group, &unused, context.stop)?;
             let results = request.partitions.iter().map(|it| CommittedOffset {
                 topic_partition: it.clone(),
-                error: refusal(it.topic()),
+                error: rejection(it.topic()),
             });
             Ok(results.collect())
         });

@@ -3,7 +3,7 @@
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
 use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::cluster_state::ClusterState;
-use crate::embedded::broker::log::append_rules::AppendOrigin;
+use crate::embedded::broker::log::append_rules::AppendSource;
 use crate::embedded::broker::log::partition::Appended;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
@@ -81,7 +81,7 @@ impl RequestHandler {
         acks: RequiredAcks,
     ) -> Result<Appended, ErrorCode> {
         self.shared
-            .change(|state| append_set(state, self.id, tp, set, acks, AppendOrigin::Producer))
+            .change(|state| append_set(state, self.id, tp, set, acks, AppendSource::Producer))
     }
 }
 
@@ -92,10 +92,10 @@ pub(crate) fn append_set(
     tp: &TopicPartition,
     set: &MessageSet,
     acks: RequiredAcks,
-    origin: AppendOrigin,
+    source: AppendSource,
 ) -> Result<Appended, ErrorCode> {
     check(state, tp, set, acks)?;
-    let rules = state.append_rules(broker, origin, unix_millis());
+    let rules = state.append_rules(broker, source, unix_millis());
     let appended = state.change_partition(tp, |partition, keeps_up| {
         partition.append(broker, set, &rules, keeps_up)
     });

@@ -166,7 +166,7 @@ impl<'a> SaslLogin<'a> {
         self.run(&mut *exchange)
     }
 
-    /// Logs in with OAUTHBEARER, whose first refusal has the error code 0 and a non-empty token (RFC 7628).
+    /// Logs in with OAUTHBEARER, whose first rejection has the error code 0 and a non-empty token (RFC 7628).
     fn present_token(
         &mut self,
         login: &Arc<OauthLogin>,
@@ -182,7 +182,7 @@ impl<'a> SaslLogin<'a> {
         };
         let sent = sync::now();
         let response = self.call(&request(token.message()), version)?;
-        let refusal = match response.error {
+        let rejection = match response.error {
             Some(code) => response.message.unwrap_or_else(|| code.to_string()),
             None if response.token.is_empty() => {
                 self.renewal = renewal(sent, response.session_lifetime_ms);
@@ -195,8 +195,8 @@ impl<'a> SaslLogin<'a> {
             }
         };
         shared.refused(&token);
-        let (refusal, cure) = (printable(&token.hide_in(&refusal)), token.cure());
-        Err(self.rejected(format!("broker rejected the token: {refusal}; {cure}")))
+        let (rejection, cure) = (printable(&token.hide_in(&rejection)), token.cure());
+        Err(self.rejected(format!("broker rejected the token: {rejection}; {cure}")))
     }
 
     /// Sends a token, and returns the broker's.

@@ -20,14 +20,14 @@ pub(crate) fn samples() -> Vec<Sample> {
     let token = jwt(CLAIMS.as_bytes());
     let unsized_body =
         format!("HTTP/1.0 200 OK\r\n\r\n{{\"access_token\":\"{token}\",\"expires_in\":\"3600\"}}");
-    let refusal = "HTTP/1.1 401 Unauthorized\r\n\r\n{\"error\":\"invalid_client\"}";
+    let rejection = "HTTP/1.1 401 Unauthorized\r\n\r\n{\"error\":\"invalid_client\"}";
     let sample = |decoder, text: &str, decode: fn(&[u8])| Sample {
         decoder,
         name: text.escape_debug().to_string(),
         bytes: text.into(),
         decode: Box::new(decode),
     };
-    let responses = [SIZED, CHUNKED, &unsized_body, refusal];
+    let responses = [SIZED, CHUNKED, &unsized_body, rejection];
     let mut samples =
         Vec::from(responses.map(|text| sample("token response", text, read_response)));
     samples.push(sample("JWT", &token, |bytes| {
