@@ -122,13 +122,13 @@ mod tests {
     fn each_topic_is_assigned_separately() {
         let group = members(&[("a", &[("t", 1), ("u", 1)]), ("b", &[("t", 1)])]);
         let assignment = assign(&[("t", 2), ("u", 2)], &group);
-        let of = |member| -> Vec<String> {
+        let owned_by = |member| -> Vec<String> {
             let owned = assignment.of_member(member).into_iter();
             owned.map(|(partition, _)| partition.to_string()).collect()
         };
-        assert_eq!(of("a"), ["t/0", "u/0", "u/1"]);
-        assert_eq!(of("b"), ["t/1"]);
-        assert_eq!(of("c"), Vec::<String>::new());
+        assert_eq!(owned_by("a"), ["t/0", "u/0", "u/1"]);
+        assert_eq!(owned_by("b"), ["t/1"]);
+        assert_eq!(owned_by("c"), Vec::<String>::new());
     }
 
     proptest! {

@@ -289,10 +289,10 @@ impl Fetcher {
         let leaderless = &self.context.leaderless;
         let mut by_reason: BTreeMap<&str, Vec<TopicPartition>> = BTreeMap::new();
         for (info, failure) in &failed {
-            let (of, reason) = (info.topic_partition(), failure.reason.as_str());
+            let (partition, reason) = (info.topic_partition(), failure.reason.as_str());
             record_cause(info, reason, failure.is_denial);
-            if leaderless.record_failure(of, reason, failure.report_delay) {
-                by_reason.entry(reason).or_default().push(of.clone());
+            if leaderless.record_failure(partition, reason, failure.report_delay) {
+                by_reason.entry(reason).or_default().push(partition.clone());
             }
         }
         for (reason, mut partitions) in by_reason {
@@ -441,8 +441,8 @@ mod tests {
     use super::*;
 
     fn info(partition: i32) -> Arc<PartitionTopicInfo> {
-        let of = TopicPartition::new("orders", partition);
-        PartitionTopicInfo::at(of, ChunkQueue::without_acks(1, 1), Some(0))
+        let partition = TopicPartition::new("orders", partition);
+        PartitionTopicInfo::at(partition, ChunkQueue::without_acks(1, 1), Some(0))
     }
 
     /// Returns a fetcher of `info` that does not run.
@@ -476,7 +476,7 @@ mod tests {
         // Kafka 0.8.2.2: a fetcher that died kept its partitions.
         let harness = FetchHarness::start(&[], []);
         let info = info(0);
-        let of = info.topic_partition().clone();
+        let partition = info.topic_partition().clone();
         let fetcher = fetcher_of(info, &harness);
         let leaderless = Arc::clone(&fetcher.context.leaderless);
         let thread = thread::spawn(move || {
@@ -486,6 +486,6 @@ mod tests {
         assert!(thread.join().is_err());
         let returned: Vec<_> = leaderless.snapshot();
         assert_eq!(returned.len(), 1);
-        assert_eq!(*returned[0].topic_partition(), of);
+        assert_eq!(*returned[0].topic_partition(), partition);
     }
 }

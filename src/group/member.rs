@@ -151,10 +151,10 @@ impl Member {
         loop {
             let denied = match delivery.start(&mine, Some(session)) {
                 Err(Error::Partition {
-                    topic_partition: of,
+                    topic_partition: partition,
                     code: ErrorCode::TopicAuthorizationFailed,
                     ..
-                }) if mine.iter().any(|(it, _)| it.topic() == of.topic()) => of,
+                }) if mine.iter().any(|(it, _)| it.topic() == partition.topic()) => partition,
                 started => return started,
             };
             mine.retain(|(it, _)| it.topic() != denied.topic());

@@ -77,14 +77,16 @@ impl ZooKeeperOffsets {
     /// Returns for each offset whether it must be written. Takes one round trip if any has changed.
     fn are_due(&self, offsets: &[(TopicPartition, i64)], call: &OffsetCall) -> Vec<bool> {
         let is_forced = call.session.is_none() && call.is_explicit;
-        let is_changed =
-            |(of, offset): &(_, i64)| is_forced || self.known(of).offset != Some(*offset);
+        let is_changed = |(partition, offset): &(_, i64)| {
+            is_forced || self.known(partition).offset != Some(*offset)
+        };
         let changed = offsets.iter().filter(|it| is_changed(it));
-        let topics = changed.filter_map(|(of, _)| Some((of.topic(), self.known(of).topic?)));
+        let topics = changed
+            .filter_map(|(partition, _)| Some((partition.topic(), self.known(partition).topic?)));
         let is_deleted = self.nodes.are_deleted(topics.collect());
         // An offset of a deleted topic would skip messages of the next topic with that name.
-        let is_obsolete = |(of, offset): &(TopicPartition, i64)| {
-            *offset > 0 && is_deleted.get(of.topic()) == Some(&true)
+        let is_obsolete = |(partition, offset): &(TopicPartition, i64)| {
+            *offset > 0 && is_deleted.get(partition.topic()) == Some(&true)
         };
         Vec::from_iter(offsets.iter().map(|it| is_changed(it) && !is_obsolete(it)))
     }
@@ -93,17 +95,19 @@ impl ZooKeeperOffsets {
     fn check_writes(&self, sent: &[(TopicPartition, i64)], results: &Results, call: &OffsetCall) {
         // Commits run one at a time, so the requests need no lock.
         let mut unchecked = std::mem::take(&mut *self.unchecked.lock());
-        for ((of, offset), result) in sent.iter().zip(results) {
+        for ((partition, offset), result) in sent.iter().zip(results) {
             let may_skip = *offset > 0 && !matches!(result, Err(Error::OffsetFenced { .. }));
-            if let Some(stamp) = self.known(of).topic.filter(|_| may_skip) {
-                unchecked.add(of, *offset, stamp);
+            if let Some(stamp) = self.known(partition).topic
+                && may_skip
+            {
+                unchecked.add(partition, *offset, stamp);
             }
         }
         // A failed commit must not wait for ZooKeeper again.
         if results.is_empty() || results.iter().any(Result::is_ok) {
             let fenced = call.session.map(|it| self.nodes.in_session(it));
-            for of in unchecked.undo_late(fenced.as_ref().unwrap_or(&self.nodes)) {
-                if let Some(known) = self.known.lock().get_mut(&of) {
+            for partition in unchecked.undo_late(fenced.as_ref().unwrap_or(&self.nodes)) {
+                if let Some(known) = self.known.lock().get_mut(&partition) {
                     known.node = SeenNode::Absent;
                 }
             }
@@ -246,7 +250,7 @@ impl OffsetStore for ZooKeeperOffsets {
     ) -> Result<StoredOffsets, Error> {
         let seen = self.nodes.read(partitions)?.into_iter();
         Ok(seen
-            .filter_map(|(of, seen)| Some((of, start_of(&seen)?)))
+            .filter_map(|(partition, seen)| Some((partition, start_of(&seen)?)))
             .collect())
     }
 }

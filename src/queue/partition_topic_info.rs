@@ -349,7 +349,9 @@ impl StreamMark {
 
     /// Replaces a mark of `epoch`. Called under the lock, while the stream has no messages of the partition.
     fn correct(&self, next: Option<i64>, epoch: u64) {
-        if let Some(next) = next.filter(|_| self.in_epoch(epoch).is_some()) {
+        if let Some(next) = next
+            && self.in_epoch(epoch).is_some()
+        {
             self.next.store(next, Ordering::Release);
         }
     }

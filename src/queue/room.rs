@@ -181,7 +181,9 @@ impl Room {
         debug_assert!(used.bytes <= self.bytes, "bytes are released twice");
         let others = self.bytes.saturating_sub(used.bytes);
         self.bytes = others.saturating_add(by.bytes);
-        self.is_overbooked &= self.bytes > self.max_bytes;
+        if self.bytes <= self.max_bytes {
+            self.is_overbooked = false;
+        }
         if let Some(since) = by.reserved_at {
             let reserved = self.reserved.entry(since).or_default();
             *reserved = reserved.saturating_add(by.bytes);
@@ -402,7 +404,8 @@ mod tests {
     fn a_fetcher_does_not_overtake_its_own_partitions() {
         let [first, omitted] = [0, 1].map(|n| TopicPartition::new("t", n));
         let (mut room, fetcher, now) = (Room::new(1, 100), bounded(1).0, Instant::now());
-        let reserve = |room: &mut Room, of| room.reserve_in_turn(of, true, 1, &fetcher, now);
+        let reserve =
+            |room: &mut Room, partition| room.reserve_in_turn(partition, true, 1, &fetcher, now);
         room.add_chunk(now);
         assert!(reserve(&mut room, &first).is_err() && reserve(&mut room, &omitted).is_err());
         room.remove_entry(true);

@@ -97,18 +97,18 @@ impl LeaderFinder {
             if stop.is_stopped() {
                 return Ok(());
             }
-            let of = info.topic_partition();
-            let Some(leader) = view.leader(of) else {
+            let partition = info.topic_partition();
+            let Some(leader) = view.leader(partition) else {
                 self.forget_if_deleted(info, &view);
-                let error = view.topic(of.topic()).and_then(|it| it.error);
-                let reason = why_leaderless(&self.context, &view, of);
+                let error = view.topic(partition.topic()).and_then(|it| it.error);
+                let reason = why_leaderless(&self.context, &view, partition);
                 record_cause(
                     info,
                     &reason,
                     error == Some(ErrorCode::TopicAuthorizationFailed),
                 );
-                if leaderless.record_failure(of, &reason, ELECTION_TIME) {
-                    missing.entry(reason).or_default().push(of.clone());
+                if leaderless.record_failure(partition, &reason, ELECTION_TIME) {
+                    missing.entry(reason).or_default().push(partition.clone());
                 }
                 continue;
             };
@@ -117,8 +117,11 @@ impl LeaderFinder {
             }
             match self.place(info, leader, &view) {
                 // The fetcher reports it once a request succeeds.
-                Ok(()) if leaderless.has_failed(of) => {}
-                Ok(()) => placed.entry(leader.clone()).or_default().push(of.clone()),
+                Ok(()) if leaderless.has_failed(partition) => {}
+                Ok(()) => placed
+                    .entry(leader.clone())
+                    .or_default()
+                    .push(partition.clone()),
                 Err(error) => {
                     leaderless.add([Arc::clone(info)]);
                     outcome = Err(error);
@@ -144,15 +147,15 @@ impl LeaderFinder {
         broker: &Broker,
         view: &ClusterView,
     ) -> Result<(), Error> {
-        let (of, version) = (info.topic_partition(), view.broker_version(broker.id));
-        let number = fetcher_number(of, self.context.config().num_consumer_fetchers());
+        let (partition, version) = (info.topic_partition(), view.broker_version(broker.id));
+        let number = fetcher_number(partition, self.context.config().num_consumer_fetchers());
         let key = (broker.id, number);
-        let former = self.places.insert(of.clone(), key);
+        let former = self.places.insert(partition.clone(), key);
         if let Some(former) = former.and_then(|key| self.fetchers.get(&key)) {
-            former.remove(of);
+            former.remove(partition);
         }
-        self.further.remove(of);
-        info.update(|state| state.leaders.set_epoch(view.leader_epoch(of)));
+        self.further.remove(partition);
+        info.update(|state| state.leaders.set_epoch(view.leader_epoch(partition)));
         if let Some(fetcher) = self
             .fetchers
             .get(&key)
