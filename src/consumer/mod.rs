@@ -30,8 +30,6 @@
 //! | stage | whether the member has created its streams |
 //! | chosen | named by the application, instead of assigned by the group |
 //! | skipped join | the first rebalance of an *idle* job, which had nothing to do; a seek runs it later |
-//! | bounded stream | one that ends when this member has consumed its own partitions |
-//! | proof | what a job needs for its success: the commits of the group, its own commits, or its consumed messages |
 //! | reach | whether a log has a message from before a requested time |
 //! | vital thread | one that no owner replaces, so its death shuts the member down |
 //!

@@ -29,24 +29,19 @@
 //! - `broker_group`: replaces the first two steps on clusters without ZooKeeper
 //! - `fixed_assignment`: replaces them for partitions that the application chooses
 //!
+//! The layers `offsets`, `job` and `topics` define their own terms, such as *steer*, *share* and *stamp*.
+//!
 //! | term | meaning |
 //! |---|---|
 //! | attempt | one try of a rebalance; a *trigger* is the reason for the first one |
 //! | lease | the time in which no other member can own the partitions |
 //! | claim | create the owner nodes of partitions |
-//! | publish, withdraw | set and clear the assignment that commits and seeks use |
 //! | drain | the wait for *messages in flight*, which are returned but not consumed |
 //! | release | stop owning partitions; they are *former* ones afterwards |
 //! | revoke | release after a drain, `on_revoke` and a commit |
 //! | lose | release without these steps, and call `on_lost` |
 //! | recover | continue lost partitions at their positions |
-//! | keeping | which positions of former partitions the next assignment uses |
-//! | share | an assigned partition with its thread and queue |
-//! | steer | seek or pause |
-//! | sighting | what one response shows of a topic; its *stamp* distinguishes it from a later topic of that name |
 //! | patience | how long a topic must be missing before it counts as deleted |
-//! | begun topic | one in which the group has offsets |
-//! | surplus partition | one that a recreated topic lacks |
 //! | doubt | a sign that another broker has become the coordinator |
 //! | newcomer | a member that the last successful rebalance did not know |
 //! | early commit | stores the finished batches while a shutdown waits for a handler |

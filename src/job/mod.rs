@@ -19,14 +19,13 @@
 //! | limit | the offset where the worker stops reading: the end at its second request, so never before the goal |
 //! | ends | the start, the goal and the limit of a log; *wanted* ends are those of the next request |
 //! | fate | what has become of a log: *pending* while its ends are unknown, then *open*, or *deleted* |
+//! | doubted | a topic that lacks the job's stamp |
 //! | surplus | a partition that a recreated topic lacks; its fate is deleted |
-//! | stamp | distinguishes a topic from a later one of the same name; a topic without the job's stamp is *doubted* |
 //! | proof | what a success needs: the commits of the group, those of the worker, or only that it has consumed its share |
 //! | finished | the worker has read a partition to its limit, and committed it if the proof needs that |
 //! | duty | what one stream must show for one partition when it ends |
 //! | standing | what the worker knows of its share at that moment |
 //! | short | a partition that does not meet the duty, so the stream returns an error for it |
-//! | shortfall | the reason in that error |
 //! | obstacle | the shortfall that keeps a partition from its limit at present; a *failure* if no wait removes it |
 //! | loss | a shortfall that fails the job even if the partition is finished |
 //! | gap | unread offsets that retention has deleted during the job; their partition is *overtaken* |

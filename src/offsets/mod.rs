@@ -37,7 +37,6 @@
 //! |---|---|
 //! | publish, withdraw | set and clear the assignment that commits and seeks see |
 //! | steer | seek or pause |
-//! | share | an assigned partition with its stream |
 //! | former | a partition of the last assignment, after its release |
 //! | away | a partition of an earlier assignment, which a job may get back |
 //! | keeping | the rule by which an assignment continues at uncommitted positions |

@@ -39,15 +39,14 @@
 //! | term | meaning |
 //! |---|---|
 //! | epoch | the life of a position; a seek begins the next one, and invalidates the fetched messages |
-//! | marker | an entry of the queue without messages: it moves the consumed offset, or is a *halt*, which has an error |
 //! | jump | a move of the position that the log has forced |
 //! | stop | a wait for the application, such as at a bad message |
 //! | abandoned | dropped without an acknowledgement |
-//! | holder | a copy of a message that can still acknowledge it |
+//! | holder | a `Message` or an `Acker`, which can still acknowledge its message |
 //! | refusal | the failure of a seek, a pause or a commit because the member releases the partition |
 //! | in doubt | a failed commit may have lowered the stored offset |
+//! | marker | the control record that ends a transaction |
 //! | origin | the cluster, topic id and leader epoch that a commit stores with its offset |
-//! | stamp | the value that distinguishes a topic from a later one of the same name |
 //! | wanted | to be read by a job, which stops at its *limit* |
 //! | overtaken | retention has deleted messages that a job has yet to read |
 //! | shortfall | the reason why a job has not finished the partition |

@@ -20,7 +20,7 @@
 //! - `buffer_pool`: reuses the buffers of message sets
 //! - `unpack_ahead`: a fetcher without room decompresses for the streams
 //!
-//! Terms:
+//! The layer `partition` defines *epoch*, *jump*, *holder* and *abandoned*. The other terms are:
 //!
 //! - *chunk*: a queued message set, or a part of a large one
 //! - *room*: the bytes and message sets that a queue can take. It is *open* below the limit on message sets
@@ -29,12 +29,10 @@
 //! - *turn*: one message set of a partition, in the order of fetches
 //! - *overtaken*: without room, while another fetcher has got some
 //! - *notice*: an entry without messages. It moves the consumed offset, or is a *halt*, the error that ends fetching
-//! - *epoch*: counts the seeks and other moves that invalidate the chunks of a partition
-//! - *jump*: a move of the position that the log has forced
 //! - *mark*: an offset that the stream writes without a lock
 //! - *barrier*: a reason to deliver nothing, which is a pause or a revocation
 //! - *gate*: a stream passes it before it returns messages, so that a rebalance knows for which thread to wait
-//! - *holder*: a `Message` or an `Acker`. An unacknowledged message is *pending* while it has one, and then *abandoned*
+//! - *pending*: unacknowledged, but not abandoned
 //! - *nudge*: wakes a stream without an entry. A *token* in a channel wakes a fetcher or a rebalance
 //! - *offer*: compressed batches that a fetcher may decompress for a stream
 //! - *hints*: the results of the fetcher's check of a message set, which save the stream that work

@@ -28,6 +28,19 @@
 //! - `stream_end`: the interface of the job that ends a stream
 //! - `stream_parts`: the parts of a connector that a stream uses
 //! - `stream_queues`: the queues of all streams of a member
+//!
+//! The layers `queue` and `partition` define the terms for entries and positions. The other terms are:
+//! - *visitor*: the function that receives the messages of one call
+//! - *lent*: passed to a visitor without a copy or a new reference
+//! - *peeked*: lent but not taken, so the next visit gets the message again
+//! - *barred*: not delivered, because of a pause, a seek or a revocation
+//! - *returned*: given to the application. It is *handed out* until it is *consumed*, so that a commit may cover it
+//! - *held*: consumed, although the application still has the message
+//! - *handover*: the rule for when a call returns and consumes its messages
+//! - *demand*: the waits of one call, and its handover
+//! - *level*: the chunk, or an unpacked *wrapper* in it, which is a compressed message or batch
+//! - *deferred*: a problem that waits until the messages before it are returned
+//! - *time slice*: the messages that an async task takes before it yields
 
 mod ack_wait;
 mod batch_limits;
