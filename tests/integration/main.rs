@@ -30,6 +30,7 @@ mod support;
 mod admin;
 mod broker_groups;
 mod brokers;
+mod examples;
 mod group;
 mod jobs;
 mod kzc;

@@ -1,0 +1,170 @@
+//! The examples as services and as jobs. `real/exactly_once.rs` tests the example for PostgreSQL.
+
+use std::io::{Write, read_to_string};
+use std::net::TcpStream;
+use std::thread;
+
+use kafka_zk_consumer::embedded::EmbeddedCluster;
+use rustix::process::Signal;
+
+use crate::labs::programs::assert_passes;
+use crate::members::example::{RunningExample, example, produce_orders};
+use crate::members::*;
+use crate::support::*;
+
+const ALL: &[&str] = &[
+    "batch_job",
+    "metrics",
+    "rebalance_listener",
+    "relay",
+    #[cfg(feature = "async")]
+    "service",
+    "thread_pool",
+    "threads",
+];
+
+const DRILLED: &[&str] = &["rebalance_listener", "thread_pool", "threads"];
+
+const JOB: &str = "stop.at.end=true";
+
+#[test]
+fn a_service_commits_and_leaves_at_a_signal() {
+    for_each(ALL, |name| {
+        let cluster = empty_cluster();
+        for (id, signal) in [(1, Signal::INT), (2, Signal::TERM)] {
+            let keys = "drain.timeout.ms=30000";
+            let mut service = RunningExample::start(name, &cluster, keys, &[]);
+            deliver(&cluster, &mut service, id);
+            service.signal(signal);
+            service.assert_exit(0, "");
+            assert_eq!(service.output().lines().count(), 1);
+            assert_eq!(stored_offset(&cluster.shell(), name, TOPIC, 0), Some(id));
+            assert_eq!(owners(&cluster.shell(), name, TOPIC), Owners::new());
+        }
+    });
+}
+
+#[test]
+fn a_signal_during_the_join_fails_only_a_job() {
+    for_each(ALL, |name| {
+        let cluster = empty_cluster();
+        // The join waits for the partition of this member.
+        let keys = "consumer.id=z\nzookeeper.session.timeout.ms=60000";
+        let mut owner = RunningExample::start(name, &cluster, keys, &[]);
+        deliver(&cluster, &mut owner, 1);
+        owner.signal(Signal::STOP);
+        produce_orders(&cluster, 0, [2]);
+        let (shell, node) = (cluster.shell(), format!("/consumers/{name}/ids/{name}_a"));
+        for (keys, status) in [("", 0), (JOB, 1)] {
+            let keys = format!("consumer.id=a\n{keys}");
+            let mut member = RunningExample::start(name, &cluster, &keys, &[]);
+            member.run_until("the join", |_| shell.get(&node).is_ok());
+            member.signal(Signal::TERM);
+            member.assert_exit(status, "");
+            assert!(shell.get(&node).is_err(), "the member has not left");
+        }
+    });
+}
+
+#[test]
+fn a_service_outlasts_an_outage() {
+    for_each(ALL, |name| {
+        let cluster = empty_cluster();
+        let keys =
+            "consumer.timeout.ms=100\nauto.commit.interval.ms=200\noffsets.commit.max.retries=0";
+        let mut service = RunningExample::start(name, &cluster, keys, &[]);
+        deliver(&cluster, &mut service, 1);
+        cluster.zookeeper().stop();
+        produce_orders(&cluster, 0, [2]);
+        service.run_until("a failed commit", |it| it.log().contains("commit"));
+        cluster.zookeeper().restart().unwrap();
+        deliver(&cluster, &mut service, 3);
+        service.signal(Signal::TERM);
+        service.assert_exit(0, "");
+        assert!(service.output().contains("order 2"));
+    });
+}
+
+#[test]
+fn a_damaged_message_fails_a_job_unless_it_is_skipped() {
+    for_each(ALL, |name| {
+        let cluster = empty_cluster();
+        produce_orders(&cluster, 0, 0..3);
+        produce_orders(&cluster, 1, 3..6);
+        cluster.corrupt(TOPIC, 0, 1).unwrap();
+        let mut job = RunningExample::start(name, &cluster, JOB, &[]);
+        job.assert_exit(1, "orders/0 was read up to 1 of 3");
+        assert_eq!(job.output().lines().count(), 4);
+
+        let keys = format!("{JOB}\non.bad.message=skip");
+        let mut job = RunningExample::start(name, &cluster, &keys, &[]);
+        job.assert_exit(0, "corrupt message");
+        assert_eq!(job.output().lines().count(), 1);
+    });
+}
+
+#[test]
+fn metrics_serves_the_counters_of_its_member() {
+    let (cluster, address) = (empty_cluster(), format!("127.0.0.1:{}", free_port()));
+    let variables = [("METRICS_ADDRESS", address.as_str())];
+    let mut service = RunningExample::start("metrics", &cluster, "", &variables);
+    deliver(&cluster, &mut service, 1);
+    let mut scraper = TcpStream::connect(address).unwrap();
+    scraper.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
+    let text = read_to_string(scraper).unwrap();
+    assert!(
+        text.contains("kzc_messages_total{group=\"metrics\"} 1\n"),
+        "{text}"
+    );
+}
+
+#[test]
+fn the_printers_pass_the_drill_crash() {
+    for_each(DRILLED, |name| assert_drill(name, "crash"));
+}
+
+#[test]
+#[ignore = "takes a minute"]
+fn the_printers_pass_the_other_drills() {
+    for_each(DRILLED, |name| {
+        // A pool gives up the order that this drill demands.
+        if name != "thread_pool" {
+            assert_drill(name, "read");
+        }
+        for drill in ["slow-broker", "leader", "join", "zombie"] {
+            assert_drill(name, drill);
+        }
+    });
+}
+
+/// Tests the examples in parallel. A failure names its example as the thread.
+fn for_each(names: &[&str], test: fn(&str)) {
+    thread::scope(|scope| {
+        for &name in names {
+            let thread = thread::Builder::new().name(name.into());
+            thread.spawn_scoped(scope, move || test(name)).unwrap();
+        }
+    });
+}
+
+fn empty_cluster() -> EmbeddedCluster {
+    // `relay` writes to two further topics.
+    let builder = quick_cluster().auto_create_topics(1, 1);
+    builder.topic(TOPIC, 2, 1).start().unwrap()
+}
+
+/// Writes an order to partition 0, and waits until the service has printed it.
+#[track_caller]
+fn deliver(cluster: &EmbeddedCluster, service: &mut RunningExample, id: i64) {
+    produce_orders(cluster, 0, [id]);
+    let order = format!("order {id}");
+    service.run_until(&order, |it| it.output().contains(&order));
+}
+
+fn assert_drill(name: &str, drill: &str) {
+    let script = r#"exec "$0" "$CONSUMER_PROPERTIES" "$TOPIC""#;
+    assert_passes(
+        drill,
+        &["sh", "-c", script, example(name).to_str().unwrap()],
+    );
+}
