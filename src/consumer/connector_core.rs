@@ -82,7 +82,7 @@ impl ConnectorCore {
         &self.delivery.context.config
     }
 
-    /// Registers the member, runs the first rebalance, and starts the background threads.
+    /// Starts the background threads, then joins the group. An idle job skips the join.
     pub(super) fn join(
         &self,
         topic_count: TopicCount,

@@ -1,4 +1,4 @@
-//! Keeps a member in its group while the application holds a handle or a stream.
+//! Shuts a member down when its last stream is dropped. Without streams, the last handle does that.
 
 use std::sync::Arc;
 

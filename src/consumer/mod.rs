@@ -17,7 +17,7 @@
 //! - `chosen_partitions`: reads partitions without a group
 //! - `chosen_ranges`: checks ranges of offsets
 //! - `lost_topics`: the deleted topics that the filter of a job has read before
-//! - `member_owner`: shuts the member down when the application has dropped its handles
+//! - `member_owner`: shuts the member down at the drop of its last stream, or of its last handle without streams
 //! - `rebalance_listener`: the listener that an application implements
 //! - `topics`: the topics of a stream
 //!

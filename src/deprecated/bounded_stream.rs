@@ -194,8 +194,8 @@ impl StreamEnd for BoundedEnd {
         Vec::new()
     }
 
-    fn has_all(&self, stream: usize) -> bool {
-        self.job.has_all(stream)
+    fn has_taken_all(&self, stream: usize) -> bool {
+        self.job.has_taken_all(stream)
     }
 
     fn on_drop(&self, stream: usize) {

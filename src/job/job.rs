@@ -82,7 +82,7 @@ impl StreamEnd for Job {
         Some(errors)
     }
 
-    fn has_all(&self, stream: usize) -> bool {
+    fn has_taken_all(&self, stream: usize) -> bool {
         self.has_taken_all(&mut self.locked.lock(), stream)
     }
 

@@ -97,16 +97,21 @@ pub(super) enum EndCause {
 }
 
 impl JobState {
-    /// Decides whether a stream without a message ends. `has_all` is whether its partitions are fetched and consumed.
+    /// Decides whether a stream without a message ends. Its success is decided in [`end`](Self::end).
     ///
     /// Success needs a proof. The timer only ends the wait for it, and each partition without one is an error.
-    pub(super) fn decide(&mut self, stream: usize, has_all: bool, now: Instant) -> Verdict {
+    pub(super) fn decide(
+        &mut self,
+        stream: usize,
+        has_consumed_all: bool,
+        now: Instant,
+    ) -> Verdict {
         let is_settled = match self.phase {
             JobPhase::Joining => false,
             JobPhase::Idle | JobPhase::Released => {
                 self.awaits_group() && self.is_group_done(stream)
             }
-            JobPhase::Assigned if !has_all || !self.has_finished_own(stream) => false,
+            JobPhase::Assigned if !has_consumed_all || !self.has_settled_own(stream) => false,
             JobPhase::Assigned if self.is_bounded => self.have_all_finished(),
             JobPhase::Assigned if !self.awaits_group() || !self.is_last(stream) => true,
             // After a failure, the wait for other members could not lead to a success.
@@ -298,7 +303,9 @@ impl JobState {
         idle_since.unwrap_or(now).max(self.moved) + self.timer.wait
     }
 
-    /// Ends a stream. Returns an error for each short partition that no other stream reports.
+    /// Ends a stream, and returns its errors. An empty list means success.
+    ///
+    /// Reports each short partition once. The last stream of a topic also reports losses and hidden topics.
     pub(super) fn end(&mut self, stream: usize, cause: EndCause) -> Vec<StreamError> {
         let is_last = self.is_last(stream);
         let standing = match (self.phase, cause) {
@@ -534,7 +541,8 @@ impl JobState {
         progress.is_read && (progress.is_committed || !needs_commit)
     }
 
-    fn has_finished_own(&self, stream: usize) -> bool {
+    /// Whether each partition of the stream is finished or has failed permanently.
+    fn has_settled_own(&self, stream: usize) -> bool {
         let mut own = self
             .of_stream(stream)
             .map(|(_, it)| it)
@@ -546,7 +554,7 @@ impl JobState {
     /// Whether no open stream has anything left to read.
     fn have_all_finished(&self) -> bool {
         let mut streams = self.streams.iter().enumerate();
-        streams.all(|(number, it)| !it.is_open || self.has_finished_own(number))
+        streams.all(|(number, it)| !it.is_open || self.has_settled_own(number))
     }
 
     fn is_group_done(&self, stream: usize) -> bool {

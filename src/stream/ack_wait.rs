@@ -158,7 +158,7 @@ impl AckWait {
         ending: &EndState,
         parts: &StreamParts,
     ) {
-        let is_at_end = ending.has_all(parts);
+        let is_at_end = ending.has_taken_all(parts);
         let is_at_limit = queue.in_flight().is_full();
         self.has_warned = is_at_limit || is_at_end;
         if self.has_warned && !parts.shutdown_begun.is_stopped() {

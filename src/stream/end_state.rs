@@ -41,11 +41,11 @@ impl EndState {
     }
 
     /// Returns whether the stream of a job has taken all its messages from the queue.
-    pub(super) fn has_all(&self, parts: &StreamParts) -> bool {
+    pub(super) fn has_taken_all(&self, parts: &StreamParts) -> bool {
         parts
             .end
             .as_ref()
-            .is_some_and(|end| end.has_all(self.number))
+            .is_some_and(|end| end.has_taken_all(self.number))
     }
 
     /// Ends the stream if its job is over. Otherwise returns the time of the next check, or `None` without a job.

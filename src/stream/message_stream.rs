@@ -67,7 +67,7 @@ impl MessageStream {
         &mut self,
         wait: impl FnOnce(&Self) -> Wait,
     ) -> Option<Result<Message, StreamError>> {
-        // The application is done with the previous message, so the consumed offset moves past it.
+        // With `consumed.on=next`, this call consumes the previous message, so that a commit can cover it.
         self.reader.mark_consumed();
         // A shutdown waits for the thread that has a message, so it must know that thread.
         self.reader.gate.follow_thread();
@@ -449,7 +449,7 @@ pub(super) fn limited(
 }
 
 impl Drop for MessageStream {
-    /// Reports the partitions that no stream reads any more.
+    /// Shuts the member down if this is its last stream, or in a panic. Otherwise reports the unread partitions.
     fn drop(&mut self) {
         let QueueReader {
             queue,

@@ -300,7 +300,7 @@ impl QueueReader {
         }
         let (in_flight, before) = (self.queue.in_flight(), reader.position());
         let (count, rest) = match handover {
-            // The gate is closed between two calls. `next` need not open it: its message is in flight until its ack.
+            // With `consumed.on=ack`, the gate need not be open, because each message stays in flight until its ack.
             Handover::Ack if in_flight.is_full() => return Continue(0),
             Handover::Ack => reader.visit_unacknowledged(&mut self.gate.clock, visit),
             _ if in_flight.is_gated() => return Continue(0),
@@ -349,7 +349,7 @@ impl QueueReader {
     fn open_more(&mut self, demand: &mut Demand, wait: Wait) -> bool {
         demand.takes_more()
             && !demand.is_interrupted(self.queue.interruptions())
-            && !self.ending.has_all(&self.parts)
+            && !self.ending.has_taken_all(&self.parts)
             && self.open_next(wait.deadline(), demand.handover).is_ok()
             // Check this last, because a seek or the next assignment may have filled the queue again.
             && !demand.is_interrupted(self.queue.interruptions())
@@ -432,7 +432,7 @@ impl QueueReader {
     pub(super) fn ends_batch(&self, demand: &Demand) -> bool {
         self.deferred.is_some()
             || demand.is_interrupted(self.queue.interruptions())
-            || (self.current.is_none() && self.ending.has_all(&self.parts))
+            || (self.current.is_none() && self.ending.has_taken_all(&self.parts))
     }
 
     /// Puts collected messages in flight. Removes a message if a seek, a pause or a rebalance holds it back.

@@ -9,7 +9,7 @@ use crate::thread::StopSignal;
 /// Decides when the streams of a job end. Each call has the number of its stream in `StreamQueues`.
 pub(crate) trait StreamEnd: Send + Sync {
     /// Returns whether the stream has taken all messages of its partitions from the queue.
-    fn has_all(&self, stream: usize) -> bool;
+    fn has_taken_all(&self, stream: usize) -> bool;
 
     /// Called before the stream waits. `has_read` is whether it has taken an entry since the last call.
     fn check(&self, stream: usize, has_read: bool) -> Verdict;

@@ -13,7 +13,8 @@ use crate::sync::{self, ThreadId};
 
 /// The gate that a stream passes before it returns messages.
 ///
-/// A rebalance or a shutdown waits while it is open. Missing acknowledgements keep it closed.
+/// A rebalance or a shutdown waits while it is open, except with `consumed.on=return`.
+/// It cannot open at `ack.max.pending`.
 pub(super) struct StreamGate {
     queue: Arc<ChunkQueue>,
     /// The thread that has passed the gate last.

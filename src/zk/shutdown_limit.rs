@@ -12,7 +12,7 @@ use crate::zk::bell::Bell;
 use crate::zk::error::ZkError;
 use crate::zk::request::{Outcome, ZkRequest};
 
-/// How long a shutdown waits for ZooKeeper or the coordinator, from its start or from the last progress of a commit.
+/// How long each phase of a shutdown waits for a server. Progress of a commit restarts that time.
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 
 /// How long a connected server may be silent under the limit.

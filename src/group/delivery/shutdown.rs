@@ -1,8 +1,8 @@
 //! The phases of a member's shutdown.
 //!
-//! **The time limit runs while the member waits for servers, and rests while it waits for the application.** It cancels
-//! all requests permanently after [`SHUTDOWN_GRACE`] without progress. Each successful request of the offset store is
-//! progress, so a commit of thousands of partitions can take longer, while a silent server cannot.
+//! **Each wait for servers starts the time limit again. No limit runs during a wait for the application.**
+//! The limit cancels all requests permanently after [`SHUTDOWN_GRACE`] without progress. Each successful request of the
+//! offset store is progress, so a commit of thousands of partitions can take longer, while a silent server cannot.
 //!
 //! | signal | stopped | ends |
 //! |---|---|---|
@@ -56,7 +56,7 @@ impl<'a> MemberShutdown<'a> {
         delivery.calls_ended.stop();
         self.with_time_limit(|| self.wait_for_servers(early_commit));
 
-        // Call the listener, commit, and leave. Closing a session reads the limit too.
+        // The listener has no time limit. The commit and the leave need one, because closing a session waits too.
         let release = delivery.call_on_revoke();
         self.with_time_limit(|| {
             self.release_and_report(&release);
@@ -148,7 +148,7 @@ impl<'a> MemberShutdown<'a> {
         ShutdownableThread::start("auto-commit", commit).ok()
     }
 
-    /// Waits for the end of the early commit, and for a connection that can carry the last one.
+    /// Stops and joins the early commit, then waits for a connection that can carry the last one.
     fn wait_for_servers(&self, early_commit: Option<ShutdownableThread>) {
         drop(early_commit);
         let session = &self.delivery.session;
