@@ -230,7 +230,7 @@ keys! {
         /// `heartbeat.interval.ms`, and a shutdown waits at least 20 seconds for a running handler of `process_batch`,
         /// or less if a new member registers in ZooKeeper.
         drain_timeout("drain.timeout.ms", fixed_drain_timeout): Duration
-            = (rebalance_backoff, "not set: `rebalance.backoff.ms`, or longer");
+            = (rebalance_backoff, "not set: `rebalance.backoff.ms`; without ZooKeeper, most of `rebalance.timeout.ms`; 20 s for a handler at a shutdown");
 
         /// Action after a corrupt or too large message.
         on_bad_message("on.bad.message"): OnBadMessage = "fail";
