@@ -26,6 +26,24 @@
 //!
 //! Of Java's system properties, a JAAS file can use only `${user.home}`, `${user.name}`, `${user.dir}` and `${/}`.
 //!
+//! # Logins
+//!
+//! With `SSL`, the `sasl.*` keys cause only a warning, and the client does not log in. With SCRAM and Kerberos the
+//! broker must prove its identity too, and gets no ticket that it could forward. Frames before the login are limited to
+//! 64 KiB.
+//!
+//! Brokers check a password only at the login, so a member with the old one keeps reading until it needs a new
+//! connection: after a rebalance, a new leader, a timeout, or `connections.max.idle.ms`. If a login has a limited
+//! lifetime, the client reconnects before it expires, without a rebalance.
+//!
+//! # Hidden topics and groups
+//!
+//! Kafka 0.10.1 to 0.11 report a topic without any right as unknown, so check the ACLs if only ZooKeeper lists a topic.
+//! Without ZooKeeper, a filter skips a topic that an ACL hides, without a report.
+//!
+//! In `kzc groups`, brokers silently omit a stopped group's offsets of a denied topic. They also omit denied groups,
+//! unless you have DESCRIBE on the cluster. Name such a group or `--topic` to see the denial.
+//!
 //! # Certificates and stores
 //!
 //! Stores can be PEM, JKS or PKCS12, encrypted with AES, 3DES or RC2, and a single certificate can be DER. Without a trust
@@ -58,6 +76,12 @@
 //! If your program calls `CryptoProvider::install_default`, call it before it connects. A connection to ZooKeeper with TLS
 //! or Kerberos needs a default provider of rustls and sets one, so a later call fails.
 //!
+//! A server can ignore a failed login, and the client checks for that. If you also use a client certificate or
+//! `zookeeper.digest.auth`, that check needs ZooKeeper 3.7 or later.
+//!
+//! A member reads `/brokers`, and writes only below `/consumers/<group>`, so the chroot can be read-only if
+//! `/consumers` exists and is writable.
+//!
 //! # Keys for Kerberos
 //!
 //! | key or JAAS option | effect |
@@ -71,6 +95,14 @@
 //!
 //! Only a new connection needs a valid ticket; if the KDC is down then, the client continues within about 30 s after its
 //! return.
+//!
+//! The second part of a server's principal is its advertised host, even with `broker.address.map`, or its host in
+//! `zookeeper.connect`. By default, MIT Kerberos replaces that host by its name in DNS, so an alias or a forged DNS
+//! response selects another principal. To prevent that, set `dns_canonicalize_hostname = false` and `rdns = false` in
+//! `[libdefaults]` of `krb5.conf`.
+//!
+//! If the principals of the members contain their hosts, set `kerberos.removeHostFromPrincipal=true` on the ZooKeeper
+//! servers, so that all members have the same identity.
 //!
 //! # Keys for OAuth
 //!

@@ -1,4 +1,17 @@
 //! Threads with a name and an owner, and the signal that stops them.
+//!
+//! Calls that cannot be cancelled run in detached threads: `resolver`, `oauth-token`, and the pool of the crate
+//! blocking for Kerberos and async streams. The crate async-io adds a thread for its timers.
+//!
+//! `docs/design.md` lists the main threads. These temporary ones have an owner too:
+//!
+//! | thread | number | task |
+//! |---|---|---|
+//! | `dialer-<broker>` | up to 1 for each broker, briefly | opens the connections of further fetchers |
+//! | `job-ends` | 1 while a job lacks the end of a log | repeats that request |
+//! | `producer` | 1 for each leader, during a call of a producer | sends one request, which the caller ends at its timeout |
+//! | `member-watch` | 1 with ZooKeeper, during a shutdown | notices new members |
+//! | `join-timer`, `shutdown-timer` | up to 1 each without ZooKeeper | report a slow join, and limit a shutdown |
 
 mod failure;
 

@@ -26,6 +26,10 @@ const BROKER_LIST: &str = "metadata.broker.list";
 ///
 /// Setters, property files and [`set`](Self::set) can be combined; the last value of a key counts.
 /// [`build`](Self::build) checks the values.
+///
+/// Blanks around a value are ignored. An unknown key causes a warning, unless it begins with `external`. At level info,
+/// the log shows the keys that are set. Without any other address, librdkafka's `metadata.broker.list` counts as
+/// `bootstrap.servers`.
 #[derive(Clone, Default)]
 pub struct ConsumerConfigBuilder {
     properties: BTreeMap<String, String>,

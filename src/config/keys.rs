@@ -69,6 +69,9 @@ keys! {
         client_id("client.id"): String = (group_id, "`group.id`"), id(zookeeper_connect.is_some());
 
         /// Time limit for connecting to a broker, and for each 4 KiB of a response.
+        ///
+        /// If one address of a broker's name is silent, the client tries the next one after 3 seconds, and remembers
+        /// which has worked. Before Kafka 0.10.0, one request can fail.
         socket_timeout("socket.timeout.ms"): Duration = "30000", at_least(1);
 
         /// Receive buffer of connections that fetch; with -1 the kernel adapts it.
@@ -121,6 +124,8 @@ keys! {
         /// is newer than the member, the node `offsets/<topic>`, or the [note of a commit](Self::offsets_storage).
         ///
         /// The text `by_duration:PT6M` is like `largest`, but starts that long before the present time.
+        ///
+        /// If a stored offset is not a number, or below -1, only its partition waits, until a `seek`.
         auto_offset_reset("auto.offset.reset"): AutoOffsetReset = "largest", by_duration;
 
         /// Excludes topics such as `__consumer_offsets` from filters.
@@ -206,6 +211,9 @@ keys! {
         /// unpacked  64 MiB, or queued.max.bytes if that is larger; messages that unpack to more are too large
         /// fetchers  brokers * num.consumer.fetchers, or if that is not set, brokers + min(3 * brokers, 16)
         /// ```
+        ///
+        /// Under `ulimit -v`, a run can fail with `could not start thread` or `memory allocation of ... failed`. Set
+        /// `MALLOC_ARENA_MAX=2`, because glibc otherwise reserves 64 MiB for most threads.
         queued_max_bytes("queued.max.bytes"): i64
             = (i64::from(fetch_message_max_bytes).max(67_108_864), "67108864, or `fetch.message.max.bytes` if larger");
 
@@ -233,6 +241,9 @@ keys! {
             = (rebalance_backoff, "not set: `rebalance.backoff.ms`; without ZooKeeper, most of `rebalance.timeout.ms`; 20 s for a handler at a shutdown");
 
         /// Action after a corrupt or too large message.
+        ///
+        /// Unlike in Kafka 0.8, a compressed message is an error if it is empty or damaged inside, or unpacks to more
+        /// than both 64 MiB and `queued.max.bytes`.
         on_bad_message("on.bad.message"): OnBadMessage = "fail";
 
         /// Messages of transactions that are delivered.
@@ -241,6 +252,11 @@ keys! {
         isolation_level("isolation.level"): IsolationLevel = "read_uncommitted";
 
         /// Kafka version whose `roundrobin` rule applies.
+        ///
+        /// JVM members can disagree about the order of partitions with equal hashes.
+        ///
+        /// If members have different rules, Rust members keep reporting `is owned by`, or JVM members log `can't
+        /// rebalance after 4 retries`.
         round_robin_version("roundrobin.version"): RoundRobinVersion = "0.8.2";
 
         /// Name of the broker listener to connect to, case-insensitive.
@@ -252,11 +268,16 @@ keys! {
         /// Addresses to use instead of advertised ones.
         ///
         /// Written `advertised-host:port=reachable-host:port,...`, for tunnels. IPv6 addresses need brackets.
+        ///
+        /// Events and errors contain the advertised addresses.
         broker_address_map("broker.address.map"): BrokerAddressMap;
 
         /// Idle time after which a connection to a broker is replaced.
         ///
         /// Set it below the time after which a firewall or a load balancer drops idle connections. 0 or less is no limit.
+        ///
+        /// After such a drop, the client repeats most requests after a second, but a fetch waits for
+        /// `socket.timeout.ms`, and a join for `rebalance.timeout.ms`.
         connections_max_idle_ms("connections.max.idle.ms"): i64 = "540000";
 
         /// Age after which cached partition leaders are requested again.
@@ -333,6 +354,9 @@ keys! {
         /// - Without `auto.commit.enable`, the streams end when the worker has consumed
         ///   [its own partitions](crate::Event::OnlyShareRead). It continues where it was in a partition that it keeps in
         ///   a rebalance, except after `on_lost` or a failed `on_revoke`.
+        ///
+        /// One thread can read several topics in turn, if all workers use the same order, and none uses `roundrobin` of
+        /// 0.8.2.
         stop_at_end("stop.at.end"): bool = (stop_at_time.is_some(), "`false`; `true` with `stop.at.time`");
 
         /// Makes a job fail if it passes over unread messages, such as expired ones.

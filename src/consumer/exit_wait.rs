@@ -2,6 +2,8 @@
 //!
 //! The process ends when `main` returns. The member would then skip its last commit, and keep its partitions until its
 //! session expires.
+//!
+//! A drop during another thread's shutdown cannot wait itself, because the program may have acknowledgements to send.
 
 use std::cell::RefCell;
 use std::thread;

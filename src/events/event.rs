@@ -426,6 +426,10 @@ events! {
     ///   brokers delete them, so `largest` applies.
     /// - The new topic has fewer partitions, and grows later. Brokers before 0.10.1 have kept the old offsets of the
     ///   added partitions, and those apply again **without a report**.
+    ///
+    /// After a tool has copied ZooKeeper, topics can seem recreated, because their nodes are new. A running member with
+    /// offsets in Kafka then reads its topics again. So does a group whose offsets were copied before `/brokers`. Stop
+    /// the group for the copy, and copy `/brokers` first, or set the offsets again with `kzc groups reset-offsets`.
     TopicRecreated {
         /// Partitions of the topic that this member owns.
         partitions: Vec<TopicPartition>,

@@ -56,6 +56,10 @@
 //! refused call. A member with a listener returns to the stored offsets, because `on_lost` may have discarded its
 //! results. On a full link it can repeat the same messages forever, so the second end of a lease logs a warning that
 //! names `socket.receive.buffer.bytes`.
+//!
+//! The member watches its own owner nodes and the registrations of all members, so it reads only what has changed. The
+//! price is one watch on the server for each partition, and one for each pair of members. The member itself needs about
+//! 2 kB for each watch.
 
 mod attempts;
 mod broker_group;

@@ -7,6 +7,14 @@
 //!                     EndFinder, JobWatcher
 //! ```
 //!
+//! Before it joins, a worker notes the `TopicStamp` of each topic, confirms the leaders, and requests the ends of all
+//! partitions twice. The logs grow while the requests run. With one request, worker A could note the ends (10, 20), and
+//! B (11, 19). If A owns the first partition and B the second, each stops one message short of what the other awaits.
+//! So a worker awaits the first results, its *goals*, but reads up to the second, its *limits*.
+//!
+//! A stream without messages calls `JobState::decide`, and ends once the group has committed the goals. It returns an
+//! error for each partition that is short of what `EndFacts::duty` demands.
+//!
 //! If the goals are committed in ZooKeeper alone, the worker does not join, unless it has a listener or the application
 //! needs its partitions. Each assignment gets the same limits, so a partition that is newer than the job delivers
 //! nothing. A reset passes only offsets that had expired before the start. New partitions go only to open streams.

@@ -33,6 +33,13 @@
 //! consumed offset, and the partition returns to its stored offset or first start. `Committer::steer` records that for
 //! seeks and pauses, and `OwnedPartitions::record_commit` for a commit that lacks a partition.
 //!
+//! A commit to Kafka stores the ids of its topic and cluster, and MirrorMaker 2 copies them. A member in the mirror
+//! finds another cluster id, so it ignores the topic id, and uses the translated offset.
+//!
+//! With automatic commits, the member commits at once when `auto.offset.reset` has chosen a position, a log was
+//! truncated, or a topic has another id, because the next owner could not find that position again. A job with exact
+//! ranges has no automatic commits.
+//!
 //! | term | meaning |
 //! |---|---|
 //! | publish, withdraw | set and clear the assignment that commits and seeks see |

@@ -12,6 +12,9 @@
 //! A reset to a later offset keeps the queue, and appends a notice that moves the consumed offset. Damage counts once a
 //! second fetch returns it too. An empty response never moves the position; a job moves over a gap only after a proof.
 //!
+//! A seek starts a new *epoch* of the position, as a truncation or a reset to an earlier offset does. The `Ticket` of a
+//! request and each queued set carry their epoch, so old messages are neither delivered nor committed.
+//!
 //! Each refinement sees only its own state, and returns a decision:
 //!
 //! - `acks`: unacknowledged messages

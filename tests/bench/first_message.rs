@@ -1,4 +1,7 @@
 //! Time until a new member has its first message, over TLS and with a round trip of 20 ms.
+//!
+//! Our member sends 16 requests in turn, because it also probes the first broker, and confirms the cluster, the
+//! coordinator and the topics.
 
 use std::time::Instant;
 

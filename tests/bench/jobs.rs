@@ -1,4 +1,6 @@
 //! Time of a job with nothing to do, and speed of a job beside a run without an end.
+//!
+//! Without ZooKeeper, a job with nothing to do joins its group, and waits for the broker's initial delay.
 
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;

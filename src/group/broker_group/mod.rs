@@ -34,6 +34,14 @@
 //! So the `Lease` also needs a confirmation, which `CoordinatorCheck` requests from a random other broker. When that
 //! lease ends, the member always returns to the stored offsets, so `session.timeout.ms` must be far above the delay of
 //! a full link.
+//!
+//! `GroupBackend` chooses the implementations of three traits:
+//!
+//! | trait | with ZooKeeper | without |
+//! |---|---|---|
+//! | `Rebalancer` decides what the member owns | `ZooKeeperRebalancer` | `BrokerRebalancer` |
+//! | `GroupSession` knows whether it still owns it | `ZkClient` | `BrokerSession` |
+//! | `BrokerDirectory` lists the brokers | `ZooKeeperDirectory` | `BootstrapDirectory` |
 
 mod broker_member;
 mod broker_rebalancer;

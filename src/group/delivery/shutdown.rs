@@ -9,6 +9,10 @@
 //! | `shutdown_begun` | first | the waits of a rebalance |
 //! | `calls_ended` | after the wait for the application | the calls of the application, except those of its listener |
 //! | `requests_cancelled` | by the time limit, or when the member leaves | all requests, also the last commit |
+//!
+//! A running commit to a broker gets half a second to end, and the last commit waits up to three seconds for a
+//! connection to ZooKeeper. A running handler of `process_batch` gets 20 seconds, during which `auto-commit` stores the
+//! finished batches. A new member in ZooKeeper shortens that time, so that its last attempt to rebalance succeeds.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -22,6 +22,8 @@
 //! - `distance`: whether a broker is near
 //! - `address_attempts`: tries one address of a host name after the other
 //! - `canceller`, `silence_timer`: end a blocked call, and measure how long a broker has sent nothing
+//!
+//! The pool reserves one connection to the coordinator, because the last commit has no time to wait for a new one.
 
 mod address_attempts;
 pub(crate) mod canceller;

@@ -9,6 +9,11 @@
 //! - `leader_requests`, `partition_results`: a request about many partitions, with a result for each
 //! - `broker_directory`, `broker_order`: the registered brokers, and in which order to try them
 //! - `bootstrap_directory`: the brokers of a cluster without ZooKeeper
+//!
+//! The client checks the id of its cluster on each new connection. Brokers before 0.10.1 have no id, and
+//! `SimpleConsumer` and `SyncProducer::new` check none.
+//!
+//! The layers `fetch` and `net` reach ZooKeeper only through the trait `BrokerDirectory`.
 
 pub(crate) mod bootstrap_directory;
 pub(crate) mod broker_directory;

@@ -1,4 +1,7 @@
 //! Recognises the log that a partition of the archive continues.
+//!
+//! A run recognises a truncation by the last archived message, and misses it if the log has grown again and that offset
+//! has expired. Before Kafka 2.1, it also misses a log that is truncated and grows again between two fetches.
 
 use kafka_zk_consumer::{Message, TopicDescription, is_other_topic};
 use serde::{Deserialize, Serialize};

@@ -36,6 +36,9 @@
 //!
 //! A run postpones partitions that deliver nothing; however many they are, they delay it by only a few times
 //! `stop.wait.ms`.
+//!
+//! A stored topic that an ACL hides from the filter fails each run, but with `--bootstrap-server` before Kafka 1.0 it
+//! counts as deleted.
 
 mod advisory_lock;
 pub(crate) mod arguments;
