@@ -40,6 +40,7 @@ impl OutgoingMessage {
     /// Sets the timestamp, in milliseconds since 1970. The default is the time of sending.
     ///
     /// Brokers before Kafka 0.10 store the message without it, and the producer warns once.
+    /// The value -1 means no timestamp. Below that, sending fails with [`MessageRejected`](crate::Error::MessageRejected).
     #[must_use]
     pub fn with_timestamp(mut self, millis: i64) -> Self {
         self.timestamp = InputTimestamp::Millis(millis);

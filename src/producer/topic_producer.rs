@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::config::ConsumerConfig;
 use crate::error::{Error, ErrorCode};
 use crate::producer::batch_sender::{BatchError, BatchSender, SendObserver};
+use crate::producer::input_message::{InputTimestamp, ParsedMessage};
 use crate::producer::message_batch::{BatchFormat, MessageBatch};
 use crate::producer::outgoing_message::OutgoingMessage;
 use crate::producer::partitioner::Partitioner;
@@ -127,13 +128,12 @@ impl TopicProducer {
             self.keyless_before,
         );
         for (index, message) in messages.into_iter().enumerate() {
-            if batch.push(message.borrow().to_input(index)) > LARGEST_MESSAGE {
-                return Err(Error::MessageRejected {
-                    topic: self.topic(),
-                    index,
-                    reason: format!("it exceeds the limit of {} MiB", LARGEST_MESSAGE >> 20),
-                });
-            }
+            let message = message.borrow().to_input(index);
+            push_checked(&mut batch, message).map_err(|reason| Error::MessageRejected {
+                topic: self.topic(),
+                index,
+                reason,
+            })?;
         }
         // Even an outage must not delay a call without messages.
         if batch.is_empty() {
@@ -195,6 +195,23 @@ impl fmt::Debug for TopicProducer {
             .field("partitioner", &self.format.partitioner)
             .finish_non_exhaustive()
     }
+}
+
+/// Adds a message. Fails for one that a broker could reject in a way that looks like an outage.
+fn push_checked(batch: &mut MessageBatch<'_>, message: ParsedMessage<'_>) -> Result<(), String> {
+    // A broker that converts such a message to an older format responds with `UnknownServerError`.
+    if let InputTimestamp::Millis(millis @ ..-1) = message.timestamp {
+        return Err(format!(
+            "its timestamp {millis} is negative; omit it to use the current time"
+        ));
+    }
+    if batch.push(message) > LARGEST_MESSAGE {
+        return Err(format!(
+            "it exceeds the limit of {} MiB",
+            LARGEST_MESSAGE >> 20
+        ));
+    }
+    Ok(())
 }
 
 fn unusable_topic(topic: &str, code: ErrorCode) -> Error {

@@ -124,6 +124,20 @@ fn names_a_message_that_exceeds_any_request() {
 }
 
 #[test]
+fn names_a_message_with_a_negative_timestamp() {
+    simulate(|| {
+        let cluster = empty(modern(), 1);
+        let mut producer = producer(&cluster);
+        let at = |millis| OutgoingMessage::new(None, Some(b"7")).with_timestamp(millis);
+        for millis in [-2, i64::MIN] {
+            assert_eq!(rejected(producer.send([0, millis].map(at))), 1);
+        }
+        producer.send([-1, 0, i64::MAX].map(at)).unwrap();
+        assert_eq!(log_of(&cluster, 0), [7; 3]);
+    });
+}
+
+#[test]
 fn names_the_message_whose_headers_the_broker_cannot_store() {
     simulate(|| {
         let cluster = empty(modern().version(V0_10_2), 3);
