@@ -19,8 +19,8 @@ use crate::thread::Stopper;
 /// Shorter than the time for which a shutdown waits for a handler of `process_batch`.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The default of `socket.request.max.bytes`. Above it, a broker closes the connection, which looks like an outage.
-const LARGEST_MESSAGE: usize = 100 << 20;
+/// Keeps the whole request within the default of `socket.request.max.bytes`. Above that, a broker closes the connection.
+const LARGEST_MESSAGE: usize = 99 << 20;
 
 /// Sends messages to one topic, and waits until the in-sync replicas have them.
 ///

@@ -114,7 +114,8 @@ fn names_a_large_message_and_sends_it_with_compression() {
 fn names_a_message_that_exceeds_any_request() {
     simulate(|| {
         let cluster = empty(modern(), 1);
-        let huge = OutgoingMessage::new(None, Some(&vec![0; 100 << 20]));
+        // Only the other fields make its request larger than 100 MiB.
+        let huge = OutgoingMessage::new(None, Some(&vec![0; (100 << 20) - 20]));
         assert_eq!(
             rejected(producer(&cluster).send([&numbered(0..1)[0], &huge])),
             1
