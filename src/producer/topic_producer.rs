@@ -157,7 +157,8 @@ impl TopicProducer {
     /// [`process_batch`](crate::MessageStream::process_batch). `Duration::MAX` outlasts any outage.
     ///
     /// The wait for a quota does not count. But a broker before Kafka 2.0 delays its response without notice, so the
-    /// producer can only allow for a delay as long as the previous one.
+    /// producer can only allow for a delay as long as the previous one. Under a low quota there, set a longer timeout, or each
+    /// call can fail and repeat its messages.
     pub fn set_timeout(&mut self, timeout: Duration) {
         self.sender.timeout = timeout;
     }
