@@ -3,8 +3,8 @@
 //! Any number of these workers can run at the same time, on any machines. They take over from one that crashes.
 use std::thread;
 
-use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, Timeout, TooLarge};
-use kafka_zk_consumer::configuration::AutoOffsetReset;
+use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
+use kafka_zk_consumer::configuration::{AutoOffsetReset, ConsumedOn};
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
@@ -27,7 +27,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .auto_offset_reset(AutoOffsetReset::Smallest)
         .fail_on_data_loss(is_job)
         .load(properties)?
+        // The loop depends on these keys, so they override the file.
         .auto_commit_enable(true)
+        .consumed_on(ConsumedOn::Next)
+        .consumer_timeout(None)
         .build()?;
 
     let mut signals = Signals::new([SIGINT, SIGTERM])?;
@@ -47,7 +50,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
                 println!("{value}");
             }
             // The library logs a bad message or offset. Other partitions continue, and a job fails at its end.
-            Err(Corrupt { .. } | TooLarge { .. } | NoOffset { .. } | Timeout) => {}
+            Err(Corrupt { .. } | TooLarge { .. } | NoOffset { .. }) => {}
             // Each incomplete partition has its own error.
             Err(error) => {
                 log::error!("{error}");

@@ -4,7 +4,8 @@ use std::net::{TcpListener, TcpStream};
 use std::thread;
 use std::time::Duration;
 
-use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, Timeout, TooLarge};
+use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
+use kafka_zk_consumer::configuration::ConsumedOn;
 use kafka_zk_consumer::monitoring::prometheus_text;
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error};
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -19,7 +20,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (Some(properties), Some(topic), None) = (args.next(), args.next(), args.next()) else {
         return Err("usage: metrics PROPERTIES TOPIC".into());
     };
-    let config = ConsumerConfig::from_properties_file(properties)?;
+    let config = ConsumerConfig::builder()
+        .load(properties)?
+        // The loop depends on these keys, so they override the file.
+        .auto_commit_enable(true)
+        .consumed_on(ConsumedOn::Next)
+        .consumer_timeout(None)
+        .build()?;
     let (is_job, group) = (config.stop_at_end(), config.group_id().to_owned());
     let address = std::env::var("METRICS_ADDRESS").unwrap_or("127.0.0.1:0".into());
     let listener = TcpListener::bind(&address)
@@ -53,7 +60,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
                 println!("{value}");
             }
             // The library logs a bad message or offset. Other partitions continue, and a job fails at its end.
-            Err(Corrupt { .. } | TooLarge { .. } | NoOffset { .. } | Timeout) => {}
+            Err(Corrupt { .. } | TooLarge { .. } | NoOffset { .. }) => {}
             Err(error) => return Err(error.into()),
         }
     }

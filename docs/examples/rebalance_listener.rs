@@ -5,6 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
+use kafka_zk_consumer::configuration::ConsumedOn;
 use kafka_zk_consumer::{
     ConsumerConfig, ConsumerConnector, Error, ListenerResult, Message, RebalanceListener,
     TopicPartition,
@@ -25,7 +26,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (Some(properties), Some(topic), None) = (args.next(), args.next(), args.next()) else {
         return Err("usage: rebalance_listener PROPERTIES TOPIC".into());
     };
-    let config = ConsumerConfig::builder().load(properties)?;
+    let config = ConsumerConfig::builder()
+        .load(properties)?
+        // Otherwise `on_revoke` could commit a batch that is not in `rows` yet.
+        .consumed_on(ConsumedOn::Next);
     let is_job = config.clone().build()?.stop_at_end();
     // Only automatic commits prove that a job is complete, also in the partitions of a worker that has crashed.
     let config = config.auto_commit_enable(is_job).build()?;

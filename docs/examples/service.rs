@@ -35,6 +35,7 @@ fn main() -> Result<(), Failure> {
         // At most 8 tasks run at a time.
         .max_poll_records(8)
         .load(properties)?
+        .auto_commit_enable(true)
         .build()?;
     let is_job = config.stop_at_end();
 

@@ -2,7 +2,7 @@
 use std::thread;
 
 use crossbeam_channel::{Receiver, bounded};
-use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, Timeout, TooLarge};
+use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
 use kafka_zk_consumer::configuration::ConsumedOn;
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error, Message};
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -21,6 +21,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     };
     let config = ConsumerConfig::builder()
         .load(properties)?
+        .auto_commit_enable(true)
+        .consumer_timeout(None)
         // Without it, a commit covers messages that still wait in the pool.
         .consumed_on(ConsumedOn::Ack)
         .build()?;
@@ -48,7 +50,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             match message {
                 Ok(message) => sender.send(message)?,
                 // The library logs a bad message or offset. Other partitions continue, and a job fails at its end.
-                Err(Corrupt { .. } | TooLarge { .. } | NoOffset { .. } | Timeout) => {}
+                Err(Corrupt { .. } | TooLarge { .. } | NoOffset { .. }) => {}
                 Err(error) => return Err(error.into()),
             }
         }

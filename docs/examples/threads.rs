@@ -1,7 +1,8 @@
 //! Prints the values of a topic, with one thread for each stream. Each partition stays in order.
 use std::thread;
 
-use kafka_zk_consumer::StreamError::{self, Corrupt, NoOffset, Timeout, TooLarge};
+use kafka_zk_consumer::StreamError::{self, Corrupt, NoOffset, TooLarge};
+use kafka_zk_consumer::configuration::ConsumedOn;
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error, MessageStream};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
@@ -15,7 +16,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (Some(properties), Some(topic), None) = (args.next(), args.next(), args.next()) else {
         return Err("usage: threads PROPERTIES TOPIC".into());
     };
-    let config = ConsumerConfig::from_properties_file(properties)?;
+    let config = ConsumerConfig::builder()
+        .load(properties)?
+        // The loop depends on these keys, so they override the file.
+        .auto_commit_enable(true)
+        .consumed_on(ConsumedOn::Next)
+        .consumer_timeout(None)
+        .build()?;
     let is_job = config.stop_at_end();
 
     // The shutdown commits, leaves the group, and ends the streams.
@@ -48,7 +55,7 @@ fn read(stream: MessageStream) -> Result<(), StreamError> {
                 println!("{value}");
             }
             // The library logs a bad message or offset. Other partitions continue, and a job fails at its end.
-            Err(Corrupt { .. } | TooLarge { .. } | NoOffset { .. } | Timeout) => {}
+            Err(Corrupt { .. } | TooLarge { .. } | NoOffset { .. }) => {}
             Err(error) => {
                 log::error!("{error}");
                 result = Err(error);

@@ -104,6 +104,20 @@ fn a_damaged_message_fails_a_job_unless_it_is_skipped() {
 }
 
 #[test]
+fn a_job_commits_with_the_file_of_another_program() {
+    for_each(ALL, |name| {
+        let cluster = empty_cluster();
+        produce_orders(&cluster, 0, 0..3);
+        let keys =
+            format!("{JOB}\nauto.commit.enable=false\nconsumed.on=ack\nconsumer.timeout.ms=0");
+        let mut job = RunningExample::start(name, &cluster, &keys, &[]);
+        job.assert_exit(0, "");
+        assert_eq!(job.output().lines().count(), 3);
+        assert_eq!(stored_offset(&cluster.shell(), name, TOPIC, 0), Some(3));
+    });
+}
+
+#[test]
 fn metrics_serves_the_counters_of_its_member() {
     let (cluster, address) = (empty_cluster(), format!("127.0.0.1:{}", free_port()));
     let variables = [("METRICS_ADDRESS", address.as_str())];
