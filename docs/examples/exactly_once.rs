@@ -109,7 +109,8 @@ fn store(client: &mut Client, batch: &[Message]) -> Result<(), postgres::Error> 
     let mut tx = client.transaction()?;
     // The hash is needed because a recreated or truncated log has other messages at the same offsets.
     let seen = tx.prepare(
-        "insert into seen values ($1, $2, sha256(sha256($3) || sha256($4) || int8send($5))) on conflict do nothing",
+        "insert into seen values ($1, $2, sha256(sha256($3) || sha256($4) || int8send($5)))
+         on conflict (source, position, hash) do nothing",
     )?;
     let orders = tx.prepare("insert into orders (id, item) values ($1::bigint, $2::text)")?;
     let dead_letters = tx.prepare("insert into dead_letters values ($1, $2, $3, $4, $5)")?;

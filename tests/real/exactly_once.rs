@@ -129,6 +129,19 @@ fn a_wrong_password_or_schema_ends_the_service() {
 }
 
 #[test]
+fn a_wrong_key_of_the_table_seen_fails_the_job() {
+    let mut shop = Shop::start();
+    produce_orders(&shop.cluster, 0, [1, 2]);
+    for change in [
+        "create table seen (source text, position bigint, hash bytea)",
+        "alter table seen add primary key (source)",
+    ] {
+        shop.client.batch_execute(change).unwrap();
+        shop.job("").assert_exit(1, "ON CONFLICT");
+    }
+}
+
+#[test]
 fn without_arguments_it_needs_only_a_database() {
     let mut program = assert_cmd::Command::new(example("exactly_once"));
     let failure = program.env_remove("DATABASE_URL").assert().code(1);
