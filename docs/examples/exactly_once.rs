@@ -59,7 +59,14 @@ fn main() -> Result<(), Failure> {
     let mut signals = Signals::new([SIGINT, SIGTERM])?;
     let connector = ConsumerConnector::connect(config)?;
     let handle = connector.clone();
-    thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    thread::spawn(move || {
+        signals.forever().next();
+        handle.shutdown();
+        // `main` normally ends first, but a call to a frozen server never returns.
+        thread::sleep(Duration::from_secs(5));
+        log::warn!("the database does not respond; the next owner repeats the batch");
+        process::exit(i32::from(is_job));
+    });
     let mut stream = match connector.create_message_stream(topic) {
         Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.
         stream => stream?,

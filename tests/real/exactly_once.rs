@@ -43,6 +43,20 @@ fn a_member_outlasts_a_restart_of_the_database() {
 }
 
 #[test]
+fn a_signal_ends_a_member_whose_statement_hangs() {
+    let mut shop = Shop::start();
+    let (_first, _lock) = shop.member_in_transaction();
+    // Both wait for the rows of the first member.
+    let mut service = shop.member("group.id=service\ndrain.timeout.ms=100");
+    let mut job = shop.job("group.id=job\ndrain.timeout.ms=100");
+    job.run_until("all transactions", |_| shop.waiting_transactions() == 3);
+    service.signal(Signal::TERM);
+    job.signal(Signal::TERM);
+    service.assert_exit(0, "the database does not respond");
+    job.assert_exit(1, "the database does not respond");
+}
+
+#[test]
 fn rejected_values_are_dead_letters_once() {
     let mut shop = Shop::start();
     let rejected = ["no JSON", r#"{"id":2,"item":"\u0000"}"#];
