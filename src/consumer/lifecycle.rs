@@ -205,9 +205,10 @@ impl Lifecycle {
             shutdown.finish_after_panic(|| self.stop_threads());
         }
         self.metadata.connections().close();
+        // Before the hook is dropped, because its destructor can join a thread that waits for this signal.
+        self.finished.stop();
         // The hook may hold a clone of the connector, and neither would ever be freed.
         self.delivery.committer.hook.set(None);
-        self.finished.stop();
         // A second panic in a drop would abort the process.
         if let Err(panic) = outcome
             && !thread::panicking()

@@ -7,7 +7,9 @@ use parking_lot::Mutex;
 
 use crate::embedded::EmbeddedCluster;
 use crate::support::{LIMIT, wait_until};
-use crate::{ConnectorState, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error};
+use crate::{
+    ConnectorState, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, MessageStream,
+};
 
 #[test]
 fn a_thread_that_drops_its_stream_outlives_the_shutdown() {
@@ -74,6 +76,27 @@ fn a_thread_whose_join_is_ended_outlives_the_shutdown() {
     assert!(matches!(joining.join().unwrap(), Err(Error::Closed)));
     assert_eq!(connector.state(), ConnectorState::ShutDown);
     shutdown.join().unwrap();
+}
+
+#[test]
+fn the_drop_of_a_hook_can_join_the_reading_thread() {
+    struct LateReader(Mutex<Option<MessageStream>>);
+    impl Drop for LateReader {
+        fn drop(&mut self) {
+            let stream = self.0.lock().take();
+            thread::spawn(move || drop(stream)).join().unwrap();
+        }
+    }
+    let cluster = slow_cluster();
+    let connector = connect(config(&cluster).drain_timeout(Duration::from_secs(3600)));
+    let stream = connector.create_message_stream("t").unwrap();
+    let reader = LateReader(Mutex::new(Some(stream)));
+    connector.set_commit_hook(move |_| {
+        let _owned = &reader;
+        Ok(())
+    });
+    let shutdown = begin_shutdown(&connector);
+    wait_until(LIMIT, "the shutdown", || shutdown.is_finished());
 }
 
 /// Starts a cluster in which a shutdown takes longer than the end of a thread.
