@@ -1,9 +1,9 @@
 //! Shuts a member down in another thread, for a drop that must not block.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use crate::consumer::connector::ConsumerConnector;
-use crate::consumer::exit_wait::wait_at_exit;
+use crate::consumer::exit_wait::{ExitDeadline, wait_at_exit};
 use crate::thread::Stopper;
 
 /// Runs `shut_down` in another thread. The calling thread waits for it only at its own end.
@@ -20,5 +20,10 @@ pub(super) fn in_background(
         finished.stop();
     });
     task.detach();
-    wait_at_exit(&delivery, done);
+    // A shutdown joins the thread of a listener.
+    if !delivery.listener.is_caller() {
+        let deadline = ExitDeadline::default();
+        deadline.start(&delivery);
+        wait_at_exit(done, &deadline, Weak::new());
+    }
 }

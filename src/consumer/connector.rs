@@ -39,8 +39,9 @@ use crate::sync::unix_millis;
 ///
 /// If another thread is shutting the member down already, the last drop returns at once. Its thread then waits at its
 /// own end, for at most 10 seconds more than the shutdown waits for messages. So does a thread whose join the shutdown
-/// has ended. With a listener or a commit hook, only the main thread waits. End `main` with a call of `shutdown` if
-/// other threads own all streams, and on Windows and with musl.
+/// has ended. With a listener, a commit hook or unacknowledged messages, only the main thread waits. Without the first
+/// two, it also waits after the drop in another thread, if it has called `connect`. In other cases, and on Windows and
+/// with musl, end `main` with a call of `shutdown`.
 #[derive(Clone)]
 pub struct ConsumerConnector {
     pub(crate) core: Arc<ConnectorCore>,

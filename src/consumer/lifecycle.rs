@@ -6,7 +6,7 @@ use std::thread;
 
 use crossbeam_channel::Receiver;
 
-use crate::consumer::exit_wait::{is_main_thread, wait_at_exit};
+use crate::consumer::exit_wait::{ExitDeadline, is_main_thread, wait_at_exit};
 use crate::consumer::group_backend::GroupBackend;
 use crate::consumer::member_threads::{FirstRebalance, MemberThreads};
 use crate::error::Error;
@@ -28,6 +28,8 @@ pub(crate) struct Lifecycle {
     shutting_down: Mutex<bool>,
     /// Stopped at the end of the shutdown.
     finished: Stopper,
+    /// Started when a thread of the application may end during the shutdown.
+    exit_deadline: ExitDeadline,
     /// Locked during the start, so that a shutdown finds all threads.
     stage: Mutex<ConnectorStage>,
     /// The join that a job with nothing to do has skipped. Locked while that join runs.
@@ -133,9 +135,18 @@ impl Lifecycle {
             positions_found,
             shutting_down: Mutex::new(false),
             finished: Stopper::new(),
+            exit_deadline: ExitDeadline::default(),
             stage: Mutex::new(ConnectorStage::Connected(backend)),
             skipped_join: Mutex::default(),
         });
+        // Another thread cannot always wait, and `thread::scope` returns before the destructors of its threads.
+        if is_main_thread() {
+            wait_at_exit(
+                lifecycle.finished.signal(),
+                &lifecycle.exit_deadline,
+                Weak::new(),
+            );
+        }
         let weak = Arc::downgrade(&lifecycle);
         delivery
             .context
@@ -167,14 +178,22 @@ impl Lifecycle {
         skipped_join.take().map_or(Ok(()), FirstRebalance::run)
     }
 
-    /// Makes the end of this thread wait for the shutdown that another thread runs.
+    /// Makes the end of this thread wait for the shutdown that another thread runs, and that of `main` if it connected.
     fn outlive_shutdown(&self) {
         let delivery = &self.delivery;
         // A listener or a hook can join any thread but the main one.
         let may_be_joined = delivery.listener.is_set() || delivery.committer.hook.is_set();
-        if is_main_thread() || !may_be_joined {
-            wait_at_exit(delivery, self.finished.signal());
+        if delivery.listener.is_caller() || (may_be_joined && !is_main_thread()) {
+            return;
         }
+        // No acknowledgement can depend on the end of `main`.
+        let queues = if is_main_thread() {
+            Weak::new()
+        } else {
+            Arc::downgrade(&delivery.queues())
+        };
+        self.exit_deadline.start(delivery);
+        wait_at_exit(self.finished.signal(), &self.exit_deadline, queues);
     }
 
     /// Makes the job idle if the group has committed everything already. Returns whether it has.

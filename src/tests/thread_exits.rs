@@ -99,6 +99,28 @@ fn the_drop_of_a_hook_can_join_the_reading_thread() {
     wait_until(LIMIT, "the shutdown", || shutdown.is_finished());
 }
 
+#[test]
+fn main_can_acknowledge_what_a_joined_reader_returns() {
+    let cluster = slow_cluster();
+    let config = config(&cluster).consumed_on(ConsumedOn::Ack);
+    let main = thread::Builder::new().name("main".into()).spawn(|| {
+        let connector = connect(config);
+        let mut stream = connector.create_message_stream("t").unwrap();
+        let message = stream.next().unwrap().unwrap();
+        let shutdown = begin_shutdown(&connector);
+        let reader = thread::spawn(move || {
+            drop(stream);
+            message
+        });
+        reader.join().unwrap().ack();
+        (connector, shutdown)
+    });
+    let (connector, shutdown) = main.unwrap().join().unwrap();
+    assert_eq!(connector.state(), ConnectorState::ShutDown);
+    assert_eq!(connector.stats().partitions[0].committed, Some(1));
+    shutdown.join().unwrap();
+}
+
 /// Starts a cluster in which a shutdown takes longer than the end of a thread.
 fn slow_cluster() -> EmbeddedCluster {
     let cluster = EmbeddedCluster::builder().topic("t", 1, 1).start().unwrap();
