@@ -160,6 +160,8 @@ impl MessageStream {
     ///
     /// A rebalance can move a partition with uncommitted messages to another stream of the member. If that stream has
     /// committed past them, a successful result lists the partition with that offset. Any other result rewinds it.
+    /// **That rewind is not stored until the other stream commits.** If the member stops or loses the partition first,
+    /// the next owner starts after those messages. So with several streams, store your results before you commit.
     ///
     /// # Errors
     /// As [`commit_offsets`](crate::ConsumerConnector::commit_offsets), but [`Error::Closed`] only if there is
