@@ -23,7 +23,7 @@ main() {
 
     step use_rust oldest "$oldest_rust"
     step cargo run --quiet --locked -- --version
-    step cargo check --quiet --locked --all-features
+    step cargo check --quiet --locked --all-features --all-targets
     step cargo check --quiet --locked --no-default-features
     for feature in $(features); do
         step cargo check --quiet --locked --no-default-features --features "$feature"

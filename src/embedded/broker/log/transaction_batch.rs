@@ -65,8 +65,9 @@ impl TransactionBatch {
 impl TransactionMarker {
     /// Builds the control batch. `now` is in milliseconds since 1970.
     pub(crate) fn encode(self, producer_id: i64, now: i64) -> Result<MessageSet, Error> {
+        let key = [0, 0, 0, u8::from(self == Self::Commit)];
         let record = NewMessage {
-            key: Some(&[0, 0, 0, u8::from(self == Self::Commit)]),
+            key: Some(&key),
             // The version, and the epoch of the coordinator.
             value: Some(&[0; 6]),
             timestamp: Some(now),
