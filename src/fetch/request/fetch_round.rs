@@ -16,6 +16,7 @@ use crate::fetch::checks::{Lookup, Wanted};
 use crate::fetch::fetch_failure::{Failures, FetchFailure};
 use crate::fetch::request::failed_lookups::FailedLookups;
 use crate::fetch::request::id_timer::{IdTimer, LastSeen};
+use crate::fetch::request::line_order::LineOrder;
 use crate::fetch::request::place::{PartitionResult, Place, ResponseKind};
 use crate::fetch::request::request_builder::{RequestBuilder, RequestedPartition};
 use crate::fetch::request::slots::{Slot, Slots};
@@ -36,6 +37,7 @@ const MOST_OMITTED: usize = 64;
 /// until the request times out.
 pub(crate) struct FetchRound {
     slots: Slots,
+    line_order: LineOrder,
     changes: Arc<Changes>,
     id_timer: IdTimer,
     failed_lookups: FailedLookups,
@@ -81,6 +83,7 @@ impl FetchRound {
     pub(crate) fn new(wake: Sender<()>) -> Self {
         Self {
             slots: Slots::default(),
+            line_order: LineOrder::default(),
             changes: Changes::new(wake),
             id_timer: IdTimer::new(sync::now()),
             failed_lookups: FailedLookups::default(),
@@ -167,7 +170,7 @@ impl FetchRound {
         for queue in self.slots.lines().queues() {
             if let Some((rank, partition)) = self.slots.lines().first_from(queue, 0) {
                 fronts.insert(
-                    rank,
+                    self.line_order.key(queue, rank),
                     LineFront {
                         queue,
                         partition,
@@ -177,7 +180,7 @@ impl FetchRound {
             }
         }
         let mut full_queues = Vec::new();
-        while let Some((rank, mut front)) = fronts.pop_first() {
+        while let Some(((_, rank), mut front)) = fronts.pop_first() {
             if !self.serve(&front.partition, draft) {
                 front.omitted += 1;
             }
@@ -185,7 +188,8 @@ impl FetchRound {
             if front.omitted < MOST_OMITTED
                 && let Some((rank, partition)) = lines.first_from(front.queue, rank + 1)
             {
-                fronts.insert(rank, LineFront { partition, ..front });
+                let key = self.line_order.key(front.queue, rank);
+                fronts.insert(key, LineFront { partition, ..front });
             } else if front.omitted > 0 {
                 let unvisited = lines.length(front.queue) - front.omitted;
                 draft.request.skip(unvisited);
@@ -210,7 +214,7 @@ impl FetchRound {
                 fetch_size,
                 confirmed: 0,
             }
-        } else if let Some(request) = draft.request.add(&slot.info, slot.rank(), needs) {
+        } else if let Some(request) = draft.request.add(&slot.info, needs) {
             slot.was_behind = needs.is_behind;
             slot.was_first = draft.request.len() == 1;
             if slot.needs_full_request {
@@ -376,6 +380,11 @@ impl FetchRound {
         let is_fetched = |slot: &&Slot| matches!(slot.place().result(), Some(Nothing | Delivered));
         let fetched = self.slots.due().filter(is_fetched);
         fetched.map(|slot| slot.info.topic_partition())
+    }
+
+    /// Records a response that no quota has emptied, with the queue whose message has exceeded `fetch.max.bytes`.
+    pub(crate) fn order_lines(&mut self, exceeded_by: Option<QueueId>) {
+        self.line_order.on_response(exceeded_by);
     }
 
     /// Orders the next request, after a response. Returns the lookup for offsets that are outside their logs.

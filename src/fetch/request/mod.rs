@@ -10,6 +10,7 @@
 //! - `place`: where a partition can be in a round
 //! - `slots`: moves the partitions between these places. Partitions wait for room in `Lines`. At the end of their
 //!   logs they stay in `IdlePartitions`, until a response or `queue::Changes` ends that
+//! - `line_order`: lets other streams go first after a message above `fetch.max.bytes`
 //! - `request_builder`: reserves the room, and chooses the wait
 //! - `failed_lookups`: when a lookup is repeated
 //! - `id_timer`: when topic ids need a check
@@ -40,6 +41,7 @@
 mod failed_lookups;
 mod fetch_round;
 mod id_timer;
+mod line_order;
 mod place;
 mod request_builder;
 mod slots;

@@ -1,6 +1,7 @@
 //! Reserves room for the partitions of a fetch request, and chooses its wait.
 
 use std::collections::HashMap;
+use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -27,8 +28,7 @@ pub(super) struct RequestBuilder<'a> {
     config: &'a ConsumerConfig,
     wake: &'a Sender<()>,
     pub(super) now: Instant,
-    /// Each with its rank, which orders the request.
-    partitions: Vec<(u64, FetchPartition)>,
+    partitions: Vec<FetchPartition>,
     /// The bytes that they are expected to take of the response.
     expected: usize,
     max_wait: Duration,
@@ -74,7 +74,6 @@ impl<'a> RequestBuilder<'a> {
     pub(super) fn add(
         &mut self,
         info: &Arc<PartitionTopicInfo>,
-        rank: u64,
         needs: FetchNeeds,
     ) -> Option<RequestedPartition> {
         let bytes = if needs.is_behind {
@@ -95,7 +94,7 @@ impl<'a> RequestBuilder<'a> {
         let partition = self.partition(info.topic_partition(), needs);
         let fetch_size = partition.max_bytes;
         self.least_wait = self.least_wait.max(needs.least_wait);
-        self.partitions.push((rank, partition));
+        self.partitions.push(partition);
         Some(RequestedPartition {
             info: Arc::clone(info),
             ticket: needs.ticket,
@@ -144,13 +143,12 @@ impl<'a> RequestBuilder<'a> {
         let wait = (self.max_wait / requests).max(SHORTEST_WAIT.min(self.max_wait));
         // The other half of the timeout is for the transfer.
         let least_wait = self.least_wait.min(self.config.socket_timeout() / 2);
-        self.partitions.sort_unstable_by_key(|(rank, _)| *rank);
         let request = FetchRequest {
             max_wait: wait.max(least_wait),
             min_bytes: self.config.fetch_min_bytes(),
             max_bytes: self.config.fetch_max_bytes(),
             isolation: self.config.isolation_level(),
-            partitions: self.partitions.drain(..).map(|(_, it)| it).collect(),
+            partitions: mem::take(&mut self.partitions),
             ..FetchRequest::default()
         };
         let responds_at_once = self.config.fetch_wait_max().is_zero() || request.min_bytes < 1;

@@ -36,6 +36,8 @@ pub(crate) struct ResponseCheck<'a> {
     current: Option<Arc<PartitionTopicInfo>>,
     /// Whether any partition had data.
     has_data: bool,
+    /// The queue of a message set above `fetch.max.bytes`.
+    exceeded_by: Option<QueueId>,
     /// Partitions without new messages.
     empty: Vec<(Arc<PartitionTopicInfo>, Ticket)>,
     /// The number of them that came before the first data. 0 without any data.
@@ -74,6 +76,9 @@ impl<'a> ResponseCheck<'a> {
         };
         let (offset, fetch_size) = (requested.ticket.offset, requested.fetch_size);
         self.current = Some(Arc::clone(&requested.info));
+        if size > usize::try_from(self.context.config().fetch_max_bytes()).unwrap_or(0) {
+            self.exceeded_by = Some(requested.info.queue().id());
+        }
         let has_damage = requested.info.update(|state| state.damage.is_known());
         drop(round);
         let configured = self.context.config().fetch_message_max_bytes();
@@ -233,6 +238,7 @@ impl<'a> ResponseCheck<'a> {
             parts: SetParts::default(),
             current: None,
             has_data: false,
+            exceeded_by: None,
             empty: Vec::new(),
             empty_before_data: 0,
             full: Vec::new(),
@@ -294,6 +300,9 @@ impl<'a> ResponseCheck<'a> {
         } else {
             ResponseKind::Empty
         };
+        if kind != ResponseKind::EmptiedByQuota {
+            self.round.lock().order_lines(self.exceeded_by);
+        }
         ResponseSummary {
             kind,
             took,

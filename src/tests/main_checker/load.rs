@@ -96,7 +96,7 @@ impl Load {
         use Backlog::{Even, OnlyLarge, Small, SomeLarge};
         use Quota::{Delaying, Emptying};
         let quota = pick(random, &[Delaying, Emptying(2), Emptying(3)]);
-        let mut load = Self {
+        Self {
             backlog: pick(random, &[Even, SomeLarge, SomeLarge, OnlyLarge, Small]),
             handler: Duration::from_millis(pick(random, &[0, 200, 500])),
             link: None,
@@ -107,12 +107,7 @@ impl Load {
             is_written: random.is_one_in(2),
             has_quiet_topic: !random.is_one_in(3),
             has_one_leader: !random.is_one_in(3),
-        };
-        if load.backlog == OnlyLarge {
-            // If each message fills a response, another stream rightly waits for one turn of all backlogs.
-            load.response = load.response.max(4);
         }
-        load
     }
 
     pub(super) fn is_quiet(&self, topic: &str) -> bool {

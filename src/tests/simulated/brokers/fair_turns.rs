@@ -120,6 +120,41 @@ fn backlogs_that_are_passed_over_cause_no_pause() {
 }
 
 #[test]
+fn messages_that_exceed_responses_delay_no_other_stream() {
+    // One turn of all backlogs takes more than two seconds.
+    use BrokerVersion::{V0_10_2, V2_3, V4_4};
+    let quota = &[None, None, Some(millis(100))][..];
+    for (version, emptied) in [
+        (V0_10_2, &[][..]),
+        (V2_3, quota),
+        (V4_4, quota),
+        (V4_4, &[]),
+    ] {
+        let emptied = emptied.to_vec();
+        simulate(move || {
+            let cluster = cluster(EmbeddedCluster::builder().version(version), &[0; 60]);
+            cluster.create_topic("quiet", 1, 1).unwrap();
+            (0..120).for_each(|it| _ = cluster.produce(TOPIC, it % 60, [[1; 3 * SIZE]]).unwrap());
+            cluster.set_emptied_fetches(0, &emptied);
+            network(|it| it.round_trip = millis(40));
+            let config = small(&cluster).set("fetch.max.bytes", SIZE.to_string());
+            let connector = connect(config.set("queued.max.message.chunks", "200"));
+            let mut streams = connector
+                .create_message_streams([(TOPIC, 1), ("quiet", 1)])
+                .unwrap();
+            let mut large = streams.remove(TOPIC).unwrap().remove(0);
+            let mut quiet = streams.remove("quiet").unwrap().remove(0);
+            for _ in 0..4 {
+                take(&mut large, 10);
+                cluster.produce("quiet", 0, ["new"]).unwrap();
+                let (_, took) = timed(|| take(&mut quiet, 1));
+                assert!(took < millis(600), "{version}: {took:?}");
+            }
+        });
+    }
+}
+
+#[test]
 fn a_quota_takes_the_turn_of_no_backlog() {
     // Two requests name all partitions once, so each emptied response could meet the same half.
     for is_emptying in [true, false] {
