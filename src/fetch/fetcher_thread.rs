@@ -25,7 +25,7 @@ use crate::net::{
 use crate::protocol::FetchRequest;
 use crate::queue::{Chunk, PartitionTopicInfo, TURN_RENEWAL};
 use crate::sync::{self, Mutex};
-use crate::thread::{ShutdownableThread, StopSignal};
+use crate::thread::{ShutdownableThread, StopSignal, ignore_panic};
 
 /// The pause between two checks whether further fetchers have taken their partitions.
 const SCALING_CHECK: Duration = Duration::from_millis(5);
@@ -297,11 +297,13 @@ impl Fetcher {
         }
         for (reason, mut partitions) in by_reason {
             partitions.sort();
-            self.context.report(Event::FetchFailed {
+            let event = Event::FetchFailed {
                 address: self.broker.address.clone(),
                 partitions,
                 reason: reason.to_owned(),
-            });
+            };
+            // The partitions have no owner here, so none would be fetched again after a panic of the logger.
+            ignore_panic(|| self.context.report(event));
         }
         leaderless.add(failed.into_iter().map(|(info, _)| info));
         true

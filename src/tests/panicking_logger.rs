@@ -76,6 +76,23 @@ fn no_commit_follows_an_unlogged_failure_of_on_revoke() {
     );
 }
 
+#[test]
+fn a_partition_is_fetched_after_an_unlogged_failure() {
+    with_warnings("a_partition_is_fetched_after_an_unlogged_failure", || {
+        let (cluster, victim) = (start_cluster(BrokerVersion::V2_3), "fetcher-1-0");
+        let connector = connect(&cluster, victim);
+        let mut stream = connector.create_message_stream("t").unwrap();
+        stream.nth(1).unwrap().unwrap();
+        panic_in(victim);
+        wait_until(LIMIT, "the failure", || {
+            cluster.cut_connections(1).unwrap();
+            connector.stats().partition_errors > 0
+        });
+        cluster.produce("t", 1, ["b"]).unwrap();
+        assert_eq!(stream.next().unwrap().unwrap().value(), Some(&b"b"[..]));
+    });
+}
+
 fn check_death(version: BrokerVersion, victim: &'static str, spreads: bool) {
     println!("victim: {victim}, spreads: {spreads}");
     let cluster = start_cluster(version);
@@ -201,6 +218,20 @@ fn with_logger(test: &str, body: impl Fn(bool)) {
         body(false);
         body(true);
     });
+}
+
+/// Runs `body` in its own process, whose logger gets only warnings and errors.
+fn with_warnings(test: &str, body: impl Fn()) {
+    own_process::run(&format!("tests::panicking_logger::{test}"), || {
+        log::set_logger(&PanickingLogger).unwrap();
+        log::set_max_level(LevelFilter::Warn);
+        body();
+    });
+}
+
+fn panic_in(victim: &'static str) {
+    let spreads = false;
+    *FAULT.lock() = LogFault::InThread { victim, spreads };
 }
 
 static FAULT: Mutex<LogFault> = Mutex::new(LogFault::None);
