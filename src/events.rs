@@ -6,6 +6,7 @@ mod no_offset_text;
 mod reported_losses;
 mod reported_reasons;
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -58,11 +59,24 @@ impl EventSender {
 
     /// As [`send`](Self::send), with the fact that the event's entry in the table defines.
     pub(crate) fn send_with_evidence(&self, event: Event, has_evidence: bool) {
-        if let Loss::Known | Loss::FailsJob = event.loss(&self.config, has_evidence) {
-            self.stats.losses.increment();
+        self.send_all([(event, has_evidence)]);
+    }
+
+    /// Sends events with their evidence. Queues all of them even if the logger panics, because no thread repeats one.
+    pub(crate) fn send_all(&self, events: impl IntoIterator<Item = (Event, bool)>) {
+        let mut logger_panic = None;
+        for (event, has_evidence) in events {
+            if let Loss::Known | Loss::FailsJob = event.loss(&self.config, has_evidence) {
+                self.stats.losses.increment();
+            }
+            if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.log(&event, has_evidence))) {
+                logger_panic = Some(panic);
+            }
+            self.send_unlogged(event);
         }
-        self.log(&event, has_evidence);
-        self.send_unlogged(event);
+        if let Some(panic) = logger_panic {
+            resume_unwind(panic);
+        }
     }
 
     /// Only logs an event, as when the evidence is found after the application has received it.

@@ -14,23 +14,23 @@ pub(crate) fn report_jumps<'a>(
     infos: impl IntoIterator<Item = &'a Arc<PartitionTopicInfo>>,
     context: &Context,
 ) {
-    let (mut partitions, mut others) = (Vec::new(), Vec::new());
+    let (mut partitions, mut events) = (Vec::new(), Vec::new());
     for info in infos {
         for jump in info.update(|state| state.jumps.take_unreported()) {
             match jump.event(info.topic_partition().clone()) {
                 Event::TopicRecreated { partitions: more } => partitions.extend(more),
-                event => others.push((event, jump.cause)),
+                event => {
+                    let is_stored = jump.cause == JumpCause::PastEnd { is_stored: true };
+                    events.push((event, is_stored));
+                }
             }
         }
     }
     partitions.sort();
     if !partitions.is_empty() {
-        context.events.send(Event::TopicRecreated { partitions });
+        events.insert(0, (Event::TopicRecreated { partitions }, true));
     }
-    for (event, cause) in others {
-        let is_stored = cause == JumpCause::PastEnd { is_stored: true };
-        context.events.send_with_evidence(event, is_stored);
-    }
+    context.events.send_all(events);
 }
 
 /// The time for the lookups of other leaders, and for a seek that replaces the start.

@@ -11,7 +11,9 @@ use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::{Api, BrokerVersion, EmbeddedCluster};
 use crate::support::{LIMIT, wait_until};
 use crate::tests::own_process;
-use crate::{ConsumerConnector, ListenerResult, RebalanceListener, StreamError, TopicPartition};
+use crate::{
+    ConsumerConnector, Event, ListenerResult, RebalanceListener, StreamError, TopicPartition,
+};
 
 /// The vital threads of both kinds of group.
 const THREADS: [&str; 5] = [
@@ -90,6 +92,25 @@ fn a_partition_is_fetched_after_an_unlogged_failure() {
         });
         cluster.produce("t", 1, ["b"]).unwrap();
         assert_eq!(stream.next().unwrap().unwrap().value(), Some(&b"b"[..]));
+    });
+}
+
+#[test]
+fn an_unlogged_loss_is_still_an_event() {
+    with_warnings("an_unlogged_loss_is_still_an_event", || {
+        let (cluster, victim) = (start_cluster(BrokerVersion::V2_3), "fetcher-1-0");
+        let connector = connect(&cluster, victim);
+        let mut stream = connector.create_message_stream("t").unwrap();
+        stream.nth(1).unwrap().unwrap();
+        cluster.produce("t", 1, ["b"]).unwrap();
+        cluster.set_log_start("t", 1, 1).unwrap();
+        panic_in(victim);
+        connector.seek(&TopicPartition::new("t", 1), 0).unwrap();
+        assert_eq!(stream.next().unwrap().unwrap().offset(), 1);
+        connector.shutdown();
+        let events = Vec::from_iter(connector.events());
+        let is_reset = |event: &Event| matches!(event, Event::OffsetReset { .. });
+        assert!(events.iter().any(is_reset), "{events:?}");
     });
 }
 
