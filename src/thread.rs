@@ -16,7 +16,6 @@
 mod failure;
 
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -146,13 +145,7 @@ impl ShutdownableThread {
         body: impl FnOnce(StopSignal) + Send + 'static,
     ) -> Result<Self, Error> {
         let failure = failure.clone();
-        Self::start(name, move |stop| {
-            if let Err(panic) = catch_unwind(AssertUnwindSafe(|| body(stop))) {
-                failure.record(name, &*panic);
-                // A simulation must still fail.
-                resume_unwind(panic);
-            }
-        })
+        Self::start(name, move |stop| failure.run_vital(name, || body(stop)))
     }
 
     /// Signals the stop, and lets the thread end without an owner.

@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::group::{Delivery, Rebalancer};
 use crate::job::JobStart;
 use crate::offsets::AutoCommit;
-use crate::thread::ShutdownableThread;
+use crate::thread::{ShutdownableThread, ThreadFailure};
 
 /// The threads `rebalance`, `auto-commit`, `job` and `job-ends`.
 pub(super) struct MemberThreads(Vec<ShutdownableThread>);
@@ -17,6 +17,7 @@ pub(super) struct MemberThreads(Vec<ShutdownableThread>);
 pub(super) struct FirstRebalance {
     rebalancer: Box<dyn Rebalancer>,
     thread: Sender<Box<dyn Rebalancer>>,
+    failure: ThreadFailure,
 }
 
 impl MemberThreads {
@@ -35,7 +36,12 @@ impl MemberThreads {
         if let Some(job) = job {
             threads.extend(job.start_threads()?);
         }
-        Ok((Self(threads), FirstRebalance { rebalancer, thread }))
+        let first_rebalance = FirstRebalance {
+            rebalancer,
+            thread,
+            failure: delivery.context.failure.clone(),
+        };
+        Ok((Self(threads), first_rebalance))
     }
 
     /// Stops the threads, and waits for their ends.
@@ -49,7 +55,9 @@ impl MemberThreads {
 impl FirstRebalance {
     /// Rebalances in the calling thread, and passes the rebalancer to the thread `rebalance`.
     pub(super) fn run(mut self) -> Result<(), Error> {
-        self.rebalancer.first()?;
+        // A clone of the connector can outlive the caller, and would keep a member that never rebalances.
+        self.failure
+            .run_vital("rebalance", || self.rebalancer.first())?;
         // Cannot fail, because the thread waits for it.
         let _ = self.thread.send(self.rebalancer);
         Ok(())

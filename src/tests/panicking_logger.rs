@@ -12,7 +12,8 @@ use crate::embedded::{Api, BrokerVersion, EmbeddedCluster};
 use crate::support::{LIMIT, wait_until};
 use crate::tests::own_process;
 use crate::{
-    ConsumerConnector, Event, ListenerResult, RebalanceListener, StreamError, TopicPartition,
+    ConnectorState, ConsumerConnector, Event, ListenerResult, RebalanceListener, StreamError,
+    TopicPartition,
 };
 
 /// The vital threads of both kinds of group.
@@ -112,6 +113,30 @@ fn an_unlogged_loss_is_still_an_event() {
         let is_reset = |event: &Event| matches!(event, Event::OffsetReset { .. });
         assert!(events.iter().any(is_reset), "{events:?}");
     });
+}
+
+#[test]
+fn a_panic_in_the_first_rebalance_ends_the_member() {
+    with_logger(
+        "a_panic_in_the_first_rebalance_ends_the_member",
+        |spreads| {
+            let cluster = start_cluster(BrokerVersion::V2_3);
+            let connector = connect(&cluster, "joining");
+            connector
+                .set_rebalance_listener(FaultAtAssignment { spreads })
+                .unwrap();
+            let joining = connector.clone();
+            let builder = thread::Builder::new().name("joining".into());
+            let caller = builder.spawn(move || drop(joining.create_message_stream("t")));
+            assert!(caller.unwrap().join().is_err());
+            wait_until(LIMIT, "the shutdown", || {
+                connector.state() == ConnectorState::ShutDown
+            });
+            *FAULT.lock() = LogFault::None;
+            let session = cluster.zookeeper().local_session();
+            assert!(session.children("/consumers/g/ids").unwrap().is_empty());
+        },
+    );
 }
 
 fn check_death(version: BrokerVersion, victim: &'static str, spreads: bool) {
@@ -216,6 +241,18 @@ struct Losses(Sender<()>);
 impl RebalanceListener for Losses {
     fn on_lost(&mut self, _: &[TopicPartition]) {
         self.0.send(()).unwrap();
+    }
+}
+
+struct FaultAtAssignment {
+    spreads: bool,
+}
+
+impl RebalanceListener for FaultAtAssignment {
+    fn on_assign(&mut self, _: &ConsumerConnector, _: &[TopicPartition]) -> ListenerResult {
+        let (victim, spreads) = ("joining", self.spreads);
+        *FAULT.lock() = LogFault::InThread { victim, spreads };
+        Ok(())
     }
 }
 

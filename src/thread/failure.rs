@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::cell::Cell;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -31,6 +31,14 @@ impl ThreadFailure {
             reason: panic_text(panic).to_owned(),
         });
         self.run_action();
+    }
+
+    /// Runs `body`, and records its panic as the death of `thread`. The panic continues, so a simulation still fails.
+    pub(crate) fn run_vital<T>(&self, thread: &str, body: impl FnOnce() -> T) -> T {
+        catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|panic| {
+            self.record(thread, &*panic);
+            resume_unwind(panic)
+        })
     }
 
     /// Sets what the first dying thread calls. Calls it at once if a thread has died already.
