@@ -41,6 +41,8 @@ fn a_new_member_shortens_the_wait_for_a_handler() {
         ("rebalance.max.retries", "4", 5, 1, 4, 2),
         ("rebalance.max.retries", "6", 15, 2, 10, 1),
         ("rebalance.max.retries", "1", 15, 2, 3, 1),
+        ("rebalance.max.retries", "2", 15, 2, 3, 1),
+        ("rebalance.max.retries", "2147483647", 9, 2, 8, 2),
         ("drain.timeout.ms", "7000", 15, 2, 8, 1),
     ] {
         simulate(move || {
