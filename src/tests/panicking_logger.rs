@@ -139,6 +139,15 @@ fn a_panic_in_the_first_rebalance_ends_the_member() {
     );
 }
 
+#[test]
+#[cfg(feature = "oauth")]
+fn an_unlogged_failure_ends_the_request_for_a_token() {
+    with_warnings("an_unlogged_failure_ends_the_request_for_a_token", || {
+        panic_in("oauth-token");
+        crate::security::oauth::tests::a_callback_that_fails_panics_or_hangs_is_an_error();
+    });
+}
+
 fn check_death(version: BrokerVersion, victim: &'static str, spreads: bool) {
     println!("victim: {victim}, spreads: {spreads}");
     let cluster = start_cluster(version);

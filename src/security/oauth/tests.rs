@@ -328,7 +328,7 @@ fn the_callback_runs_again_only_after_a_refusal() {
 }
 
 #[test]
-fn a_callback_that_fails_panics_or_hangs_is_an_error() {
+pub(crate) fn a_callback_that_fails_panics_or_hangs_is_an_error() {
     let reason = |config| token(&security(config)).unwrap_err().reason().to_owned();
     assert!(reason(base().oauth_token(|| Err("no key".into()))).ends_with("failed: no key"));
     assert!(reason(base().oauth_token(|| panic!("on purpose"))).ends_with("it panicked"));
