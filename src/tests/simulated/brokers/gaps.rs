@@ -1,6 +1,7 @@
 //! Empty responses before the end of a log: gaps, tiered storage and high watermarks that lag.
 
 use crate::embedded::{Api, BrokerVersion, EmbeddedCluster};
+use crate::sync::random;
 use crate::tests::simulated::members::*;
 use crate::tests::simulation::sleep;
 use crate::{ConsumerConfigBuilder, ConsumerConnector, Event};
@@ -129,6 +130,41 @@ fn job_passes_a_gap_beside_a_backlog() {
             assert!(!events_so_far(&connector).any(|it| is_stall(&it)));
         }
     });
+}
+
+#[test]
+fn job_skips_only_gaps_among_large_messages() {
+    // A large message and a gap both get an empty set before the data of other partitions.
+    use BrokerVersion::{V0_10_2, V2_3, V4_4};
+    for version in [V0_10_2, V2_3, V4_4] {
+        simulate(move || {
+            let below = |limit: usize| usize::try_from(random() % 1000).unwrap() % limit;
+            let cluster = cluster_of(version, 6);
+            let mut expected = Vec::new();
+            for partition in 0..6 {
+                for _ in 10..16 {
+                    let value = "x".repeat([10, 900, 3000][below(3)]);
+                    cluster.produce("orders", partition, [value]).unwrap();
+                }
+                let gap = [0, 10, 12][below(3)]..[13, 15, 16, 16][below(4)];
+                expected.push(Vec::from_iter((0..16).filter(|it| !gap.contains(it))));
+                cluster.compact("orders", partition, gap).unwrap();
+            }
+            if version != V0_10_2 {
+                let is_emptied = (0..23).map(|_| below(4) == 0);
+                let cycle = Vec::from_iter(is_emptied.map(|it| it.then_some(millis(50))));
+                cluster.set_emptied_fetches(0, &cycle);
+            }
+            let settings = config(&cluster, version)
+                .fetch_message_max_bytes(1000)
+                .set("fetch.max.bytes", ["1", "2000", "50000"][below(3)]);
+            let connector = connect(settings.stop_at_end(true));
+            let job = Reader::read_to_the_end(streams(&connector, "orders", 1 + below(3)));
+            assert_eq!(job.errors(), [], "{version}");
+            let offsets = Vec::from_iter((0..6).map(|it| job.offsets("orders", it)));
+            assert_eq!(offsets, expected, "{version}");
+        });
+    }
 }
 
 #[test]
