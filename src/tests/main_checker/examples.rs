@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use crate::embedded::{AccessRight, Api};
+use crate::support::Random;
 use crate::tests::main_checker::cluster::run;
 use crate::tests::main_checker::history::Step::{self, *};
 use crate::tests::main_checker::history::{
     BrokerFault, History, Outage, Reaction, Streams, end_lease,
 };
 use crate::tests::main_checker::layout::Layout;
-use crate::tests::main_checker::load::Load;
+use crate::tests::main_checker::load::{Backlog, Load};
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 
 const ORDERS: u64 = 3;
@@ -31,6 +32,39 @@ fn job_reads_the_share_of_a_crashed_member() {
     for steps in [before, during] {
         expect_in_both_modes(History::new(2, &steps), &[]);
     }
+}
+
+#[test]
+fn a_slow_handler_beside_a_quiet_topic_causes_no_flood() {
+    // This seed breaks the rule `flood` unless a full queue is also reported to partitions out of turn.
+    let seed = 51;
+    let history = History::uneven(&mut Random::new(!seed));
+    assert_eq!(history.streams, Streams::ByTopic);
+    assert!(!history.load.unwrap().handler.is_zero());
+    run(&history, seed).unwrap();
+}
+
+#[test]
+fn small_backlogs_in_small_responses_cause_no_flood() {
+    let history = History {
+        is_job: false,
+        streams: Streams::ByTopic,
+        topics: 1,
+        messages: 0,
+        layout: Layout {
+            round_trip: 2000,
+            pace: 10,
+            ..Layout::NEAR
+        },
+        load: Some(Load {
+            backlog: Backlog::Small,
+            response: 1,
+            has_one_leader: true,
+            ..Load::EVEN
+        }),
+        ..History::new(80, &[Fill, Join(0), Consume(0, usize::MAX), Watch])
+    };
+    run(&history, 0).unwrap();
 }
 
 #[test]
