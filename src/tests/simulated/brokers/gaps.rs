@@ -151,7 +151,8 @@ fn job_skips_only_gaps_among_large_messages() {
                 cluster.compact("orders", partition, gap).unwrap();
             }
             if version != V0_10_2 {
-                let is_emptied = (0..23).map(|_| below(4) == 0);
+                // The quota ends, as a real one does without traffic. A short cycle could empty each proof.
+                let is_emptied = (0..10_000).map(|fetch| fetch < 23 && below(4) == 0);
                 let cycle = Vec::from_iter(is_emptied.map(|it| it.then_some(millis(50))));
                 cluster.set_emptied_fetches(0, &cycle);
             }
