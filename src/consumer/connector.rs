@@ -207,9 +207,9 @@ impl ConsumerConnector {
     /// # use kafka_zk_consumer::{ConsumerConnector, Message};
     /// # fn example(connector: &ConsumerConnector, message: Message) -> Result<(), Box<dyn std::error::Error>> {
     /// let partitions = [message.topic_partition().clone()];
+    /// connector.pause(&partitions)?;
     /// // Without the seek, the partition would continue after this message.
     /// connector.seek(message.topic_partition(), message.offset())?;
-    /// connector.pause(&partitions)?;
     ///
     /// // Later, in any thread:
     /// connector.resume(&partitions)?;
