@@ -229,9 +229,9 @@ impl FetchHarness {
 
     /// Returns the offset of the next bad message, and its error.
     pub(super) fn next_bad_message(&self, partition: usize) -> (i64, StreamError) {
-        match self.next_error(partition) {
-            error
-            @ (StreamError::Corrupt { offset, .. } | StreamError::TooLarge { offset, .. }) => {
+        let error = self.next_error(partition);
+        match error {
+            StreamError::Corrupt { offset, .. } | StreamError::TooLarge { offset, .. } => {
                 (offset, error)
             }
             other => panic!("not a bad message: {other}"),
