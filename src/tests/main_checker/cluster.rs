@@ -78,6 +78,9 @@ impl Cluster {
             Step::Leave(member) => self.with(member, Worker::leave),
             Step::Consume(member, count) => self.with(member, |it| it.state.lock().credit += count),
             Step::Commit(member) => self.with(member, |it| it.state.lock().wants_commit = true),
+            Step::Buffer(member, stream, step) => self.with(member, |it| {
+                it.state.lock().buffer_steps.push((stream, step));
+            }),
             Step::Crash(member) => self.disturb(member, |it| self.crash(it)),
             Step::Process(member, time) => self.disturb(member, |it| {
                 let mut state = it.state.lock();

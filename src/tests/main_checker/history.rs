@@ -32,6 +32,8 @@ pub(super) struct History {
     pub(super) auto_commits: bool,
     /// How often the application repeats a commit after a retriable error. If it does, a single stream commits itself.
     pub(super) commit_retries: usize,
+    /// The number of streams of each worker, if they buffer their messages and follow [`Step::Buffer`].
+    pub(super) buffers: Option<usize>,
     /// `auto.commit.interval.ms`. A short one can hide that another commit is missing.
     pub(super) commit_interval: u64,
     /// `fail.on.data.loss`.
@@ -74,6 +76,8 @@ pub(super) enum Step {
     Hold(usize, Reaction),
     /// A worker without automatic commits commits after its next message, or at once if it does not read.
     Commit(usize),
+    /// This buffering stream of the worker runs a step, after its earlier ones.
+    Buffer(usize, usize, BufferStep),
     /// A later request of the worker to ZooKeeper fails.
     Arm(usize, Trap),
     /// The worker's next such request to the broker fails.
@@ -124,6 +128,17 @@ impl Step {
     }
 }
 
+/// What a stream does with its buffer.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum BufferStep {
+    /// It adds up to this many messages.
+    Collect(usize),
+    /// It stores the results, and commits.
+    Store,
+    /// Its store fails, so the application drops the buffer and the stream.
+    Fail,
+}
+
 /// What an application does with a message whose partition it has lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reaction {
@@ -170,6 +185,7 @@ impl History {
             lingers: false,
             auto_commits: true,
             commit_retries: 0,
+            buffers: None,
             commit_interval: 60_000,
             fails_on_loss: false,
             is_round_robin: false,
@@ -222,6 +238,58 @@ impl History {
                 _ => {}
             }
             history.steps.push(Step::Wait(outage));
+        }
+        history
+    }
+
+    /// Returns a history of a job or a service whose streams hold unstored results while members join and leave.
+    pub(super) fn buffering(random: &mut Random) -> Self {
+        use BufferStep::{Collect, Fail, Store};
+        let streams = 2 + random.below(2);
+        let mut history = Self {
+            has_zookeeper: !random.is_one_in(3),
+            is_job: random.is_one_in(2),
+            streams: pick(random, &[Streams::ByTopic, Streams::Filter]),
+            messages: pick(random, &[2, 4]),
+            auto_commits: false,
+            buffers: Some(streams),
+            is_round_robin: random.is_one_in(4),
+            layout: Layout {
+                // Otherwise the fetches beside an unread stream take no time.
+                round_trip: 1000,
+                ..Layout::NEAR
+            },
+            ..Self::new(pick(random, &[3, 4, 6]), &[Step::Join(1), Step::Wait(150)])
+        };
+        let other = pick(random, &[0, 2]);
+        for round in 0..1 + random.below(3) {
+            for stream in 0..streams {
+                for _ in 0..pick(random, &[0, 1, 2, 2]) {
+                    let collect = Collect(pick(random, &[1, 3, 99]));
+                    history.steps.push(Step::Buffer(1, stream, collect));
+                }
+            }
+            history.add_wait(random);
+            match random.below(10) {
+                0 => history.add_change(random),
+                1 => history.add_fault(random),
+                2 => history.steps.push(end_lease(1)),
+                3 => history
+                    .steps
+                    .push(Step::Buffer(1, random.below(streams), Fail)),
+                _ => {}
+            }
+            let change = [Step::Join(other), Step::Leave(other)][round % 2];
+            let wait = Step::Wait(pick(random, &[1, 20, 500, 500, 500]));
+            history.steps.extend([change, wait]);
+            for member in [1, history.joined(random)] {
+                let stream = random.below(streams);
+                let steps = [Collect(random.below(3)), Store];
+                history
+                    .steps
+                    .extend(steps.map(|it| Step::Buffer(member, stream, it)));
+                history.add_wait(random);
+            }
         }
         history
     }
@@ -323,6 +391,7 @@ impl History {
             lingers: random.is_one_in(3),
             auto_commits: !random.is_one_in(5),
             commit_retries: 0,
+            buffers: None,
             commit_interval: pick(random, &[300, 60_000]),
             fails_on_loss: random.is_one_in(2),
             is_round_robin: random.is_one_in(4),

@@ -5,10 +5,10 @@
 //! | success | a topic without an error is read and committed up to the ends of the logs that existed at the worker's start |
 //! | right | a job that meets no fault and no loss succeeds, and repeats nothing |
 //! | limit | no worker delivers a message that was written after its start, also not one of a recreated topic |
-//! | ahead | no commit passes a message that the log has and no worker has processed |
+//! | ahead | no stored offset passes a message that the log has, and whose result no worker has stored |
 //! | gap | no commit passes an unread message that was deleted after the start of its worker, unless that worker is alone, has warned of it, and fails |
 //! | back | no stored offset goes back |
-//! | repeat | no message comes twice without a fault; without automatic commits, only after a lost session or a slow message |
+//! | repeat | no message comes twice without a fault; without automatic commits, only after a lost session, a slow message, or the end of its stream |
 //! | commit | in a job, a commit of the application covers what it has consumed and will not receive again, or names the partition |
 //! | cause | each error has its cause: a shutdown, a deleted topic, lost messages, a denied right, or the end of `stop.wait.ms` |
 //! | parts | beside an unreachable leader or a denied topic, a job commits all other partitions, and its errors name that cause |
@@ -24,7 +24,7 @@
 //! | time | on logs with a past, a job or a reset by time is exact and warns of nothing, except as the manual's section on times describes |
 //! | end | every stream and every shutdown ends |
 //!
-//! A message that the application postpones, or rolls back after a commit without its partition, is not processed.
+//! A message has no result while the application buffers or postpones it, or after it has rolled back a lost partition.
 //! Messages that had expired before the start of a worker count as read. With `fail.on.data.loss`, it must report them.
 //!
 //! ```text
@@ -45,6 +45,7 @@
 //! - `history`: the steps of a history, and their random choice
 //! - `cluster`: runs the steps
 //! - `worker`: one connector and its application
+//! - `buffering`: an application with several streams, each of which stores its results later
 //! - `topics`: the logs, and what has happened to their messages
 //! - `layout`: the brokers and the network of a history
 //! - `load`: its backlogs, its producers, its slow application, its quota and its thin link
@@ -53,6 +54,7 @@
 //! - `old_logs`: the search for the rule `time`, which has its own histories
 //! - `examples`: histories with a name
 
+mod buffering;
 mod cluster;
 mod costs;
 mod examples;

@@ -208,9 +208,9 @@ impl Ledger {
     }
 
     /// Records that a stream has returned a message. A worker that `may_repeat` can receive it again.
-    pub(super) fn deliver(&mut self, process: usize, message: &Message, may_repeat: bool) {
+    pub(super) fn receive(&mut self, process: usize, message: &Message, may_repeat: bool) {
         let (of, offset) = (message.topic_partition(), message.offset());
-        let (index, partition) = (usize::from(message.value().unwrap()[0]), number(of));
+        let (index, partition) = log_of(message);
         let delivery = format!("worker {process} delivers offset {offset} of {of}");
         log::debug!("{delivery}");
         if index == usize::from(FOREIGN) {
@@ -233,18 +233,27 @@ impl Ledger {
         let before = consumed.insert((index, partition), offset + 1);
         let log = &mut self.topics.0[index].logs[partition];
         log.served = Some(now());
-        let is_new = log.processed.insert(offset);
-        if is_new {
-            log.only_by.insert(offset, process);
-        } else if log.only_by.get(&offset) != Some(&process) {
-            log.only_by.remove(&offset);
-        }
+        let is_new = !log.processed.contains(&offset);
         let is_exact = self.history.auto_commits && !self.is_disturbed;
         let first = self.workers[process].first.log_at(index, partition);
         let is_stored = first.is_some_and(|it| it.stored > Some(offset));
         let may_repeat = may_repeat && !(self.history.is_job && self.is_calm(process));
         if is_stored || (!is_new && is_exact) || (before > Some(offset) && !may_repeat) {
             self.fail(format!("repeat: {delivery} again"));
+        }
+    }
+
+    /// Records that the application has stored the result of a message.
+    pub(super) fn store_result(&mut self, process: usize, message: &Message) {
+        let ((index, partition), offset) = (log_of(message), message.offset());
+        if index == usize::from(FOREIGN) {
+            return;
+        }
+        let log = &mut self.topics.0[index].logs[partition];
+        if log.processed.insert(offset) {
+            log.only_by.insert(offset, process);
+        } else if log.only_by.get(&offset) != Some(&process) {
+            log.only_by.remove(&offset);
         }
     }
 
@@ -324,6 +333,19 @@ impl Ledger {
                 self.errors.push(error.chain());
             }
             Err(_) => {}
+        }
+    }
+
+    /// Checks that the successful commit of one of several streams covers its `batch`.
+    pub(super) fn check_covered(&mut self, process: usize, batch: &[Message]) {
+        for message in batch {
+            let ((index, partition), offset) = (log_of(message), message.offset());
+            let log = self.topics.log_at(index, partition);
+            if log.is_some_and(|it| it.stored <= Some(offset)) {
+                self.fail(format!(
+                    "commit: worker {process} omits offset {offset} of partition {partition}"
+                ));
+            }
         }
     }
 
@@ -576,6 +598,12 @@ impl Ledger {
     fn last(&self, process: usize) -> &Topics {
         self.workers[process].last.as_ref().unwrap_or(&self.topics)
     }
+}
+
+/// Returns the index of the topic of a message, and its partition.
+fn log_of(message: &Message) -> (usize, usize) {
+    let index = usize::from(message.value().unwrap()[0]);
+    (index, number(message.topic_partition()))
 }
 
 fn partition_of(error: &StreamError) -> Option<&TopicPartition> {

@@ -16,6 +16,11 @@ fn random_retries_of_commits_keep_the_rules() {
 }
 
 #[test]
+fn random_buffers_of_streams_keep_the_rules() {
+    search(60, History::buffering, |it| &mut it.steps, failure);
+}
+
+#[test]
 fn random_networks_keep_the_rules() {
     search(60, History::far, |it| &mut it.steps, failure);
 }
