@@ -30,6 +30,8 @@ pub(super) struct JobPartition {
     pub(super) is_reported: bool,
     /// The stream that had consumed uncommitted messages when the worker released the partition.
     pub(super) lost_by: Option<usize>,
+    /// The offset after those messages.
+    lost_until: Option<i64>,
     /// The offset from which a message was last found before the goal.
     searched: Option<i64>,
     /// Whether a failed commit may have lowered the group's offset since it was last known.
@@ -175,7 +177,10 @@ impl JobPartition {
         let is_processing = returned > position.max(stored) && !self.fate.is_deleted();
         let is_lost = !commits && (has_consumed || is_processing);
         // An assignment that has failed to start keeps the loss of the one before.
-        self.lost_by = self.stream.filter(|_| is_lost).or(self.lost_by);
+        if is_lost && self.stream.is_some() {
+            self.lost_by = self.stream;
+            self.lost_until = position.max(returned);
+        }
         self.goes_back = is_open && self.progress.goes_back;
     }
 
@@ -205,6 +210,11 @@ impl JobPartition {
     /// Whether the next commit covers the lost messages if the next assignment has this partition.
     pub(super) fn may_return(&self) -> bool {
         self.lost_by.is_some() && !self.progress.is_committed && !self.fate.is_deleted()
+    }
+
+    /// Whether a commit of `offset` lacks messages that a stream had received when the worker released the partition.
+    pub(super) fn is_lost_after(&self, offset: i64) -> bool {
+        self.lost_by.is_some() && Some(offset) < self.lost_until
     }
 
     /// Returns the error that the job has not finished this partition.

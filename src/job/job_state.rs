@@ -514,10 +514,6 @@ impl JobState {
         self.proof == Proof::OwnConsumed && !self.is_bounded
     }
 
-    pub(super) fn wait(&self) -> Duration {
-        self.timer.wait
-    }
-
     pub(super) fn proof(&self) -> Proof {
         self.proof
     }

@@ -74,6 +74,11 @@ pub(crate) fn is_fetched(state: &PartitionState) -> bool {
     state.end.is_wanted() && (state.stop.is_set() || state.end.is_fetched(state.ticket().offset))
 }
 
+/// Whether the job has no message from `position` on. Unlike `Progress::is_read`, it needs no check of the topic.
+pub(crate) fn is_end(state: &PartitionState, position: i64) -> bool {
+    state.end.is_reached(Some(position))
+}
+
 /// Records that the topic was still that of the job after the fetches up to `ticket`.
 ///
 /// A fetch names its topic without an id, so it can have read the next topic of that name.

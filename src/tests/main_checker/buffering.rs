@@ -64,11 +64,11 @@ impl<'a> BufferingStream<'a> {
 
     fn collect(&mut self, count: usize) {
         let (worker, process) = (self.worker, self.worker.process);
-        let limits = BatchLimits {
-            messages: Some(count),
+        let limits = |messages| BatchLimits {
+            messages: Some(messages),
             ..POLL.into()
         };
-        match self.stream.next_batch(limits) {
+        match self.stream.next_batch(limits(count)) {
             Ok(Some(batch)) => {
                 let may_repeat = worker.note_assignments();
                 for message in batch {
@@ -76,7 +76,7 @@ impl<'a> BufferingStream<'a> {
                     self.buffer.push(message);
                 }
                 // Consumes the batch, so that no rebalance waits for it.
-                self.stream.put_back(&[]);
+                let _ = self.stream.next_batch(limits(0));
             }
             Ok(None) => {
                 self.has_ended = true;

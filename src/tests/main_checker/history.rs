@@ -209,7 +209,7 @@ impl History {
         Self::random(Layout::far(random), random)
     }
 
-    /// Returns a history of a job whose manual commits fail together with the lease.
+    /// Returns a history of a job whose manual commits meet an outage that ends the lease.
     pub(super) fn retrying(random: &mut Random) -> Self {
         let mut history = Self {
             has_zookeeper: !random.is_one_in(3),
@@ -219,7 +219,9 @@ impl History {
             ..Self::new(1 + random.below(2), &[Step::Join(0)])
         };
         for _ in 0..1 + random.below(2) {
-            let outage = pick(random, &[460, 900]) * if history.has_zookeeper { 1 } else { 3 };
+            let short = pick(random, &[460, 900]) * if history.has_zookeeper { 1 } else { 3 };
+            // The long one outlasts the retries of a commit, and its wait for the partitions.
+            let outage = pick(random, &[short, short, 13_000]);
             history.steps.extend([
                 Step::Consume(0, 1 + random.below(2)),
                 Step::Wait(400),

@@ -10,6 +10,7 @@
 //! | back | no stored offset goes back |
 //! | repeat | no message comes twice without a fault; without automatic commits, only after a lost session, a slow message, or the end of its stream |
 //! | commit | in a job, a commit of the application covers what it has consumed and will not receive again, or names the partition |
+//! | retry | the commit of a job's only worker returns no retriable error within `stop.wait.ms` |
 //! | cause | each error has its cause: a shutdown, a deleted topic, lost messages, a denied right, or the end of `stop.wait.ms` |
 //! | parts | beside an unreachable leader or a denied topic, a job commits all other partitions, and its errors name that cause |
 //! | timer | within `Layout::recovery` after the last fault, a job ends without `stop.wait.ms`, also after a deletion or beside an ended stream |

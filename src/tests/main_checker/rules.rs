@@ -336,6 +336,16 @@ impl Ledger {
         }
     }
 
+    /// Checks a commit that `began` then, and has returned a retriable error.
+    pub(super) fn check_retried(&mut self, process: usize, began: Instant, is_leaving: bool) {
+        // Otherwise the error can stand for a position that no later attempt could store.
+        let keeps_partitions = self.workers.len() == 1 && !self.has_met_deletion(process);
+        let has_time = now() < began + self.history.layout.stop_wait();
+        if self.history.is_job && keeps_partitions && has_time && !is_leaving {
+            self.fail(format!("retry: a commit of worker {process} fails early"));
+        }
+    }
+
     /// Checks that the successful commit of one of several streams covers its `batch`.
     pub(super) fn check_covered(&mut self, process: usize, batch: &[Message]) {
         for message in batch {
