@@ -41,10 +41,6 @@ impl OwnerRegistry {
         format!("{}/{topic}", self.path)
     }
 
-    pub(crate) fn exists(&self, partition: &TopicPartition) -> Result<bool, Error> {
-        Ok(self.zk.get(&self.path_of(partition))?.is_some())
-    }
-
     /// Reports the next change of an owner node as an event. Returns `false` if it does not exist.
     pub(crate) fn watch(&self, path: &str) -> Result<bool, Error> {
         Ok(self.zk.watch_data(path)?.is_some())

@@ -479,9 +479,10 @@ events! {
 
     /// A job with `isolation.level=read_committed` ends before the end of a log, at an open transaction.
     ///
-    /// If the transaction hangs, each later job reads nothing there and succeeds. So the owner of the partition logs a
-    /// possible loss if the group's offset was at the transaction already.
-    // Evidence: an earlier run has ended at the same offset. A busy producer nearly always has an open transaction.
+    /// If the transaction hangs, each later job reads nothing there and succeeds. So each worker logs a possible loss
+    /// if the first timestamp of the transaction is more than 15 minutes before or after now, unless the group has an
+    /// offset before it. Without a readable timestamp, it does so if the group's offset has reached the transaction.
+    // Evidence: as above. A busy producer nearly always has an open transaction.
     OpenTransaction {
         /// The partition.
         topic_partition: TopicPartition,

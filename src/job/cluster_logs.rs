@@ -14,7 +14,8 @@ use crate::error::Error;
 use crate::job::log_ends::JobLogs;
 use crate::job::window_ends::WindowEnds;
 use crate::net::{
-    ClusterMetadata, Confirmation, LeaderRequests, OffsetMap, PartitionResults, TimeLookup,
+    ClusterMetadata, Confirmation, FoundOffsets, LeaderRequests, OffsetMap, PartitionResults,
+    TimeLookup,
 };
 use crate::offsets::GroupSession;
 use crate::protocol::OffsetTime;
@@ -84,21 +85,23 @@ impl JobLogs for ClusterLogs {
         }
     }
 
-    fn has_owner(&self, partition: &TopicPartition, stop: &StopSignal) -> bool {
-        let group = self.context.config.group_id();
-        self.session.has_owner(group, partition, stop)
+    fn awaits_transactions(&self) -> bool {
+        self.context.config.stop_at_time().is_some() && self.window.awaits_transactions()
+    }
+
+    fn timestamps(&self, at: &OffsetMap, stop: &StopSignal) -> BTreeMap<TopicPartition, i64> {
+        // They only classify a warning, so a failure must not fail the job.
+        let found = self.read_first(at, IsolationLevel::ReadUncommitted, stop);
+        found
+            .unwrap_or_default()
+            .into_iter()
+            .filter_map(|(of, it)| Some((of, it.timestamp.filter(|time| *time >= 0)?)))
+            .collect()
     }
 
     fn first_messages(&self, from: &OffsetMap, stop: &StopSignal) -> Result<OffsetMap, Error> {
-        let isolation = self.context.config.isolation_level();
-        let partitions = Vec::from_iter(from.keys().cloned());
-        let results = self.brief(stop).send(&partitions, |leader, led| {
-            let from = led
-                .iter()
-                .filter_map(|it| Some((it.clone(), *from.get(it)?)));
-            TimeLookup::new(leader, isolation).first_messages(from.collect())
-        })?;
-        Ok(results.found)
+        let found = self.read_first(from, self.context.config.isolation_level(), stop)?;
+        Ok(found.into_iter().map(|(of, it)| (of, it.offset)).collect())
     }
 
     fn offsets(
@@ -132,6 +135,23 @@ impl ClusterLogs {
         let timeout = &mut requests.options.socket_timeout;
         *timeout = most.max(SHORTEST_TIMEOUT).min(*timeout);
         requests
+    }
+
+    /// Reads the first message from each offset on. Omits the partitions that fail.
+    fn read_first(
+        &self,
+        from: &OffsetMap,
+        isolation: IsolationLevel,
+        stop: &StopSignal,
+    ) -> Result<FoundOffsets, Error> {
+        let partitions = Vec::from_iter(from.keys().cloned());
+        let results = self.brief(stop).send(&partitions, |leader, led| {
+            let from = led
+                .iter()
+                .filter_map(|it| Some((it.clone(), *from.get(it)?)));
+            TimeLookup::new(leader, isolation).first_messages(from.collect())
+        })?;
+        Ok(results.found)
     }
 
     /// Returns the selected partitions, and their topics unless the application has chosen partitions.

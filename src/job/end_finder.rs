@@ -13,6 +13,7 @@ use crate::job::log_ends::{LogEnds, find_ends};
 use crate::job::open_transactions::OpenTransactions;
 use crate::offsets::offset_store::StartOffset;
 use crate::partition::{Jump, JumpCause};
+use crate::sync::unix_millis;
 use crate::thread::StopSignal;
 
 /// Pause between two attempts.
@@ -117,11 +118,10 @@ impl EndFinder {
         self.check_transactions(transactions, stop)?;
         let is_complete = ends.failed.is_empty() && doubted.is_empty();
         job.on_ends(ends.found, expired, is_complete);
-        job.report_transactions();
         Ok(ends.failed)
     }
 
-    /// Reports `transactions`, but leaves those to the job at which an earlier run has ended too.
+    /// Reports `transactions`, with the evidence that they hang.
     ///
     /// This precedes the first fetch, because each run commits up to the transaction.
     fn check_transactions(
@@ -130,20 +130,20 @@ impl EndFinder {
         stop: &StopSignal,
     ) -> Result<(), Error> {
         let JobClient {
-            job,
+            logs,
             committer,
             context,
             ..
         } = &self.client;
         let (config, partitions) = (&context.config, transactions.partitions());
         // Such a window ends only at a transaction that hides none of its messages.
-        let has_awaited = config.stop_at_time().is_some() && config.stop_await_transactions();
+        let has_awaited = logs.awaits_transactions();
         if config.fail_on_data_loss() && !has_awaited && !partitions.is_empty() {
             let stored = committer.peek(&partitions, stop)?.offsets;
-            let reached = transactions.take_reached(|it| stored.get(it)?.number());
-            job.update(|job| job.reached_transactions.append(reached));
+            transactions.set_stored(|it| stored.get(it)?.number());
+            transactions.set_timestamps(&logs.timestamps(&transactions.undecided(), stop));
         }
-        transactions.report(&context.events, |_| false);
+        transactions.report(&context.events, unix_millis());
         Ok(())
     }
 

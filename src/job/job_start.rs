@@ -1,7 +1,5 @@
 //! Starts a job: notes its topics, finds its ends, and decides whether the worker joins its group.
 
-use std::mem;
-
 use crate::error::Error;
 use crate::job::end_finder::EndFinder;
 use crate::job::job_client::JobClient;
@@ -48,13 +46,9 @@ impl JobStart {
             let may_skip = job.state.awaits_group() && job.state.has_ends();
             may_skip.then(|| job.offsets_ticket(job.state.select(|_| true)))
         });
-        let is_idle = !committer.may_expire()
+        !committer.may_expire()
             && ticket.is_some_and(|it| self.client.read_offsets(it, stop).is_ok())
-            && job.update(|job| job.state.try_idle());
-        if is_idle {
-            self.report_transactions(stop);
-        }
-        is_idle
+            && job.update(|job| job.state.try_idle())
     }
 
     /// Starts the threads `job` and `job-ends`.
@@ -67,16 +61,6 @@ impl JobStart {
             ShutdownableThread::start_vital("job-ends", failure, move |stop| it.run(&stop))
         });
         [watching].into_iter().chain(finding).collect()
-    }
-
-    /// Reports the transactions that the group had reached, for a worker that gets no assignment.
-    fn report_transactions(&self, stop: &StopSignal) {
-        let JobClient {
-            job, logs, context, ..
-        } = &self.client;
-        let transactions = job.update(|job| mem::take(&mut job.reached_transactions));
-        // A running member can keep up with a busy producer.
-        transactions.report(&context.events, |it| !logs.has_owner(it, stop));
     }
 
     fn new(client: JobClient, finder: Option<EndFinder>) -> Self {

@@ -33,9 +33,14 @@ pub(crate) trait JobLogs: Send + Sync {
         Err(Error::GroupChanged)
     }
 
-    /// Returns whether a member of the group is known to own `partition`.
-    fn has_owner(&self, _partition: &TopicPartition, _stop: &StopSignal) -> bool {
+    /// Returns whether the job has an end time, and waits for the transactions before it.
+    fn awaits_transactions(&self) -> bool {
         false
+    }
+
+    /// Returns the timestamp of the message at each offset, also in an open transaction. Omits unreadable ones.
+    fn timestamps(&self, _at: &OffsetMap, _stop: &StopSignal) -> BTreeMap<TopicPartition, i64> {
+        BTreeMap::new()
     }
 
     /// Returns the offset of the first message from each offset on, or the end of its log.
@@ -251,7 +256,7 @@ mod tests {
             is_whole: true,
         };
         let (ends, transactions) = find_ends(&logs, &wanted, &context, &stopper.signal()).unwrap();
-        transactions.report(&context.events, |_| false);
+        transactions.report(&context.events, unix_millis());
         context.events.close();
         (
             ends.found.values().map(|it| (it.goal, it.limit)).collect(),

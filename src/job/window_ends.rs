@@ -58,6 +58,10 @@ impl WindowEnds {
         }
     }
 
+    pub(super) fn awaits_transactions(&self) -> bool {
+        self.awaits_transactions
+    }
+
     /// Returns the first message at or after `time` in each log, or its readable end.
     ///
     /// Waits up to `stop.wait.ms` for transactions within the window, if no later run reads their messages.

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::cluster::TopicPartition;
 use crate::coordination::{GroupRegistry, TopicRegistry};
 use crate::error::Error;
 use crate::net::{CoordinatorDoubts, Generation};
@@ -35,11 +34,6 @@ pub(crate) trait GroupSession: Send + Sync {
     /// Confirms with the server that a member that was alone in its last rebalance still is. Fails in any doubt.
     fn confirm_alone(&self, _group: &str, _stop: &StopSignal) -> Result<(), Error> {
         Err(Error::GroupChanged)
-    }
-
-    /// Returns whether a member of the group is known to own `partition`.
-    fn has_owner(&self, _group: &str, _partition: &TopicPartition, _stop: &StopSignal) -> bool {
-        false
     }
 
     /// Returns all topics, sorted.
@@ -83,11 +77,6 @@ impl GroupSession for ZkClient {
             1 => Ok(()),
             _ => Err(Error::GroupChanged),
         }
-    }
-
-    fn has_owner(&self, group: &str, partition: &TopicPartition, stop: &StopSignal) -> bool {
-        let owners = GroupRegistry::new(self.observing(stop), group).owners;
-        owners.exists(partition).unwrap_or(false)
     }
 
     fn topics(&self, stop: &StopSignal) -> Result<Vec<String>, Error> {

@@ -5,10 +5,13 @@ use kafka_zk_consumer::protocol::NewMessage;
 
 use super::running::words;
 use crate::members::*;
-use crate::support::LIMIT;
+use crate::support::{LIMIT, epoch_millis};
 
 const COMMITTED: &str = "--group g --from-beginning --property isolation.level=read_committed";
 const STRICT: &str = "--fail-on-data-loss";
+
+/// The timestamp of a transaction that hangs, in November 2023.
+const LONG_AGO: i64 = 1_700_000_000_000;
 
 #[test]
 fn a_wrong_timestamp_is_reported_if_it_ends_a_window() {
@@ -100,7 +103,7 @@ fn a_new_group_in_zookeeper_starts_at_the_end_silently() {
 }
 
 #[test]
-fn a_transaction_is_reported_from_its_second_night_on() {
+fn an_old_transaction_is_reported_once_the_group_reaches_it() {
     for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
         let cluster = empty_cluster(version);
         let kzc = match version {
@@ -111,12 +114,16 @@ fn a_transaction_is_reported_from_its_second_night_on() {
         cluster
             .produce_messages(TOPIC, 0, [written_at(1_500_000_000_000)])
             .unwrap();
-        let first = open_transaction(&cluster);
+        assert_eq!(job(&kzc, &strict), (1, vec![]));
+        cluster
+            .produce_messages(TOPIC, 0, [written_at(1_500_000_000_000)])
+            .unwrap();
+        let first = open_transaction(&cluster, LONG_AGO);
         assert_eq!(job(&kzc, &strict), (1, vec![]));
         let (count, lines) = job(&kzc, &strict);
         assert_eq!((count, lines.len()), (0, 1), "{lines:?}");
         assert!(
-            lines[0].contains("ends at offset 1 of orders/0"),
+            lines[0].contains("ends at offset 2 of orders/0"),
             "{lines:?}"
         );
         assert_eq!(job(&kzc, COMMITTED), (0, vec![]));
@@ -125,30 +132,54 @@ fn a_transaction_is_reported_from_its_second_night_on() {
 
         // A busy producer is in another transaction each night.
         cluster.commit_transaction(first).unwrap();
-        open_transaction(&cluster);
+        open_transaction(&cluster, epoch_millis());
         assert_eq!(job(&kzc, &strict), (1, vec![]));
+        // In a quiet partition, a healthy transaction begins at the offset of the group.
+        assert_eq!(job(&kzc, &strict), (0, vec![]));
     }
 }
 
 #[test]
-fn a_worker_is_silent_about_the_partition_of_another() {
-    let cluster = empty_cluster(BrokerVersion::V2_3);
-    cluster.produce(TOPIC, 0, ["a"]).unwrap();
-    open_transaction(&cluster);
-    let kzc = Operator::of(&cluster);
-    assert_eq!(job(&kzc, COMMITTED), (1, vec![]));
-    let other = connect(steady_config(&cluster, "g").set("consumer.id", "a"));
-    let _stream = only_stream(&other, TOPIC);
-    // With commits, the job need not join.
-    assert_eq!(job(&kzc, &format!("{COMMITTED} {STRICT}")), (0, vec![]));
-    let options = format!("{COMMITTED} {STRICT} --no-commit --property consumer.id=b");
-    assert_eq!(job(&kzc, &options), (0, vec![]));
+fn a_job_without_an_offset_reports_only_an_old_transaction() {
+    for (time, warnings) in [(epoch_millis(), 0), (LONG_AGO, 1)] {
+        let cluster = empty_cluster(BrokerVersion::V2_3);
+        cluster
+            .produce_messages(TOPIC, 0, [written_at(1_500_000_000_000)])
+            .unwrap();
+        open_transaction(&cluster, time);
+        let kzc = Operator::of(&cluster);
+        let alone = format!("--from-beginning --property isolation.level=read_committed {STRICT}");
+        for group in ["", "--group g"] {
+            let (count, lines) = job(&kzc, &format!("{alone} {group}"));
+            assert_eq!((count, lines.len()), (1, warnings), "{group}: {lines:?}");
+        }
+        let window = format!("{alone} --until-time 2020-01-01");
+        assert_eq!(job(&kzc, &window), (1, vec![]));
+    }
 }
 
-fn open_transaction(cluster: &EmbeddedCluster) -> TransactionId {
+#[test]
+fn a_worker_beside_the_owner_reports_only_an_old_transaction() {
+    for (time, warnings) in [(epoch_millis(), 0), (LONG_AGO, 1)] {
+        let cluster = empty_cluster(BrokerVersion::V2_3);
+        cluster.produce(TOPIC, 0, ["a"]).unwrap();
+        open_transaction(&cluster, time);
+        let kzc = Operator::of(&cluster);
+        assert_eq!(job(&kzc, COMMITTED), (1, vec![]));
+        let other = connect(steady_config(&cluster, "g").set("consumer.id", "a"));
+        let _stream = only_stream(&other, TOPIC);
+        // With commits, the job need not join.
+        for options in ["", "--no-commit --property consumer.id=b"] {
+            let (count, lines) = job(&kzc, &format!("{COMMITTED} {STRICT} {options}"));
+            assert_eq!((count, lines.len()), (0, warnings), "{options}: {lines:?}");
+        }
+    }
+}
+
+fn open_transaction(cluster: &EmbeddedCluster, time: i64) -> TransactionId {
     let id = cluster.begin_transaction().unwrap();
     cluster
-        .produce_in_transaction(id, TOPIC, 0, [written_at(1_700_000_000_000)])
+        .produce_in_transaction(id, TOPIC, 0, [written_at(time)])
         .unwrap();
     id
 }

@@ -28,7 +28,7 @@ pub(crate) struct FoundOffset {
     /// Whether the broker finds no record of the time, although the largest timestamp of the log reaches it.
     pub(super) is_contradicted: bool,
     /// The timestamp of the message at the offset. `None` if none was read.
-    pub(super) timestamp: Option<i64>,
+    pub(crate) timestamp: Option<i64>,
     /// Whether that timestamp is long after the time, and older messages follow.
     pub(super) precedes_older: bool,
     /// The broker's result for a timestamp. `None` if an older message follows it, or only files have times.

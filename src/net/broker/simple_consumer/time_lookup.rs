@@ -111,7 +111,7 @@ impl<'a> TimeLookup<'a> {
     }
 
     /// Returns the first message of any time from each offset on, or the readable end of the log.
-    pub(crate) fn first_messages(&self, from: OffsetMap) -> Result<OffsetMap, Error> {
+    pub(crate) fn first_messages(&self, from: OffsetMap) -> Result<FoundOffsets, Error> {
         let mut logs = SearchedLogs::new();
         for (of, offset) in from {
             let mut log = SearchedLog::new(FoundOffset::at(offset), i64::MIN..=i64::MAX);
@@ -122,7 +122,7 @@ impl<'a> TimeLookup<'a> {
         self.read(&mut logs, self.isolation)?;
         Ok(logs
             .into_iter()
-            .map(|(of, log)| (of, log.position()))
+            .map(|(of, log)| (of, log.result()))
             .collect())
     }
 

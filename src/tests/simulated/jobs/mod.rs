@@ -4,8 +4,10 @@
 //! - `leaving`: workers that end beside others
 //! - `overtaken`: retention deletes unread messages during a job
 //! - `stop_waits`: jobs that reach `stop.wait.ms`, or must not reach it
+//! - `transactions`: jobs that end at a healthy or a hanging transaction
 
 mod late_events;
 mod leaving;
 mod overtaken;
 mod stop_waits;
+mod transactions;
