@@ -93,7 +93,10 @@ impl Delivery {
 
     /// Continues a [recoverable](Self::recoverable) assignment at its positions. No other member may have owned it.
     pub(super) fn recover(&self, lost: &OwnedPartitions) -> Result<(), Error> {
-        self.drain_for_rebalance(lost)?;
+        // Such a job continues at the positions of the release, and its commit can be waiting for this assignment.
+        if !self.job().is_some_and(|job| job.keeps_uncommitted()) {
+            self.drain_for_rebalance(lost)?;
+        }
         start_assignment(self, &lost.threads(), lost.session, true)
     }
 
