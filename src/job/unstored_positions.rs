@@ -80,7 +80,7 @@ mod tests {
         for (case, reset, [stored, found, committed], succeeds) in [
             ("retry", Largest, [Some(5), Some(5), Some(10)], true),
             ("read on", Largest, [None, None, Some(11)], true),
-            ("given away", Largest, [Some(5), None, None], false),
+            ("released", Largest, [Some(5), None, None], false),
             ("restarted", Largest, [Some(5), Some(9), Some(9)], false),
             ("lost response", Largest, [None, Some(10), None], true),
             ("passed", Largest, [Some(5), Some(11), Some(11)], true),

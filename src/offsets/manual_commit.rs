@@ -12,7 +12,7 @@ use crate::thread::StopSignal;
 pub(crate) struct ManualCommit<'a> {
     /// The queue of the stream that commits. `None` for all streams.
     pub(crate) queue: Option<&'a Arc<ChunkQueue>>,
-    /// `false` for a single attempt, whatever the configuration allows.
+    /// `false` for a single attempt, even in a job.
     pub(crate) may_retry: bool,
     /// Ends the waits, at a shutdown.
     pub(crate) stop: &'a StopSignal,

@@ -338,7 +338,7 @@ impl Ledger {
 
     /// Checks a commit that `began` then, and has returned a retriable error.
     pub(super) fn check_retried(&mut self, process: usize, began: Instant, is_leaving: bool) {
-        // Otherwise the error can stand for a position that no later attempt could store.
+        // Otherwise the error can report a position that no later attempt could store.
         let keeps_partitions = self.workers.len() == 1 && !self.has_met_deletion(process);
         let has_time = now() < began + self.history.layout.stop_wait();
         if self.history.is_job && keeps_partitions && has_time && !is_leaving {
