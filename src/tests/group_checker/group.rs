@@ -69,6 +69,10 @@ impl Group {
             Step::Crash(member) => self.with(member, Process::crash),
             Step::Consume(member) => self.with(member, Process::consume),
             Step::Commit(member) => self.with(member, Process::commit),
+            Step::Seek(member) => self.with(member, Process::seek),
+            Step::Reset(partition) => {
+                zookeeper.with(|server| self.ledger.lock().reset(partition, server));
+            }
             Step::Arm(member, trap) => {
                 self.with(member, |it| {
                     zookeeper.with(|server| server.arm(it.number, trap))

@@ -36,6 +36,10 @@ pub(super) enum Step {
     /// The member processes one message of each partition.
     Consume(usize),
     Commit(usize),
+    /// The member goes back by one message in each partition.
+    Seek(usize),
+    /// An operator lowers the stored offset of this partition by one.
+    Reset(usize),
     /// A later request of the member fails.
     Arm(usize, Trap),
     /// The member's connection breaks between two requests.
@@ -54,6 +58,23 @@ pub(super) enum Step {
 }
 
 impl Step {
+    /// Returns a fault after which the next commit of a member is stored without a response.
+    fn lost_response(member: usize, outage: u64) -> Self {
+        let fault = Fault::Break {
+            applied: 9,
+            silence: 0,
+            outage,
+        };
+        Self::Arm(
+            member,
+            Trap {
+                target: Target::Set,
+                skip: 0,
+                fault,
+            },
+        )
+    }
+
     /// Returns an outage that outlasts the lease of a member, but not its session.
     pub(super) fn late(member: usize) -> Self {
         Self::Disconnect {
@@ -81,6 +102,31 @@ impl History {
             is_manual: true,
             ..Self::random(random)
         }
+    }
+
+    /// Returns a history with seeks and resets, most of them between a failed commit and the next one.
+    pub(super) fn with_rewinds(random: &mut Random) -> Self {
+        use Step::{Commit, Consume, Reset, Seek, Wait};
+        let mut history = Self::random(random);
+        for _ in 0..=random.below(2) {
+            let at = 2 + random.below(history.steps.len() - 1);
+            let member = joined(&history.steps[..at], random);
+            // After the short outage, the client reads the outcome. The long one ends the lease first.
+            let faults = [
+                Step::lost_response(member, 10),
+                Step::lost_response(member, 500),
+                Step::Arm(member, trap(random)),
+            ];
+            let rewinds = [Seek(member), Seek(member), Reset(random.below(3))];
+            let pause = Wait(pick(random, &[1, 60]));
+            let steps = [
+                [Consume(member), Commit(member), Wait(1)],
+                [pick(random, &faults), Consume(member), Commit(member)],
+                [pause, pick(random, &rewinds), Commit(member)],
+            ];
+            history.steps.splice(at..at, steps.concat());
+        }
+        history
     }
 
     pub(super) fn random(random: &mut Random) -> Self {

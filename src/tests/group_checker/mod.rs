@@ -1,13 +1,14 @@
 //! Runs real members on a ZooKeeper in memory, and searches histories of a group for a broken rule.
 //!
 //! 1. One member delivers a partition at a time: the one whose session has the owner node.
-//! 2. A stored offset never goes back.
+//! 2. A stored offset goes back only as far as a seek or an operator's reset has gone.
 //! 3. A stored offset is never ahead of the messages that the members have processed.
 //! 4. When the faults end, every partition gets an owner, and a shutdown stores the owner's position.
 //! 5. Before its first commit, a kept partition continues, or with a listener returns to its first start.
 //!    A lost one is reported with that start.
 //! 6. After the end of a lease, a member without a listener continues if its session has kept the owner nodes.
 //!    Every other start is at the stored offset.
+//! 7. A successful commit has stored its offsets, also after one that was stored without a response.
 //!
 //! ```text
 //!  seed ---> History ---> Group ---> ZooKeeperRebalancer, Member, Delivery, Committer, ZkClient

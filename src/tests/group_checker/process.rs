@@ -167,27 +167,56 @@ impl Process {
 
     /// Processes one message of each partition.
     pub(super) fn consume(self: &Arc<Self>) {
-        if !self.state.lock().has_started {
-            return;
-        }
-        let ledger = self.ledger.lock();
-        let own = ledger.readers.iter().filter(|it| it.process == self.number);
-        let infos = Vec::from_iter(own.map(|it| Arc::clone(&it.info)));
-        drop(ledger);
-        for info in infos.iter().filter(|it| it.is_current(0)) {
+        for (info, epoch) in self.delivered() {
             // The lock replaces the wait of a rebalance for messages in flight.
             info.update(|_| {
-                let next = self.ledger.lock().process(info);
-                next.inspect(|next| info.mark_consumed(*next, 0));
+                let next = self.ledger.lock().process(&info);
+                next.inspect(|next| info.mark_consumed(*next, epoch));
             });
         }
+    }
+
+    /// Goes back by one message in each partition.
+    pub(super) fn seek(self: &Arc<Self>) {
+        for (info, _) in self.delivered() {
+            info.update(|state| {
+                let position = self.ledger.lock().seek(&info);
+                position.map(|it| state.seek(it))
+            });
+        }
+    }
+
+    /// Returns the partitions whose messages the application receives, with the epochs of their positions.
+    fn delivered(&self) -> impl Iterator<Item = (Arc<PartitionTopicInfo>, u64)> {
+        let has_started = self.state.lock().has_started;
+        let ledger = self.ledger.lock();
+        let own = ledger
+            .readers
+            .iter()
+            .filter(|it| has_started && it.process == self.number);
+        let infos = Vec::from_iter(own.map(|it| (Arc::clone(&it.info), it.epoch)));
+        infos
+            .into_iter()
+            .filter(|(info, epoch)| info.is_current(*epoch))
     }
 
     /// Commits once, as the thread `auto-commit` does.
     pub(super) fn commit(self: &Arc<Self>) {
         self.spawn(|process| {
-            let delivery = process.delivery();
-            let _ = delivery.committer.commit_owned(1, &delivery.shutdown_begun);
+            let (delivery, ledger) = (process.delivery(), &process.ledger);
+            let before = ledger.lock().stored;
+            let changes = ledger.lock().changes.len();
+            let session = delivery.owned().session;
+            let result = delivery.committer.commit_owned(1, &delivery.shutdown_begun);
+            // An unchanged offset needs no request, so the member may not notice its successor.
+            let is_replaced = process
+                .zookeeper
+                .with(|server| session.is_some_and(|it| server.is_cut_short(it)));
+            if let Ok(committed) = result
+                && !is_replaced
+            {
+                ledger.lock().check_commit(&committed, &before, changes);
+            }
         });
     }
 
@@ -273,13 +302,16 @@ impl Process {
             .insert(partition, (Arc::clone(info), node));
         let is_held = earlier.as_ref().is_some_and(|it| it.1 == node);
         let earlier = earlier.filter(|_| !self.delivery().listener.is_set());
-        let position = earlier.and_then(|it| it.0.update(|state| state.committable()));
+        let offsets = earlier.map(|it| it.0.update(|it| (it.committable(), it.commits.stored())));
+        let (position, committed) = offsets.unwrap_or_default();
         // Without a node, the session has just ended, and the member could not know that.
         let expected = position
             .filter(|_| was_lost && is_held)
             .or(stored)
             .filter(|_| node.is_some());
-        if expected.is_some() && start != expected {
+        // A position at the last successful commit is not kept, even if the stored offset has changed since.
+        let follows_store = position == committed && self.ledger.lock().was_rewound(partition);
+        if expected.is_some() && start != expected && !(follows_store && start == stored) {
             let failure =
                 format!("partition {partition} starts at {start:?} instead of {expected:?}");
             self.ledger.lock().fail(failure);
@@ -316,6 +348,7 @@ impl Fetchers for ModelFetchers {
                 session,
                 partition: number(info.topic_partition()),
                 position: process.find_start(&info, was_lost),
+                epoch: 0,
                 info,
             };
             if !process.state.lock().has_crashed {

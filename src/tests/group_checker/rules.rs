@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
+use crate::offsets::Offsets;
 use crate::queue::PartitionTopicInfo;
 use crate::zk::tests::in_memory::Server;
 
@@ -59,7 +60,10 @@ impl Ledger {
                 .map_or(0, |(data, _)| data.parse().unwrap());
             let before = std::mem::replace(&mut self.stored[partition], stored);
             let processed = self.processed[partition];
-            if stored < before {
+            if stored != before {
+                self.changes.push((partition, stored));
+            }
+            if stored < before && self.rewound[partition].is_none_or(|it| stored < it) {
                 return Err(format!("{path} goes back from {before} to {stored}"));
             }
             if stored > processed {
@@ -85,7 +89,7 @@ impl Ledger {
     pub(super) fn check_last_commits(&mut self, positions: &[(usize, i64)]) {
         for &(partition, position) in positions {
             let stored = self.stored[partition];
-            if stored < position {
+            if stored < position && !self.was_reset(partition, position) {
                 self.fail(format!(
                     "the shutdown left partition {partition} at {stored} instead of {position}"
                 ));
@@ -93,12 +97,65 @@ impl Ledger {
         }
     }
 
+    /// Checks a successful commit, at whose start `before` was stored, after `changes` changes.
+    pub(super) fn check_commit(&mut self, committed: &Offsets, before: &[i64], changes: usize) {
+        for (of, offset) in committed {
+            let (partition, offset) = (number(of), *offset);
+            // The next commit can have replaced the offset already.
+            let was_stored = before[partition] == offset
+                || self.changes[changes..].contains(&(partition, offset));
+            if !was_stored && !self.was_reset(partition, offset) {
+                let stored = self.stored[partition];
+                self.fail(format!(
+                    "a commit of {offset} succeeds, but {of} stays at {stored}"
+                ));
+            }
+        }
+    }
+
+    /// Lowers a stored offset, as an operator does.
+    pub(super) fn reset(&mut self, partition: usize, server: &mut Server) {
+        let stored = self.stored[partition];
+        if stored > 0 {
+            self.resets.push((partition, stored));
+            self.allow_rewind(partition, stored - 1);
+            server.put(OFFSETS[partition], &(stored - 1).to_string());
+        }
+    }
+
+    /// Whether an operator has replaced `offset`. Its owner does not write the same offset again (KAFKA-987).
+    fn was_reset(&self, partition: usize, offset: i64) -> bool {
+        self.resets.contains(&(partition, offset))
+    }
+
+    /// Records that a member goes back by one message. Returns its new position.
+    pub(super) fn seek(&mut self, info: &Arc<PartitionTopicInfo>) -> Option<i64> {
+        let reader = self.reader(info).filter(|it| it.position > 0)?;
+        reader.position -= 1;
+        reader.epoch += 1;
+        let (partition, position) = (reader.partition, reader.position);
+        self.allow_rewind(partition, position);
+        Some(position)
+    }
+
+    pub(super) fn was_rewound(&self, partition: usize) -> bool {
+        self.rewound[partition].is_some()
+    }
+
+    fn allow_rewind(&mut self, partition: usize, offset: i64) {
+        let lowest = self.rewound[partition].get_or_insert(offset);
+        *lowest = offset.min(*lowest);
+    }
+
+    fn reader(&mut self, info: &Arc<PartitionTopicInfo>) -> Option<&mut Reader> {
+        self.readers
+            .iter_mut()
+            .find(|it| Arc::ptr_eq(&it.info, info))
+    }
+
     /// Records that a member has processed the next message of a partition. Returns the offset after it.
     pub(super) fn process(&mut self, info: &Arc<PartitionTopicInfo>) -> Option<i64> {
-        let reader = self
-            .readers
-            .iter_mut()
-            .find(|it| Arc::ptr_eq(&it.info, info))?;
+        let reader = self.reader(info)?;
         reader.position += 1;
         let (partition, next) = (reader.partition, reader.position);
         self.count_processed(partition, next);
@@ -130,6 +187,12 @@ pub(super) struct Ledger {
     /// The number of messages of each partition that any member has processed.
     pub(super) processed: [i64; MAX_PARTITIONS],
     pub(super) stored: [i64; MAX_PARTITIONS],
+    /// Each new stored offset, with its partition.
+    pub(super) changes: Vec<(usize, i64)>,
+    /// The offsets that an operator has replaced, with their partitions.
+    resets: Vec<(usize, i64)>,
+    /// The lowest target of a seek or a reset in each partition.
+    rewound: [Option<i64>; MAX_PARTITIONS],
     /// The errors of the first rebalances.
     pub(super) errors: Vec<String>,
     /// Whether a fault has waited for its request in vain.
@@ -147,6 +210,8 @@ pub(super) struct Reader {
     pub(super) session: i64,
     pub(super) partition: usize,
     pub(super) position: i64,
+    /// The epoch of that position, which each seek raises.
+    pub(super) epoch: u64,
     pub(super) info: Arc<PartitionTopicInfo>,
 }
 

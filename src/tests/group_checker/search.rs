@@ -15,3 +15,9 @@ fn random_manual_commits_keep_the_rules() {
     let run = |history: &History, seed| group::run(history, seed).err();
     search(300, History::manual, |it| &mut it.steps, run);
 }
+
+#[test]
+fn random_seeks_and_resets_keep_the_rules() {
+    let run = |history: &History, seed| group::run(history, seed).err();
+    search(150, History::with_rewinds, |it| &mut it.steps, run);
+}

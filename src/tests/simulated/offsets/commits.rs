@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::embedded::{Api, ConnectionFault, EmbeddedCluster, ResponseFault};
 use crate::tests::simulated::members::kafka_offsets::*;
 use crate::tests::simulated::members::*;
+use crate::zk::tests::in_memory::{Fault, Target, Trap};
 use crate::{ConsumerConnector, Error, ErrorCode, Event, MessageStream};
 
 #[test]
@@ -101,6 +102,39 @@ fn commit_waits_no_longer_than_the_ownership_lease() {
         });
 
         cluster.heal(0).unwrap();
+    });
+}
+
+#[test]
+fn a_seek_back_undoes_a_commit_without_a_response() {
+    simulate(|| {
+        let cluster = cluster_with_orders(1, 10);
+        let manual = steady_config(&cluster, "g").auto_commit_enable(false);
+        let connector = connect(manual.offsets_commit_max_retries(0));
+        let streams = connector.create_message_streams_for([orders(0)], 1);
+        let mut stream = streams.unwrap().remove(0);
+        take(&mut stream, 5);
+        stream.commit().unwrap();
+        take(&mut stream, 5);
+        let lost = Fault::Break {
+            applied: 1,
+            silence: 0,
+            outage: 10,
+        };
+        // The client would read the outcome of its write.
+        for (target, fault) in [(Target::Set, lost), (Target::Get, Fault::Reject)] {
+            let trap = Trap {
+                target,
+                skip: 0,
+                fault,
+            };
+            cluster.sessions.with(|it| it.arm(0, trap));
+        }
+        stream.commit().unwrap_err();
+        assert_eq!(stored(&cluster, 0), Some(10));
+        connector.seek(&orders(0), 5).unwrap();
+        assert_eq!(stream.commit().unwrap(), [(orders(0), 5)]);
+        assert_eq!(stored(&cluster, 0), Some(5));
     });
 }
 
