@@ -2,6 +2,7 @@
 //!
 //! - `coordinator_faults`: failures of the coordinator and of the network
 //! - `denied_members`: members that lack a right on a topic or on their group
+//! - `pauses`: paused partitions that leave their member and return
 //! - `pending_offsets`: an open transaction holds an offset of the group
 //! - `rebalances`: rebalances that wait for a member or a timer
 //! - `refused_joins`: members that cannot join their group
@@ -9,6 +10,7 @@
 
 mod coordinator_faults;
 mod denied_members;
+mod pauses;
 mod pending_offsets;
 mod rebalances;
 mod refused_joins;
