@@ -61,6 +61,26 @@ fn chosen_partitions_get_no_commit_after_a_death() {
     });
 }
 
+#[test]
+fn a_death_fails_a_commit_that_is_under_way() {
+    for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
+        simulate(move || {
+            let cluster = start(modern().version(version), 1);
+            let (connector, mut stream) = join(config(&cluster).auto_commit_enable(false));
+            take(&mut stream, 2);
+            let dying = connector.clone();
+            // No release can precede this commit.
+            connector.set_commit_hook(move |_| {
+                kill_thread(&dying);
+                Ok(())
+            });
+            stream.commit().unwrap_err();
+            connector.shutdown();
+            assert_eq!(first_offset(&cluster), 0);
+        });
+    }
+}
+
 fn kill_thread(connector: &ConsumerConnector) {
     let failure = &connector.core.delivery.context.failure;
     failure.record("victim", &"on purpose");
