@@ -191,6 +191,29 @@ fn nothing_remains_of_a_lost_partition_that_is_committed() {
     assert_eq!(state.remaining(), Some(0));
 }
 
+#[test]
+fn an_offset_from_before_a_rebalance_proves_no_job() {
+    // An operator can reset the group, or an owner can seek back, while the response is on its way.
+    for (has_rebalanced, expected) in [(false, Some(vec![])), (true, None)] {
+        let (context, _) = Context::with(&[("stop.at.end", "true")]);
+        let queues = StreamQueues::of_all_topics(1, &context.config);
+        let job = Job::new(Proof::GroupCommitted, vec![orders()], &queues, &context);
+        job.on_ends([(orders(), LogEnds::of(0..10))].into(), Vec::new(), true);
+        let nothing = Arc::default();
+        job.on_assign(&nothing);
+        let mut late = job.update(|job| job.offsets_ticket(vec![orders()]));
+        late.offsets.insert(orders(), Some(10));
+        if has_rebalanced {
+            job.on_release(&nothing);
+            job.on_assign(&nothing);
+        }
+        let now = Instant::now();
+        job.update(|job| job.on_offsets(&late, now));
+        let verdict = job.update(|job| job.state.decide(0, true, now));
+        assert_eq!(reasons(verdict), expected);
+    }
+}
+
 /// Returns a job for the offsets 0 to 10 of one partition, and since when its stream waits. It owns nothing.
 fn waiting_job(limits_application: bool) -> (JobState, Instant) {
     let timer = StallTimer {
