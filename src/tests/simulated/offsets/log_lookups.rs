@@ -1,0 +1,42 @@
+//! What a connector reports about logs that it does not read.
+
+use crate::Error;
+use crate::protocol::OffsetTime;
+use crate::tests::simulated::harness::*;
+use crate::tests::simulated::members::old_logs::*;
+
+#[test]
+fn a_missing_topic_fails_only_its_own_range() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        cluster.set_log_start(TOPIC, 1, 1).unwrap();
+        let missing = TopicPartition::new("missing", 0);
+        let partitions = [orders(0), missing.clone(), orders(1)];
+        let results = connect(config(&cluster))
+            .log_range_results(partitions)
+            .unwrap();
+        assert_eq!(results.found, [(orders(0), 0..2), (orders(1), 1..2)].into());
+        let [(failed, Error::UnknownTopic { .. })] = &results.failed[..] else {
+            panic!("{results:?}");
+        };
+        assert_eq!(*failed, [missing]);
+    });
+}
+
+#[test]
+fn a_lookup_shows_whether_the_log_has_an_older_message() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(modern().topic(TOPIC, 1, 1));
+        for time in RECENT {
+            cluster.append(&orders(0), timed_message("a", time));
+        }
+        let connector = connect(config(&cluster));
+        let look_up = || {
+            let times = [(orders(0), OffsetTime::Timestamp(RECENT[0] + 1))];
+            connector.offsets_with_reach(times).unwrap()[&orders(0)]
+        };
+        assert_eq!(look_up(), (1, Some(true)));
+        cluster.set_log_start(TOPIC, 0, 1).unwrap();
+        assert_eq!(look_up(), (1, Some(false)));
+    });
+}
