@@ -25,6 +25,14 @@ async fn runs_on_tokio_with_several_threads() {
     tokio::spawn(read_commit_and_shut_down()).await.unwrap();
 }
 
+#[tokio::test]
+async fn debug_output_names_the_member() {
+    let cluster = cluster_with_orders(1, 0);
+    let mut stream = join(settings(&cluster).consumer_id("a")).await;
+    assert!(format!("{stream:?}").contains("g_a"), "{stream:?}");
+    stream.shutdown().await;
+}
+
 #[test]
 fn runs_without_a_runtime() {
     block_on(read_commit_and_shut_down());

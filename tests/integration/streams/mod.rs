@@ -1,6 +1,8 @@
 //! Which messages does a stream return, and where does it start and end?
 
 #[cfg(feature = "async")]
+mod async_batches;
+#[cfg(feature = "async")]
 mod async_failures;
 #[cfg(feature = "async")]
 mod async_streams;

@@ -5,6 +5,7 @@
 //! - `batches`: batches that wait for their timeout
 //! - `calls`: the calls that read a stream, behind one interface
 //! - `chosen`: streams of chosen partitions
+//! - `debug_output`: programs that log their streams and messages
 //! - `filled_batches`: batches of a job that cannot become full
 //! - `losses`: the counter of known losses
 //! - `outages`: programs that pause a partition, drop its messages, and seek later
@@ -15,6 +16,7 @@ mod bad_messages;
 mod batches;
 mod calls;
 mod chosen;
+mod debug_output;
 mod filled_batches;
 mod losses;
 mod outages;
