@@ -5,6 +5,8 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use crate::example_binary::example;
+
 /// Longest run of an example.
 const LIMIT: Duration = Duration::from_secs(90);
 
@@ -66,6 +68,29 @@ mod fa1c75d0_threads {
     static OUTPUT: parking_lot::Mutex<Vec<String>> = parking_lot::Mutex::new(Vec::new());
 
     include!("fa1c75d0/examples/threads.rs");
+}
+
+#[test]
+fn the_examples_of_2793cb9a_print_each_order_once() {
+    // `exactly_once` needs PostgreSQL, so `real/exactly_once.rs` runs it.
+    for name in [
+        "batch_job",
+        "metrics",
+        "rebalance_listener",
+        "relay",
+        #[cfg(feature = "async")]
+        "service",
+        "thread_pool",
+        "threads",
+    ] {
+        let mut program = assert_cmd::Command::new(example("released_1_1_0"));
+        let run = program
+            .env("EXAMPLE", name)
+            .timeout(LIMIT)
+            .assert()
+            .success();
+        assert_each_order_once(&String::from_utf8_lossy(&run.get_output().stdout));
+    }
 }
 
 /// Examples whose code in `docs/examples` is still that of a release, with its checksum. `tests/run.sh` runs them.

@@ -15,6 +15,8 @@ mod archived;
 #[path = "../support/cargo.rs"]
 mod cargo;
 mod deprecated;
+#[path = "../support/example_binary.rs"]
+mod example_binary;
 mod examples;
 mod features;
 mod first_examples;
