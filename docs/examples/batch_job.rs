@@ -33,9 +33,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .consumer_timeout(None)
         .build()?;
 
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     let connector = ConsumerConnector::connect(config)?;
     let handle = connector.clone();
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
     let stream = match connector.create_message_stream(topic) {
         Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.

@@ -56,9 +56,9 @@ fn main() -> Result<(), Failure> {
         .build()?;
     let is_job = config.stop_at_end();
 
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     let connector = ConsumerConnector::connect(config)?;
     let handle = connector.clone();
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     thread::spawn(move || {
         signals.forever().next();
         handle.shutdown();

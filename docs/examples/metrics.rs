@@ -33,9 +33,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .map_err(|error| format!("cannot listen on {address}: {error}; set METRICS_ADDRESS"))?;
     eprintln!("serving http://{}/metrics", listener.local_addr()?);
 
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     let connector = ConsumerConnector::connect(config)?;
     let handle = connector.clone();
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
     let member = connector.clone();
     let metrics = move || prometheus_text(&[(&[("group", &group)], &member.stats())]);

@@ -34,11 +34,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Only automatic commits prove that a job is complete, also in the partitions of a worker that has crashed.
     let config = config.auto_commit_enable(is_job).build()?;
 
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     let connector = ConsumerConnector::connect(config)?;
     let rows = Arc::new(Mutex::new(Vec::new()));
     connector.set_rebalance_listener(Listener(Arc::clone(&rows)))?;
     let handle = connector.clone();
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
     let mut stream = match connector.create_message_stream(topic) {
         Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.

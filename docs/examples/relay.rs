@@ -25,9 +25,9 @@ fn main() -> Result<(), Failure> {
     let is_job = config.stop_at_end();
 
     // The shutdown waits for the running batch, commits, leaves the group, and ends the stream.
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     let connector = ConsumerConnector::connect(config.clone())?;
     let handle = connector.clone();
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
     let mut stream = match connector.create_message_stream(&topic) {
         Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.

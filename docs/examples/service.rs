@@ -40,9 +40,9 @@ fn main() -> Result<(), Failure> {
     let is_job = config.stop_at_end();
 
     // These calls block, so they come before the runtime. The shutdown waits for the running batch.
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     let connector = ConsumerConnector::connect(config)?;
     let handle = connector.clone();
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
     let stream = match connector.create_message_stream(topic) {
         Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.

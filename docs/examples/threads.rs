@@ -26,9 +26,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let is_job = config.stop_at_end();
 
     // The shutdown commits, leaves the group, and ends the streams.
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     let connector = ConsumerConnector::connect(config)?;
     let handle = connector.clone();
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
     thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
     let streams = match connector.create_message_streams([(topic, 2)]) {
         Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.

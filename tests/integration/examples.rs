@@ -45,6 +45,22 @@ fn a_service_commits_and_leaves_at_a_signal() {
 }
 
 #[test]
+fn a_signal_ends_the_wait_for_zookeeper() {
+    for_each(&[ALL, &["exactly_once"]].concat(), |name| {
+        let cluster = empty_cluster();
+        for signal in [Signal::INT, Signal::TERM] {
+            let relay = Relay::start(cluster.zookeeper().port());
+            relay.cut();
+            let keys = format!("zookeeper.connect={}", relay.connect_string());
+            let variables = [("DATABASE_URL", "unused")];
+            let mut service = RunningExample::start(name, &cluster, &keys, &variables);
+            service.run_until("an attempt to connect", |_| relay.refused() > 0);
+            service.assert_killed_by(signal);
+        }
+    });
+}
+
+#[test]
 fn a_signal_during_the_join_fails_only_a_job() {
     for_each(ALL, |name| {
         let cluster = empty_cluster();

@@ -6,7 +6,8 @@ mod cargo;
 mod example_binary;
 
 use std::fs::{self, File};
-use std::process::Command;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Command, ExitStatus};
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use rustix::process::Signal;
@@ -75,10 +76,27 @@ impl RunningExample {
     /// Waits for the exit, and asserts its status and a part of the log.
     #[track_caller]
     pub(crate) fn assert_exit(&mut self, status: i32, text: &str) {
-        let ended = wait_for(LIMIT, "an exit", || self.child.0.try_wait().unwrap());
+        let ended = self.wait();
         let log = self.log();
         assert_eq!(ended.code(), Some(status), "{log}");
         assert!(log.contains(text), "{log}");
+    }
+
+    /// Sends a signal, and asserts that it kills the example.
+    #[track_caller]
+    pub(crate) fn assert_killed_by(&mut self, signal: Signal) {
+        self.signal(signal);
+        assert_eq!(
+            self.wait().signal(),
+            Some(signal.as_raw()),
+            "{}",
+            self.log()
+        );
+    }
+
+    #[track_caller]
+    fn wait(&mut self) -> ExitStatus {
+        wait_for(LIMIT, "an exit", || self.child.0.try_wait().unwrap())
     }
 }
 
