@@ -1,8 +1,11 @@
 //! Copies the values of a topic that are JSON to `TOPIC-valid`, and all others to `TOPIC-dead`, with their keys.
+//!
+//! It drops headers and timestamps. To keep them, call `with_header` and `with_timestamp` on each copy.
 use std::thread;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
+use kafka_zk_consumer::configuration::IsolationLevel;
 use kafka_zk_consumer::net::{OutgoingMessage, Partitioner, TopicProducer};
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error, Message};
 use serde::de::IgnoredAny;
@@ -20,8 +23,12 @@ fn main() -> Result<(), Failure> {
     let (Some(properties), Some(topic), None) = (args.next(), args.next(), args.next()) else {
         return Err("usage: relay PROPERTIES TOPIC".into());
     };
-    let config = ConsumerConfig::builder().load(properties)?;
-    let config = config.auto_commit_enable(true).build()?;
+    let config = ConsumerConfig::builder()
+        // Otherwise the copy of an aborted message would be an ordinary one.
+        .isolation_level(IsolationLevel::ReadCommitted)
+        .load(properties)?
+        .auto_commit_enable(true)
+        .build()?;
     let is_job = config.stop_at_end();
 
     // The shutdown waits for the running batch, commits, leaves the group, and ends the stream.

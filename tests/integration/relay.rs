@@ -1,6 +1,6 @@
 //! The results and dead letters of the example `relay`.
 
-use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::protocol::NewMessage;
 
 use crate::members::example::RunningExample;
@@ -39,6 +39,26 @@ fn divides_the_values_once_both_topics_exist() {
     job().assert_exit(0, "");
     assert_topic(&cluster, "orders-valid", &[messages[0], messages[4]]);
     assert_topic(&cluster, "orders-dead", &messages[1..4]);
+}
+
+#[test]
+fn an_aborted_message_is_not_copied() {
+    let builder = quick_cluster()
+        .version(BrokerVersion::V2_3)
+        .auto_create_topics(1, 1);
+    let cluster = builder.topic(TOPIC, 1, 1).start().unwrap();
+    let [aborted, ordinary] = [b"1", b"2"].map(|value| NewMessage {
+        value: Some(value),
+        ..NewMessage::default()
+    });
+    let id = cluster.begin_transaction().unwrap();
+    cluster
+        .produce_in_transaction(id, TOPIC, 0, [aborted])
+        .unwrap();
+    cluster.abort_transaction(id).unwrap();
+    cluster.produce_messages(TOPIC, 0, [ordinary]).unwrap();
+    RunningExample::start("relay", &cluster, "stop.at.end=true", &[]).assert_exit(0, "");
+    assert_topic(&cluster, "orders-valid", &[ordinary]);
 }
 
 #[track_caller]
