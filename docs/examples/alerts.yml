@@ -26,6 +26,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot join or read; check ZooKeeper or the coordinator, the ACLs, and `kzc groups check`"
 
+      # Remove this rule for a group with members that are not scraped, because those can own all partitions.
+      - alert: KzcNoPartitions
+        expr: sum by (job, group) (kzc_owned_partitions) == 0
+        for: 15m
+        annotations:
+          summary: "group {{ $labels.group }} owns no partition; compare its topic or filter with `kzc topics`"
+
       # `kzc_lag` is as of the last fetch, so it stays small in a stuck member.
       # The last clause excuses a partition that waits for its turn while the member reads another backlog.
       - alert: KzcApplicationStuck

@@ -24,6 +24,17 @@ fn a_healthy_member_causes_no_alert() {
 
 #[test]
 #[ignore = "needs promtool"]
+fn a_spare_member_causes_no_alert() {
+    assert_alerts(&[], |group| {
+        for instance in ["a", "b", "c"] {
+            group.join(instance);
+        }
+        group.run(17, QUIET);
+    });
+}
+
+#[test]
+#[ignore = "needs promtool"]
 fn a_quiet_shortened_topic_causes_no_alert() {
     assert_alerts(&[], |group| {
         group.write(10);
@@ -125,6 +136,16 @@ fn a_process_that_has_left_its_group_fires() {
         group.run(1, HEALTHY);
         group.target("a").connector.shutdown();
         group.run(7, HEALTHY);
+    });
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn a_missing_topic_fires() {
+    assert_alerts(&["NoPartitions"], |group| {
+        group.cluster.delete_topic(TOPIC).unwrap();
+        group.join("a");
+        group.run(17, QUIET);
     });
 }
 
