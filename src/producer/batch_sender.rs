@@ -90,7 +90,7 @@ impl BatchSender {
         {
             log::debug!("cannot find the leaders: {}", error.chain());
         }
-        batch.set_partitions(self.leaders.partitions());
+        batch.set_partitions(self.leaders.partitions(), self.leaders.keyless_partitions());
         let (mut retries, mut reported) = (0, HashSet::new());
         while !batch.is_empty() {
             // The observer could not end this wait within a request.
@@ -118,10 +118,10 @@ impl BatchSender {
                     reported.insert(warning);
                 }
             }
-            // Added partitions wait for the next batch, because a moved message could follow a later one.
+            // Only a removed partition moves messages, because a moved message could follow a later one.
             let partitions = self.leaders.partitions();
             if partitions.len() < batch.partitions().len() {
-                batch.set_partitions(partitions);
+                batch.set_partitions(partitions, self.leaders.keyless_partitions());
             }
             retries += 1;
         }

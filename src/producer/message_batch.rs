@@ -54,6 +54,8 @@ pub struct MessageBatch<'a> {
     store: MessageStore<'a>,
     /// The partitions to select from, in order.
     partitions: Vec<i32>,
+    /// Those of `partitions` over which messages without a key rotate.
+    keyless_partitions: Vec<i32>,
     /// The unacknowledged messages of each partition.
     queues: BTreeMap<i32, PartitionQueue>,
     /// The messages that have no key and no partition yet.
@@ -107,6 +109,7 @@ impl<'a> MessageBatch<'a> {
                 data,
                 messages,
             },
+            keyless_partitions: partitions.clone(),
             partitions,
             queues: BTreeMap::new(),
             keyless: PartitionQueue::default(),
@@ -148,7 +151,7 @@ impl<'a> MessageBatch<'a> {
         // The margin saves an extra request when the sizes of messages vary.
         let target = |limit: usize| limit - limit / 32;
         let room = target(limits.set).checked_sub(self.largest);
-        let room = room.map(|room| room.saturating_mul(self.partitions.len()));
+        let room = room.map(|room| room.saturating_mul(self.keyless_partitions.len()));
         room.is_some_and(|room| self.keyless.bytes + bytes <= room)
             && self.bytes + bytes <= target(limits.total)
     }
@@ -173,11 +176,15 @@ impl<'a> MessageBatch<'a> {
     }
 
     /// Selects the partitions of the unacknowledged messages again, if those of the topic have changed.
-    pub(super) fn set_partitions(&mut self, partitions: Vec<i32>) {
-        if self.store.format.has_fixed_partitions || self.partitions == partitions {
+    pub fn set_partitions(&mut self, partitions: Vec<i32>, keyless_partitions: Vec<i32>) {
+        debug_assert!(!keyless_partitions.is_empty());
+        let is_same =
+            self.partitions == partitions && self.keyless_partitions == keyless_partitions;
+        if self.store.format.has_fixed_partitions || is_same {
             return;
         }
         self.partitions = partitions;
+        self.keyless_partitions = keyless_partitions;
         let queues = mem::take(&mut self.queues).into_values();
         let queues = queues.chain([mem::take(&mut self.keyless)]);
         let mut positions = Vec::from_iter(queues.flat_map(|queue| queue.messages));
@@ -248,9 +255,10 @@ impl<'a> MessageBatch<'a> {
 
     /// Gives each partition its portion of a rotation. In a large batch, that portion is a run of consecutive messages.
     fn assign_keyless(&mut self) {
-        let (count, width) = (self.keyless.messages.len(), self.partitions.len().max(1));
+        let count = self.keyless.messages.len();
+        let width = self.keyless_partitions.len().max(1);
         let (first, mut start) = (self.keyless_before % width, 0);
-        let rotation = self.partitions.iter().cycle().skip(first);
+        let rotation = self.keyless_partitions.iter().cycle().skip(first);
         for (index, partition) in rotation.take(width.min(count)).enumerate() {
             let (all, portion) = (&self.keyless.messages, (count - index).div_ceil(width));
             let queue = &mut self.queues.entry(*partition).or_default().messages;
@@ -433,12 +441,24 @@ mod tests {
     }
 
     #[test]
+    fn a_prepared_batch_moves_only_messages_without_keys() {
+        let mut batch = numbered(4, 0);
+        batch.add(Some("1"), "keyed");
+        batch.next_sets(LIMITS).unwrap();
+        batch.set_partitions(vec![0, 1, 2], vec![0, 2]);
+        assert_eq!(
+            batch.values(LIMITS),
+            [&["0", "2"][..], &["keyed"], &["1", "3"]]
+        );
+    }
+
+    #[test]
     fn messages_follow_the_topic_unless_partitions_are_fixed() {
         for (is_fixed, expected) in [(false, vec!["012"]), (true, vec!["0", "1", "2"])] {
             let mut batch = numbered(3, 0);
             batch.store.format.has_fixed_partitions = is_fixed;
             batch.next_sets(LIMITS).unwrap();
-            batch.set_partitions(vec![0]);
+            batch.set_partitions(vec![0], vec![0]);
             let values = Vec::from_iter(batch.values(LIMITS).iter().map(|it| it.concat()));
             assert_eq!(values, expected);
         }

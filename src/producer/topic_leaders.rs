@@ -25,6 +25,9 @@ const SOCKET: Duration = Duration::from_secs(10);
 /// The idle time after which a connection is tested before it carries messages.
 const LONGEST_IDLE: Duration = Duration::from_secs(10);
 
+/// Maximum age of metadata in which a partition lacks its leader. No failure reveals that the leader has returned.
+const LEADERLESS_MAX_AGE: Duration = Duration::from_secs(10);
+
 /// Maximum number of lookups of a topic without partitions.
 const ATTEMPTS: usize = 60;
 
@@ -101,6 +104,17 @@ impl TopicLeaders {
         self.leaders.keys().copied().collect()
     }
 
+    /// Returns the partitions for messages without a key: those with a leader, or else all.
+    pub fn keyless_partitions(&self) -> Vec<i32> {
+        let with_leader = self.leaders.iter().filter(|(_, leader)| leader.is_some());
+        let with_leader = Vec::from_iter(with_leader.map(|(partition, _)| *partition));
+        if with_leader.is_empty() {
+            self.partitions()
+        } else {
+            with_leader
+        }
+    }
+
     /// Returns the message format of the oldest leader. `None` before the first response to [`send`](Self::send).
     pub fn message_format(&self) -> Option<MessageFormat> {
         self.format
@@ -113,8 +127,13 @@ impl TopicLeaders {
 
     /// Returns whether the metadata is too old, or a request has failed since.
     pub(super) fn is_stale(&self) -> bool {
+        let max_age = if self.leaders.values().any(Option::is_none) {
+            self.max_age.min(LEADERLESS_MAX_AGE)
+        } else {
+            self.max_age
+        };
         self.refreshed
-            .is_none_or(|then| sync::now() - then >= self.max_age)
+            .is_none_or(|then| sync::now() - then >= max_age)
     }
 
     /// Requests the leaders from two brokers. Keeps the known ones if that takes longer than `limit`.

@@ -60,7 +60,7 @@ const LARGEST_MESSAGE: usize = 99 << 20;
 ///
 /// The producer notices added partitions after `metadata.max.age.ms`, and removed ones when it sends to them.
 /// As with any producer, most keys then change their partition. A call that meets a removed partition keeps only the
-/// order of each key.
+/// order of each key. Messages without a key use a partition again within 10 s after its leader has returned.
 ///
 /// Give each thread its own producer. Nothing runs between two calls, except the session with ZooKeeper.
 pub struct TopicProducer {

@@ -130,6 +130,36 @@ fn produce_finds_the_new_leader() {
 }
 
 #[test]
+fn batches_without_keys_avoid_a_leaderless_partition() {
+    let cluster = EmbeddedCluster::builder().brokers(2).start().unwrap();
+    cluster
+        .create_assigned_topic("orders", &[vec![0], vec![1], vec![0]])
+        .unwrap();
+    cluster.stop(1).unwrap();
+    let to = ["--broker", &broker(&cluster)];
+    let once = ["--message-send-max-retries", "0"];
+    // These 5 MB need at least three batches, each of which is prepared while the previous one is sent.
+    let lines = format!("{}\n", "x".repeat(1_000)).repeat(5_000);
+    let (status, stderr) = produce(to, "orders", &once, &lines);
+    assert_eq!(status, 0, "{stderr}");
+    for (more, line) in [
+        (["--partition", "1"], "a"),
+        (["--key-separator", ":"], "1:a"),
+        (
+            ["--json", "--keep-partitions"],
+            r#"{"partition":1,"value":"a"}"#,
+        ),
+    ] {
+        let (status, stderr) = produce(to, "orders", &[once, more].concat(), line);
+        assert!(
+            status == 1 && stderr.contains("orders/1 has no leader"),
+            "{stderr}"
+        );
+    }
+    assert_eq!(log_ends(&cluster, 3), [2_500, 0, 2_500]);
+}
+
+#[test]
 fn produce_over_a_quota_writes_each_line_once() {
     // The first line fills a batch, so the second one waits for the throttle time.
     let cluster = EmbeddedCluster::builder().version(BrokerVersion::V2_3);

@@ -133,10 +133,13 @@ impl<'a> Production<'a> {
     /// Starts the batch that follows `bytes` unsent ones.
     fn batch_after(&self, bytes: usize, keyless_before: usize) -> LineBatch<'a> {
         let batches = &self.sender.batches;
+        let leaders = batches.leaders();
         let partitions = self
             .partition
-            .map_or_else(|| batches.leaders().partitions(), |it| vec![it]);
-        let messages = MessageBatch::new(self.format, partitions, keyless_before);
+            .map_or_else(|| leaders.partitions(), |it| vec![it]);
+        let mut messages = MessageBatch::new(self.format, partitions, keyless_before);
+        // Otherwise the sender would encode each prepared batch again while a partition lacks its leader.
+        messages.set_partitions(leaders.partitions(), leaders.keyless_partitions());
         LineBatch::new(messages, batches.limits_after(bytes), self.keeps_partitions)
     }
 }

@@ -37,6 +37,12 @@ pub(super) fn padded(numbers: Range<usize>, bytes: usize) -> Vec<OutgoingMessage
     numbers.map(message).collect()
 }
 
+/// Returns messages without a key, whose value is a number.
+pub(super) fn keyless(numbers: Range<usize>) -> Vec<OutgoingMessage> {
+    let message = |number: usize| OutgoingMessage::new(None, Some(number.to_string().as_bytes()));
+    numbers.map(message).collect()
+}
+
 /// Reads the numbers in a partition from its leader.
 pub(super) fn log_of(cluster: &EmbeddedCluster, partition: i32) -> Vec<usize> {
     let description = cluster.describe();

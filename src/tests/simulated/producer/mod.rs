@@ -1,11 +1,13 @@
 //! The producer of applications.
 //!
 //! - `messages`: the content of the topic, and messages that it cannot store
+//! - `leaderless`: partitions without a leader
 //! - `timeouts`: outages, quotas and idle connections
 //! - `random_faults`: a seeded search for lost or reordered messages
 //! - `harness`: producers, and the logs that they have written
 
 mod harness;
+mod leaderless;
 mod messages;
 mod random_faults;
 mod timeouts;

@@ -1,4 +1,4 @@
-//! Sends through moved, killed and silent leaders, lost responses and added partitions.
+//! Sends through moved, killed, silent and missing leaders, lost responses and added partitions.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,10 @@ use crate::tests::simulated::producer::harness::*;
 use crate::tests::simulation::simulate_seed;
 
 const BROKERS: i32 = 3;
+/// A further broker, which has the only replica of partition 3.
+const SOLE_REPLICA: i32 = BROKERS;
 const CALLS: usize = 20;
-const MOST_PARTITIONS: i32 = 5;
+const MOST_PARTITIONS: i32 = 6;
 
 #[test]
 fn acknowledged_messages_are_in_the_log_and_in_order() {
@@ -32,14 +34,18 @@ fn acknowledged_messages_are_in_the_log_and_in_order() {
 /// Returns the numbers of repeated messages and of failed calls.
 fn run(mut random: Random) -> (usize, usize) {
     let version = *random.choice(&[V0_8_2, V0_10_2, V2_3, V4_4]).unwrap();
-    let builder = modern()
-        .version(version)
-        .brokers(BROKERS)
-        .topic(TOPIC, 3, 3);
+    let builder = modern().version(version).brokers(BROKERS + 1);
     let builder = builder
         .message_max_bytes(1_000)
         .broker_session_timeout(seconds(2));
     let cluster = SimulatedCluster::start(builder.unclean_leader_election(false));
+    let replicas = [
+        vec![0, 1, 2],
+        vec![1, 2, 0],
+        vec![2, 0, 1],
+        vec![SOLE_REPLICA],
+    ];
+    cluster.create_assigned_topic(TOPIC, &replicas).unwrap();
     network(|it| it.round_trip = millis(20));
     let mut producer = producer(&cluster);
     producer.set_timeout(random.millis(1_000, 6_000));
@@ -55,6 +61,7 @@ fn run(mut random: Random) -> (usize, usize) {
     // The producer must recover from any history.
     producer.set_timeout(seconds(60));
     producer.send(numbered(10_000..10_010)).unwrap();
+    let during_outage = send_without_one_leader(&cluster, &mut producer);
 
     let (mut stored, mut repeats) = (BTreeSet::new(), 0);
     for partition in 0..partitions(&cluster) {
@@ -67,6 +74,7 @@ fn run(mut random: Random) -> (usize, usize) {
         acknowledged
             .iter()
             .flatten()
+            .chain(&during_outage)
             .filter(|it| !stored.contains(*it)),
     );
     assert!(lost.is_empty(), "lost: {lost:?}");
@@ -78,7 +86,16 @@ fn send_all(producer: &mut TopicProducer, mut random: Random) -> Vec<Vec<usize>>
     let mut acknowledged = Vec::new();
     for call in 0..CALLS {
         let numbers = call * 100..call * 100 + 1 + random.below(60);
-        match producer.send(padded(numbers.clone(), 60)) {
+        let first_keyless = if random.is_one_in(2) {
+            numbers.start + random.below(numbers.len())
+        } else {
+            numbers.end
+        };
+        let messages = [
+            padded(numbers.start..first_keyless, 60),
+            keyless(first_keyless..numbers.end),
+        ];
+        match producer.send(messages.concat()) {
             Ok(()) => acknowledged.push(numbers.collect()),
             Err(error) => assert!(error.is_retriable(), "{error}"),
         }
@@ -87,11 +104,26 @@ fn send_all(producer: &mut TopicProducer, mut random: Random) -> Vec<Vec<usize>>
     acknowledged
 }
 
+/// Sends messages without keys while a partition has no leader, and returns the acknowledged numbers.
+fn send_without_one_leader(cluster: &EmbeddedCluster, producer: &mut TopicProducer) -> Vec<usize> {
+    cluster.stop(SOLE_REPLICA).unwrap();
+    // Only the call that discovers the outage may fail.
+    producer.set_timeout(seconds(2));
+    if let Err(error) = producer.send(keyless(11_000..11_010)) {
+        assert!(error.is_retriable(), "{error}");
+    }
+    producer.set_timeout(seconds(60));
+    let numbers = 12_000..12_010;
+    producer.send(keyless(numbers.clone())).unwrap();
+    cluster.restart(SOLE_REPLICA).unwrap();
+    numbers.collect()
+}
+
 /// Causes one fault. All brokers work again afterwards.
 fn disturb(cluster: &EmbeddedCluster, random: &mut Random) {
     let [broker, partition] = [0; 2].map(|_| i32::try_from(random.below(3)).unwrap());
     let spoil = |fault| cluster.spoil_response(broker, Api::Produce, fault).unwrap();
-    match random.below(10) {
+    match random.below(11) {
         0 => spoil(ResponseFault::NoResponse),
         1 => spoil(ResponseFault::HalfFrame),
         2 => spoil(ResponseFault::Error(ErrorCode::NotEnoughReplicas)),
@@ -119,6 +151,11 @@ fn disturb(cluster: &EmbeddedCluster, random: &mut Random) {
             cluster
                 .add_partitions(TOPIC, partitions(cluster) + 1)
                 .unwrap();
+        }
+        8 => {
+            cluster.stop(SOLE_REPLICA).unwrap();
+            sleep(random.millis(1, 8_000));
+            cluster.restart(SOLE_REPLICA).unwrap();
         }
         _ => cluster.move_leader(TOPIC, partition, broker).unwrap(),
     }
