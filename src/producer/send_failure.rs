@@ -3,8 +3,9 @@
 use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::error::{Error, ErrorCode};
 
-/// The cure for a denied topic.
-pub const GRANT_WRITE: &str = "grant WRITE on the topic to the user of this client";
+/// The cure for a denied topic. A broker also denies a missing topic that the user may not create.
+pub const GRANT_WRITE: &str =
+    "grant WRITE on the topic to the user of this client, and create the topic if it is missing";
 
 /// A failure to send the messages of one partition.
 #[derive(Clone, Debug)]

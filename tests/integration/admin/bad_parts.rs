@@ -146,6 +146,7 @@ fn bad_topics_do_not_hide_the_others() {
     }
     let (_, stderr) = kzc.run("produce --topic secret", "a", 1);
     assert!(stderr.contains("grant WRITE"), "{stderr}");
+    assert!(stderr.contains("create the topic"), "{stderr}");
 }
 
 #[test]

@@ -69,7 +69,9 @@ fn a_missing_or_denied_topic_is_a_final_error() {
         cluster.create_topic(TOPIC, 1, 1).unwrap();
         let mut producer = producer(&cluster);
         cluster.set_denied(AccessRight::DescribeTopic, TOPIC, true);
-        assert_final(try_producer(config(&cluster)).unwrap_err(), "grant WRITE");
+        for cure in ["grant WRITE", "create the topic"] {
+            assert_final(try_producer(config(&cluster)).unwrap_err(), cure);
+        }
         assert_final(producer.send(numbered(0..1)).unwrap_err(), "grant WRITE");
     });
 }
