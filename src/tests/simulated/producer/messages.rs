@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::embedded::AccessRight;
 use crate::protocol::{Codec, ProduceRequest};
+use crate::runtime::spawn;
 use crate::tests::simulated::members::old_logs::OldCluster;
 use crate::tests::simulated::producer::harness::*;
 use crate::tests::simulation::{RequestTap, set_tap};
@@ -77,6 +78,49 @@ fn a_missing_or_denied_topic_is_a_final_error() {
 }
 
 #[test]
+fn connects_to_a_topic_that_the_broker_creates() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(modern().version(V0_8_2).auto_create_topics(1, 1));
+        producer(&cluster).send(numbered(0..1)).unwrap();
+        assert_eq!(log_of(&cluster, 0), [0]);
+    });
+}
+
+#[test]
+fn connects_to_a_topic_that_is_unknown_at_first() {
+    // Brokers since 2.8 report a topic as unknown while they create it.
+    simulate(|| {
+        let cluster = SimulatedCluster::start(modern());
+        let config = config(&cluster);
+        let sending = spawn(move || try_producer(config)?.send(numbered(0..1)));
+        sleep(seconds(2));
+        cluster.create_topic(TOPIC, 1, 1).unwrap();
+        sending.join().unwrap().unwrap();
+        assert_eq!(log_of(&cluster, 0), [0]);
+    });
+}
+
+#[test]
+fn uses_and_shows_the_chosen_partitioner() {
+    use Partitioner::{Crc32, HashCode, Murmur2};
+    for (partitioner, partition) in [(HashCode, 2), (Murmur2, 0), (Crc32, 6)] {
+        simulate(move || {
+            let cluster = empty(modern(), 7);
+            let config = config(&cluster).build().unwrap();
+            let mut producer = TopicProducer::connect(&config, TOPIC, partitioner).unwrap();
+            producer
+                .send([OutgoingMessage::new(Some(b"foobar"), Some(b"1"))])
+                .unwrap();
+            assert_eq!(log_of(&cluster, partition), [1]);
+            assert_eq!(
+                format!("{producer:?}"),
+                format!(r#"TopicProducer {{ topic: "orders", partitioner: {partitioner:?}, .. }}"#)
+            );
+        });
+    }
+}
+
+#[test]
 fn follows_added_and_removed_partitions() {
     for version in [V0_8_2, V4_4] {
         simulate(move || {
@@ -108,6 +152,8 @@ fn names_a_large_message_and_sends_it_with_compression() {
             producer.set_compression(Some(Codec::Gzip));
             producer.send(&messages[30..]).unwrap();
             assert_eq!(log_of(&cluster, 0), Vec::from_iter(0..40));
+            producer.set_compression(None);
+            assert_eq!(rejected(producer.send(&messages[30..])), 0);
         });
     }
 }
