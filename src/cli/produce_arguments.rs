@@ -175,7 +175,7 @@ pub(crate) enum KeyHash {
     Murmur2,
     /// As librdkafka and kcat
     Crc32,
-    /// As the Scala producer of Kafka 0.8, for text
+    /// As the Scala producer of Kafka 0.8.2, for text
     HashCode,
 }
 

@@ -6,10 +6,14 @@ use crate::cluster::java_hash;
 ///
 /// Choose the one of the topic's other or former producers. With another hash, most keys move to another partition,
 /// so their messages lose their order. Kafka's producers differ, so there is no default.
+///
+/// A program cannot choose the partition itself, so it cannot match a custom `partitioner.class`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Partitioner {
-    /// Matches the Scala `Producer` of Kafka 0.8 with keys of type `String`, in UTF-8.
+    /// Matches the Scala `Producer` from Kafka 0.8.2 on, with keys of type `String`, in UTF-8.
+    ///
+    /// Kafka 0.8.1.1 selects other partitions for many keys, and so does the console producer of 0.8.2.2.
     HashCode,
     /// Matches Java's `KafkaProducer`. Use it for a new topic.
     Murmur2,

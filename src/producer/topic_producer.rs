@@ -63,6 +63,8 @@ const LARGEST_MESSAGE: usize = 99 << 20;
 /// order of each key. Messages without a key use a partition again within 10 s after its leader has returned.
 ///
 /// Give each thread its own producer. Nothing runs between two calls, except the session with ZooKeeper.
+/// Each producer holds its own session, and by default a server allows a host 60. To need none, give the producers a
+/// separate configuration, with `bootstrap.servers` and without `zookeeper.connect`. That also works with Kafka 0.8.
 pub struct TopicProducer {
     sender: BatchSender,
     format: BatchFormat<'static>,
@@ -114,6 +116,7 @@ impl TopicProducer {
     /// # Errors
     ///
     /// - [`Error::MessageRejected`] has the index of a message that no retry can send. Send the others again without it.
+    ///   Each such round repeats most of the call, so check sizes and keys first if many messages can be rejected.
     /// - [`Error::SendFailed`] is [retriable](Error::is_retriable) after the [timeout](Self::set_timeout). It is final
     ///   if the brokers reject the login, the access to the topic or the codec.
     ///
