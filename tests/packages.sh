@@ -74,6 +74,7 @@ servers() {
         fi
     fi
     has initdb postgres || postgresql
+    PATH=$with_sbin has pgbouncer || pgbouncer
 }
 
 postgresql() {
@@ -86,6 +87,16 @@ postgresql() {
         [ -e /usr/share/zoneinfo/UTC ] || lacks "the time zones" tzdata
     else
         lacks "PostgreSQL's initdb and postgres" postgresql
+    fi
+}
+
+pgbouncer() {
+    if has apt-get; then
+        # setup.sh unpacks it too. The names of the libraries' own packages differ between systems.
+        has_library 'libevent-2[.0-9]*\.so' || lacks libevent libevent-dev
+        has_library 'libcares\.so' || lacks c-ares libc-ares-dev
+    else
+        lacks PgBouncer pgbouncer
     fi
 }
 

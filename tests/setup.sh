@@ -24,6 +24,7 @@ main() {
     mkdir -p "$components"
     kdc
     postgresql
+    pgbouncer
     duckdb
     : >"$not_there"
     jars kafka-0.8.2.2 kafka_2.10 \
@@ -133,6 +134,18 @@ postgresql() {
     # Names a missing library.
     quietly "$target/postgres" --version
     echo "postgresql: $target"
+}
+
+pgbouncer() {
+    local target=$components/pgbouncer
+    if [ ! -x "$target" ] && ! link "$components" pgbouncer; then
+        unpack pgbouncer || fail "$output" "cannot download PgBouncer; install it"
+        mv "$work/usr/sbin/pgbouncer" "$target"
+        rm -r "$work"
+    fi
+    # Names a missing library.
+    quietly "$target" --version
+    echo "pgbouncer: $target"
 }
 
 # link FOLDER PROGRAM...: links to the programs of the system. Fails unless it has them all.

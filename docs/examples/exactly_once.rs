@@ -1,6 +1,6 @@
 //! Stores each order, such as `{"id":1,"item":"tea"}`, exactly once in the PostgreSQL at `DATABASE_URL`.
 //!
-//! The group commits as usual, so it can only repeat messages. The table `seen` recognises a repeat.
+//! The group commits as usual, so it can only repeat messages. The column `origin` recognises a repeat.
 use std::error::Error as _;
 use std::str::FromStr;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -10,7 +10,8 @@ use std::{io, process, thread};
 use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
 use kafka_zk_consumer::configuration::IsolationLevel;
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error, Message};
-use postgres::{Client, NoTls, Statement, Transaction};
+use postgres::types::{ToSql, Type};
+use postgres::{Client, NoTls};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
@@ -24,13 +25,24 @@ const NO_DATABASE: &str = "DATABASE_URL is not set. On Debian, these commands st
     sudo -u postgres createuser $(whoami) && sudo -u postgres createdb -O $(whoami) shop
     export DATABASE_URL=postgresql:///shop?host=/var/run/postgresql";
 
-const SET_UP: &str = "
-    set statement_timeout = '60s';
-    set idle_in_transaction_session_timeout = '10s'; -- Releases the locks of a suspended member.
-    select pg_advisory_xact_lock(hashtext('orders')); -- Members can start at the same time.
-    create table if not exists orders (id bigint not null, item text not null);
-    create table if not exists dead_letters (source text, position bigint, key bytea, value bytea, error text);
-    create table if not exists seen (source text, position bigint, hash bytea, primary key (source, position, hash))";
+/// Without the privilege to create tables, even `if not exists` fails for an existing one.
+const SET_UP: &str = "do $$ begin
+    perform pg_advisory_xact_lock(hashtext('orders')); -- Members can start at the same time.
+    if to_regclass('orders') is null then
+        create table if not exists orders (origin bytea primary key, id bigint not null, item text not null);
+    end if;
+    if to_regclass('dead_letters') is null then
+        create table if not exists dead_letters
+            (origin bytea primary key, source text, position bigint, key bytea, value bytea, error text);
+    end if;
+end $$";
+
+/// The settings are local, because a pool such as PgBouncer passes the session to other clients.
+const BEGIN: &str = "begin;
+    set local statement_timeout = '60s';
+    set local idle_in_transaction_session_timeout = '10s'; -- Releases the locks of a suspended member.
+    -- With 'off', a crash of the server loses rows whose messages the group has committed.
+    select set_config('synchronous_commit', 'on', true) where current_setting('synchronous_commit') = 'off'";
 
 #[derive(serde::Deserialize)]
 struct Order {
@@ -107,57 +119,92 @@ fn connect(url: &str) -> Result<Client, postgres::Error> {
         .connect_timeout(Duration::from_secs(10))
         .keepalives_idle(Duration::from_secs(10))
         .tcp_user_timeout(Duration::from_secs(30))
-        .connect(NoTls)?; // For TLS, see the crate postgres-native-tls.
-    client.batch_execute(SET_UP)?;
+        .connect(NoTls)?; // The guide has the change for TLS.
+    execute(&mut client, SET_UP, &[])?;
     Ok(client)
 }
 
+/// Halves a rejected batch until each bad message is alone, and stores that as a dead letter.
 fn store(client: &mut Client, batch: &[Message]) -> Result<(), postgres::Error> {
-    let mut tx = client.transaction()?;
-    // The hash is needed because a recreated or truncated log has other messages at the same offsets.
-    let seen = tx.prepare(
-        "insert into seen values ($1, $2, sha256(sha256($3) || sha256($4) || int8send($5)))
-         on conflict (source, position, hash) do nothing",
-    )?;
-    let orders = tx.prepare("insert into orders (id, item) values ($1::bigint, $2::text)")?;
-    let dead_letters = tx.prepare("insert into dead_letters values ($1, $2, $3, $4, $5)")?;
-    for message in batch {
-        let (source, offset) = (message.topic_partition().to_string(), message.offset());
-        let key = message.key().unwrap_or_default();
-        let value = message.value().unwrap_or_default();
-        let time = message.timestamp().map_or(-1, |time| time.millis);
-        // If the previous owner is still storing this message, the statement waits for its result.
-        if tx.execute(&seen, &[&source, &offset, &key, &value, &time])? == 0 {
-            continue;
-        }
-        let rejection = match serde_json::from_slice(value) {
-            Ok(order) => insert(&mut tx, &orders, &order)?,
-            // The error can quote characters that the database rejects.
-            Err(error) => Some(error.to_string().escape_default().to_string()),
-        };
-        if let Some(reason) = rejection {
-            log::warn!("message {offset} of {source} is a dead letter: {reason}");
-            tx.execute(&dead_letters, &[&source, &offset, &key, &value, &reason])?;
-        }
-    }
-    tx.commit()
+    let Some(reason) = insert(client, batch)? else {
+        return Ok(());
+    };
+    let [message] = batch else {
+        let mut halves = batch.chunks(batch.len().div_ceil(2));
+        return halves.try_for_each(|half| store(client, half));
+    };
+    let (source, offset) = (message.topic_partition().to_string(), message.offset());
+    log::warn!("message {offset} of {source} is a dead letter: {reason}");
+    execute(
+        client,
+        "insert into dead_letters (origin, source, position, key, value, error)
+         values (sha256($1), $2, $3, $4, $5, $6) on conflict (origin) do nothing",
+        &[
+            (&origin(message), Type::BYTEA),
+            (&source, Type::TEXT),
+            (&offset, Type::INT8),
+            (&message.key(), Type::BYTEA),
+            (&message.value(), Type::BYTEA),
+            (&reason, Type::TEXT),
+        ],
+    )
 }
 
-/// Stores an order, or returns why the database rejects its values (SQLSTATE class 22).
-fn insert(
-    tx: &mut Transaction,
-    statement: &Statement,
-    order: &Order,
-) -> Result<Option<String>, postgres::Error> {
-    let mut savepoint = tx.transaction()?;
-    let Err(error) = savepoint.execute(statement, &[&order.id, &order.item]) else {
-        return savepoint.commit().map(|()| None);
+/// Stores all orders, or returns why the parser or the database (SQLSTATE class 22) rejects one.
+fn insert(client: &mut Client, batch: &[Message]) -> Result<Option<String>, postgres::Error> {
+    let (mut origins, mut ids, mut items) = (Vec::new(), Vec::new(), Vec::new());
+    for message in batch {
+        let order: Order = match serde_json::from_slice(message.value().unwrap_or_default()) {
+            Ok(order) => order,
+            // The error can quote characters that the database rejects.
+            Err(error) => return Ok(Some(error.to_string().escape_default().to_string())),
+        };
+        origins.push(origin(message));
+        ids.push(order.id);
+        items.push(order.item);
+    }
+    // `on conflict` names its column, so that a table without the unique index fails instead of storing repeats.
+    let Err(error) = execute(
+        client,
+        "insert into orders (origin, id, item)
+         select sha256(origin), id, item from unnest($1, $2, $3) as batch (origin, id, item)
+         on conflict (origin) do nothing",
+        &[
+            (&origins, Type::BYTEA_ARRAY),
+            (&ids, Type::INT8_ARRAY),
+            (&items, Type::TEXT_ARRAY),
+        ],
+    ) else {
+        return Ok(None);
     };
     match error.as_db_error() {
         Some(cause) if cause.code().code().starts_with("22") => Ok(Some(cause.message().into())),
         // This includes a violated constraint, because a changed schema must not set every order aside.
         _ => Err(error),
     }
+}
+
+/// Returns the input of the hash. It has the content, because a recreated or truncated log reuses offsets.
+///
+/// If a message has several rows, add the number of each row, or all but one are dropped as repeats.
+fn origin(message: &Message) -> Vec<u8> {
+    let (source, offset) = (message.topic_partition(), message.offset());
+    let time = message.timestamp().map_or(-1, |time| time.millis);
+    let key = message.key().unwrap_or_default();
+    let place = format!("{source} {offset} {time} {} ", key.len());
+    [place.as_bytes(), key, message.value().unwrap_or_default()].concat()
+}
+
+/// Runs a statement in its own transaction. Unlike `query`, `query_typed` leaves no named statement in the session.
+fn execute(
+    client: &mut Client,
+    statement: &str,
+    values: &[(&(dyn ToSql + Sync), Type)],
+) -> Result<(), postgres::Error> {
+    client.batch_execute(BEGIN)?;
+    let result = client.query_typed(statement, values);
+    let end = client.batch_execute(if result.is_ok() { "commit" } else { "rollback" });
+    result.and(end)
 }
 
 /// Waits a second in an outage. Fails if a retry cannot help, as with a wrong password or table.

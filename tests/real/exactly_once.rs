@@ -2,7 +2,7 @@
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::protocol::NewMessage;
-use postgres::Client;
+use postgres::{Client, NoTls};
 use rustix::process::Signal;
 
 use crate::members::example::{RunningExample, example, produce_orders};
@@ -27,6 +27,15 @@ fn a_killed_member_loses_and_repeats_no_row() {
     let mut shop = Shop::start();
     let (first, lock) = shop.member_in_transaction();
     first.signal(Signal::KILL);
+    drop(lock);
+    shop.assert_each_order_once(&mut shop.member(""));
+}
+
+#[test]
+fn a_suspended_member_loses_its_locks() {
+    let mut shop = Shop::start();
+    let (first, lock) = shop.member_in_transaction();
+    first.signal(Signal::STOP);
     drop(lock);
     shop.assert_each_order_once(&mut shop.member(""));
 }
@@ -67,8 +76,7 @@ fn rejected_values_are_dead_letters_once() {
         .assert_exit(0, "2 of orders/0 is a dead letter");
     shop.job("group.id=rewound").assert_exit(0, "");
     assert_eq!(shop.ids(), [1, 1, 3]);
-    let letters = shop.column("select position from dead_letters order by 1");
-    assert_eq!(letters, [1, 2]);
+    assert_eq!(shop.letters(), [1, 2]);
 }
 
 #[test]
@@ -126,7 +134,7 @@ fn a_wrong_password_or_schema_ends_the_service() {
             "password authentication failed",
         ),
         (
-            "alter user tester password 'secret'; create table orders (id int)",
+            "alter user tester password 'secret'; create table orders (id int, origin bytea unique)",
             "does not exist",
         ),
         (
@@ -134,25 +142,171 @@ fn a_wrong_password_or_schema_ends_the_service() {
             "violates check constraint",
         ),
     ] {
-        shop.client.batch_execute(change).unwrap();
+        shop.execute(change);
         shop.member("").assert_exit(1, error);
     }
-    shop.client.batch_execute("drop table orders").unwrap();
+    shop.execute("drop table orders");
     shop.job("").assert_exit(0, "");
     assert_eq!(shop.ids(), [1, 2]);
 }
 
 #[test]
-fn a_wrong_key_of_the_table_seen_fails_the_job() {
+fn a_table_without_a_unique_origin_fails_the_job() {
     let mut shop = Shop::start();
-    produce_orders(&shop.cluster, 0, [1, 2]);
-    for change in [
-        "create table seen (source text, position bigint, hash bytea)",
-        "alter table seen add primary key (source)",
-    ] {
-        shop.client.batch_execute(change).unwrap();
-        shop.job("").assert_exit(1, "ON CONFLICT");
+    shop.job("").assert_exit(0, "");
+    shop.produce_letter_and_order(1);
+    for (table, other) in [("dead_letters", "source"), ("orders", "id")] {
+        for change in [
+            format!("drop constraint {table}_pkey"),
+            format!("add primary key ({other})"),
+        ] {
+            shop.execute(&format!("alter table {table} {change}"));
+            shop.job("").assert_exit(1, "ON CONFLICT");
+        }
+        shop.execute(&format!("drop table {table}"));
     }
+}
+
+#[test]
+fn a_new_group_fills_a_dropped_table_again() {
+    let mut shop = Shop::start();
+    shop.produce_letter_and_order(1);
+    shop.job("").assert_exit(0, "");
+    for table in ["orders", "dead_letters"] {
+        shop.execute(&format!("drop table {table}"));
+        shop.job(&format!("group.id={table}")).assert_exit(0, "");
+        assert_eq!((shop.ids(), shop.letters()), (vec![1], vec![0]));
+    }
+}
+
+#[test]
+fn a_crash_with_asynchronous_commits_loses_no_row() {
+    let mut shop = Shop::start();
+    shop.execute("alter user tester set synchronous_commit = off");
+    shop.execute("alter system set wal_writer_delay = '10s'");
+    shop.execute("select pg_reload_conf()");
+    for id in 0..3 {
+        shop.produce_letter_and_order(id);
+        shop.job("").assert_exit(0, "");
+        shop.server.crash();
+        shop.server.restart();
+    }
+    shop.client = shop.server.connect();
+    assert_eq!((shop.ids(), shop.letters()), (vec![0, 1, 2], vec![0, 2, 4]));
+}
+
+#[test]
+fn each_insert_has_timeouts_and_raises_only_the_value_off() {
+    const TABLES: [&str; 2] = ["orders", "dead_letters"];
+    let mut shop = Shop::start();
+    shop.job("").assert_exit(0, "");
+    for table in TABLES {
+        shop.execute(&format!(
+            "alter table {table} add settings text default concat_ws(' ', current_setting('synchronous_commit'),
+                current_setting('statement_timeout'), current_setting('idle_in_transaction_session_timeout'))"
+        ));
+    }
+    for (given, used) in [
+        ("off", "on"),
+        ("local", "local"),
+        ("remote_apply", "remote_apply"),
+    ] {
+        shop.execute(&format!(
+            "alter user tester set synchronous_commit = {given}"
+        ));
+        shop.produce_letter_and_order(1);
+        shop.job("").assert_exit(0, "");
+        for table in TABLES {
+            let query = format!("delete from {table} returning settings");
+            let settings: String = shop.client.query_one(&query, &[]).unwrap().get(0);
+            assert_eq!(settings, format!("{used} 1min 10s"), "{table}");
+        }
+    }
+}
+
+#[test]
+fn a_job_leaves_nothing_in_the_sessions_of_a_pool() {
+    let mut shop = Shop::start();
+    shop.execute("alter user tester set synchronous_commit = off");
+    shop.url = shop.server.start_pool();
+    let mut others = [(); 2].map(|()| Client::connect(&shop.url, NoTls).unwrap());
+    let mut state_of_sessions = || {
+        let query =
+            "select name from pg_settings where source = 'session' and name <> 'client_encoding'
+            union select name from pg_prepared_statements
+            union select locktype from pg_locks where locktype = 'advisory' order by 1";
+        let transactions = others.each_mut().map(|it| it.transaction().unwrap());
+        let rows = transactions.map(|mut it| it.query_typed(query, &[]).unwrap());
+        Vec::<String>::from_iter(rows.iter().flatten().map(|row| row.get(0)))
+    };
+    let before = state_of_sessions();
+    produce_orders(&shop.cluster, 0, 0..9);
+    shop.cluster
+        .produce(TOPIC, 0, [r#"{"id":9,"item":"\u0000"}"#])
+        .unwrap();
+    shop.job("max.poll.records=2").assert_exit(0, "");
+    assert_eq!(
+        (shop.ids(), shop.letters()),
+        (Vec::from_iter(0..9), vec![9])
+    );
+    assert_eq!(state_of_sessions(), before);
+}
+
+#[test]
+fn a_thousand_rows_take_at_most_50_round_trips() {
+    let mut shop = Shop::start();
+    let relay = Relay::start(shop.server.port());
+    shop.url = Postgres::url_at(relay.port());
+    produce_orders(&shop.cluster, 0, 0..1_000);
+    shop.job("").assert_exit(0, "");
+    assert_eq!(shop.ids(), Vec::from_iter(0..1_000));
+    println!("{} round trips", relay.round_trips());
+    assert!((1..=50).contains(&relay.round_trips()));
+}
+
+#[test]
+fn a_role_that_cannot_create_tables_uses_existing_ones() {
+    let mut shop = Shop::start();
+    shop.job("").assert_exit(0, "");
+    shop.execute(
+        "revoke create on schema public from public;
+         create user writer password 'secret';
+         grant insert, select (origin) on orders, dead_letters to writer",
+    );
+    shop.url = shop.url.replace("tester", "writer");
+    shop.produce_letter_and_order(1);
+    shop.job("").assert_exit(0, "");
+    assert_eq!((shop.ids(), shop.letters()), (vec![1], vec![0]));
+}
+
+#[test]
+fn the_tables_of_1_1_0_work_only_after_the_upgrade_step() {
+    let mut shop = Shop::start();
+    shop.produce_letter_and_order(1);
+    shop.run_old_job();
+    for (value, table) in [
+        ("no JSON", "dead_letters"),
+        (r#"{"id":2,"item":"tea"}"#, "orders"),
+    ] {
+        let before = (shop.ids(), shop.letters());
+        shop.cluster.produce(TOPIC, 0, [value]).unwrap();
+        shop.job("")
+            .assert_exit(1, &format!(r#"\"origin\" of relation \"{table}\""#));
+        assert_eq!((shop.ids(), shop.letters()), before);
+        shop.run_old_job();
+    }
+
+    let page = include_str!("../../docs/upgrading.md");
+    let step = page.split("```").find_map(|it| it.strip_prefix("sql"));
+    shop.execute(step.unwrap());
+    shop.produce_letter_and_order(3);
+    shop.job("").assert_exit(0, "");
+    assert_eq!((shop.ids(), shop.letters()), (vec![1, 2, 3], vec![0, 2, 4]));
+
+    // As the page warns, a rewind repeats the rows from before the step.
+    shop.job("group.id=rewound").assert_exit(0, "");
+    assert_eq!(shop.ids(), [1, 1, 2, 2, 3]);
+    assert_eq!(shop.letters(), [0, 0, 2, 2, 4]);
 }
 
 #[test]
@@ -188,6 +342,8 @@ struct Shop {
     cluster: EmbeddedCluster,
     client: Client,
     server: Postgres,
+    /// The `DATABASE_URL` of new members.
+    url: String,
 }
 
 impl Shop {
@@ -197,17 +353,17 @@ impl Shop {
         Self {
             cluster: cluster.topic(TOPIC, 1, 1).start().unwrap(),
             client: server.connect(),
+            url: server.url(),
             server,
         }
     }
 
     fn member(&self, keys: &str) -> RunningExample {
-        let url = self.server.url();
         RunningExample::start(
             "exactly_once",
             &self.cluster,
             keys,
-            &[("DATABASE_URL", &url)],
+            &[("DATABASE_URL", &self.url)],
         )
     }
 
@@ -215,11 +371,27 @@ impl Shop {
         self.member(&format!("stop.at.end=true\n{keys}"))
     }
 
+    /// Runs the example of 1.1.0 as a job of the same group.
+    fn run_old_job(&self) {
+        let keys = "group.id=exactly_once\nstop.at.end=true";
+        let variables = [("EXAMPLE", "exactly_once"), ("DATABASE_URL", &self.url)];
+        RunningExample::start("released_1_1_0", &self.cluster, keys, &variables).assert_exit(0, "");
+    }
+
+    fn produce_letter_and_order(&self, id: i64) {
+        self.cluster.produce(TOPIC, 0, ["no JSON"]).unwrap();
+        produce_orders(&self.cluster, 0, [id]);
+    }
+
+    fn execute(&mut self, statements: &str) {
+        self.client.batch_execute(statements).unwrap();
+    }
+
     /// Starts a member that stores 10 orders without a commit, and waits within the next 10 until the client is dropped.
     fn member_in_transaction(&mut self) -> (RunningExample, Client) {
         let mut lock = self.server.connect();
         let slow_table = "
-            create table orders (id bigint, item text);
+            create table orders (id bigint, item text, origin bytea unique);
             create function slow() returns trigger language plpgsql
                 as 'begin perform pg_advisory_xact_lock(1); return new; end';
             create trigger slow before insert on orders for each row when (new.id = 15) execute function slow();
@@ -247,6 +419,10 @@ impl Shop {
 
     fn ids(&mut self) -> Vec<i64> {
         self.column("select id from orders order by 1")
+    }
+
+    fn letters(&mut self) -> Vec<i64> {
+        self.column("select position from dead_letters order by 1")
     }
 
     fn waiting_transactions(&mut self) -> i64 {

@@ -27,6 +27,8 @@ struct State {
     limit: Mutex<Option<usize>>,
     /// Connections that the client has not closed.
     open: AtomicUsize,
+    awaits_response: AtomicBool,
+    round_trips: AtomicUsize,
 }
 
 impl Relay {
@@ -85,6 +87,11 @@ impl Relay {
         self.state.refused.load(Ordering::SeqCst)
     }
 
+    /// Counts how often a response has followed a request. Exact only for one connection at a time.
+    pub fn round_trips(&self) -> usize {
+        self.state.round_trips.load(Ordering::SeqCst)
+    }
+
     /// Refuses connections while `open` ones are open.
     pub fn limit(&self, open: usize) {
         *self.state.limit.lock().unwrap() = Some(open);
@@ -111,7 +118,7 @@ impl State {
             let state = Arc::clone(state);
             let _ = to.set_nodelay(true);
             thread::spawn(move || {
-                let _ = state.forward(&from, &to);
+                let _ = state.forward(&from, &to, is_request);
                 let _ = to.shutdown(Shutdown::Both);
                 state.open.fetch_sub(is_request.into(), Ordering::SeqCst);
             });
@@ -122,7 +129,12 @@ impl State {
         }
     }
 
-    fn forward(&self, mut from: &TcpStream, mut to: &TcpStream) -> std::io::Result<()> {
+    fn forward(
+        &self,
+        mut from: &TcpStream,
+        mut to: &TcpStream,
+        is_request: bool,
+    ) -> std::io::Result<()> {
         let mut buffer = vec![0; 64 << 10];
         loop {
             let count = from.read(&mut buffer)?;
@@ -131,6 +143,10 @@ impl State {
             }
             if count == 0 {
                 return Ok(());
+            }
+            let follows_request = self.awaits_response.swap(is_request, Ordering::SeqCst);
+            if follows_request && !is_request {
+                self.round_trips.fetch_add(1, Ordering::SeqCst);
             }
             to.write_all(&buffer[..count])?;
         }

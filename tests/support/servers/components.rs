@@ -40,6 +40,10 @@ impl Components {
         installed("postgresql")
     }
 
+    pub fn pgbouncer() -> PathBuf {
+        installed("pgbouncer")
+    }
+
     /// Logger that Kafka from 1.0 on needs but does not depend on.
     pub fn logger() -> String {
         ["slf4j-reload4j-1.7.36.jar", "reload4j-1.2.19.jar"]

@@ -1,8 +1,9 @@
-//! A real PostgreSQL server.
+//! A real PostgreSQL server, and its connection pool.
 
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use postgres::{Client, NoTls};
@@ -19,6 +20,7 @@ const UNPRIVILEGED: u32 = 65534;
 pub struct Postgres {
     port: u16,
     process: Option<Child>,
+    pool: Option<Child>,
     folder: TempDir,
 }
 
@@ -41,6 +43,7 @@ impl Postgres {
         let mut server = Self {
             port: free_port(),
             process: None,
+            pool: None,
             folder,
         };
         run(server
@@ -52,11 +55,17 @@ impl Postgres {
         server
     }
 
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
     pub fn url(&self) -> String {
-        format!(
-            "postgresql://tester:secret@127.0.0.1:{}/postgres",
-            self.port
-        )
+        Self::url_at(self.port)
+    }
+
+    /// Returns the URL for a port that leads to a server.
+    pub fn url_at(port: u16) -> String {
+        format!("postgresql://tester:secret@127.0.0.1:{port}/postgres")
     }
 
     pub fn connect(&self) -> Client {
@@ -65,15 +74,7 @@ impl Postgres {
 
     /// Ends all processes of the server at once, so that its next start is a recovery.
     pub fn crash(&mut self) {
-        if let Some(mut child) = self.process.take() {
-            let lifeline = child.stdin.take();
-            if let Ok(None) = child.try_wait() {
-                send_signal(&child, Signal::QUIT);
-            }
-            // Both fail if the process has already ended.
-            let _ = child.wait();
-            let _ = lifeline.map(|mut pipe| pipe.write_all(b"dismissed\n"));
-        }
+        stop(self.process.take(), Signal::QUIT);
     }
 
     /// Starts a crashed server with the same port and data.
@@ -91,11 +92,33 @@ impl Postgres {
             .stderr(File::create(&log).expect("create the log"))
             .spawn();
         let child = self.process.insert(child.expect("start PostgreSQL"));
-        wait_until(LIMIT, "PostgreSQL to serve", || {
-            let status = child.try_wait().expect("wait for a child");
-            assert_eq!(status, None, "{:?}", fs::read_to_string(&log));
-            Client::connect(&url, NoTls).is_ok()
-        });
+        await_start(child, &url, &log);
+    }
+
+    /// Starts a PgBouncer, and returns its URL. Transactions alternate between up to two sessions.
+    pub fn start_pool(&mut self) -> String {
+        let (folder, port) = (self.folder.path(), free_port());
+        let settings = format!(
+            "[databases]\npostgres = host=127.0.0.1 port={} user=tester password=secret\n\
+             [pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\nauth_type = any\n\
+             pool_mode = transaction\ndefault_pool_size = 2\nserver_round_robin = 1\n",
+            self.port
+        );
+        fs::write(folder.join("pool.ini"), settings).expect("write the settings");
+        run(Command::new("install")
+            .arg(Components::pgbouncer())
+            .arg(folder));
+        let (log, url) = (folder.join("pool.log"), Self::url_at(port));
+        let child = self
+            .command("sh")
+            .args(["-c", LAUNCHER, "launcher", "/dev/null"])
+            .args(["./pgbouncer", "pool.ini"])
+            .stdin(Stdio::piped())
+            .stderr(File::create(&log).expect("create the log"))
+            .spawn();
+        let child = self.pool.insert(child.expect("start PgBouncer"));
+        await_start(child, &url, &log);
+        url
     }
 
     fn command(&self, program: &str) -> Command {
@@ -110,8 +133,29 @@ impl Postgres {
 
 impl Drop for Postgres {
     fn drop(&mut self) {
+        stop(self.pool.take(), Signal::KILL);
         self.crash();
     }
+}
+
+fn stop(process: Option<Child>, signal: Signal) {
+    if let Some(mut child) = process {
+        let lifeline = child.stdin.take();
+        if let Ok(None) = child.try_wait() {
+            send_signal(&child, signal);
+        }
+        // Both fail if the process has already ended.
+        let _ = child.wait();
+        let _ = lifeline.map(|mut pipe| pipe.write_all(b"dismissed\n"));
+    }
+}
+
+fn await_start(child: &mut Child, url: &str, log: &Path) {
+    wait_until(LIMIT, "PostgreSQL to serve", || {
+        let status = child.try_wait().expect("wait for a child");
+        assert_eq!(status, None, "{:?}", fs::read_to_string(log));
+        Client::connect(url, NoTls).is_ok()
+    });
 }
 
 #[track_caller]
