@@ -89,15 +89,26 @@ fn a_service_outlasts_an_outage() {
         let keys =
             "consumer.timeout.ms=100\nauto.commit.interval.ms=200\noffsets.commit.max.retries=0";
         let mut service = RunningExample::start(name, &cluster, keys, &[]);
-        deliver(&cluster, &mut service, 1);
-        cluster.zookeeper().stop();
-        produce_orders(&cluster, 0, [2]);
-        service.run_until("a failed commit", |it| it.log().contains("commit"));
-        cluster.zookeeper().restart().unwrap();
-        deliver(&cluster, &mut service, 3);
+        // A slow member can lose its lease before it has anything to commit. It then gets another outage.
+        let mut last = 0;
+        while !has_failed_commit(&service.log()) {
+            assert!(last < 8, "no commit has failed: {}", service.log());
+            let earlier = service.log().len();
+            deliver(&cluster, &mut service, last + 1);
+            cluster.zookeeper().stop();
+            produce_orders(&cluster, 0, [last + 2]);
+            service.run_until("the end of the lease", |it| {
+                it.log()[earlier..].contains("was not renewed in time")
+            });
+            cluster.zookeeper().restart().unwrap();
+            last += 2;
+        }
+        deliver(&cluster, &mut service, last + 1);
         service.signal(Signal::TERM);
         service.assert_exit(0, "");
-        assert!(service.output().contains("order 2"));
+        for id in 1..=last {
+            assert!(service.output().contains(&format!("order {id}")));
+        }
     });
 }
 
@@ -189,6 +200,11 @@ fn deliver(cluster: &EmbeddedCluster, service: &mut RunningExample, id: i64) {
     produce_orders(cluster, 0, [id]);
     let order = format!("order {id}");
     service.run_until(&order, |it| it.output().contains(&order));
+}
+
+/// Finds the warning of an automatic or a manual commit.
+fn has_failed_commit(log: &str) -> bool {
+    log.contains("commit of orders/") || log.contains("could not commit")
 }
 
 fn assert_drill(name: &str, drill: &str) {
