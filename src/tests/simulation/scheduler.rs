@@ -295,7 +295,11 @@ impl Order {
 
     fn count_step(&mut self) {
         self.steps += 1;
-        assert!(self.steps != MAX_STEPS, "a thread is in a busy loop");
+        assert!(
+            self.steps != MAX_STEPS,
+            "a thread is in a busy loop, or repeats requests while a round trip of 0 stops the clock; \
+             for the latter, set `round_trip` of the network"
+        );
     }
 
     fn wait(&mut self, deadline: Option<Instant>, condition: Option<Condition>) {
