@@ -4,6 +4,10 @@
 # --quick        runs only the tests that need nothing but a C compiler
 # --all-brokers  also runs the tests on Kafka 0.10 to 4.0, the repeats of scenarios on further servers, and a static kzc
 set -euo pipefail
+[ "$(uname -s)" = Linux ] || {
+    echo "tests/run.sh needs Linux; on this system, run: cargo test" >&2
+    exit 1
+}
 CDPATH="" cd "$(dirname "$0")/.."
 source tests/steps.sh
 

@@ -436,6 +436,7 @@ fn cancelled_at_once(client: &ZkClient) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "a bound port must refuse")]
 fn hosts_that_cannot_be_reached_are_named_in_time() {
     // Bound but not listening, so that no other process can use the port.
     let unused = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();

@@ -18,6 +18,7 @@ scenarios! {
     close_reconnects_to_end_the_session,
     close_after_expiry_is_bounded,
     a_closed_client_frees_its_session,
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
     connect_and_close_leak_no_threads_or_files,
 }
 

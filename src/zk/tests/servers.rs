@@ -80,7 +80,7 @@ pub(crate) use scenarios;
 macro_rules! on_server {
     (
         $module:ident, $is_repeat:tt, $kind:expr;
-        $prepare:expr; $($name:ident,)* $([timed] $($timed:ident,)*)?
+        $prepare:expr; $($name:ident,)* $([timed] $($(#[$attribute:meta])* $timed:ident,)*)?
     ) => {
         mod $module {
             use crate::zk::tests::servers::ServerKind::*;
@@ -94,6 +94,7 @@ macro_rules! on_server {
             $($(
                 #[test]
                 #[cfg_attr($is_repeat, ignore = "for tests/run.sh --all-brokers")]
+                $(#[$attribute])*
                 fn $timed() {
                     crate::support::repeat_after_stall(|| super::$timed($prepare($kind)));
                 }

@@ -1,5 +1,5 @@
 //! A shutdown takes less than five seconds, ends the streams and leaves no thread.
-//! Each test runs in a separate process, whose threads it counts.
+//! Each test runs in a separate process, whose threads it counts on Linux.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -12,6 +12,7 @@ use crate::members::*;
 use crate::support::*;
 
 const PARTITIONS: i32 = 4;
+const HAS_PROC: bool = cfg!(target_os = "linux");
 
 #[test]
 fn while_messages_arrive() {
@@ -213,9 +214,13 @@ fn threads() -> Vec<String> {
 fn assert_quick(connector: &ConsumerConnector) {
     let is_running = connector.state() != ConnectorState::ShutDown;
     // `/proc` can still list a thread that was just joined.
-    assert!(!is_running || threads().contains(&"zk-session".to_owned()));
+    if HAS_PROC && is_running {
+        assert!(threads().contains(&"zk-session".to_owned()));
+    }
     shut_down(connector);
-    wait_until(LIMIT, "the end of all threads", || threads().is_empty());
+    if HAS_PROC {
+        wait_until(LIMIT, "the end of all threads", || threads().is_empty());
+    }
     assert_eq!(connector.state(), ConnectorState::ShutDown);
     assert!(matches!(connector.commit_offsets(), Err(Error::Closed)));
     shut_down(connector);
@@ -253,8 +258,10 @@ fn assert_quick_after(name: &str, disturb: impl FnOnce(&mut ActiveMember) -> boo
             cluster,
         };
         journal.wait_for_flow(PARTITIONS);
-        assert!(threads().contains(&"rebalance".to_owned()));
-        assert!(threads().iter().any(|name| name.starts_with("fetcher-")));
+        if HAS_PROC {
+            assert!(threads().contains(&"rebalance".to_owned()));
+            assert!(threads().iter().any(|name| name.starts_with("fetcher-")));
+        }
 
         let responds = disturb(&mut running);
         assert_quick(&running.member.connector);

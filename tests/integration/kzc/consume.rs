@@ -406,6 +406,7 @@ fn perf_reads_all_or_the_requested_messages() {
     for key in [
         "cpu_seconds",
         "cpu_seconds_consuming",
+        #[cfg(target_os = "linux")]
         "peak_resident_bytes",
     ] {
         let is_positive = json[key].as_f64().is_some_and(|number| number > 0.0);

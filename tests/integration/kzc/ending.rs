@@ -13,6 +13,7 @@ use crate::support::*;
 const GROUP: [&str; 3] = ["--group", "g", "--from-beginning"];
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc and GNU env")]
 fn signal_ends_consume_after_a_commit() {
     // KAFKA-2585: the console consumer hung at its end.
     let cluster = cluster(1);

@@ -285,11 +285,13 @@ impl JavaProcess {
     /// Sends SIGSTOP. Sockets stay open without responses.
     pub fn pause(&mut self) {
         self.signal(Signal::STOP);
-        // A thread that still runs could send one more response.
-        let threads = format!("/proc/{}/task", self.id());
-        wait_until(Duration::from_secs(10), "all threads to stop", || {
-            fs::read_dir(&threads).is_ok_and(|mut threads| threads.all(is_stopped))
-        });
+        if cfg!(target_os = "linux") {
+            // A thread that still runs could send one more response.
+            let threads = format!("/proc/{}/task", self.id());
+            wait_until(Duration::from_secs(10), "all threads to stop", || {
+                fs::read_dir(&threads).is_ok_and(|mut threads| threads.all(is_stopped))
+            });
+        }
     }
 
     /// Sends SIGCONT.

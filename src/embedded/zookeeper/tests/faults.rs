@@ -169,6 +169,7 @@ fn invalid_options_are_reported_by_name() {
 
 /// Runs again in a separate process, because it counts threads and files of the process.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn a_dropped_server_leaves_no_thread_and_no_file() {
     const ALONE: &str = "KZC_TEST_ALONE";
     if std::env::var_os(ALONE).is_none() {
