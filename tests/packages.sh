@@ -5,6 +5,7 @@
 # features     a build with all features
 # servers      the tests on real servers
 # all-brokers  those of tests/run.sh --all-brokers
+# arm          a build for 64-bit ARM, and its emulator
 # lints        .ci/run
 # bench        the benchmark
 set -euo pipefail
@@ -24,6 +25,7 @@ main() {
             program musl-gcc musl-tools
             has apt-get || program promtool prometheus
             ;;
+        arm) arm ;;
         lints)
             program git
             program shellcheck
@@ -35,7 +37,7 @@ main() {
             program zstd
             ;;
         *)
-            echo "usage: tests/packages.sh (compiler | features | servers | all-brokers | lints | bench)..." >&2
+            echo "usage: tests/packages.sh (compiler | features | servers | all-brokers | arm | lints | bench)..." >&2
             exit 2
             ;;
         esac
@@ -100,6 +102,11 @@ pgbouncer() {
     fi
 }
 
+arm() {
+    has_header stdio.h aarch64-linux-gnu-gcc || lacks "a C compiler for ARM" gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+    program qemu-aarch64 qemu-user
+}
+
 # The default package of an older system would not help.
 check_java() {
     [[ $(java --list-modules 2>&1) =~ jdk\.compiler@([0-9]+) && ${BASH_REMATCH[1]} -ge 17 ]] || {
@@ -117,8 +124,9 @@ has() {
     type -P "$@" >/dev/null
 }
 
+# has_header NAME [COMPILER]
 has_header() {
-    cc -E - <<<"#include <$1>" &>/dev/null
+    "${2:-cc}" -E - <<<"#include <$1>" &>/dev/null
 }
 
 has_library() {

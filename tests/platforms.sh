@@ -1,39 +1,49 @@
 #!/usr/bin/env bash
-# Checks the builds that the README claims. Run it before a release; it needs micromamba, which installs the compilers.
+# Checks the platforms that the README claims. Run it before a release, on x86-64 Linux.
+# It needs micromamba, which installs the compilers.
 #
 # - With the oldest supported Rust: kzc builds and starts, and all features compile, together and each alone.
-# - For macOS and Windows: the library compiles with the features that need no C compiler for that system.
+# - On emulated 64-bit ARM: kzc exchanges each codec and an archive with the x86 build, and uses TLS.
+# - Without the features that need a C compiler: the library compiles for macOS and Windows, and kzc for Apple's ARM.
 set -euo pipefail
 CDPATH="" cd "$(dirname "$0")/.."
 source tests/steps.sh
 
 folder=$PWD/target/platforms
 oldest_rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-# A version whose standard libraries for both systems can be installed.
-cross_rust=1.89
-other_systems=(x86_64-apple-darwin x86_64-pc-windows-msvc)
+# A version whose standard libraries for all these systems can be installed.
+cross_rust=1.90
+linux_arm=aarch64-unknown-linux-gnu
+apple_arm=aarch64-apple-darwin
+library_systems=(x86_64-apple-darwin x86_64-pc-windows-msvc)
 
 main() {
-    local feature system
+    local feature system systems=("$linux_arm" "$apple_arm" "${library_systems[@]}")
     type -P micromamba >/dev/null || {
         echo "missing: micromamba, which installs Rust $oldest_rust from conda-forge; put it on the PATH" >&2
         exit 1
     }
-    step tests/packages.sh features
+    step tests/packages.sh features arm
 
     step use_rust oldest "$oldest_rust"
     step cargo run --quiet --locked -- --version
+    local x86_kzc=$CARGO_TARGET_DIR/debug/kzc
     step cargo check --quiet --locked --all-features --all-targets
     step cargo check --quiet --locked --no-default-features
     for feature in $(features); do
         step cargo check --quiet --locked --no-default-features --features "$feature"
     done
 
-    step use_rust cross "$cross_rust" "${other_systems[@]/#/rust-std-}"
-    for system in "${other_systems[@]}"; do
+    step use_rust cross "$cross_rust" "${systems[@]/#/rust-std-}"
+    export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc
+    step cargo build --quiet --locked --target "$linux_arm"
+    step tests/emulated_arm.sh "$CARGO_TARGET_DIR/$linux_arm/debug/kzc" "$x86_kzc"
+
+    step cargo check --quiet --locked --no-default-features --features async,cli,embedded --target "$apple_arm"
+    for system in "${library_systems[@]}"; do
         step cargo check --quiet --locked --lib --no-default-features --features async,embedded --target "$system"
     done
-    echo "=== $SECONDS s: all builds passed"
+    echo "=== $SECONDS s: all platforms passed"
 }
 
 # use_rust NAME VERSION [PACKAGE...]: installs that Rust with the packages of its version, and selects it.
