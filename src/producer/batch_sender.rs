@@ -85,7 +85,7 @@ impl BatchSender {
     ) -> Result<(), BatchError> {
         let mut deadline = SendDeadline::new(sync::now(), self.timeout);
         // The known leaders may still work, so they keep half of the time.
-        if self.leaders.is_stale()
+        if self.leaders.is_stale(batch.keyless_total() > 0)
             && let Err(error) = self.leaders.refresh(deadline.timeout() / 2)
         {
             log::debug!("cannot find the leaders: {}", error.chain());

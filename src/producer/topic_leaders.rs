@@ -126,8 +126,10 @@ impl TopicLeaders {
     }
 
     /// Returns whether the metadata is too old, or a request has failed since.
-    pub(super) fn is_stale(&self) -> bool {
-        let max_age = if self.leaders.values().any(Option::is_none) {
+    ///
+    /// Only a producer that `has_keyless` messages avoids partitions, and needs to notice their return.
+    pub(super) fn is_stale(&self, has_keyless: bool) -> bool {
+        let max_age = if has_keyless && self.leaders.values().any(Option::is_none) {
             self.max_age.min(LEADERLESS_MAX_AGE)
         } else {
             self.max_age

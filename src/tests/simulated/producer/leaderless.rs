@@ -55,6 +55,22 @@ fn a_returned_leader_is_used_within_10_seconds() {
 }
 
 #[test]
+fn a_producer_of_keys_keeps_its_metadata() {
+    simulate(|| {
+        let cluster = three_partitions(V4_4);
+        cluster.stop(2).unwrap();
+        let mut producer = producer(&cluster);
+        producer.send(numbered(6..7)).unwrap();
+        cluster.disturb(0, ConnectionFault::Silence).unwrap();
+        for _ in 0..4 {
+            sleep(seconds(11));
+            let (_, took) = timed(|| producer.send(numbered(6..7)).unwrap());
+            assert!(took < millis(100), "{took:?}");
+        }
+    });
+}
+
+#[test]
 fn without_any_leader_messages_wait_for_all_partitions() {
     simulate(|| {
         let cluster = three_partitions(V4_4);
