@@ -28,10 +28,10 @@ const NO_DATABASE: &str = "DATABASE_URL is not set. On Debian, these commands st
 /// Without the privilege to create tables, even `if not exists` fails for an existing one.
 const SET_UP: &str = "do $$ begin
     perform pg_advisory_xact_lock(hashtext('orders')); -- Members can start at the same time.
-    if to_regclass('orders') is null then
+    if to_regclass(format('%I.orders', current_schema())) is null then
         create table if not exists orders (origin bytea primary key, id bigint not null, item text not null);
     end if;
-    if to_regclass('dead_letters') is null then
+    if to_regclass(format('%I.dead_letters', current_schema())) is null then
         create table if not exists dead_letters
             (origin bytea primary key, source text, position bigint, key bytea, value bytea, error text);
     end if;

@@ -280,6 +280,20 @@ fn a_role_that_cannot_create_tables_uses_existing_ones() {
 }
 
 #[test]
+fn a_second_schema_gets_its_own_tables() {
+    let mut shop = Shop::start();
+    shop.produce_letter_and_order(1);
+    shop.job("").assert_exit(0, "");
+    shop.execute(
+        "create schema staging;
+         alter user tester set search_path = staging, public;
+         set search_path = staging",
+    );
+    shop.job("group.id=staging").assert_exit(0, "");
+    assert_eq!((shop.ids(), shop.letters()), (vec![1], vec![0]));
+}
+
+#[test]
 fn the_tables_of_1_1_0_work_only_after_the_upgrade_step() {
     let mut shop = Shop::start();
     shop.produce_letter_and_order(1);
