@@ -302,16 +302,15 @@ impl Process {
             .insert(partition, (Arc::clone(info), node));
         let is_held = earlier.as_ref().is_some_and(|it| it.1 == node);
         let earlier = earlier.filter(|_| !self.delivery().listener.is_set());
-        let offsets = earlier.map(|it| it.0.update(|it| (it.committable(), it.commits.stored())));
-        let (position, committed) = offsets.unwrap_or_default();
+        let position = earlier.and_then(|it| it.0.update(|state| state.committable()));
         // Without a node, the session has just ended, and the member could not know that.
         let expected = position
             .filter(|_| was_lost && is_held)
             .or(stored)
             .filter(|_| node.is_some());
-        // A position at the last successful commit is not kept, even if the stored offset has changed since.
-        let follows_store = position == committed && self.ledger.lock().was_rewound(partition);
-        if expected.is_some() && start != expected && !(follows_store && start == stored) {
+        // A committed position is not kept, so an operator's reset applies to it.
+        let is_reset = position.is_some_and(|it| self.ledger.lock().was_reset(partition, it));
+        if expected.is_some() && start != expected && !(is_reset && start == stored) {
             let failure =
                 format!("partition {partition} starts at {start:?} instead of {expected:?}");
             self.ledger.lock().fail(failure);

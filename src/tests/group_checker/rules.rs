@@ -124,7 +124,7 @@ impl Ledger {
     }
 
     /// Whether an operator has replaced `offset`. Its owner does not write the same offset again (KAFKA-987).
-    fn was_reset(&self, partition: usize, offset: i64) -> bool {
+    pub(super) fn was_reset(&self, partition: usize, offset: i64) -> bool {
         self.resets.contains(&(partition, offset))
     }
 
@@ -136,10 +136,6 @@ impl Ledger {
         let (partition, position) = (reader.partition, reader.position);
         self.allow_rewind(partition, position);
         Some(position)
-    }
-
-    pub(super) fn was_rewound(&self, partition: usize) -> bool {
-        self.rewound[partition].is_some()
     }
 
     fn allow_rewind(&mut self, partition: usize, offset: i64) {
