@@ -1,0 +1,85 @@
+//! The offset of the next commit, and the messages that come again without one.
+
+use super::*;
+
+type Step = fn(&mut PartitionState);
+
+#[test]
+fn only_a_seek_or_a_truncation_undoes_a_commit_ahead() {
+    let rows: [(Step, i64); 5] = [
+        (|_| (), 20),
+        (|it| assert!(it.seek(12)), 12),
+        (|it| assert!(it.on_truncation(it.ticket().at(10), 7)), 5),
+        (|it| skip_to(it, 10), 20),
+        (|it| skip_to(it, 11), 20),
+    ];
+    for (row, (step, expected)) in rows.into_iter().enumerate() {
+        let mut state = PartitionState::new(Some(5));
+        receive(&mut state, 10);
+        state.allow_commit(&partition(), 20).unwrap();
+        step(&mut state);
+        assert_eq!(state.begin_commit(), Some(expected), "row {row}");
+    }
+}
+
+#[test]
+fn a_deleted_topic_takes_no_offset_of_the_application() {
+    let mut state = PartitionState::new(Some(5));
+    state.end_topic(TopicChange::Deleted);
+    let reason = format!("{} was deleted", partition());
+    assert_eq!(state.allow_commit(&partition(), 6), Err(reason));
+}
+
+#[test]
+fn only_a_position_before_the_stored_offset_is_a_seek_back() {
+    let goes_back = |offset| Progress::of(&PartitionState::new(Some(5)).at(Some(offset))).goes_back;
+    assert_eq!([4, 5, 6].map(goes_back), [true, false, false]);
+}
+
+#[test]
+fn messages_repeat_only_if_the_application_knows_of_a_loss() {
+    let fail: Step = |it| it.on_manual_commit(false);
+    let store: Step = |it| it.commits.set_stored(6);
+    let lose: Step = |it| it.commits.on_loss();
+    let refuse: Step = |it| it.on_refusal();
+    let revoke: Step = |it| it.set_ownership(Ownership::Revoked);
+    let job: Step = |it| jobs::begin(it, OffsetRanges::default());
+    let rows: [(&[Step], bool); 8] = [
+        (&[fail], false),
+        (&[lose], false),
+        (&[fail, lose], true),
+        (&[fail, store, lose], false),
+        (&[refuse], false),
+        (&[revoke, refuse], true),
+        (&[revoke, fail], true),
+        (&[job, revoke, fail], false),
+    ];
+    for (row, (steps, expected)) in rows.into_iter().enumerate() {
+        let mut state = PartitionState::new(Some(5));
+        steps.iter().for_each(|step| step(&mut state));
+        assert_eq!(state.commits.must_repeat(), expected, "row {row}");
+    }
+}
+
+#[test]
+fn uncommitted_messages_begin_at_the_commit_or_lowest_start() {
+    let mut state = PartitionState::new(None);
+    state.first_start = Some(FirstStart::default());
+    assert_eq!(state.uncommitted_start(), 0);
+    assert!(state.on_start(state.ticket(), 5));
+    assert_eq!(state.uncommitted_start(), 5);
+    assert!(state.on_truncation(state.ticket().at(5), 3));
+    assert_eq!(state.uncommitted_start(), 3);
+    state.commits.set_stored(8);
+    assert_eq!(state.uncommitted_start(), 8);
+}
+
+/// Skips a bad message at offset 10.
+fn skip_to(state: &mut PartitionState, resume: i64) {
+    let at = StoppedAt {
+        resume,
+        ..StoppedAt::before(10)
+    };
+    confirm_damage(state, at, 10);
+    assert_eq!(state.skip(), Some(at));
+}
