@@ -1,5 +1,10 @@
 //! The rules of a job that the checkers do not reach.
 
+mod errors;
+mod harness;
+mod open_work;
+mod waits;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,0 +1,97 @@
+//! The errors with which the streams of a job end.
+
+use crate::error::StreamError;
+
+use super::harness::*;
+use super::*;
+
+#[test]
+fn an_unfinished_partition_names_its_cause() {
+    use EndCause::{Blocked, Shutdown, Timer};
+    let uncommitted = Shortfall::Uncommitted("the last commit has not stored it".into());
+    for (facts, cause, expected) in [
+        (&[Stream(0)][..], Timer, Shortfall::Silent),
+        (&[Stream(0)], Blocked, Shortfall::Blocked),
+        (&[Stream(0)], Shutdown, Shortfall::ShutDown),
+        (&[Stream(0), Released], Timer, Shortfall::Unassigned),
+        (&[Stream(0), Read], Shutdown, uncommitted),
+        (&[Hidden], Timer, Shortfall::Denied("orders".into())),
+        (&[], Blocked, Shortfall::OtherMember),
+        (&[Read], Timer, Shortfall::OtherMember),
+        (&[Unconfirmed], Timer, Shortfall::OtherMember),
+    ] {
+        let (mut state, _) = job(GroupCommitted, facts);
+        state.close(1);
+        assert_eq!(
+            causes(state.end(0, cause)),
+            [(orders(), expected.to_string())],
+            "{facts:?}"
+        );
+    }
+}
+
+#[test]
+fn a_deleted_topic_fails_a_worker_that_does_not_own_it() {
+    let (mut state, _) = job(OwnConsumed, &[Ended(1), Deleted]);
+    assert_eq!(
+        end(&mut state, 0),
+        [(orders(), Shortfall::Deleted.to_string())]
+    );
+}
+
+#[test]
+fn only_one_stream_reports_an_unfinished_partition() {
+    let (mut state, _) = job(GroupCommitted, &[Stream(0), Stuck]);
+    assert_eq!(
+        end(&mut state, 0),
+        [(orders(), Shortfall::BadMessage(4).to_string())]
+    );
+    assert_eq!(end(&mut state, 1), []);
+}
+
+#[test]
+fn the_last_stream_of_a_topic_fails_for_its_loss_on_request() {
+    for fails_on_data_loss in [true, false] {
+        let (mut state, now) = job_of(OwnConsumed, &["bills", "orders", "orders"].map(Some));
+        state.fails_on_data_loss = fails_on_data_loss;
+        let loss = Shortfall::Skipped(0..2);
+        let expected = fails_on_data_loss.then(|| (orders(), loss.to_string()));
+        let progress = Progress {
+            loss: Some(loss),
+            ..at(10, 0)
+        };
+        state.on_progress(&orders(), progress, now);
+        let errors = [0, 1, 2].map(|it| end(&mut state, it));
+        assert_eq!(errors, [vec![], vec![], Vec::from_iter(expected)]);
+    }
+}
+
+#[test]
+fn each_hidden_topic_fails_its_own_stream() {
+    let topics = ["bills", "refunds"];
+    let (mut state, _) = job_of(OwnConsumed, &topics.map(Some));
+    state.unlisted = topics.map(String::from).into();
+    for (stream, topic) in topics.into_iter().enumerate() {
+        let cause = Shortfall::Unlisted(topic.into()).to_string();
+        assert_eq!(
+            end(&mut state, stream),
+            [(TopicPartition::new(topic, 0), cause)]
+        );
+    }
+}
+
+fn end(state: &mut JobState, stream: usize) -> Vec<(TopicPartition, String)> {
+    causes(state.end(stream, EndCause::Settled))
+}
+
+fn causes(errors: Vec<StreamError>) -> Vec<(TopicPartition, String)> {
+    let cause = |error| match error {
+        StreamError::Incomplete {
+            topic_partition,
+            reason,
+            ..
+        } => (topic_partition, reason),
+        other => panic!("{other}"),
+    };
+    errors.into_iter().map(cause).collect()
+}

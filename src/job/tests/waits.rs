@@ -1,0 +1,146 @@
+//! When a stream of a job stops waiting.
+
+use crate::partition::Arrived;
+
+use super::harness::*;
+use super::*;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[test]
+fn a_stream_waits_until_its_result_is_certain() {
+    for (proof, facts, ends) in [
+        (GroupCommitted, &[Stored(10), Joining][..], false),
+        (GroupCommitted, &[Stored(10), Released], true),
+        (GroupCommitted, &[Stored(9), Released], false),
+        (OwnConsumed, &[Stored(10), Released], false),
+        (OwnConsumed, &[Stream(0), Read], true),
+        (OwnCommitted, &[Stream(0), Read], false),
+        (OwnCommitted, &[Stream(0), Read, Committed], true),
+        (OwnConsumed, &[Stream(1)], true),
+        (OwnConsumed, &[Stream(1), Bounded], false),
+        (OwnConsumed, &[Stream(1), Bounded, Read], true),
+        (OwnConsumed, &[Stream(1), Bounded, Ended(1)], true),
+        (GroupCommitted, &[Ended(1)], false),
+        (GroupCommitted, &[Ended(1), Stream(0), Stuck], true),
+        (GroupCommitted, &[Ended(1), Reported], true),
+    ] {
+        let (mut state, now) = job(proof, facts);
+        let verdict = reasons(state.decide(0, true, now));
+        assert_eq!(verdict.is_some(), ends, "{proof:?} {facts:?}");
+    }
+}
+
+#[test]
+fn a_stream_does_not_end_before_its_queued_messages() {
+    let (mut state, now) = job(OwnConsumed, &[Stream(0), Stuck]);
+    assert_eq!(reasons(state.decide(0, false, now)), None);
+    let expected = vec![IncompleteReason::BadMessage];
+    assert_eq!(reasons(state.decide(0, true, now)), Some(expected));
+}
+
+#[test]
+fn a_topic_that_is_deleted_after_its_commit_fails_no_job() {
+    let (mut state, now) = job(GroupCommitted, &[Ended(1), Stored(10), Deleted]);
+    add_bills(&mut state);
+    assert_eq!(reasons(state.decide(0, true, now)), None);
+    state.on_stored(&bills(), Some(5), now);
+    assert_eq!(reasons(state.decide(0, true, now)), Some(vec![]));
+}
+
+#[test]
+fn a_failed_job_waits_only_to_check_its_own_offsets() {
+    for (facts, ends) in [
+        (&[Stream(1), Stored(11)][..], false),
+        (&[Stream(1), Stored(11), Stuck], true),
+        (&[Stream(1), Stored(10)], true),
+        (&[Stored(11)], true),
+    ] {
+        let (mut state, now) = job(GroupCommitted, facts);
+        add_bills(&mut state).fate.on_deleted();
+        state.close(1);
+        assert_eq!(
+            reasons(state.decide(0, true, now)).is_some(),
+            ends,
+            "{facts:?}"
+        );
+    }
+}
+
+#[test]
+fn progress_of_another_stream_or_of_a_response_extends_a_wait() {
+    let (mut state, began) = job(GroupCommitted, &[Stream(1)]);
+    state.on_idle(0, false, true, began);
+    for (second, position, bytes, restart) in [
+        (1, 5, None, 1),
+        (2, 5, None, 1),
+        (3, 5, Some(100), 3),
+        (4, 5, Some(100), 3),
+    ] {
+        let time = began + SECOND * second;
+        let arrived = bytes.map(|it| Arrived {
+            position: (position, it),
+            time,
+        });
+        state.on_progress(
+            &orders(),
+            Progress {
+                arrived,
+                ..at(position, 2)
+            },
+            time,
+        );
+        assert_eq!(state.deadline(0, time), began + SECOND * restart + WAIT);
+    }
+}
+
+#[test]
+fn only_a_message_restarts_the_wait_of_a_stream() {
+    let (mut state, began) = job(GroupCommitted, &[]);
+    for (second, has_read, restart) in [(1, false, 1), (2, false, 1), (3, true, 3)] {
+        let now = began + SECOND * second;
+        state.on_idle(0, has_read, true, now);
+        assert_eq!(state.deadline(0, now), began + SECOND * restart + WAIT);
+    }
+}
+
+#[test]
+fn each_new_wait_of_a_stream_wakes_the_watcher_once() {
+    let (mut state, now) = job(GroupCommitted, &[]);
+    for (has_read, is_waiting, wakes) in [
+        (true, false, false),
+        (false, true, true),
+        (false, true, false),
+        (true, true, true),
+    ] {
+        assert_eq!(state.on_idle(0, has_read, is_waiting, now), wakes);
+    }
+}
+
+#[test]
+fn the_watcher_gets_the_next_deadline_of_an_open_stream() {
+    let (mut state, began) = job(GroupCommitted, &[]);
+    assert_eq!(state.next_deadline(began), None);
+    state.on_idle(0, false, true, began);
+    state.on_idle(1, false, true, began + SECOND);
+    assert_eq!(state.next_deadline(began), Some(began + WAIT));
+    assert_eq!(
+        state.next_deadline(began + WAIT),
+        Some(began + SECOND + WAIT)
+    );
+    state.close(1);
+    assert_eq!(state.next_deadline(began + WAIT), None);
+}
+
+#[test]
+fn only_a_complete_response_shows_a_deleted_partition() {
+    let (mut state, now) = job(GroupCommitted, &[Ended(1), Stored(10)]);
+    state.partitions.entry(bills()).or_default();
+    for (is_complete, verdict) in [
+        (false, None),
+        (true, Some(vec![IncompleteReason::TopicDeleted])),
+    ] {
+        assert!(!state.on_ends(BTreeMap::new(), is_complete));
+        assert_eq!(reasons(state.decide(0, true, now)), verdict);
+    }
+}
