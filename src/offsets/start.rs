@@ -170,6 +170,7 @@ mod tests {
             (Some(At(6)), Some(BACK), SeekBack, Stored(6)),
             (Some(At(5)), Some(AHEAD), Uncommitted, Kept(7)),
             (Some(At(6)), Some(AHEAD), Uncommitted, Kept(7)),
+            (Some(At(7)), Some(AHEAD), Uncommitted, Stored(7)),
             (Some(At(9)), Some(AHEAD), Uncommitted, Stored(9)),
             (Some(At(5)), refused(AHEAD), Uncommitted, Stored(5)),
             (Some(At(5)), Some(AHEAD), All, Kept(7)),

@@ -1,4 +1,6 @@
+mod automatic_commits;
 mod harness;
+mod manual_commits;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::thread;

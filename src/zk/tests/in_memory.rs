@@ -112,6 +112,8 @@ pub(crate) struct Server {
     pub(crate) requests: usize,
     /// The delay of each pipeline of requests.
     pub(crate) round_trip: Duration,
+    /// A node whose ACL denies all requests.
+    pub(crate) denied: Option<&'static str>,
 }
 
 /// The connection of one client.
@@ -177,6 +179,7 @@ impl MemoryZooKeeper {
             last_peer: 0,
             requests: 0,
             round_trip: Duration::ZERO,
+            denied: None,
         };
         Arc::new(Self {
             server: Mutex::new(server),
@@ -644,6 +647,13 @@ impl MemoryLink {
             return None;
         }
         let (path, request) = &requests[0];
+        if server.denied == Some(path.as_str()) {
+            return Some(Err(ZkError::NoAuth {
+                path: path.clone(),
+                permission: "READ",
+                reason: String::new(),
+            }));
+        }
         match fault {
             Some(Fault::Break {
                 applied,

@@ -17,9 +17,14 @@ pub(super) struct Notebook {
     outcomes: Mutex<VecDeque<Outcome>>,
     /// The start and end of each commit.
     pub(super) times: Mutex<Vec<(Instant, Instant)>>,
+    is_permanent: bool,
 }
 
 impl OffsetStore for Notebook {
+    fn may_expire(&self) -> bool {
+        !self.is_permanent
+    }
+
     fn fetch(
         &self,
         _partitions: &[TopicPartition],
@@ -55,10 +60,19 @@ pub(super) struct CommitHarness {
 
 impl CommitHarness {
     pub(super) fn new() -> Self {
-        let notebook = Arc::new(Notebook::default());
+        Self::with(&[], false)
+    }
+
+    /// Sets `properties`. A store that `is_permanent` never expires offsets, like ZooKeeper.
+    pub(super) fn with(properties: &[(&str, &str)], is_permanent: bool) -> Self {
+        let notebook = Arc::new(Notebook {
+            is_permanent,
+            ..Notebook::default()
+        });
         let session = Arc::new(Mutex::new(Some(SESSION)));
         let present = Arc::clone(&session);
-        let (context, events) = Context::with(&[("offsets.channel.backoff.ms", "1")]);
+        let (context, events) =
+            Context::with(&[&[("offsets.channel.backoff.ms", "1")], properties].concat());
         let store: Arc<dyn OffsetStore> = notebook.clone();
         let committer = Committer::new(context, store, Box::new(move || *present.lock()));
         Self {
@@ -91,6 +105,11 @@ impl CommitHarness {
 
     pub(super) fn written(&self) -> Offsets {
         std::mem::take(&mut *self.notebook.written.lock())
+    }
+
+    /// Takes the events so far.
+    pub(super) fn reported(&self) -> Vec<Event> {
+        std::iter::from_fn(|| self.events.next_timeout(Duration::ZERO)).collect()
     }
 
     pub(super) fn interrupt(&self, by: impl FnOnce() + Send + 'static) {

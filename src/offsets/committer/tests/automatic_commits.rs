@@ -1,0 +1,147 @@
+//! Commits that the member starts by itself.
+
+use crate::partition::{FirstStart, SkipReport};
+use crate::topics::TopicChange;
+
+use super::*;
+
+#[test]
+fn an_early_commit_has_only_due_and_changed_partitions() {
+    for (consumed, is_due, is_revoked, is_written) in [
+        (6, true, false, true),
+        (5, true, false, false),
+        (6, false, false, false),
+        (6, true, true, false),
+    ] {
+        let bench = CommitHarness::new();
+        let info = bench.own();
+        info.mark_consumed(consumed, 0);
+        if is_revoked {
+            info.revoke();
+        }
+        bench
+            .committer
+            .commit_changed(1, &bench.stop.signal(), |_| is_due)
+            .unwrap();
+        assert_eq!(
+            bench.written(),
+            Vec::from_iter(is_written.then(|| (partition(0), 6)))
+        );
+    }
+}
+
+#[test]
+fn the_timer_renews_an_offset_on_time_after_an_early_commit() {
+    simulate(|| {
+        let (bench, second) = (CommitHarness::new(), Duration::from_secs(1));
+        bench.own();
+        let (found, positions_found) = bounded(1);
+        let timer = AutoCommit {
+            positions_found,
+            ..auto_commit(&bench, 3 * second)
+        };
+        scope(|scope| {
+            scope.spawn(|| timer.run(&bench.stop.signal()));
+            sleep(2 * second);
+            found.send(()).unwrap();
+            sleep(2 * second);
+            bench.stop.stop();
+        });
+        assert_eq!(bench.written(), [(partition(0), 5)]);
+    });
+}
+
+#[test]
+fn the_last_commit_covers_a_message_that_ends_during_it() {
+    let bench = CommitHarness::new();
+    let info = bench.own();
+    bench.interrupt(move || info.mark_consumed(6, 0));
+    bench
+        .committer
+        .commit_and_withdraw(1, &bench.stop.signal(), String::new);
+    assert_eq!(bench.written(), [(partition(0), 5), (partition(0), 6)]);
+}
+
+#[test]
+fn only_a_dry_run_in_zookeeper_resets_no_recreated_topic() {
+    for (automatic, has_committed, is_permanent, resets) in [
+        ("false", false, true, false),
+        ("true", false, true, true),
+        ("false", true, true, true),
+        ("false", false, false, true),
+    ] {
+        let bench = CommitHarness::with(&[("auto.commit.enable", automatic)], is_permanent);
+        let info = bench.own();
+        if has_committed {
+            bench.commit(&[(partition(0), 6)]).unwrap();
+            bench.written();
+        }
+        info.update(|it| it.end_topic(TopicChange::Recreated));
+        bench.committer.reset_recreated(&bench.stop.signal());
+        assert_eq!(
+            bench.written(),
+            Vec::from_iter(resets.then(|| (partition(0), 0)))
+        );
+    }
+}
+
+#[test]
+fn a_failed_reset_of_a_recreated_topic_is_reported() {
+    let bench = CommitHarness::new();
+    bench
+        .own()
+        .update(|it| it.end_topic(TopicChange::Recreated));
+    bench.fail(Err(Error::Closed));
+    bench.committer.reset_recreated(&bench.stop.signal());
+    let (partitions, reason) = (vec![partition(0)], "the shutdown has cancelled it".into());
+    assert_eq!(
+        bench.reported(),
+        [Event::CommitFailed { partitions, reason }]
+    );
+}
+
+#[test]
+fn a_commit_reports_the_expired_messages_that_it_passes() {
+    let bench = CommitHarness::new();
+    assert!(bench.own().update(|it| it.on_start(it.ticket(), 9)));
+    assert_eq!(bench.commit_owned(1).unwrap(), [(partition(0), 9)]);
+    let reset = Event::OffsetReset {
+        topic_partition: partition(0),
+        from: 5,
+        to: 9,
+    };
+    assert_eq!(bench.reported(), [reset]);
+}
+
+#[test]
+fn a_commit_reports_the_backlog_that_it_skips() {
+    let bench = CommitHarness::new();
+    bench.own().update(|state| {
+        *state = crate::partition::PartitionState::new(None);
+        let first = state.first_start.insert(FirstStart::default());
+        first.report = Some(SkipReport::Soon);
+        first.count(2..9, now());
+        assert!(state.on_start(state.ticket(), 9));
+    });
+    assert_eq!(bench.commit_owned(1).unwrap(), [(partition(0), 9)]);
+    let events = bench.reported();
+    assert!(
+        matches!(events[..], [Event::BacklogSkipped { .. }]),
+        "{events:?}"
+    );
+}
+
+#[test]
+fn a_denied_commit_becomes_the_obstacle_of_its_partition() {
+    let bench = CommitHarness::new();
+    let info = bench.own();
+    bench.fail(Ok(vec![Err(Error::Partition {
+        address: crate::cluster::BrokerAddress::new("broker", 9092),
+        api: "OffsetCommit",
+        topic_partition: partition(0),
+        code: ErrorCode::TopicAuthorizationFailed,
+    })]));
+    bench.commit_owned(1).unwrap_err();
+    let obstacle = info.update(|it| Progress::of(it).obstacle);
+    assert_eq!(obstacle, Some(Shortfall::Denied("orders".into())));
+}

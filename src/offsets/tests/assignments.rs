@@ -1,0 +1,244 @@
+//! Where the partitions of an assignment start, and which skips they report.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::cluster::{TopicId, TopicPartition};
+use crate::config::AutoOffsetReset::{Largest, Smallest};
+use crate::events::Event;
+use crate::offsets::stored_offsets::StartOffset;
+use crate::offsets::tests::member::{Member, orders};
+use crate::partition::{PartitionState, SkipReport};
+use crate::queue::ChunkQueue;
+use crate::topics::TopicChange;
+
+type Fact = fn(&mut Member);
+type Step = fn(&mut PartitionState);
+
+#[test]
+fn only_an_unstored_position_replaces_the_offset_of_the_group() {
+    let consume: Step = |it| it.on_marks(Some(7), Some(7));
+    let back: Step = |it| assert!(it.seek(3));
+    let send_commit: Step = |it| assert_eq!(it.begin_commit(), Some(3));
+    // The steps from offset 5, the next offset of the group, and the start.
+    let rows: [(&[Step], i64, i64); 5] = [
+        (&[], 2, 2),
+        (&[consume], 5, 7),
+        (&[back], 5, 3),
+        (&[back, send_commit, |it| assert!(it.seek(5))], 3, 5),
+        (&[consume, |it| it.end_topic(TopicChange::Recreated)], 0, 0),
+    ];
+    for (steps, stored, start) in rows {
+        let mut member = Member::new(&[]);
+        member.set_stored(5);
+        member
+            .assign()
+            .update(|it| steps.iter().for_each(|step| step(it)));
+        member.set_stored(stored);
+        assert_eq!(member.assign().consumed(), Some(start));
+    }
+}
+
+#[test]
+fn no_stream_can_commit_the_messages_of_another_one() {
+    // Automatic commits, the position, another stream is assigned, the old one is open; the start, and whether it stays.
+    for (row, expected) in [
+        (("false", 6, true, true), (6, true)),
+        (("false", 6, true, false), (5, false)),
+        (("false", 6, false, false), (6, true)),
+        (("false", 4, true, true), (4, true)),
+        (("false", 4, true, false), (4, false)),
+        (("true", 6, true, true), (6, false)),
+    ] {
+        let (automatic, position, moves, can_stay) = row;
+        let mut member = Member::new(&[("auto.commit.enable", automatic)]);
+        member.set_stored(5);
+        let before = member.assign();
+        before.seek(position);
+        member.can_stay = can_stay;
+        if moves {
+            member.queue = ChunkQueue::without_acks(1, 1);
+        }
+        let after = member.assign();
+        let stays = Arc::ptr_eq(before.queue(), after.queue());
+        assert_eq!((after.consumed().unwrap(), stays), expected, "{row:?}");
+    }
+}
+
+#[test]
+fn discarded_messages_repeat_from_the_lowest_uncommitted_seek() {
+    let store: Step = |it| it.commits.set_stored(3);
+    let rows: [(Step, i64, i64); 3] = [
+        (|_| (), 5, 2),
+        (|it| assert!(it.seek(3)), 5, 2),
+        (store, 3, 3),
+    ];
+    for (step, stored, start) in rows {
+        let mut member = Member::new(&[]);
+        member.is_job = true;
+        member.set_stored(5);
+        member.assign().update(|state| {
+            state.seek(2);
+            step(state);
+            state.on_marks(Some(7), Some(7));
+        });
+        member.set_stored(stored);
+        let kept = member.assign();
+        assert_eq!(kept.consumed(), Some(7));
+        kept.update(|it| it.commits.discard());
+        assert_eq!(member.assign().consumed(), Some(start));
+    }
+}
+
+#[test]
+fn only_a_job_continues_in_a_partition_that_was_away() {
+    for (is_job, has_failed_commit, start) in [(true, false, 7), (true, true, 5), (false, false, 5)]
+    {
+        let mut member = Member::new(&[]);
+        member.is_job = is_job;
+        member.set_stored(5);
+        let info = member.assign();
+        info.mark_consumed(7, 0);
+        if has_failed_commit {
+            info.update(|it| it.on_manual_commit(false));
+        }
+        member.rebalance(&[]);
+        assert_eq!(member.assign().consumed(), Some(start));
+    }
+}
+
+#[test]
+fn a_position_in_a_deleted_topic_skips_nothing_of_the_next() {
+    // Another member may have stored offset 3 of the new topic.
+    for (position, current) in [(Some(7), None), (None, None), (Some(7), Some(3))] {
+        let mut member = Member::new(&[]);
+        member.is_job = true;
+        member.see_topic(1);
+        let before = member.assign();
+        if let Some(position) = position {
+            before.seek(position);
+        }
+        member.see_topic(2);
+        if let Some(offset) = current {
+            member.set_stored(offset);
+            member.stored.current.insert(orders(0));
+        }
+        let after = member.assign();
+        assert_eq!(after.consumed(), current);
+        if current.is_none() {
+            assert_eq!(after.update(|it| it.rule(Largest)), Smallest);
+            let partitions = vec![orders(0)];
+            assert_eq!(member.reported(), [Event::TopicRecreated { partitions }]);
+        }
+    }
+}
+
+#[test]
+fn an_outdated_topic_id_restarts_no_partition_of_a_service() {
+    let mut member = Member::new(&[]);
+    member.see_topic(1);
+    member.set_stored(5);
+    let info = member.assign();
+    info.update(|it| it.on_topic_id(it.ticket(), TopicId::new(2)));
+    assert_eq!(info.consumed(), Some(5));
+}
+
+#[test]
+fn an_added_partition_starts_at_its_first_message() {
+    let rows: [(Fact, _, &[(i64, i64)]); 3] = [
+        (|_| (), Largest, &[]),
+        (|it| it.topics.on_join(), Smallest, &[]),
+        (
+            |it| it.stored.added = [orders(0)].into(),
+            Smallest,
+            &[(0, 4)],
+        ),
+    ];
+    for (fact, rule, lost) in rows {
+        let mut member = Member::new(&[]);
+        fact(&mut member);
+        member.assign().update(|state| {
+            assert_eq!(state.rule(Largest), rule);
+            assert!(state.on_start(state.ticket(), 4));
+            let jumps = state.jumps.take_unreported();
+            assert_eq!(
+                Vec::from_iter(jumps.iter().map(|it| (it.from, it.to))),
+                lost
+            );
+        });
+    }
+}
+
+#[test]
+fn an_unstored_start_is_reported_if_the_next_owner_skips() {
+    let rows: [(&str, Fact, Step, bool); 5] = [
+        ("largest", |_| (), |_| (), true),
+        ("smallest", |_| (), |_| (), false),
+        ("largest", |_| (), |it| it.commits.set_stored(4), false),
+        (
+            "largest",
+            |it| it.stored.added = [orders(0)].into(),
+            |_| (),
+            false,
+        ),
+        (
+            "largest",
+            |it| it.stored.offsets = [(orders(0), StartOffset::First)].into(),
+            |_| (),
+            false,
+        ),
+    ];
+    for (row, (reset, fact, step, is_reported)) in rows.into_iter().enumerate() {
+        let mut member = Member::new(&[("auto.offset.reset", reset)]);
+        fact(&mut member);
+        let info = member.assign();
+        assert!(info.update(|it| it.on_start(it.ticket(), 4)));
+        info.update(step);
+        info.mark_consumed(6, 0);
+        member.reported();
+        member.rebalance(&[]);
+        let offsets = vec![(orders(0), 4)];
+        let expected = is_reported.then_some(Event::StartNotStored { offsets });
+        assert_eq!(member.reported(), Vec::from_iter(expected), "row {row}");
+    }
+}
+
+#[test]
+fn a_start_at_the_end_is_reported_unless_it_is_expected() {
+    use SkipReport::{AsLoss, AtEnd, Soon};
+    let job: Fact = |it| it.is_job = true;
+    let chosen: Fact = |it| it.session = None;
+    let added: Fact = |it| it.topics.on_join();
+    let new_group: Fact = |it| it.topics.begun = Some(BTreeSet::new());
+    let sibling: Fact = |it| it.stored.offsets = [(orders(1), StartOffset::At(3))].into();
+    let other_topic: Fact = |it| {
+        it.stored.offsets = [(TopicPartition::new("bills", 0), StartOffset::At(3))].into();
+    };
+    let manual = &[("auto.commit.enable", "false")];
+    let on_broker = &[
+        ("group.coordination", "kafka"),
+        ("bootstrap.servers", "unused:9092"),
+    ];
+    let rows: [(&[_], &[Fact], _); 14] = [
+        (&[], &[], None),
+        (&[], &[other_topic], None),
+        (&[], &[sibling], Some(Soon)),
+        (&[], &[sibling, new_group], None),
+        (manual, &[sibling, new_group], Some(Soon)),
+        (&[], &[job], Some(Soon)),
+        (&[], &[job, other_topic], Some(AsLoss)),
+        (on_broker, &[job], Some(AsLoss)),
+        (&[], &[job, chosen], Some(AtEnd { is_old: false })),
+        (manual, &[job], Some(AtEnd { is_old: false })),
+        (manual, &[job, other_topic], Some(AtEnd { is_old: true })),
+        (&[], &[job, added], None),
+        (&[("auto.offset.reset", "smallest")], &[job], None),
+        (&[("auto.offset.reset", "by_duration:PT6M")], &[job], None),
+    ];
+    for (row, (properties, facts, expected)) in rows.into_iter().enumerate() {
+        let mut member = Member::new(properties);
+        facts.iter().for_each(|fact| fact(&mut member));
+        let first = member.assign().update(|it| it.first_start).unwrap();
+        assert_eq!(first.report, expected, "row {row}");
+    }
+}
