@@ -37,6 +37,20 @@ fn only_a_position_before_the_stored_offset_is_a_seek_back() {
 }
 
 #[test]
+fn a_failed_commit_of_another_offset_needs_a_new_commit() {
+    for (attempted, is_committed) in [(4, false), (5, true), (6, false)] {
+        let mut state = PartitionState::new(Some(5));
+        for offset in [attempted, 5] {
+            state.seek(offset);
+            assert_eq!(state.begin_commit(), Some(offset));
+        }
+        assert_eq!(Progress::of(&state).is_committed, is_committed);
+        state.commits.set_stored(5);
+        assert!(Progress::of(&state).is_committed);
+    }
+}
+
+#[test]
 fn messages_repeat_only_if_the_application_knows_of_a_loss() {
     let fail: Step = |it| it.on_manual_commit(false);
     let store: Step = |it| it.commits.set_stored(6);
