@@ -578,7 +578,7 @@ impl JobState {
     }
 
     fn incomplete(&self, of: &TopicPartition, it: &JobPartition, cause: EndCause) -> StreamError {
-        let is_own = it.stream.is_some() || it.fate.is_deleted();
+        let is_own = it.stream.is_some();
         let shortfall = match (it.failure(), &it.fate, &self.commit_failure) {
             (Some(failure), ..) => failure,
             _ if it.is_denied() => Shortfall::Denied(of.topic().to_owned()),
