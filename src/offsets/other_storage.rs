@@ -79,7 +79,7 @@ impl OtherStorage {
             let mut nodes = group.offsets.read(partitions)?;
             let offset = |of: &TopicPartition| {
                 let node = nodes.remove(of).filter(|it| !it.is_of_earlier_topic)?;
-                Some(Ok((of.clone(), node.stored.ok()?.filter(|it| *it >= 0)?)))
+                Some(Ok((of.clone(), node.stored.ok().flatten()?)))
             };
             Ok(partitions.iter().filter_map(offset).collect())
         };
