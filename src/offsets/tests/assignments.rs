@@ -73,20 +73,22 @@ fn discarded_messages_repeat_from_the_lowest_uncommitted_seek() {
         (|it| assert!(it.seek(3)), 5, 2),
         (store, 3, 3),
     ];
-    for (step, stored, start) in rows {
-        let mut member = Member::new(&[]);
-        member.is_job = true;
-        member.set_stored(5);
-        member.assign().update(|state| {
-            state.seek(2);
-            step(state);
-            state.on_marks(Some(7), Some(7));
-        });
-        member.set_stored(stored);
-        let kept = member.assign();
-        assert_eq!(kept.consumed(), Some(7));
-        kept.update(|it| it.commits.discard());
-        assert_eq!(member.assign().consumed(), Some(start));
+    for is_job in [true, false] {
+        for (step, stored, start) in rows {
+            let mut member = Member::new(&[("auto.commit.enable", "false")]);
+            member.is_job = is_job;
+            member.set_stored(5);
+            member.assign().update(|state| {
+                state.seek(2);
+                step(state);
+                state.on_marks(Some(7), Some(7));
+            });
+            member.set_stored(stored);
+            let kept = member.assign();
+            assert_eq!(kept.consumed(), Some(7));
+            kept.update(|it| it.commits.discard());
+            assert_eq!(member.assign().consumed(), Some(start));
+        }
     }
 }
 
