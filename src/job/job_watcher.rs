@@ -1,5 +1,6 @@
 //! Sends the requests of a job.
 
+use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -62,6 +63,7 @@ impl JobWatcher {
 
     /// Sends the requests that are due. A request without partitions or topics is not sent.
     fn round(&mut self, polls_all: bool, stop: &StopSignal) -> Result<(), Error> {
+        self.check_unknown_topics(stop)?;
         self.confirm_fetched(stop)?;
         self.commit_finished(stop)?;
         pass_gaps(&self.client, stop)?;
@@ -84,6 +86,13 @@ impl JobWatcher {
             polls: PollSchedule::new(sync::now()),
             next_topic_check: sync::now(),
         }
+    }
+
+    /// Ends the retries of a commit for a deleted topic. That commit can follow the end of all streams.
+    fn check_unknown_topics(&self, stop: &StopSignal) -> Result<(), Error> {
+        let client = &self.client;
+        let topics = client.job.update(|job| mem::take(&mut job.unknown_topics));
+        client.check_topics(&Vec::from_iter(topics), stop).map(drop)
     }
 
     /// Checks that the topics of the partitions that are fetched to their ends are still those of the job.

@@ -45,6 +45,21 @@ fn a_slow_handler_beside_a_quiet_topic_causes_no_flood() {
 }
 
 #[test]
+fn a_last_commit_ends_after_its_topic_was_replaced() {
+    // In this seed, the new topic lacks two partitions of a worker that has nothing to fetch.
+    let seed = 3074;
+    let history = History::near(&mut Random::new(!seed));
+    assert!(history.is_job && !history.auto_commits);
+    assert!(
+        history
+            .steps
+            .iter()
+            .any(|it| matches!(it, Create("t", 1, 0)))
+    );
+    run(&history, seed).unwrap();
+}
+
+#[test]
 fn small_backlogs_in_small_responses_cause_no_flood() {
     let history = History {
         is_job: false,
