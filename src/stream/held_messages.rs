@@ -63,7 +63,7 @@ pub(super) fn warn_if_consumed(rest: &[Message]) {
     };
     if let Some(first) = rest.iter().find(is_consumed) {
         log::warn!(
-            "cannot put back offset {} of {}, which is consumed; seek to it, or use process_batch",
+            "cannot put back offset {} of {}, which is consumed; use process_batch",
             first.offset(),
             first.topic_partition()
         );
