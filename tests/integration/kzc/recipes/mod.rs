@@ -167,12 +167,17 @@ fn groups() -> Vec<Recipe> {
 fn jobs() -> Vec<Recipe> {
     let day = Recipe::new(JOBS, "yesterday 00:00").prints(DAY);
     let day = day.warns("the start time is before the log");
-    let cron = Recipe::new(JOBS, "#!/bin/sh").prints(DAY);
+    let cron = Recipe::new(JOBS, "#!/bin/bash").prints(DAY);
     let cron = cron.after("cat out data/orders-2020-10-25.txt");
     vec![
         // The second run has nothing left.
-        Recipe::new(JOBS, "--group nightly")
+        Recipe::new(JOBS, "--fail-on-data-loss\n```")
             .after("cat out; bash recipe")
+            .prints(ALL),
+        // The disk is full in the first night, and the third must keep the lines of the second.
+        Recipe::new(JOBS, "MAILTO=")
+            .before("ln -s /dev/full data/orders.txt; bash recipe && exit 1; rm data/orders.txt")
+            .after("bash recipe; cat out log data/orders.txt")
             .prints(ALL),
         day.clone().on(&[V2_3]),
         day.on(&[V4_4]).warns("have no timestamps"),
@@ -186,7 +191,7 @@ fn jobs() -> Vec<Recipe> {
         // Retention may have deleted a part of that day.
         cron.on(&[V2_3])
             .after(
-                "sh recipe 2020-09-13 2>mail || echo $?; tail -n 1 mail | tr ' ' _; ls data/*.txt",
+                "bash recipe 2020-09-13 2>mail || echo $?; tail -n 1 mail | tr ' ' _; ls data/*.txt",
             )
             .prints(
                 "1 export_failed;_repeat_it_with:_recipe_2020-09-13 data/orders-2020-10-25.txt",

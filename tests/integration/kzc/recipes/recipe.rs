@@ -11,6 +11,9 @@ use crate::source_tree::assert_none;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
+/// The schedule of a crontab, which its command follows.
+const NIGHTLY: &str = "\n30 1 * * * ";
+
 /// Functions for the steps around a block, and a `date` for which it is always `$TODAY`.
 const FUNCTIONS: &str = r#"
     date() { case $2 in [0-9]*) command date "$@" ;; *) command date -d "$TODAY $2" "$3" ;; esac; }
@@ -161,12 +164,12 @@ pub(super) fn check(recipes: Vec<Recipe>) {
     assert_none(&faults);
 }
 
-/// Returns the shell blocks of a page, each with its closing fence.
+/// Returns the shell blocks and crontabs of a page, each with its closing fence.
 pub(super) fn blocks(page: &str) -> Vec<String> {
     let text = read(page);
     let fenced = text.split("```").skip(1).step_by(2);
     let split = fenced.filter_map(|it| it.split_once('\n'));
-    let shell = split.filter(|it| ["sh", "bash"].contains(&it.0));
+    let shell = split.filter(|it| ["sh", "bash"].contains(&it.0) || it.1.contains(NIGHTLY));
     shell.map(|it| format!("{}```", it.1)).collect()
 }
 
@@ -180,7 +183,8 @@ pub(super) fn block(page: &str, part: &str) -> String {
 
 /// Replaces the addresses and paths of a block by those of the test. Refuses a block that keeps one.
 fn localized(block: &str, version: BrokerVersion) -> String {
-    let mut text = block.trim_end_matches('`').to_owned();
+    let commands = block.split_once(NIGHTLY).map_or(block, |it| it.1);
+    let mut text = commands.trim_end_matches('`').to_owned();
     for (written, ours) in [
         ("localhost:2181", "$ZOOKEEPER"),
         ("old-zookeeper:2181", "$ZOOKEEPER"),
