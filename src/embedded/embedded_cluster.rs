@@ -518,6 +518,13 @@ impl EmbeddedCluster {
             .unwrap();
     }
 
+    /// Adds `bytes` to the limit of each partition in a fetch, as a read of tiered storage can.
+    #[cfg(test)]
+    pub(crate) fn set_fetch_excess(&self, broker: i32, bytes: i32) {
+        self.with_broker(broker, |server| server.faults().set_fetch_excess(bytes))
+            .unwrap();
+    }
+
     /// Stops or resumes the replication to a broker. While stopped, it holds back high watermarks.
     pub fn set_replicating(&self, broker: i32, is_replicating: bool) -> Result<(), Error> {
         self.with_broker(broker, |_| {

@@ -103,6 +103,9 @@ struct ActiveFaults {
     /// The throttle time of each next fetch, in a cycle. A response that has one is emptied.
     #[cfg(test)]
     emptied_fetches: VecDeque<Option<Duration>>,
+    /// The bytes that a fetch adds to the limit of each partition.
+    #[cfg(test)]
+    fetch_excess: i32,
 }
 
 impl BrokerFaults {
@@ -131,6 +134,16 @@ impl BrokerFaults {
         let throttle_time = cycle.pop_front()?;
         cycle.push_back(throttle_time);
         throttle_time
+    }
+
+    #[cfg(test)]
+    pub(crate) fn set_fetch_excess(&self, bytes: i32) {
+        self.active.lock().fetch_excess = bytes;
+    }
+
+    #[cfg(test)]
+    pub(crate) fn fetch_excess(&self) -> i32 {
+        self.active.lock().fetch_excess
     }
 
     pub(crate) fn add_response(&self, api: Api, fault: ResponseFault) {

@@ -29,7 +29,7 @@ pub(crate) enum DecodeError {
         most: usize,
     },
 
-    /// A message set is larger than the request allows.
+    /// A message set is larger than a request before Fetch 3 allows.
     #[error("{field} has {size} bytes, the request allows {most}")]
     Oversized {
         field: &'static str,

@@ -159,13 +159,12 @@ fn a_cut_entry_within_the_fetch_size_is_corrupt() {
 }
 
 #[test]
-fn a_response_with_more_than_was_requested_is_an_error() {
+fn a_response_with_more_than_was_requested_is_delivered() {
     let harness = bench_of(4, &[], |request| {
         let from = request.partitions[0].fetch_offset;
         one(&request.partitions[0], up_to(1000), plain(from..from + 100))
     });
-    let reason = harness.await_failure(0);
-    assert!(reason.contains("the request allows 1000"), "{reason}");
+    assert_eq!([0; 3].map(|_| harness.next_chunk(0)), [0, 100, 200]);
 }
 
 #[test]

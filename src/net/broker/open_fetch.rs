@@ -72,7 +72,7 @@ impl ArrivingResponse for OpenFetch<'_> {
     }
 
     fn absence(&self) -> Absence {
-        if self.decoder.set_size.is_none() && !self.body.throttle_time().is_zero() {
+        if !self.decoder.has_partition && !self.body.throttle_time().is_zero() {
             Absence::Throttled
         } else if self.session.was_incremental() {
             Absence::Unchanged

@@ -3,7 +3,7 @@
 use byteorder::{BigEndian, ReadBytesExt};
 
 /// The size of an entry's offset and size fields.
-pub(crate) const FRAMING: usize = 12;
+pub(super) const FRAMING: usize = 12;
 
 /// The position of the magic byte after the framing, in all formats.
 pub(super) const MAGIC: usize = 4;
@@ -23,12 +23,6 @@ pub(super) fn framing(bytes: &[u8]) -> Option<(i64, i32, &[u8])> {
 #[inline]
 pub(super) fn magic_at(set: &[u8], position: usize) -> Option<u8> {
     set.get(position + FRAMING + MAGIC).copied()
-}
-
-/// Whether a set of `size` bytes that starts with `bytes` is a single entry.
-pub(crate) fn is_one_entry(bytes: &[u8], size: usize) -> bool {
-    let entry = framing(bytes).and_then(|(_, entry, _)| usize::try_from(entry).ok());
-    entry.is_some_and(|entry| entry.saturating_add(FRAMING) == size)
 }
 
 /// The last offset of a batch according to its header.

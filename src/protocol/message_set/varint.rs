@@ -56,7 +56,7 @@ fn longer(mut bytes: &[u8], most: u32) -> Option<(u64, &[u8])> {
 
 /// Appends an integer.
 #[inline]
-pub(super) fn write(value: i64, bytes: &mut Vec<u8>) {
+pub(crate) fn write(value: i64, bytes: &mut Vec<u8>) {
     write_unsigned(zigzag(value), bytes);
 }
 

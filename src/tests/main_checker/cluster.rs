@@ -53,6 +53,9 @@ impl Cluster {
     fn new(history: History) -> Self {
         let servers = Arc::new(Servers::start(&history));
         servers.set_quota(history.load.and_then(|it| it.quota));
+        if let Some(load) = history.load.filter(|it| it.excess > 0) {
+            servers.set_excess(load.excess);
+        }
         let mut cluster = Self {
             history: history.clone(),
             requests: Requests::observe(&servers),

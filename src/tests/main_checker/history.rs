@@ -368,6 +368,12 @@ impl History {
         history
     }
 
+    /// Lets the brokers of some loads exceed the fetch size. As the last draw, it changes no other value of a seed.
+    pub(super) fn with_excess(mut self, random: &mut Random) -> Self {
+        self.load.as_mut().unwrap().excess = pick(random, &[0, 0, 0, 0, 1, 3]);
+        self
+    }
+
     /// Returns the number of partitions at the start. A quiet topic has few, which keeps the search fast.
     pub(super) fn partitions_of(&self, topic: &str) -> usize {
         match self.load {

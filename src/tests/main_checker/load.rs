@@ -42,6 +42,8 @@ pub(super) struct Load {
     pub(super) has_quiet_topic: bool,
     /// Whether the first broker leads all partitions.
     pub(super) has_one_leader: bool,
+    /// The usual messages by which a broker exceeds the fetch size of each partition. They belong to its turn.
+    pub(super) excess: u32,
 }
 
 /// The messages in each partition.
@@ -77,6 +79,7 @@ impl Load {
         is_written: false,
         has_quiet_topic: false,
         has_one_leader: false,
+        excess: 0,
     };
 
     pub(super) fn even(random: &mut Random) -> Self {
@@ -107,6 +110,7 @@ impl Load {
             is_written: random.is_one_in(2),
             has_quiet_topic: !random.is_one_in(3),
             has_one_leader: !random.is_one_in(3),
+            excess: 0,
         }
     }
 
@@ -150,6 +154,8 @@ impl Load {
         if self.backlog == Backlog::OnlyLarge {
             // Each message needs a separate request, and three times the quota.
             turn = 3 * turn + round_trip;
+        } else {
+            turn *= 1 + self.excess;
         }
         let round = turn * u32::try_from(backlogs).unwrap();
         let delay = round_trip + self.link.map_or(Duration::ZERO, |it| it.queue);

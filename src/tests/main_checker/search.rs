@@ -27,12 +27,14 @@ fn random_networks_keep_the_rules() {
 
 #[test]
 fn random_loads_keep_the_rules() {
-    search(40, History::loaded, |it| &mut it.steps, failure);
+    let history = |random: &mut _| History::loaded(random).with_excess(random);
+    search(40, history, |it| &mut it.steps, failure);
 }
 
 #[test]
 fn random_loads_of_uneven_topics_keep_the_rules() {
-    search(12, History::uneven, |it| &mut it.steps, failure);
+    let history = |random: &mut _| History::uneven(random).with_excess(random);
+    search(12, history, |it| &mut it.steps, failure);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::cluster::{OFFSETS_TOPIC, TopicId, TopicPartition};
 use crate::embedded::{AccessRight, BrokerVersion, ClusterBuilder, EmbeddedCluster};
 use crate::tests::main_checker::costs::Costs;
 use crate::tests::main_checker::history::{History, Outage};
-use crate::tests::main_checker::load::{DISTANCE, Load, MESSAGE, Quota, THROTTLE};
+use crate::tests::main_checker::load::{DISTANCE, FETCH, Load, MESSAGE, Quota, THROTTLE};
 use crate::tests::main_checker::rules::Ledger;
 use crate::tests::main_checker::topics::{FOREIGN, Log, NAMES, number};
 use crate::tests::simulation::{FOREVER, NetworkFault, Route, SimulatedCluster, network};
@@ -191,6 +191,11 @@ impl Servers {
             self.cluster.set_quota(broker, rate).unwrap();
             self.cluster.set_emptied_fetches(broker, &emptied);
         }
+    }
+
+    pub(super) fn set_excess(&self, messages: u32) {
+        let bytes = (messages as usize * FETCH).try_into().unwrap();
+        (0..self.brokers).for_each(|broker| self.cluster.set_fetch_excess(broker, bytes));
     }
 
     pub(super) fn move_away(&self, broker: i32) {

@@ -152,6 +152,11 @@ impl RequestHandler {
         };
         let mut read_one = |wanted: &FetchPartition| {
             let max_bytes = wanted.max_bytes.min(remaining.max(0));
+            #[cfg(test)]
+            let max_bytes = match max_bytes {
+                1.. => max_bytes.saturating_add(self.faults.fetch_excess()),
+                none => none,
+            };
             let found = self.read(state, (request, version), wanted, max_bytes, oversize)?;
             if is_bounded && !found.set.is_empty() {
                 let size = i32::try_from(found.size()).unwrap_or(i32::MAX);

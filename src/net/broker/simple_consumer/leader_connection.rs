@@ -181,7 +181,7 @@ fn fetch_once(
     let request = session.request(version, wanted);
     let mut body = channel.begin_response(request, version, max_response_bytes)?;
     let decoder = channel.read::<FetchRequest, _>(&mut body, |body| {
-        request.begin_response(version, largest_set(version, sizes), body)
+        request.begin_response(version, largest_set(sizes), body)
     })?;
     session.handle_response(&decoder.header);
     if let Some(code) = decoder.header.error {
