@@ -99,10 +99,10 @@ pub enum CorruptReason {
         /// The number of records that the batch claims.
         claimed: i32,
     },
-    /// The offset of a record is outside its batch, or the batch ends before it begins.
-    #[error("it contains the relative offset {delta}, but ends at {last}")]
+    /// The records do not fit into the offsets of their batch, or the batch ends before it begins.
+    #[error("it needs the relative offset {delta}, but ends at {last}")]
     OffsetDelta {
-        /// The offset of the record, relative to the batch.
+        /// The offset that a record has or needs, relative to the batch.
         delta: i32,
         /// The last offset, relative to the batch.
         last: i32,

@@ -208,7 +208,7 @@ fn kind(reason: &CorruptReason) -> &'static str {
         CorruptReason::Length { .. } => "corrupt-length",
         CorruptReason::Codec(_) => "unknown-codec",
         CorruptReason::Magic(_) => "unknown-magic",
-        CorruptReason::RecordCount { .. } => "corrupt-record-count",
+        CorruptReason::OffsetDelta { .. } => "corrupt-offset-delta",
         other => panic!("{other}"),
     }
 }

@@ -214,13 +214,19 @@ fn rejects_wrong_record_count() {
     let last = record(&[&[0, 0, 18, 1, 1, 0]]);
     let both = [good.clone(), last].concat();
     assert_eq!(outcomes(&batch_of(2, &both)), [Ok(10), Ok(19)]);
-    for (count, ok) in [(1, 1), (3, 2), (0x7fff_ffff, 2)] {
-        let set = joined(&[&batch_of(count, &both), &plain(20..21)]);
+    let claims = |claimed| CorruptReason::RecordCount { claimed };
+    let needs = |delta| CorruptReason::OffsetDelta { delta, last: 9 };
+    for (label, count, records, ok, reason) in [
+        ("a record is not counted", 1, &both, 1, claims(1)),
+        ("a record is missing", 2, &good, 1, claims(2)),
+        ("no offset is left for it", 3, &both, 1, needs(10)),
+        ("a huge count", i32::MAX, &both, 0, needs(i32::MAX - 1)),
+    ] {
+        let set = joined(&[&batch_of(count, records), &plain(20..21)]);
         let outcomes = outcomes(&set);
-        assert_eq!(outcomes.len(), ok + 2, "{count}");
-        assert_eq!(outcomes[ok..], [Err((10, Some(20))), Ok(20)], "{count}");
-        let reason = CorruptReason::RecordCount { claimed: count };
-        assert_eq!(*first_error(&set).reason(), reason);
+        assert_eq!(outcomes.len(), ok + 2, "{label}");
+        assert_eq!(outcomes[ok..], [Err((10, Some(20))), Ok(20)], "{label}");
+        assert_eq!(*first_error(&set).reason(), reason, "{label}");
     }
     let reason = first_error(&batch_of(-1, &both)).reason().clone();
     assert_eq!(reason, CorruptReason::RecordCount { claimed: -1 });
@@ -252,6 +258,20 @@ fn rejects_record_outside_its_batch() {
     let reason = CorruptReason::OffsetDelta { delta: 0, last: -2 };
     assert_eq!(*error.reason(), reason);
     assert_eq!((error.offset(), error.resume_at()), (10, Some(11)));
+}
+
+#[test]
+fn rejects_records_that_do_not_fit_before_the_first_one() {
+    for (label, offsets, delta) in [
+        ("the last offset is too low", 0..12, 11),
+        ("the records count from 1", 1..11, 10),
+    ] {
+        let records = Vec::from_iter(offsets.map(|it| record(&[&[0, 0, 2 * it, 1, 1, 0]])));
+        let set = batch_of(records.len().try_into().unwrap(), &records.concat());
+        assert_eq!(outcomes(&set), [Err((10, Some(20)))], "{label}");
+        let reason = CorruptReason::OffsetDelta { delta, last: 9 };
+        assert_eq!(*first_error(&set).reason(), reason, "{label}");
+    }
 }
 
 #[test]

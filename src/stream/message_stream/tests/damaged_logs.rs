@@ -1,6 +1,7 @@
 //! Tests with damaged logs, from the response of the broker to the messages that the application receives.
 
 mod damaged_log;
+mod misnumbered_batch;
 mod small_parts;
 
 use std::ops::Range;
@@ -139,6 +140,8 @@ fn seeds() -> Range<u64> {
 struct StreamOutput {
     messages: Vec<(i64, String)>,
     errors: Vec<String>,
+    /// The offsets that the errors name as corrupt.
+    corrupt: Vec<i64>,
 }
 
 /// Reads the log with short fetches, and compares the messages with the log.
@@ -195,7 +198,12 @@ fn receive(harness: &mut StreamHarness, received: &mut StreamOutput) -> bool {
                     .push((message.offset(), value.into_owned()));
             }
             Some(Err(StreamError::Timeout)) => return false,
-            Some(Err(error)) => received.errors.push(error.to_string()),
+            Some(Err(error)) => {
+                if let StreamError::Corrupt { offset, .. } = error {
+                    received.corrupt.push(offset);
+                }
+                received.errors.push(error.to_string());
+            }
             None => return true,
         }
     }
@@ -221,7 +229,12 @@ fn fetch(
 }
 
 fn compare(log: &DamagedLog, received: &StreamOutput) -> Result<(), String> {
-    let StreamOutput { messages, errors } = received;
+    let (messages, errors) = (&received.messages, &received.errors);
+    let is_reported = if log.is_misnumbered {
+        received.corrupt.iter().any(|it| log.is_damaged_at(*it))
+    } else {
+        !errors.is_empty()
+    };
     // The checksum does not cover offset and size of an entry, so such damage may affect its neighbours.
     let reach = usize::from(log.damaged_at < 12);
     let mut rest = messages.clone();
@@ -246,7 +259,7 @@ fn compare(log: &DamagedLog, received: &StreamOutput) -> Result<(), String> {
             };
             match rest.split_first() {
                 Some((next, after)) if is_next(next) => rest = after,
-                _ if is_near && !errors.is_empty() => {}
+                _ if is_near && is_reported => {}
                 _ if index >= log.damaged && log.misled_to.get() >= Some(*offset) => {}
                 next => {
                     let next = next.map(|(next, _)| next);

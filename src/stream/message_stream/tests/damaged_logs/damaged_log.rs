@@ -6,6 +6,7 @@ use crate::protocol::OuterEntries;
 use crate::support::Random;
 
 use super::super::*;
+use super::misnumbered_batch::MisnumberedBatch;
 
 pub(super) struct DamagedLog {
     pub(super) entries: Vec<LogEntry>,
@@ -17,6 +18,8 @@ pub(super) struct DamagedLog {
     size: usize,
     /// The description of the damage.
     pub(super) damage: String,
+    /// Whether the damaged entry is a [`MisnumberedBatch`].
+    pub(super) is_misnumbered: bool,
     /// The offset from which there are no gaps.
     gapless_from: i64,
     pub(super) end: i64,
@@ -88,6 +91,7 @@ impl DamagedLog {
             damaged: random.below(count),
             damaged_at: 0,
             damage: String::new(),
+            is_misnumbered: false,
             size: 0,
             gapless_from,
             end,
@@ -98,6 +102,10 @@ impl DamagedLog {
             notes_high_watermark_first: random.is_one_in(2),
             entries,
         };
+        if format == MessageFormat::V2 && random.is_one_in(3) {
+            log.misnumber(random, codec);
+            return log;
+        }
         while !log.damage(random) {}
         // A broker cannot read past a damaged size, and may not find an entry with a smaller offset, or the last one.
         let is_framed = log.entries[log.damaged].bytes.len() == log.size && log.damaged_at >= 12;
@@ -125,6 +133,7 @@ impl DamagedLog {
             damaged: 3,
             damaged_at: 17,
             damage: String::new(),
+            is_misnumbered: false,
             size: entries[3].bytes.len(),
             gapless_from: 0,
             end: 10_000,
@@ -150,6 +159,7 @@ impl DamagedLog {
             damaged: 1,
             damaged_at: 0,
             damage: String::new(),
+            is_misnumbered: false,
             size,
             gapless_from: end,
             end,
@@ -160,6 +170,21 @@ impl DamagedLog {
             notes_high_watermark_first: false,
             entries: entries.into(),
         }
+    }
+
+    fn misnumber(&mut self, random: &mut Random, codec: Option<Codec>) {
+        let LogEntry { offsets, bytes } = &mut self.entries[self.damaged];
+        let batch = MisnumberedBatch::new(random, offsets);
+        *bytes = batch.stored(offsets, codec);
+        self.damage = format!("{batch:?} at {} with {codec:?}", offsets[0]);
+        // The position of the last relative offset.
+        self.damaged_at = 23;
+        self.is_misnumbered = true;
+    }
+
+    /// Whether a fetch at `offset` begins with the damaged entry.
+    pub(super) fn is_damaged_at(&self, offset: i64) -> bool {
+        self.find(offset) == self.damaged
     }
 
     /// Flips a bit, zeroes a range or removes it. Returns whether this can be recognised as damage.
