@@ -22,7 +22,7 @@ mod main_checker;
 #[cfg(all(feature = "embedded", feature = "zstd"))]
 mod memory_bound;
 pub(crate) mod mutated_bytes;
-mod own_process;
+pub(crate) mod own_process;
 #[cfg(feature = "embedded")]
 mod panicking_logger;
 mod search;
