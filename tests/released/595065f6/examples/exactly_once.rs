@@ -1,0 +1,238 @@
+// Stores each order, such as `{"id":1,"item":"tea"}`, exactly once in the PostgreSQL at `DATABASE_URL`.
+//
+// The group commits as usual, so it can only repeat messages. The column `origin` recognises a repeat.
+use std::error::Error as _;
+use std::str::FromStr;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::time::Duration;
+use std::{io, process, thread};
+
+use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
+use kafka_zk_consumer::configuration::IsolationLevel;
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error, Message};
+use postgres::types::{ToSql, Type};
+use postgres::{Client, NoTls};
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+
+// Without arguments, this module starts a cluster. In a copy, write `use std::env;` instead.
+mod env;
+
+type Failure = Box<dyn std::error::Error>;
+
+const NO_DATABASE: &str = "DATABASE_URL is not set. On Debian, these commands start a server:
+    sudo apt-get install postgresql && sudo service postgresql start
+    sudo -u postgres createuser $(whoami) && sudo -u postgres createdb -O $(whoami) shop
+    export DATABASE_URL=postgresql:///shop?host=/var/run/postgresql";
+
+/// Without the privilege to create tables, even `if not exists` fails for an existing one.
+const SET_UP: &str = "do $$ begin
+    perform pg_advisory_xact_lock(hashtext('orders')); -- Members can start at the same time.
+    if to_regclass(format('%I.orders', current_schema())) is null then
+        create table if not exists orders (origin bytea primary key, id bigint not null, item text not null);
+    end if;
+    if to_regclass(format('%I.dead_letters', current_schema())) is null then
+        create table if not exists dead_letters
+            (origin bytea primary key, source text, position bigint, key bytea, value bytea, error text);
+    end if;
+end $$";
+
+/// The settings are local, because a pool such as PgBouncer passes the session to other clients.
+const BEGIN: &str = "begin;
+    set local statement_timeout = '60s';
+    set local idle_in_transaction_session_timeout = '10s'; -- Releases the locks of a suspended member.
+    -- With 'off', a crash of the server loses rows whose messages the group has committed.
+    select set_config('synchronous_commit', 'on', true) where current_setting('synchronous_commit') = 'off'";
+
+#[derive(serde::Deserialize)]
+struct Order {
+    id: i64,
+    item: String,
+}
+
+fn main() -> Result<(), Failure> {
+    let Ok(url) = std::env::var("DATABASE_URL") else {
+        eprintln!("{NO_DATABASE}");
+        process::exit(1);
+    };
+    env_logger::init_from_env(env_logger::Env::new().default_filter_or("warn"));
+    let mut args = env::args().skip(1);
+    let (Some(properties), Some(topic), None) = (args.next(), args.next(), args.next()) else {
+        return Err("usage: exactly_once PROPERTIES TOPIC".into());
+    };
+    let config = ConsumerConfig::builder()
+        .isolation_level(IsolationLevel::ReadCommitted) // No effect before Kafka 0.11.
+        .max_poll_records(100)
+        .load(properties)?
+        .auto_commit_enable(true)
+        .build()?;
+    let is_job = config.stop_at_end();
+
+    let connector = ConsumerConnector::connect(config)?;
+    let handle = connector.clone();
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
+    thread::spawn(move || {
+        signals.forever().next();
+        handle.shutdown();
+        // `main` normally ends first, but a call to a frozen server never returns.
+        thread::sleep(Duration::from_secs(5));
+        log::warn!("the database does not respond; the next owner repeats the batch");
+        process::exit(i32::from(is_job));
+    });
+    let mut stream = match connector.create_message_stream(topic) {
+        Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.
+        stream => stream?,
+    };
+    let (progress, watched) = sync_channel(1);
+    if is_job {
+        thread::spawn(move || exit_without_progress(&watched));
+    }
+
+    let mut connection = None;
+    match connect(&url) {
+        Ok(client) => connection = Some(client),
+        Err(error) => wait_or_fail(&error)?,
+    }
+    loop {
+        // An error drops the connection, and the next call gets the batch again.
+        let handler = |batch: &[Message]| -> Result<(), Failure> {
+            let mut client = connection.take().map_or_else(|| connect(&url), Ok)?;
+            store(&mut client, batch)?;
+            connection = Some(client);
+            Ok(())
+        };
+        match stream.process_batch(Duration::from_secs(1), handler) {
+            Ok(Some(_)) => _ = progress.try_send(()),
+            Ok(None) => return Ok(()),
+            Err(error) => match error.downcast_ref() {
+                // The library logs a bad message or offset. Other partitions continue, and a job fails at its end.
+                Some(Corrupt { .. } | TooLarge { .. } | NoOffset { .. }) => {}
+                Some(_) => return Err(error),
+                None => wait_or_fail(&*error.downcast()?)?,
+            },
+        }
+    }
+}
+
+fn connect(url: &str) -> Result<Client, postgres::Error> {
+    let mut client = postgres::Config::from_str(url)?
+        .connect_timeout(Duration::from_secs(10))
+        .keepalives_idle(Duration::from_secs(10))
+        .tcp_user_timeout(Duration::from_secs(30))
+        .connect(NoTls)?; // The guide has the change for TLS.
+    execute(&mut client, SET_UP, &[])?;
+    Ok(client)
+}
+
+/// Halves a rejected batch until each bad message is alone, and stores that as a dead letter.
+fn store(client: &mut Client, batch: &[Message]) -> Result<(), postgres::Error> {
+    let Some(reason) = insert(client, batch)? else {
+        return Ok(());
+    };
+    let [message] = batch else {
+        let mut halves = batch.chunks(batch.len().div_ceil(2));
+        return halves.try_for_each(|half| store(client, half));
+    };
+    let (source, offset) = (message.topic_partition().to_string(), message.offset());
+    log::warn!("message {offset} of {source} is a dead letter: {reason}");
+    execute(
+        client,
+        "insert into dead_letters (origin, source, position, key, value, error)
+         values (sha256($1), $2, $3, $4, $5, $6) on conflict (origin) do nothing",
+        &[
+            (&origin(message), Type::BYTEA),
+            (&source, Type::TEXT),
+            (&offset, Type::INT8),
+            (&message.key(), Type::BYTEA),
+            (&message.value(), Type::BYTEA),
+            (&reason, Type::TEXT),
+        ],
+    )
+}
+
+/// Stores all orders, or returns why the parser or the database (SQLSTATE class 22) rejects one.
+fn insert(client: &mut Client, batch: &[Message]) -> Result<Option<String>, postgres::Error> {
+    let (mut origins, mut ids, mut items) = (Vec::new(), Vec::new(), Vec::new());
+    for message in batch {
+        let order: Order = match serde_json::from_slice(message.value().unwrap_or_default()) {
+            Ok(order) => order,
+            // The error can quote characters that the database rejects.
+            Err(error) => return Ok(Some(error.to_string().escape_default().to_string())),
+        };
+        origins.push(origin(message));
+        ids.push(order.id);
+        items.push(order.item);
+    }
+    // `on conflict` names its column, so that a table without the unique index fails instead of storing repeats.
+    let Err(error) = execute(
+        client,
+        "insert into orders (origin, id, item)
+         select sha256(origin), id, item from unnest($1, $2, $3) as batch (origin, id, item)
+         on conflict (origin) do nothing",
+        &[
+            (&origins, Type::BYTEA_ARRAY),
+            (&ids, Type::INT8_ARRAY),
+            (&items, Type::TEXT_ARRAY),
+        ],
+    ) else {
+        return Ok(None);
+    };
+    match error.as_db_error() {
+        Some(cause) if cause.code().code().starts_with("22") => Ok(Some(cause.message().into())),
+        // This includes a violated constraint, because a changed schema must not set every order aside.
+        _ => Err(error),
+    }
+}
+
+/// Returns the input of the hash. It has the content, because a recreated or truncated log reuses offsets.
+///
+/// If a message has several rows, add the number of each row, or all but one are dropped as repeats.
+fn origin(message: &Message) -> Vec<u8> {
+    let (source, offset) = (message.topic_partition(), message.offset());
+    let time = message.timestamp().map_or(-1, |time| time.millis);
+    let key = message.key().unwrap_or_default();
+    let place = format!("{source} {offset} {time} {} ", key.len());
+    [place.as_bytes(), key, message.value().unwrap_or_default()].concat()
+}
+
+/// Runs a statement in its own transaction. Unlike `query`, `query_typed` leaves no named statement in the session.
+fn execute(
+    client: &mut Client,
+    statement: &str,
+    values: &[(&(dyn ToSql + Sync), Type)],
+) -> Result<(), postgres::Error> {
+    client.batch_execute(BEGIN)?;
+    let result = client.query_typed(statement, values);
+    let end = client.batch_execute(if result.is_ok() { "commit" } else { "rollback" });
+    result.and(end)
+}
+
+/// Waits a second in an outage. Fails if a retry cannot help, as with a wrong password or table.
+fn wait_or_fail(error: &postgres::Error) -> Result<(), String> {
+    // SQLSTATE: connection, standby, idle transaction, deadlock, resources, lock, shutdown or timeout.
+    const TEMPORARY: [&str; 7] = ["08", "25006", "25P03", "40", "53", "55P03", "57"];
+    let cause = error.source().unwrap_or(error);
+    let is_temporary = match error.code() {
+        Some(state) => TEMPORARY.iter().any(|it| state.code().starts_with(it)),
+        None => error.is_closed() || cause.is::<io::Error>(),
+    };
+    if !is_temporary {
+        return Err(format!("{cause}; check DATABASE_URL and the tables"));
+    }
+    log::warn!("cannot use the database: {cause}; retrying");
+    thread::sleep(Duration::from_secs(1));
+    Ok(())
+}
+
+/// Runs in its own thread, because a call to a frozen server never returns.
+fn exit_without_progress(progress: &Receiver<()>) {
+    loop {
+        match progress.recv_timeout(Duration::from_secs(180)) {
+            Ok(()) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
+            Err(RecvTimeoutError::Timeout) => break,
+        }
+    }
+    log::error!("the database has stored nothing for 3 minutes; check it, and run the job again");
+    process::exit(1);
+}
