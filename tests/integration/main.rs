@@ -35,6 +35,8 @@ mod group;
 mod jobs;
 mod kzc;
 mod labs;
+#[cfg(feature = "async")]
+mod manual;
 mod offsets;
 mod on_embedded;
 #[cfg(target_os = "linux")]

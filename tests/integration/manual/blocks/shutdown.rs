@@ -1,0 +1,17 @@
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector};
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+
+fn run(config: ConsumerConfig) -> Result<(), Box<dyn std::error::Error>> {
+    let connector = ConsumerConnector::connect(config)?;
+    // After `connect`, but before the member joins its group.
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
+    let handle = connector.clone();
+    std::thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    for message in connector.create_message_stream("orders")? {
+        println!("{}", message?.offset());
+    }
+    // With musl, as on Alpine, and on Windows, the process could exit before its last commit.
+    connector.shutdown();
+    Ok(())
+}
