@@ -1,6 +1,9 @@
 //! Stores each order, such as `{"id":1,"item":"tea"}`, exactly once in the PostgreSQL at `DATABASE_URL`.
 //!
 //! The group commits as usual, so it can only repeat messages. The column `origin` recognises a repeat.
+//!
+//! A message that does not fit `Order` or the type of a column goes to the table `dead_letters`. A job still succeeds,
+//! so watch that table. A violated constraint ends the program, and the log names the message.
 use std::error::Error as _;
 use std::str::FromStr;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -125,6 +128,8 @@ fn connect(url: &str) -> Result<Client, postgres::Error> {
 }
 
 /// Halves a rejected batch until each bad message is alone, and stores that as a dead letter.
+///
+/// The halves keep their order, so the last message of a key wins an upsert.
 fn store(client: &mut Client, batch: &[Message]) -> Result<(), postgres::Error> {
     let Some(reason) = insert(client, batch)? else {
         return Ok(());
@@ -150,7 +155,7 @@ fn store(client: &mut Client, batch: &[Message]) -> Result<(), postgres::Error> 
     )
 }
 
-/// Stores all orders, or returns why the parser or the database (SQLSTATE class 22) rejects one.
+/// Stores all orders, or returns why the parser or the database rejects the batch.
 fn insert(client: &mut Client, batch: &[Message]) -> Result<Option<String>, postgres::Error> {
     let (mut origins, mut ids, mut items) = (Vec::new(), Vec::new(), Vec::new());
     for message in batch {
@@ -177,9 +182,18 @@ fn insert(client: &mut Client, batch: &[Message]) -> Result<Option<String>, post
     ) else {
         return Ok(None);
     };
-    match error.as_db_error() {
-        Some(cause) if cause.code().code().starts_with("22") => Ok(Some(cause.message().into())),
-        // This includes a violated constraint, because a changed schema must not set every order aside.
+    let Some(cause) = error.as_db_error() else {
+        return Err(error);
+    };
+    // SQLSTATE classes: 21 is a key that occurs twice in an upsert, 22 a bad value, and 23 a violated constraint.
+    match (cause.code().code().get(..2), batch) {
+        (Some("22"), _) | (Some("21" | "23"), [_, _, ..]) => Ok(Some(cause.message().into())),
+        // No dead letter, because a changed schema must not set every order aside.
+        (Some("23"), [message]) => {
+            let (source, offset) = (message.topic_partition(), message.offset());
+            log::error!("message {offset} of {source} violates a constraint");
+            Err(error)
+        }
         _ => Err(error),
     }
 }
@@ -208,6 +222,8 @@ fn execute(
 }
 
 /// Waits a second in an outage. Fails if a retry cannot help, as with a wrong password or table.
+///
+/// PgBouncer reports a wrong password as a failed connection, so the program retries there.
 fn wait_or_fail(error: &postgres::Error) -> Result<(), String> {
     // SQLSTATE: connection, standby, idle transaction, deadlock, resources, lock, shutdown or timeout.
     const TEMPORARY: [&str; 7] = ["08", "25006", "25P03", "40", "53", "55P03", "57"];
