@@ -87,7 +87,7 @@ fn shutdown_waits_for_a_thread_pool() {
 }
 
 #[test]
-fn the_warning_for_an_unread_stream_names_commit() {
+fn the_warning_for_an_unread_stream_advises_no_commit() {
     simulate(|| {
         let cluster = cluster_with_orders(1, 1);
         let config = settings(&cluster, ConsumedOn::Next).drain_timeout(millis(1));
@@ -96,7 +96,9 @@ fn the_warning_for_an_unread_stream_names_commit() {
         next(&mut stream).unwrap();
         scope(|scope| _ = scope.spawn(|| connector.shutdown()));
         let mut texts = events_so_far(&connector).map(|it| it.to_string());
-        assert!(texts.any(|it| it.contains("call MessageStream::commit")));
+        let warning = texts.find(|it| it.contains("drain.timeout.ms")).unwrap();
+        // The last message may be unfinished, and a commit would lose it.
+        assert!(!warning.contains("commit"), "{warning}");
     });
 }
 
