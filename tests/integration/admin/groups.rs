@@ -1,6 +1,7 @@
 //! Describing, resetting and deleting groups.
 
 use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use kafka_zk_consumer::protocol::NewMessage;
 use kafka_zk_consumer::{ConsumerConfig, Error, ErrorCode, GroupAdmin, ResetTarget};
 
 use crate::members::*;
@@ -210,6 +211,79 @@ fn absolute_reset_of_a_topic_creates_the_group() {
             assert!(!kzc.run(&words, "", 0).1.contains("creates it"), "{words}");
         }
     }
+}
+
+#[test]
+fn a_reset_forward_to_a_time_prints_one_note_per_group() {
+    let [old, new] = [BrokerVersion::V2_3, BrokerVersion::V4_4].map(cluster_with_three_years);
+    for kzc in [Operator::of(&old), Operator::of_brokers(&new.servers())] {
+        for (target, offset) in [("--to-datetime 2020-01-01", "2"), ("--by-duration 6h", "3")] {
+            kzc.import("behind", "orders,0,0\norders,1,1");
+            kzc.import("done", "orders,0,3\norders,1,3");
+            kzc.import("mixed", "orders,0,3\norders,1,1");
+            for flag in ["", "--execute"] {
+                let words =
+                    format!("groups reset-offsets behind done mixed --all-topics {target} {flag}");
+                let (table, log) = kzc.run(&words, "", 0);
+                assert_eq!(columns(&table, &[3]), [offset; 6], "{words}");
+                let notes = Vec::from_iter(log.lines().filter(|it| it.contains("skips messages")));
+                assert_eq!(notes.len(), 2, "{words}: {log}");
+                assert!(
+                    notes[0].contains("behind: ") && notes[0].ends_with("orders/0"),
+                    "{log}"
+                );
+                assert!(
+                    notes[1].contains("mixed: ") && notes[1].ends_with("orders/1"),
+                    "{log}"
+                );
+            }
+            assert_eq!(kzc.offsets("behind"), [offset; 2]);
+        }
+    }
+}
+
+#[test]
+fn other_resets_print_no_note_on_skipped_messages() {
+    let cluster = cluster_with_three_years(BrokerVersion::V2_3);
+    let kzc = Operator::of(&cluster);
+    kzc.import("g", "orders,0,1");
+    // Members on the JVM store this for an unknown position.
+    kzc.import("unknown", "orders,0,0");
+    cluster
+        .shell()
+        .set("/consumers/unknown/offsets/orders/0", "-1")
+        .unwrap();
+    for (label, words, offset) in [
+        ("back", "g --topic orders:0 --to-datetime 2000-01-01", "0"),
+        ("same", "g --topic orders:0 --to-datetime 2010-01-01", "1"),
+        ("no offset", "g --topic orders:1 --by-duration 6h", "3"),
+        ("-1", "unknown --topic orders:0 --by-duration 6h", "3"),
+        ("new group", "new --topic orders:0 --by-duration 6h", "3"),
+        ("latest", "g --topic orders:0 --to-latest", "3"),
+        ("offset", "g --topic orders:0 --to-offset 2", "2"),
+        ("shift", "g --topic orders:0 --shift-by 1", "2"),
+    ] {
+        let (table, log) = kzc.run(&format!("groups reset-offsets {words}"), "", 0);
+        assert_eq!(columns(&table, &[3]), [offset], "{label}");
+        assert!(!log.contains("skips"), "{label}: {log}");
+    }
+}
+
+/// Starts a cluster whose two partitions each have a message of 2001, 2011 and 2020.
+fn cluster_with_three_years(version: BrokerVersion) -> EmbeddedCluster {
+    let cluster = quick_cluster().version(version);
+    let cluster = cluster.topic(TOPIC, 2, 1).start().unwrap();
+    for partition in 0..2 {
+        let times = [1_000_000_000_000, 1_300_000_000_000, 1_600_000_000_000];
+        let messages = times.map(|time| NewMessage {
+            timestamp: Some(time),
+            ..NewMessage::default()
+        });
+        cluster
+            .produce_messages(TOPIC, partition, messages)
+            .unwrap();
+    }
+    cluster
 }
 
 #[test]
