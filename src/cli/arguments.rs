@@ -137,7 +137,9 @@ mod tests {
     #[test]
     fn lines_after_the_options_fit_80_columns() {
         let command = Arguments::command();
-        for command in command.get_subcommands().chain([&command]) {
+        let of_groups = command.find_subcommand("groups").unwrap().get_subcommands();
+        let of_groups = of_groups.filter(|it| it.get_after_long_help().is_some());
+        for command in command.get_subcommands().chain([&command]).chain(of_groups) {
             let text = command.get_after_long_help().unwrap().to_string();
             for line in text.lines() {
                 assert!(line.len() <= 80, "{}: {line}", command.get_name());
