@@ -230,11 +230,6 @@ fn fetch(
 
 fn compare(log: &DamagedLog, received: &StreamOutput) -> Result<(), String> {
     let (messages, errors) = (&received.messages, &received.errors);
-    let is_reported = if log.is_misnumbered {
-        received.corrupt.iter().any(|it| log.is_damaged_at(*it))
-    } else {
-        !errors.is_empty()
-    };
     // The checksum does not cover offset and size of an entry, so such damage may affect its neighbours.
     let reach = usize::from(log.damaged_at < 12);
     let mut rest = messages.clone();
@@ -253,6 +248,11 @@ fn compare(log: &DamagedLog, received: &StreamOutput) -> Result<(), String> {
             continue;
         }
         let is_near = index.abs_diff(log.damaged) <= reach;
+        let is_reported = if log.is_misnumbered {
+            received.corrupt.iter().any(|it| log.find(*it) == index)
+        } else {
+            !errors.is_empty()
+        };
         for offset in &entry.offsets {
             let is_next = |(claimed, next): &(i64, String)| {
                 *next == value(*offset) && (claimed == offset || index == log.damaged)

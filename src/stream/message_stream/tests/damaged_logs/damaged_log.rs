@@ -177,14 +177,10 @@ impl DamagedLog {
         let batch = MisnumberedBatch::new(random, offsets);
         *bytes = batch.stored(offsets, codec);
         self.damage = format!("{batch:?} at {} with {codec:?}", offsets[0]);
-        // The position of the last relative offset.
-        self.damaged_at = 23;
+        // A last offset that is too high lowers the offset in the framing, so the batch can overlap the one before.
+        let is_lowered = OuterEntries::new(bytes).next().unwrap().offset < offsets[0];
+        self.damaged_at = if is_lowered { 8 } else { 23 };
         self.is_misnumbered = true;
-    }
-
-    /// Whether a fetch at `offset` begins with the damaged entry.
-    pub(super) fn is_damaged_at(&self, offset: i64) -> bool {
-        self.find(offset) == self.damaged
     }
 
     /// Flips a bit, zeroes a range or removes it. Returns whether this can be recognised as damage.
@@ -248,7 +244,7 @@ impl DamagedLog {
     }
 
     /// Returns the first entry of the response to a fetch at `offset`.
-    fn find(&self, offset: i64) -> usize {
+    pub(super) fn find(&self, offset: i64) -> usize {
         if !self.is_on_disk {
             return self.entries.partition_point(|entry| entry.last() < offset);
         }
