@@ -100,7 +100,7 @@ pub enum CorruptReason {
         claimed: i32,
     },
     /// The records do not fit into the offsets of their batch, or the batch ends before it begins.
-    #[error("it needs the relative offset {delta}, but ends at {last}")]
+    #[error("its records need the relative offset {delta}, but it has only 0 to {last}")]
     OffsetDelta {
         /// The offset that a record has or needs, relative to the batch.
         delta: i32,

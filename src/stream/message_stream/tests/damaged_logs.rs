@@ -14,6 +14,7 @@ use crate::support::Random;
 
 use super::*;
 use damaged_log::DamagedLog;
+use misnumbered_batch::MisnumberedBatch;
 use small_parts::SmallParts;
 
 /// Number of requests after which a log counts as stalled.
@@ -55,6 +56,31 @@ fn damage_in_a_log_is_reported_alike_with_parts() {
         (logs, parts) = (logs + 1, parts + small.parts);
     }
     assert!(parts > logs / 8, "only {parts} parts in {logs} logs");
+}
+
+#[test]
+fn a_restart_within_a_batch_reports_its_low_offsets() {
+    for (label, records, start) in [
+        ("all records have the first offset", vec![0, 0, 0, 0], 1),
+        ("two records share an offset", vec![0, 1, 1, 2], 2),
+        ("the last offset goes back", vec![0, 1, 2, 0], 3),
+    ] {
+        let batch = MisnumberedBatch { records, last: 3 };
+        for codec in [None, Some(Codec::Gzip)] {
+            let set = batch.stored(&[0, 1, 2, 3], codec);
+            let mut harness = StreamHarness::with_end(start, None, &[]);
+            let context = unconnected_context(harness.stream.reader.parts.context.clone());
+            let mut received = StreamOutput::default();
+            // The second response confirms the damage.
+            for _ in 0..2 {
+                let fetch = PlannedFetch::new(&[&harness.info], &context);
+                SmallParts::new(usize::MAX).respond(fetch, 4, &set).unwrap();
+                receive(&mut harness, &mut received);
+            }
+            assert_eq!(received.corrupt, [start], "{label}, {codec:?}");
+            assert_eq!(harness.info.consumed(), Some(start), "{label}, {codec:?}");
+        }
+    }
 }
 
 #[test]

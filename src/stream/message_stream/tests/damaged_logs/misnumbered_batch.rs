@@ -10,9 +10,9 @@ const HEADER: usize = 61;
 #[derive(Debug)]
 pub(super) struct MisnumberedBatch {
     /// The relative offset of each record.
-    records: Vec<i64>,
+    pub(super) records: Vec<i64>,
     /// The last relative offset according to the header.
-    last: i64,
+    pub(super) last: i64,
 }
 
 impl MisnumberedBatch {
