@@ -232,6 +232,10 @@ fn rejects_wrong_record_count() {
     assert_eq!(reason, CorruptReason::RecordCount { claimed: -1 });
     // Compaction can remove all records.
     assert_eq!(outcomes(&batch_of(0, &[])), []);
+    let mut with_codec = batch_of(0, &[]).as_bytes().to_vec();
+    with_codec[22] |= 1;
+    let outcomes = outcomes(&with_batch_checksum(with_codec));
+    assert_eq!(outcomes, [], "an emptied gzip batch stops its partition");
 }
 
 #[test]
@@ -243,6 +247,8 @@ fn damaged_batch_does_not_skip_the_next_one() {
     let followed = joined(&[&damaged, &plain(12..14)]);
     assert_eq!(outcomes(&followed), [Err((10, Some(12))), Ok(12), Ok(13)]);
     assert_eq!(outcomes(&damaged), [Err((10, Some(511)))]);
+    let error = first_error(&joined(&[&damaged, &plain(10..11)]));
+    assert!(error.concerns(11), "a low next offset hides the damage");
 }
 
 #[test]
@@ -351,6 +357,48 @@ fn skips_markers_and_aborted_messages() {
     let committed: Vec<i64> = committed.map(|message| message.unwrap().offset).collect();
     assert_eq!(committed, [1, 3, 6]);
     assert_eq!(Outline::of(set.as_bytes()).last_offset, Some(7));
+}
+
+#[test]
+fn an_abort_covers_only_its_transaction_up_to_its_marker() {
+    let mut outside = of_transaction(1, 1).as_bytes().to_vec();
+    outside[22] &= !0x10;
+    let outside = with_batch_checksum(outside);
+    for (label, between, delivered) in [
+        (
+            "an unknown marker releases aborted messages",
+            marker(1, 1, 99),
+            &[][..],
+        ),
+        ("a message outside the transaction is lost", outside, &[1]),
+    ] {
+        let set = joined(&[&of_transaction(1, 0), &between, &of_transaction(1, 2)]);
+        let committed = set.committed_messages(&[AbortedTransaction {
+            producer_id: 1,
+            first_offset: 0,
+        }]);
+        let committed = Vec::from_iter(committed.map(|it| it.unwrap().offset));
+        assert_eq!(committed, delivered, "{label}");
+    }
+}
+
+#[test]
+fn the_highest_offset_and_timestamp_do_not_overflow() {
+    for (label, field) in [("the first offset", 0..8), ("the first timestamp", 27..35)] {
+        let records = [0, 2, 4].map(|it| record(&[&[0, it, it, 1, 1, 0]]));
+        let mut batch = batch_of(3, &records.concat()).as_bytes().to_vec();
+        batch[field].copy_from_slice(&i64::MAX.to_be_bytes());
+        let second = with_batch_checksum(batch)
+            .messages()
+            .nth(1)
+            .unwrap()
+            .unwrap();
+        assert_eq!(
+            second.offset.max(second.timestamp.unwrap().millis),
+            i64::MAX,
+            "{label}"
+        );
+    }
 }
 
 #[test]
