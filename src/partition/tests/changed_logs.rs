@@ -119,6 +119,102 @@ fn a_reset_to_the_same_offset_does_not_count() {
     assert_eq!(jumps(&mut state), []);
 }
 
+#[test]
+fn damage_starts_a_check_for_a_recreated_topic() {
+    let mut state = in_topic_1(Some(5));
+    state.on_topic_id(state.ticket(), TopicId::new(1));
+    let ticket = fetch(&mut state);
+    bad_messages::on_corrupt_response(&mut state, ticket);
+    assert_eq!(state.next(), Next::Identify, "found by the fetcher");
+
+    state.on_topic_id(state.ticket(), TopicId::new(1));
+    let epoch = fetch(&mut state).epoch;
+    bad_messages::on_corrupt_entry(&mut state, StoppedAt::before(6), 6, epoch);
+    assert_eq!(state.next(), Next::Identify, "found by the stream");
+}
+
+#[test]
+fn each_unnoticed_election_needs_its_own_check() {
+    let mut state = stored_at_5_in_epoch_3();
+    for (label, offset, epoch) in [
+        ("a truncation since the commit goes unnoticed", 5, 4),
+        ("a second truncation goes unnoticed", 6, 5),
+    ] {
+        assert!(!receive_batch(&mut state, offset, epoch), "{label}");
+        state.on_verified(state.ticket().at(offset));
+        assert!(receive_batch(&mut state, offset, epoch), "{label}");
+    }
+}
+
+#[test]
+fn only_a_leader_that_can_have_lost_messages_is_checked() {
+    for (label, has_fetched, epoch, is_checked) in [
+        ("an election since the commit", false, 4, true),
+        ("the leader of the commit", false, 3, false),
+        ("that leader has restarted after a fetch", true, 3, true),
+        ("the topic was created again", true, 0, false),
+    ] {
+        let mut state = stored_at_5_in_epoch_3();
+        if has_fetched {
+            assert!(receive_batch(&mut state, 5, 3));
+        }
+        state.leaders.set_epoch(Some(epoch));
+        state.on_new_leader();
+        assert_eq!(
+            matches!(state.next(), Next::Verify(_)),
+            is_checked,
+            "{label}"
+        );
+    }
+}
+
+#[test]
+fn a_commit_has_the_leader_epoch_of_the_message_before_it() {
+    // With another epoch, the next owner misses a truncation, or reports a false one.
+    for (label, second_epoch, consumed, epoch) in [
+        ("nothing is consumed yet", 3, 5, Some(3)),
+        ("a new leader's first message is next", 4, 6, Some(3)),
+        ("that message is consumed", 4, 7, Some(4)),
+        ("damage has lowered an epoch", 2, 7, Some(3)),
+        ("damage has raised it above the leader's", 9, 7, None),
+    ] {
+        let mut state = stored_at_5_in_epoch_3();
+        state.leaders.set_epoch(Some(4));
+        assert!(receive_batch(&mut state, 5, 3));
+        state.on_verified(state.ticket().at(6));
+        assert!(receive_batch(&mut state, 6, second_epoch));
+        state.on_marks(Some(consumed), Some(consumed));
+        assert!(receive_batch(&mut state, 7, 3));
+        assert_eq!(state.origin(consumed).leader_epoch, epoch, "{label}");
+    }
+}
+
+#[test]
+fn a_stored_epoch_applies_to_no_other_message() {
+    let mut state = stored_at_5_in_epoch_3();
+    assert_eq!(state.origin(4).leader_epoch, None, "an earlier message");
+    assert!(state.on_truncation(state.ticket().at(5), 2));
+    state.seek(5);
+    assert_eq!(state.origin(5).leader_epoch, None, "a replaced message");
+}
+
+fn stored_at_5_in_epoch_3() -> PartitionState {
+    let origin = LogOrigin {
+        leader_epoch: Some(3),
+        ..LogOrigin::default()
+    };
+    PartitionState::new(Some(5)).with_origin(origin, None)
+}
+
+/// Returns whether the partition accepts a batch of one message.
+fn receive_batch(state: &mut PartitionState, offset: i64, leader_epoch: u8) -> bool {
+    state.on_messages(
+        state.ticket().at(offset),
+        &batch(offset, leader_epoch),
+        offset + 1,
+    )
+}
+
 fn in_topic_1(stored: Option<i64>) -> PartitionState {
     let origin = LogOrigin {
         topic_id: TopicId::new(1),

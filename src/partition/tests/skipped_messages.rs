@@ -86,6 +86,13 @@ fn overlap_counts_as_damage_until_an_election_or_a_skip() {
     }
 }
 
+#[test]
+fn a_high_watermark_that_lags_does_not_end_the_search() {
+    for (label, log_end) in [("the position goes back", 5), ("the position stays", 6)] {
+        assert_eq!(next_after_damage(&mut after_skip(), log_end), 8, "{label}");
+    }
+}
+
 /// Returns a job that has skipped a damaged entry at offset 5.
 fn after_skip() -> PartitionState {
     let mut state = PartitionState::new(Some(5)).with_limit(Some(20));
