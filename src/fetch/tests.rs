@@ -176,6 +176,22 @@ fn a_missing_leader_does_not_delay_other_partitions() {
 }
 
 #[test]
+fn an_offset_at_either_end_of_the_log_is_not_missing() {
+    for (label, offset) in [
+        ("stops at its first message", 500),
+        ("stops at its end", 1000),
+    ] {
+        let scripts = [(0, vec![Err(ErrorCode::OffsetOutOfRange)])];
+        let harness =
+            FetchHarness::start_with(&[Some(offset)], scripts, &[("auto.offset.reset", "none")]);
+        assert!(
+            matches!(harness.take(0), QueueEntry::Messages(_)),
+            "{label}"
+        );
+    }
+}
+
+#[test]
 fn a_missing_offset_without_reset_stops_only_its_partition() {
     let out_of_range = || vec![Err(ErrorCode::OffsetOutOfRange)];
     let cluster = Arc::new(ScriptedCluster::default());

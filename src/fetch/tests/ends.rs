@@ -31,6 +31,18 @@ fn messages_at_the_last_offset_disprove_a_gap() {
 }
 
 #[test]
+fn a_gap_after_a_skipped_message_is_the_end() {
+    let harness = harness(4, |requested, _| match requested.fetch_offset {
+        4 => response_to(requested, 10, broken_framing(4)),
+        _ => response_to(requested, 10, MessageSet::default()),
+    });
+    assert_eq!(harness.next_bad_message(0).0, 4);
+    harness.skip(0);
+    harness.await_end();
+    assert_eq!(harness.infos[0].consumed(), Some(10));
+}
+
+#[test]
 fn an_emptied_partition_is_at_its_end() {
     let harness = harness(0, |requested, _| {
         response_to(requested, 10, MessageSet::default())

@@ -102,6 +102,96 @@ fn one_damaged_offset_costs_that_message_only() {
 }
 
 #[test]
+fn a_message_whose_low_offset_hides_it_is_reported() {
+    // Message 3 claims to be 1, so the broker does not find it again.
+    let harness = bench_of(4, &[], |request| {
+        let requested = &request.partitions[0];
+        let set = match requested.fetch_offset {
+            0 => plain([0, 1, 2, 1, 4]),
+            _ => plain([4]),
+        };
+        one(requested, up_to(5), set)
+    });
+    assert_eq!(harness.next_chunk(0), 0);
+    assert_eq!(harness.next_bad_message(0).0, 3);
+}
+
+#[test]
+fn a_doubtful_empty_response_proves_no_gap() {
+    type Change = fn(&mut FetchResponse);
+    let rows: [(_, Change); 4] = [
+        ("the client is over its quota", |it| {
+            it.throttle_time = Some(Duration::from_millis(1))
+        }),
+        ("the log has become shorter", |it| {
+            it.partitions[0].header = up_to(9)
+        }),
+        ("missing in the response", |it| it.partitions.clear()),
+        ("cannot check for a gap", |it| {
+            it.partitions[0].header.error = Some(ErrorCode::LeaderNotAvailable)
+        }),
+    ];
+    for (label, change) in rows {
+        let harness = bench_of(4, &[("fetch.wait.max.ms", "10")], move |request| {
+            let requested = &request.partitions[0];
+            let mut response = one(requested, up_to(10), MessageSet::default());
+            // Only the check fetches the last offset.
+            if requested.fetch_offset == 9 {
+                change(&mut response);
+            }
+            response
+        });
+        println!("{label}");
+        let reason = harness.await_stall();
+        assert!(reason.contains(label), "{label}: {reason}");
+    }
+}
+
+#[test]
+fn an_idle_partition_reports_an_error_with_a_high_watermark() {
+    let requests = AtomicI64::new(0);
+    let harness = bench_of(4, &[("fetch.wait.max.ms", "1")], move |request| {
+        let mut header = up_to(0);
+        if requests.fetch_add(1, Ordering::Relaxed) >= 5 {
+            header.error = Some(ErrorCode::TopicAuthorizationFailed);
+        }
+        one(&request.partitions[0], header, MessageSet::default())
+    });
+    assert_eq!(harness.await_failed(), [TopicPartition::new(TOPIC, 0)]);
+}
+
+#[test]
+fn a_partition_that_spoils_each_response_stalls_no_other() {
+    for (label, most, spoiler) in [
+        ("a filler uses up the response", 3, vec![0xff; 8]),
+        ("an oversized set breaks it", 2, vec![0; 2 << 20]),
+    ] {
+        let cluster = Arc::new(ScriptedCluster::default());
+        *cluster.registration.lock() = Some(4);
+        // Only the first partition of a request gets any bytes.
+        let respond = move |request: FetchRequest| {
+            let (first, others) = request.partitions.split_first().unwrap();
+            let set = match first.topic_partition.partition() {
+                0 => MessageSet::from(spoiler.clone()),
+                _ => plain([first.fetch_offset]),
+            };
+            let mut response = one(first, up_to(1000), set);
+            let empty = |it| response_to(it, 1000, MessageSet::default());
+            response.partitions.extend(others.iter().map(empty));
+            response
+        };
+        let broker = scripted(&cluster)
+            .respond(move |_: ApiVersionsRequest| serving(most))
+            .respond(respond)
+            .start();
+        cluster.brokers.lock().push(broker.as_broker(0));
+        let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0); 2], &[]);
+        println!("{label}");
+        assert_eq!([0; 3].map(|_| harness.next_chunk(1)), [0, 1, 2], "{label}");
+    }
+}
+
+#[test]
 fn a_damaged_batch_header_costs_that_batch_only() {
     // The header contains the last offset, so a damaged one must not move the position.
     let more_offsets: fn(&mut [u8]) = |batch| batch[25] ^= 16;

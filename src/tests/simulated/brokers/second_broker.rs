@@ -4,6 +4,7 @@ use crate::embedded::{BrokerVersion, ConnectionFault, EmbeddedCluster};
 use crate::protocol::OffsetTime;
 use crate::tests::simulated::members::two_brokers::*;
 use crate::tests::simulated::members::*;
+use crate::tests::simulation::sleep;
 use crate::{ConsumerConnector, Event};
 
 /// Returns the end of the log for a client that starts at broker 0.
@@ -62,5 +63,25 @@ fn an_old_topic_id_discards_no_offset() {
             let is_recreated = |it: &Event| matches!(it, Event::TopicRecreated { .. });
             assert!(!connector.events().any(|it| is_recreated(&it)));
         }
+    });
+}
+
+#[test]
+fn no_offset_is_reset_while_the_other_broker_is_silent() {
+    simulate(|| {
+        let cluster = cluster_on(&[0, 1]);
+        write(&cluster, 0..2);
+        let connector = connect(settings(&cluster).socket_timeout(seconds(1)));
+        let mut streams = connector
+            .create_message_streams_for([orders(0)], 1)
+            .unwrap();
+        take(&mut streams[0], 2);
+        cluster.disturb(1, ConnectionFault::Silence).unwrap();
+        cluster.set_isolated(0, true).unwrap();
+        write(&cluster, 2..5);
+        connector.seek(&orders(0), 4).unwrap();
+        sleep(seconds(10));
+        cluster.heal(1).unwrap();
+        assert_eq!(take(&mut streams[0], 1), values(0, 4..5));
     });
 }
