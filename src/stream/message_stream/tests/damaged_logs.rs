@@ -120,6 +120,28 @@ fn a_high_offset_of_a_wrapper_of_format_0_skips_nothing() {
 }
 
 #[test]
+fn a_wrapper_that_claims_one_more_offset_skips_nothing() {
+    let log = DamagedLog::of_wrappers([vec![0, 1], vec![2, 3], vec![4, 5]], |it| it[7] = 4);
+    let fetch_size = log.entries[0].bytes.len() + log.entries[1].bytes.len();
+    assert_reads(&log, fetch_size, &[0, 1, 2, 3, 4, 5], 0);
+}
+
+#[test]
+fn a_skip_advances_past_two_wrappers_with_high_offsets() {
+    let set = [(0..2, 5), (2..4, 6)].map(|(offsets, claimed)| {
+        let mut wrapper = compressed(offsets).as_bytes().to_vec();
+        wrapper[7] = claimed;
+        wrapper
+    });
+    let mut harness = StreamHarness::with(4, &[("on.bad.message", "skip")]);
+    for _ in 0..2 {
+        harness.fetch(set.concat(), 7);
+        assert!(harness.drain().is_empty());
+    }
+    assert_eq!(harness.position().offset, 5);
+}
+
+#[test]
 fn a_high_offset_that_hides_messages_on_disk_is_reported() {
     let offsets = [vec![0, 1], vec![2, 3], (4..9).collect()];
     let mut log = DamagedLog::of_wrappers(offsets, |it| it[7] = 6);

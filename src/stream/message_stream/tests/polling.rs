@@ -138,6 +138,17 @@ fn the_position_passes_a_batch_only_when_it_is_returned() {
 }
 
 #[test]
+fn a_batch_does_not_wait_after_a_seek_of_another_partition() {
+    after_cancelled_batch(|harness, task| {
+        let queue = Arc::clone(harness.info.queue());
+        PartitionTopicInfo::at(TopicPartition::new("orders", 1), queue, Some(9)).seek(0);
+        assert_eq!(task.batch(full(9)), Poll::Ready(vec![0, 1]));
+        let position = harness.info.update(|state| state.stream_view().returned);
+        assert_eq!(position, Some(2));
+    });
+}
+
+#[test]
 fn the_limits_include_the_messages_of_a_cancelled_batch() {
     after_cancelled_batch(|harness, task| {
         harness.fetch(plain(2..9), 9);

@@ -36,6 +36,19 @@ fn the_lowest_offset_decides() {
 }
 
 #[test]
+fn a_message_from_before_a_seek_does_not_decide() {
+    let mut harness = StreamHarness::new(0);
+    let outdated = batch_of_six(&mut harness).remove(1);
+    harness.info.seek(0);
+    let current = batch_of_six(&mut harness).remove(4);
+    harness.stream.put_back(&[outdated, current]);
+    assert_eq!(
+        (harness.position().offset, harness.info.consumed()),
+        (4, Some(4))
+    );
+}
+
+#[test]
 fn a_rebalance_waits_only_for_a_manual_commit() {
     for (commits, waits) in [("true", false), ("false", true)] {
         let mut harness = StreamHarness::with(0, &[("auto.commit.enable", commits)]);
