@@ -1,0 +1,44 @@
+//! Runs the example of a release that the variable `EXAMPLE` names, such as `87511cdc/threads`.
+//!
+//! Each needs its own process, because it reads the arguments, sets the logger and handles signals.
+
+use std::process::{ExitCode, Termination};
+
+macro_rules! examples {
+    ($($release:ident = $commit:literal: $($(#[$condition:meta])? $name:ident),+;)+) => {
+        // A later lint or deprecation must not force a change of released code.
+        $(#[allow(warnings, clippy::all)]
+        mod $release {$(
+            $(#[$condition])?
+            pub(super) mod $name {
+                include!(concat!($commit, "/examples/", stringify!($name), ".rs"));
+
+                pub(crate) fn run() -> impl crate::Termination {
+                    main()
+                }
+            }
+        )+})+
+
+        fn main() -> ExitCode {
+            let example = std::env::var("EXAMPLE").unwrap_or_default();
+            match example.split_once('/') {
+                $($(
+                    $(#[$condition])?
+                    Some(($commit, stringify!($name))) => $release::$name::run().report(),
+                )+)+
+                _ => {
+                    eprintln!("set EXAMPLE to a commit and its example, such as 87511cdc/threads");
+                    ExitCode::FAILURE
+                }
+            }
+        }
+    };
+}
+
+examples! {
+    v1_1_0 = "2793cb9a":
+        batch_job, exactly_once, metrics, rebalance_listener, relay,
+        #[cfg(feature = "async")] service, thread_pool, threads;
+    v1_2_0 = "595065f6": exactly_once;
+    v1_3_0 = "87511cdc": thread_pool, threads;
+}
