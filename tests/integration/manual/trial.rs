@@ -5,19 +5,23 @@ use std::fs::{self, File};
 use std::process::{Command, Stdio};
 use std::{env, io};
 
-use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use tempfile::TempDir;
 
-use super::programs::BLOCK;
-use crate::members::{GROUP, KilledOnDrop, TOPIC, produce_to, quick_cluster, stored};
-use crate::support::{LIMIT, wait_for};
+use super::programs::{BLOCK, HOLD};
+use crate::members::old_logs::timed_message;
+use crate::members::{GROUP, KilledOnDrop, TOPIC, quick_cluster, stored};
+use crate::support::{LIMIT, wait_for, wait_until};
 
 pub(super) const MESSAGES: i64 = 600;
 
 /// The first offsets of the two partitions. Each message has a unique offset, which is also its value.
 ///
 /// All have four digits, so a cut line is no other message.
-const STARTS: [i64; 2] = [1000, 1000 + MESSAGES / 2];
+pub(super) const STARTS: [i64; 2] = [1000, 1000 + MESSAGES / 2];
+
+/// The timestamp of the first message of each partition. The others follow one millisecond apart.
+pub(super) const FIRST_TIME: i64 = 1_600_000_000_000;
 
 #[derive(Clone, Copy)]
 pub(super) enum Disk {
@@ -34,12 +38,16 @@ pub(super) struct Trial {
 }
 
 impl Trial {
-    /// Prepares the block `name`, with further lines of its property file.
+    /// Prepares the block `name` on Kafka 0.8.2, with further lines of its property file.
     pub(super) fn new(name: &'static str, keys: &str) -> Self {
-        let cluster = quick_cluster().topic(TOPIC, 2, 1).start().unwrap();
+        Self::on(BrokerVersion::V0_8_2, name, keys)
+    }
+
+    pub(super) fn on(version: BrokerVersion, name: &'static str, keys: &str) -> Self {
+        let builder = quick_cluster().version(version);
+        let cluster = builder.topic(TOPIC, 2, 1).start().unwrap();
         for (partition, start) in (0..).zip(STARTS) {
-            produce_to(&cluster, TOPIC, partition, 0..start + MESSAGES / 2);
-            cluster.set_log_start(TOPIC, partition, start).unwrap();
+            fill(&cluster, partition, start);
         }
         let properties = format!(
             "zookeeper.connect={}\nzookeeper.session.timeout.ms=30000\ngroup.id={GROUP}\n\
@@ -56,10 +64,11 @@ impl Trial {
         }
     }
 
+    /// Runs the block to its end, and returns its standard error.
     #[track_caller]
-    pub(super) fn run(&mut self, disk: Disk, succeeds: bool) {
+    pub(super) fn run(&mut self, disk: Disk, succeeds: bool) -> String {
         let child = self.start(disk);
-        self.assert_exit(child, succeeds);
+        self.assert_exit(child, succeeds)
     }
 
     pub(super) fn start(&mut self, disk: Disk) -> KilledOnDrop {
@@ -83,13 +92,28 @@ impl Trial {
         KilledOnDrop(child.unwrap())
     }
 
+    /// Starts a run that waits after its first line until [`release`](Self::release).
+    pub(super) fn start_held(&mut self) -> KilledOnDrop {
+        File::create(self.folder.path().join(HOLD)).unwrap();
+        let earlier = self.numbers().len();
+        let child = self.start(Disk::Free);
+        wait_until(LIMIT, "the first line", || self.numbers().len() > earlier);
+        child
+    }
+
+    pub(super) fn release(&self) {
+        fs::remove_file(self.folder.path().join(HOLD)).unwrap();
+    }
+
+    /// Waits for the end of a run, and returns its standard error.
     #[track_caller]
-    pub(super) fn assert_exit(&self, mut child: KilledOnDrop, succeeds: bool) {
+    pub(super) fn assert_exit(&self, mut child: KilledOnDrop, succeeds: bool) -> String {
         let status = wait_for(LIMIT, self.name, || child.0.try_wait().unwrap());
         let log = io::read_to_string(child.0.stderr.take().unwrap()).unwrap();
         // On a full disk the test harness fails too, so the status alone proves no failure of the block.
         let outcome = (status.success(), !log.contains("panicked"));
         assert_eq!(outcome, (succeeds, succeeds), "{}: {log}", self.name);
+        log
     }
 
     /// Asserts that all messages are stored and committed.
@@ -110,8 +134,16 @@ impl Trial {
         missing_in(self.lines())
     }
 
+    /// Returns the numbers that all runs have printed, sorted.
+    pub(super) fn numbers(&self) -> Vec<i64> {
+        let mut numbers =
+            Vec::from_iter(self.lines().iter().filter_map(|it| it.parse::<i64>().ok()));
+        numbers.sort_unstable();
+        numbers
+    }
+
     /// Returns the whole lines of all files in the folder.
-    pub(super) fn lines(&self) -> Vec<String> {
+    fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for file in fs::read_dir(&self.folder).unwrap() {
             let text = fs::read_to_string(file.unwrap().path()).unwrap();
@@ -127,4 +159,33 @@ pub(super) fn missing_in(values: impl IntoIterator<Item = String>) -> Vec<i64> {
     let values = BTreeSet::from_iter(values);
     let all = STARTS[0]..STARTS[0] + MESSAGES;
     all.filter(|it| !values.contains(&it.to_string())).collect()
+}
+
+/// Expires the sessions of all clients, and waits until one has a new session.
+pub(super) fn expire_sessions(cluster: &EmbeddedCluster) {
+    let zookeeper = cluster.zookeeper();
+    let clients = || {
+        zookeeper
+            .sessions()
+            .into_iter()
+            .filter(|it| it.timeout.is_some())
+    };
+    let expired = clients().filter(|it| zookeeper.expire_session(it.id));
+    assert!(expired.count() > 0, "no client has a session");
+    wait_until(LIMIT, "a new session", || clients().next().is_some());
+}
+
+/// Writes a log that retention has shortened to `start`, in batches of 50 messages.
+fn fill(cluster: &EmbeddedCluster, partition: i32, start: i64) {
+    let end = start + MESSAGES / 2;
+    let values = Vec::from_iter((0..end).map(|it| (it.to_string(), FIRST_TIME + it - start)));
+    for batch in values.chunks(50) {
+        let messages = batch
+            .iter()
+            .map(|(value, time)| timed_message(value, *time));
+        cluster
+            .produce_messages(TOPIC, partition, messages)
+            .unwrap();
+    }
+    cluster.set_log_start(TOPIC, partition, start).unwrap();
 }

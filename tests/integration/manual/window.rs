@@ -1,0 +1,70 @@
+//! A time window in a program.
+
+use kafka_zk_consumer::embedded::BrokerVersion::V2_3;
+use kafka_zk_consumer::protocol::OffsetTime;
+
+use super::programs::WINDOW;
+use super::trial::{Disk, STARTS, Trial, expire_sessions};
+use crate::members::*;
+
+#[test]
+fn a_lost_session_adds_no_message_of_another_time() {
+    let mut trial = Trial::on(V2_3, "window", "");
+    let run = trial.start_held();
+    expire_sessions(&trial.cluster);
+    trial.release();
+    trial.assert_exit(run, true);
+    assert_eq!(trial.numbers(), offsets_in_window());
+    assert_eq!([0, 1].map(|it| stored(&trial.cluster, it)), [None; 2]);
+}
+
+#[test]
+fn two_runs_at_once_each_print_the_whole_window() {
+    let mut trial = Trial::on(V2_3, "window", "");
+    let runs = [trial.start_held(), trial.start_held()];
+    trial.release();
+    for run in runs {
+        trial.assert_exit(run, true);
+    }
+    let twice = offsets_in_window().into_iter().flat_map(|it| [it, it]);
+    assert_eq!(trial.numbers(), Vec::from_iter(twice));
+}
+
+#[test]
+fn retention_fails_the_run_only_within_the_window() {
+    for (expired, succeeds) in [(50, true), (150, false)] {
+        let mut trial = Trial::on(V2_3, "window", "");
+        let start = STARTS[0] + expired;
+        trial.cluster.set_log_start(TOPIC, 0, start).unwrap();
+        trial.run(Disk::Free, succeeds);
+        let mut left = offsets_in_window();
+        left.retain(|it| *it >= start);
+        assert_eq!(trial.numbers(), left, "{expired} expired");
+    }
+}
+
+#[test]
+fn a_group_keeps_the_window_after_a_commit_of_its_seeks() {
+    // `upgrading.md` advises that commit for a program that stays in its group.
+    let trial = Trial::on(V2_3, "window", "");
+    let config = steady_config(&trial.cluster, GROUP).stop_at_time(Some(WINDOW.end));
+    let connector = connect(config);
+    let stream = connector.create_message_stream(TOPIC).unwrap();
+    let times = [0, 1].map(|it| (orders(it), OffsetTime::Timestamp(WINDOW.start)));
+    let starts = connector.offsets_for_times(times).unwrap();
+    for (partition, offset) in &starts {
+        connector.seek(partition, *offset).unwrap();
+    }
+    let committed = connector.commit_offsets().unwrap();
+    assert_eq!(committed, starts);
+
+    expire_sessions(&trial.cluster);
+    let mut offsets = Vec::from_iter(stream.map(|it| it.unwrap().offset()));
+    offsets.sort_unstable();
+    offsets.dedup();
+    assert_eq!(offsets, offsets_in_window());
+}
+
+fn offsets_in_window() -> Vec<i64> {
+    Vec::from_iter(STARTS.into_iter().flat_map(|it| it + 100..it + 200))
+}
