@@ -131,6 +131,24 @@ fn a_damaged_message_fails_a_job_unless_it_is_skipped() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn a_failed_thread_ends_the_program_with_its_error() {
+    for_each(&["thread_pool", "threads"], |name| {
+        for keys in ["", JOB] {
+            let cluster = empty_cluster();
+            // The first thread stays healthy, and in a job its stream fails at the shutdown.
+            produce_orders(&cluster, 1, [1]);
+            let mut failing = RunningExample::start_on_full_disk(name, &cluster, keys);
+            failing.assert_exit(1, "Error: Os { code: 28");
+
+            let mut job = RunningExample::start(name, &cluster, JOB, &[]);
+            job.assert_exit(0, "");
+            assert!(job.output().contains("order 1"), "lost with {keys:?}");
+        }
+    });
+}
+
+#[test]
 fn a_job_commits_with_the_file_of_another_program() {
     for_each(ALL, |name| {
         let cluster = empty_cluster();

@@ -31,7 +31,24 @@ impl RunningExample {
         keys: &str,
         variables: &[(&str, &str)],
     ) -> Self {
+        Self::start_in(tempfile::tempdir().unwrap(), name, cluster, keys, variables)
+    }
+
+    /// Starts the example with an output that refuses each write. Do not read that output.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn start_on_full_disk(name: &str, cluster: &EmbeddedCluster, keys: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink("/dev/full", folder.path().join("output")).unwrap();
+        Self::start_in(folder, name, cluster, keys, &[])
+    }
+
+    fn start_in(
+        folder: TempDir,
+        name: &str,
+        cluster: &EmbeddedCluster,
+        keys: &str,
+        variables: &[(&str, &str)],
+    ) -> Self {
         let path = |name| folder.path().join(name);
         let properties = format!(
             "zookeeper.connect={}\nzookeeper.connection.timeout.ms=30000\ngroup.id={name}\n\
