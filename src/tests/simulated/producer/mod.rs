@@ -3,6 +3,7 @@
 //! - `messages`: the content of the topic, and messages that it cannot store
 //! - `leaderless`: partitions without a leader
 //! - `timeouts`: outages, quotas and idle connections
+//! - `recipe`: the guide's program for results
 //! - `random_faults`: a seeded search for lost or reordered messages
 //! - `harness`: producers, and the logs that they have written
 
@@ -10,4 +11,5 @@ mod harness;
 mod leaderless;
 mod messages;
 mod random_faults;
+mod recipe;
 mod timeouts;
