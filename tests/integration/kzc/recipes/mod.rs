@@ -48,6 +48,12 @@ const REST: &str = "0.2 1.2 1.3 1.4 3.2 3.3 4.2 4.3 4.4 6.2 \
 
 const ARCHIVED: &str = "kzc archive data/kafka $CLUSTER --topic orders";
 
+/// Runs an export, and a second one that fails just before the first publishes its file.
+const OVERLAPPING_EXPORTS: &str = "rm data/*; umask 022
+    kzc() { command kzc \"$@\" && (kzc() { false; }; export -f kzc; ! bash recipe 2>mail); }
+    export -f kzc
+    bash recipe; cat data/*; ls -l data/* | cut -c 1-10; ls data/*";
+
 #[test]
 fn each_block_is_run_or_listed() {
     let all = [
@@ -183,16 +189,18 @@ fn jobs() -> Vec<Recipe> {
         day.on(&[V4_4]).warns("have no timestamps"),
         cron.clone().on(&[V2_3]),
         cron.clone().on(&[V4_4]).warns("have no timestamps"),
+        cron.clone()
+            .on(&[V2_3])
+            .after(OVERLAPPING_EXPORTS)
+            .prints(&format!("{DAY} -rw-r--r-- data/orders-2020-10-25.txt")),
         // This day has not ended.
         cron.clone()
             .on(&[V2_3])
-            .after("bash recipe 2020-10-26 2>mail || echo $?; head -n 1 mail; ls data/*.txt")
+            .after("bash recipe 2020-10-26 2>mail || echo $?; head -n 1 mail; ls data/*")
             .prints("1 2020-10-26 has not ended data/orders-2020-10-25.txt"),
         // Retention may have deleted a part of that day.
         cron.on(&[V2_3])
-            .after(
-                "bash recipe 2020-09-13 2>mail || echo $?; tail -n 1 mail | tr ' ' _; ls data/*.txt",
-            )
+            .after("bash recipe 2020-09-13 2>mail || echo $?; tail -n 1 mail | tr ' ' _; ls data/*")
             .prints(
                 "1 export_failed;_repeat_it_with:_recipe_2020-09-13 data/orders-2020-10-25.txt",
             ),
