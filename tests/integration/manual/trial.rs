@@ -15,6 +15,9 @@ use crate::support::{LIMIT, wait_for, wait_until};
 
 pub(super) const MESSAGES: i64 = 600;
 
+/// The number of messages that the producer sends at once.
+pub(super) const BATCH: i64 = 50;
+
 /// The first offsets of the two partitions. Each message has a unique offset, which is also its value.
 ///
 /// All have four digits, so a cut line is no other message.
@@ -175,11 +178,11 @@ pub(super) fn expire_sessions(cluster: &EmbeddedCluster) {
     wait_until(LIMIT, "a new session", || clients().next().is_some());
 }
 
-/// Writes a log that retention has shortened to `start`, in batches of 50 messages.
+/// Writes a log that retention has shortened to `start`.
 fn fill(cluster: &EmbeddedCluster, partition: i32, start: i64) {
     let end = start + MESSAGES / 2;
     let values = Vec::from_iter((0..end).map(|it| (it.to_string(), FIRST_TIME + it - start)));
-    for batch in values.chunks(50) {
+    for batch in values.chunks(BATCH.try_into().unwrap()) {
         let messages = batch
             .iter()
             .map(|(value, time)| timed_message(value, *time));
