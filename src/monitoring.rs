@@ -7,7 +7,8 @@
 //! With `fail.on.data.loss`, [possible losses](crate::manual::guarantees#known-and-possible-losses) have the log target
 //! `kafka_zk_consumer::events::possible_loss`. If one cause affects many partitions of a topic within a minute, only the
 //! first has a warning. The others are at level info, which `kzc -v` shows, and each has an event.
-//! [`StatsSnapshot::losses`] counts the known losses of any consumer.
+//! [`StatsSnapshot::losses`] counts the expired, truncated and skipped messages of any consumer, once for each
+//! occurrence.
 
 pub use crate::error::IncompleteReason;
 pub use crate::events::{Event, Events};

@@ -106,7 +106,7 @@ counters! {
     offset_resets,
     /// Corrupt or too large messages.
     bad_messages,
-    /// Known losses: times that messages had expired unread, were truncated, or were skipped.
+    /// Times that messages had expired unread, were truncated, or were skipped.
     losses,
     /// Successful rebalances.
     rebalances,

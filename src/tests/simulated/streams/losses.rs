@@ -1,4 +1,4 @@
-//! The counter of known losses.
+//! The counter of losses.
 
 use crate::OnBadMessage;
 use crate::monitoring::prometheus_text;

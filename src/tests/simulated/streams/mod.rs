@@ -7,7 +7,7 @@
 //! - `chosen`: streams of chosen partitions
 //! - `debug_output`: programs that log their streams and messages
 //! - `filled_batches`: batches of a job that cannot become full
-//! - `losses`: the counter of known losses
+//! - `losses`: the counter of losses
 //! - `outages`: programs that pause a partition, drop its messages, and seek later
 //! - `positions`: partitions that must stay silent until a seek or a resume
 
