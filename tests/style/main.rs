@@ -1,10 +1,10 @@
-//! Rules for words and sentences. They test no behaviour, so `.ci/run` runs them, and `cargo test` does not.
+//! Rules for names and sentences. They test no behaviour, so `.ci/run` runs them, and `cargo test` does not.
 
 // Clippy does not treat shared helpers as test code.
 #![allow(clippy::indexing_slicing, clippy::unwrap_used)]
 
+mod names;
 mod pages;
-mod plain_english;
 mod sentences;
 // Only the rules for layers need all of it.
 #[allow(dead_code)]
