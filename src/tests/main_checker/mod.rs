@@ -25,6 +25,7 @@
 //! | time | on logs with a past, a job or a reset by time is exact and warns of nothing, except as the manual's section on times describes |
 //! | end | every stream and every shutdown ends |
 //!
+//! `Layout::recovery` is five socket timeouts and 150 round trips.
 //! A message has no result while the application buffers or postpones it, or after it has rolled back a lost partition.
 //! Messages that had expired before the start of a worker count as read. With `fail.on.data.loss`, it must report them.
 //!
@@ -40,6 +41,22 @@
 //! The application, the sockets and the supervisor of a ZooKeeper session are models.
 //! Only `old_logs` has transactions, and `auto.offset.reset` is `smallest`.
 //! With ZooKeeper, no topic is replaced faster than `History::replacement_time`, or `limit` and `success` would fail.
+//!
+//! Each search draws its own kind of history:
+//!
+//! - `random_jobs`: a fast network, on which workers come and go, topics change, and leaders move.
+//! - `random_retries`: a job whose manual commits meet an outage that ends its lease.
+//! - `random_buffers`: jobs and services with several streams, each of which collects messages, stores them, and
+//!   commits. It aims at the rule `ahead`.
+//! - `random_networks`: three or six brokers up to 200 ms away, which can have several addresses, a limit on
+//!   connections, and connections that are dropped or closed. One broker at a time can be stopped, silent, isolated
+//!   from its cluster, or replaced by one of another cluster.
+//! - `random_loads`: one worker with a backlog, which can meet a slow application, live producers, a thin or full link,
+//!   and a fault that lasts. It aims at `share`, `flood` and `pause`. The uneven loads add small backlogs, messages
+//!   above the fetch size, a quota and a quiet topic. A backlog arrives before or after the worker's first fetch, so
+//!   it meets both a new and an old fetch session.
+//!
+//! The files:
 //!
 //! - `search`: the tests of random histories
 //! - `rules`: what the workers have received and stored, and the rules

@@ -1,4 +1,7 @@
 //! Sends through moved, killed, silent and missing leaders, lost responses and added partitions.
+//!
+//! Each acknowledged message must be in the log. A retry can repeat messages, but their first copies must be in order.
+//! While a partition has no leader, only the first call without keys may fail.
 
 use std::collections::BTreeSet;
 
