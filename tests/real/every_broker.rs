@@ -119,7 +119,7 @@ mod own {
 mod own_by_version {
     on_every_broker_and_0_9_by_default! {
         jvm_members::offsets_in_kafka::uses_the_newest_offset_requests_of_each_broker,
-        servers::support_itself::broker_registers_in_the_documented_version,
+        servers::support_itself::broker_registers_in_the_expected_version,
     }
 }
 

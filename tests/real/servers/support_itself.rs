@@ -7,8 +7,8 @@ use std::{env, fs, io};
 
 use crate::support::*;
 
-/// Checks the table of tested brokers in docs/compatibility.md.
-pub(crate) fn broker_registers_in_the_documented_version(version: KafkaVersion) {
+/// Checks the ZooKeeper of each tested broker in docs/compatibility.md, and the version of its registration.
+pub(crate) fn broker_registers_in_the_expected_version(version: KafkaVersion) {
     let (zookeeper, registration) = match version {
         KafkaVersion::V0_8_2_2 => ("3.4.6", 1),
         KafkaVersion::V0_9_0_1 => ("3.4.6", 2),
