@@ -4,9 +4,9 @@
 //! and the only fence: it fails if another worker was first. Then any worker gives the files their final names.
 //! A rename consumes its source, so it cannot bring back a file that the user has moved away.
 //!
-//! A lock could not replace the link, because a suspended worker would continue after its lock was given to another.
-//! For the same reason, a run deletes another worker's staged files only after it has taken the name of that worker's
-//! draft receipt, which makes its commit fail.
+//! A suspended worker can continue at any time. So a run deletes another worker's staged files only after it has taken
+//! the name of that worker's draft receipt, which makes its commit fail. `docs/design.md` explains why a lock could not
+//! replace the link.
 
 use std::collections::BTreeSet;
 use std::io;
