@@ -16,7 +16,8 @@ trap 'rm -r "$work"' EXIT
 
 # Prints the partition, start and end of each log.
 logs() { kzc topics "$@" -- "$topic" | awk 'NR > 1 { print $2, $(NF - 1), $NF }'; }
-new_end() { logs "${new[@]}" | awk -v p="$1" '$1 == p { print $3 }'; }
+# end_of PARTITION: selects an end from the output of `logs`.
+end_of() { awk -v p="$1" '$1 == p { print $3 }'; }
 
 # Prints the index of the group, the partition and the offset.
 old_offsets() {
@@ -37,7 +38,7 @@ copy() {
         file=$work/count awk '{ print } END { printf "%.0f\n", NR > ENVIRON["file"] }' |
         kzc produce "${new[@]}" --topic "$topic" --json --keep-partitions
     at=$((at + $(<"$work/count")))
-    [ "$(new_end "$1")" = "$at" ] || fail "the copy of $topic/$1 does not end at $at; create it again, and repeat"
+    [ "$(logs "${new[@]}" | end_of "$1")" = "$at" ] || fail "the copy of $topic/$1 does not end at $at; create it again, and repeat"
 }
 
 logs "${old[@]}" >"$work/old" || fail "cannot read $topic in ${old[1]}"
@@ -51,9 +52,10 @@ awk 'NR == FNR { start[$1] = $2; end[$1] = $3; next } $3 < start[$2] || $3 > end
     fail "an offset is outside the old log; see kzc groups describe, and reset it"
 awk -v n="${#groups[@]}" 'NR == FNR { count[$2]++; next } $2 != $3 && count[$1] != n { exit 1 }' "$work/offsets" "$work/old" ||
     fail "a group has no offset in a partition with messages; set one with kzc groups reset-offsets"
+at=$(end_of 0 <"$work/new")
 for group in "${groups[@]}"; do
     # This dry run fails if the group runs on the new cluster.
-    echo "$topic,0,$(new_end 0)" | kzc groups reset-offsets "${new[@]}" --from-file - -- "$group" &>"$work/log" || fail "$(<"$work/log")"
+    echo "$topic,0,$at" | kzc groups reset-offsets "${new[@]}" --from-file - -- "$group" &>"$work/log" || fail "$(<"$work/log")"
 done
 kzc groups export-offsets --csv "${old[@]}" 2>"$work/log" | awk -F, -v t="$topic" 'NF == 4 && $2 == t "" { print $1 }' | sort -u |
     grep -vxFf <(printf '%s\n' "${groups[@]}") | sed 's/.*/move_topic.sh: group & also reads the topic, but is not named; its offsets are not moved/' >&2 || true
@@ -61,7 +63,8 @@ kzc groups export-offsets --csv "${old[@]}" 2>"$work/log" | awk -F, -v t="$topic
 trap 'fail "the copy is incomplete; delete and create $topic in ${new[1]}, and repeat"' INT TERM
 # Copies each partition up to the offset of the next group. The end of the copy is then that group's new offset.
 while read -r partition from end; do
-    at=$(new_end "$partition")
+    # The cluster would report no end while it elects a leader.
+    at=$(end_of "$partition" <"$work/new")
     while read -r g _ offset; do
         copy "$partition" "$from" "$offset"
         from=$offset

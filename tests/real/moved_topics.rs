@@ -1,7 +1,7 @@
 //! The script of the migration guide moves a topic and its groups to another cluster.
 
 use std::path::Path;
-use std::{env, fs, iter};
+use std::{env, fs, iter, thread};
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
@@ -85,6 +85,58 @@ fn nothing_is_copied_if_the_result_would_be_wrong() {
     refuse(&old, &new, "is not empty");
 }
 
+#[test]
+fn a_partition_is_copied_after_its_broker_has_died() {
+    let new = three_brokers();
+    move_during_outage(&new, || {}).unwrap();
+    let rest = rest_of_groups(&new.address(0).to_string());
+    assert_eq!(rest[0], Vec::from_iter((2..10).chain(13..20)));
+    assert_eq!(rest[1], Vec::from_iter((5..10).chain(16..20)));
+}
+
+/// Returns a cluster in which broker 2 follows partition 0, and only broker 1 has partition 1.
+fn three_brokers() -> EmbeddedCluster {
+    let new = quick_cluster().version(BrokerVersion::V4_4).brokers(3);
+    let new = new.offsets_topic(1, 3).start().unwrap();
+    new.create_assigned_topic("orders", &[vec![0, 2], vec![1]])
+        .unwrap();
+    new
+}
+
+/// Runs the script, and kills broker 1 during the copy of partition 0.
+///
+/// When the copy of partition 1 has begun, calls `before_restart`, and restarts the broker.
+fn move_during_outage(
+    new: &EmbeddedCluster,
+    before_restart: impl FnOnce(),
+) -> Result<String, String> {
+    let old = quick_cluster().topic("orders", 2, 1).start().unwrap();
+    produce_to(&old, "orders", 0, 0..10);
+    produce_to(&old, "orders", 1, 10..20);
+    Operator::of(&old).import("slow", "orders,0,2\norders,1,3\n");
+    Operator::of(&old).import("quick", "orders,0,5\norders,1,6\n");
+    let folder = tempfile::tempdir().unwrap();
+    let wait_for = |text| {
+        wait_until(LIMIT, text, || {
+            fs::read_to_string(folder.path().join("log")).is_ok_and(|it| it.contains(text))
+        });
+    };
+    // The first copy waits for this follower, so the script cannot reach partition 1 before the kill.
+    new.set_replicating(2, false).unwrap();
+    thread::scope(|scope| {
+        let address = new.address(0).to_string();
+        let (old, folder) = (&old, folder.path());
+        let script = scope.spawn(move || move_topic_in(folder, old, &address));
+        wait_for("copying orders/0");
+        new.kill(1).unwrap();
+        new.set_replicating(2, true).unwrap();
+        wait_for("copying orders/1");
+        before_restart();
+        new.restart(1).unwrap();
+        script.join().unwrap()
+    })
+}
+
 /// Returns a cluster with ten messages and both groups, and one whose empty topic has these partitions.
 fn clusters(partitions: i32) -> (EmbeddedCluster, EmbeddedCluster) {
     let old = quick_cluster().topic("orders", 1, 1).start().unwrap();
@@ -98,8 +150,12 @@ fn clusters(partitions: i32) -> (EmbeddedCluster, EmbeddedCluster) {
 
 /// Runs the script. Returns its standard error, as `Err` if it fails.
 fn move_topic(old: &impl Cluster, new: &str) -> Result<String, String> {
-    let folder = tempfile::tempdir().unwrap();
-    let write = |name, text: String| fs::write(folder.path().join(name), text).unwrap();
+    move_topic_in(tempfile::tempdir().unwrap().path(), old, new)
+}
+
+/// Like [`move_topic`]. While the script runs, the file `log` in `folder` has its standard error.
+fn move_topic_in(folder: &Path, old: &impl Cluster, new: &str) -> Result<String, String> {
+    let write = |name, text: String| fs::write(folder.join(name), text).unwrap();
     let zookeeper = old.connect_string();
     write(
         "the old",
@@ -110,18 +166,19 @@ fn move_topic(old: &impl Cluster, new: &str) -> Result<String, String> {
     let path = env::var_os("PATH").unwrap();
     let path = iter::once(tools.to_owned()).chain(env::split_paths(&path));
     let output = assert_cmd::Command::new("bash")
+        .args(["-c", r#"exec bash "$0" "$@" 2>log"#])
         .arg(concat!(
             env!("CARGO_MANIFEST_DIR"),
             "/docs/examples/move_topic.sh"
         ))
         .args(["the old", "the new", "orders"])
         .args(GROUPS)
-        .current_dir(&folder)
+        .current_dir(folder)
         .env("PATH", env::join_paths(path).unwrap())
         .timeout(4 * LIMIT)
         .output()
         .unwrap();
-    let stderr = String::from_utf8(output.stderr).unwrap();
+    let stderr = fs::read_to_string(folder.join("log")).unwrap();
     if output.status.success() {
         Ok(stderr)
     } else {
