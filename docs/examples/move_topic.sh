@@ -44,7 +44,8 @@ copy() {
 logs "${old[@]}" >"$work/old" || fail "cannot read $topic in ${old[1]}"
 logs "${new[@]}" >"$work/new" || fail "cannot read $topic in ${new[1]}; create it there first"
 old_offsets >"$work/offsets"
-! grep -qvE '^[0-9]+ [0-9]+ [0-9]+$' "$work/old" "$work/new" || fail "$topic lacks a leader; see kzc topics"
+numbers='^[0-9]+ [0-9]+ [0-9]+$'
+! grep -qvE "$numbers" "$work/old" "$work/new" || fail "$topic lacks a leader; see kzc topics"
 partitions=$(wc -l <"$work/old")
 [ "$(wc -l <"$work/new")" = "$partitions" ] || fail "$topic in ${new[1]} needs as many partitions as the old one: $partitions"
 awk '$2 != $3 { exit 1 }' "$work/new" || fail "$topic in ${new[1]} is not empty; if that is the new cluster, delete and create the topic"
@@ -71,11 +72,16 @@ while read -r partition from end; do
         echo "$topic,$partition,$at" >>"$work/$g.csv"
     done < <(awk -v p="$partition" '$2 == p' "$work/offsets" | sort -k3,3n)
     copy "$partition" "$from" "$end"
+    echo "$partition $at" >>"$work/copied"
 done <"$work/old"
 
+logs "${new[@]}" >"$work/result" || fail "cannot read $topic in ${new[1]}; create it again, and repeat"
+! grep -qvE "$numbers" "$work/result" || fail "the copy of $topic lacks a leader; create it again, and repeat"
+# Despite `set -e`, Bash continues after a loop that an arithmetic error has ended. So check the end of each partition.
+cut -d' ' -f1,3 "$work/result" | cmp -s - "$work/copied" || fail "the copy of $topic is incomplete or has changed; create it again, and repeat"
 logs "${old[@]}" | cut -d' ' -f3 | cmp -s - <(cut -d' ' -f3 "$work/old") || fail "the old $topic has grown; stop its producers, and repeat"
 old_offsets | cmp -s - "$work/offsets" || fail "a group has run during the copy; stop it, and repeat"
-logs "${new[@]}" | cut -d' ' -f2 | cmp -s - <(cut -d' ' -f2 "$work/new") || fail "the new cluster has deleted copies; raise retention.ms, and repeat"
+cut -d' ' -f2 "$work/result" | cmp -s - <(cut -d' ' -f2 "$work/new") || fail "the new cluster has deleted copies; raise retention.ms, and repeat"
 for g in "${!groups[@]}"; do
     kzc groups reset-offsets "${new[@]}" --from-file "$work/$g.csv" --execute -- "${groups[g]}"
 done

@@ -94,6 +94,13 @@ fn a_partition_is_copied_after_its_broker_has_died() {
     assert_eq!(rest[1], Vec::from_iter((5..10).chain(16..20)));
 }
 
+#[test]
+fn the_move_fails_if_a_finished_partition_loses_copies() {
+    let new = three_brokers();
+    let error = move_during_outage(&new, || new.truncate("orders", 0, 7).unwrap()).unwrap_err();
+    assert!(error.contains("is incomplete or has changed"), "{error}");
+}
+
 /// Returns a cluster in which broker 2 follows partition 0, and only broker 1 has partition 1.
 fn three_brokers() -> EmbeddedCluster {
     let new = quick_cluster().version(BrokerVersion::V4_4).brokers(3);
