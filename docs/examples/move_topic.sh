@@ -66,11 +66,12 @@ trap 'fail "the copy is incomplete; delete and create $topic in ${new[1]}, and r
 while read -r partition from end; do
     # The cluster would report no end while it elects a leader.
     at=$(end_of "$partition" <"$work/new")
+    awk -v p="$partition" '$2 == p' "$work/offsets" | sort -k3,3n >"$work/stops"
     while read -r g _ offset; do
         copy "$partition" "$from" "$offset"
         from=$offset
         echo "$topic,$partition,$at" >>"$work/$g.csv"
-    done < <(awk -v p="$partition" '$2 == p' "$work/offsets" | sort -k3,3n)
+    done <"$work/stops"
     copy "$partition" "$from" "$end"
     echo "$partition $at" >>"$work/copied"
 done <"$work/old"
