@@ -18,7 +18,7 @@ apple_arm=aarch64-apple-darwin
 library_systems=(x86_64-apple-darwin x86_64-pc-windows-msvc)
 
 main() {
-    local feature system systems=("$linux_arm" "$apple_arm" "${library_systems[@]}")
+    local feature names system systems=("$linux_arm" "$apple_arm" "${library_systems[@]}")
     type -P micromamba >/dev/null || {
         echo "missing: micromamba, which installs Rust $oldest_rust from conda-forge; put it on the PATH" >&2
         exit 1
@@ -30,7 +30,8 @@ main() {
     local x86_kzc=$CARGO_TARGET_DIR/debug/kzc
     step cargo check --quiet --locked --all-features --all-targets
     step cargo check --quiet --locked --no-default-features
-    for feature in $(features); do
+    names=$(features)
+    for feature in $names; do
         step cargo check --quiet --locked --no-default-features --features "$feature"
     done
 
