@@ -220,7 +220,8 @@ jars() {
 # Fails with a reason in $output if the artifact is not available.
 resolve() {
     local name=$1 artifact=$2 target=$components/$1
-    work=$(mktemp -d "$components/unpacking.XXXXXX")
+    # The caller tests the status, so `set -e` does not apply here.
+    work=$(mktemp -d "$components/unpacking.XXXXXX") || exit
     cat >"$work/pom.xml" <<POM
 <project>
   <modelVersion>4.0.0</modelVersion>
