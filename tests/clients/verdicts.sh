@@ -11,5 +11,5 @@ CLASSPATH=${OLD_JARS:?} kzc drill -- sh -c 'java kafka.tools.ConsoleConsumer --z
 CLASSPATH=${NEW_JARS:?} kzc drill --kafka-version 4.4 -- sh -c 'java org.apache.kafka.tools.consumer.ConsoleConsumer --bootstrap-server $BROKERS --topic $TOPIC --command-config $CONSUMER_PROPERTIES'
 kzc drill --kafka-version 4.4 -- sh -c 'kcat -u -F $CONSUMER_PROPERTIES -G $GROUP $TOPIC'
 for program in tests/clients/*.py; do kzc drill --kafka-version 4.4 -- python3 $program; done
-go build -C tests/bench/peers/franz -o "$PWD/target/franz" "$PWD/tests/clients/with_franz.go"
+go build -C tests/bench/peers/franz -o "$PWD/target/franz" "$PWD/tests/clients/with_franz.go" || exit
 kzc drill --kafka-version 4.4 -- target/franz
