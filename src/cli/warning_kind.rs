@@ -30,6 +30,8 @@ pub(crate) enum WarningKind {
     GapCount,
     /// Standard output may have been closed.
     DiscardedOutput,
+    /// The run commits lines of a file that was deleted after its start.
+    DeletedOutput,
     /// A topic of an archive was deleted.
     DeletedTopic,
     /// A topic of an archive starts again, and repeats its messages.
@@ -59,6 +61,8 @@ impl WarningKind {
             Self::Setting | Self::Retry | Self::Remnant | Self::Content | Self::MovedFiles => false,
             // Python's `subprocess.DEVNULL` looks the same, and is intended.
             Self::DiscardedOutput => false,
+            // A run without an end cannot have `--fail-on-data-loss`.
+            Self::DeletedOutput => true,
             // A busy producer nearly always has an open transaction.
             Self::OpenTransaction { is_stuck } => is_stuck,
             Self::Gap => {

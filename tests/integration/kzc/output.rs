@@ -1,6 +1,6 @@
 //! Outputs that block, close or fail: only written messages are consumed.
 
-use std::fs;
+use std::{fs, io};
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use rustix::process::Signal;
@@ -197,6 +197,44 @@ fn only_a_run_that_commits_ends_the_line_of_its_script() {
             0
         );
         assert_eq!(fs::read_to_string(&file).unwrap(), expected);
+    }
+}
+
+#[test]
+fn a_quiet_run_warns_once_if_it_commits_to_a_deleted_file() {
+    let delete: fn(&str) = |file| fs::remove_file(file).unwrap();
+    let rename: fn(&str) = |file| fs::rename(file, format!("{file}.1")).unwrap();
+    for (label, rotate, commits, warnings) in [
+        ("deleted", delete, true, 1),
+        ("renamed", rename, true, 0),
+        ("deleted, without commits", delete, false, 0),
+    ] {
+        let cluster = cluster(1);
+        let (_folder, file) = ranges_file("");
+        // As `tail -f` does, this descriptor outlasts the name.
+        let reader = fs::File::open(&file).unwrap();
+        let more = format!(
+            "--group g --from-beginning --quiet --property auto.commit.interval.ms=20 \
+             --property auto.commit.enable={commits}"
+        );
+        let more = Vec::from_iter(more.split(' '));
+        let mut running = redirected(&cluster, "consume", &more, &format!(">> {file}"));
+        for count in 1..=3_u8 {
+            cluster.produce(TOPIC, 0, [count.to_string()]).unwrap();
+            wait_until(LIMIT, "the line and its commit", || {
+                let is_written = reader.metadata().unwrap().len() == 2 * u64::from(count);
+                is_written && stored(&cluster, 0) == commits.then_some(count.into())
+            });
+            if count == 1 {
+                rotate(&file);
+            }
+        }
+        assert_eq!(running.signal(Signal::TERM), 0, "{label}");
+        assert_eq!(io::read_to_string(reader).unwrap(), "1\n2\n3\n", "{label}");
+        let stderr = running.stderr();
+        let deletions = stderr.matches("the output file was deleted").count();
+        let counts = [deletions, stderr.lines().count()];
+        assert_eq!(counts, [warnings; 2], "{label}: {stderr}");
     }
 }
 

@@ -66,6 +66,9 @@ impl Checkpoint {
         if let Some(failure) = self.failure.get() {
             return Err(failure.clone());
         }
+        if let Some(output) = &self.output {
+            output.warn_if_deleted();
+        }
         // The output comes first, so that the ranges list no message that a crash can remove.
         let synced = self.output.as_ref().map_or(Ok(()), OutputFile::sync);
         self.is_unsynced.store(synced.is_err(), Ordering::Relaxed);

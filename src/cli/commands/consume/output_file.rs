@@ -1,23 +1,33 @@
 //! Standard output, if it is a regular file.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, Seek, Write};
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 
+use parking_lot::Mutex;
 use rustix::fs::{OFlags, fcntl_getfl};
 
 use crate::cli::warning_kind::{WarningKind, warning};
 
 /// The regular file that receives the messages.
 #[derive(Debug)]
-pub(super) struct OutputFile(File);
+pub(super) struct OutputFile {
+    file: File,
+    deletion: Mutex<DeletionWatch>,
+}
 
 impl OutputFile {
     /// Returns another handle of `output`. `None` for a pipe, a terminal or a device.
     pub(super) fn of(output: &File) -> io::Result<Option<Self>> {
-        let is_file = output.metadata()?.is_file();
-        is_file.then(|| output.try_clone().map(Self)).transpose()
+        let metadata = output.metadata()?;
+        if !metadata.is_file() {
+            return Ok(None);
+        }
+        Ok(Some(Self {
+            file: output.try_clone()?,
+            deletion: Mutex::new(DeletionWatch::new(&metadata)),
+        }))
     }
 
     /// Adds `line_end` to an incomplete last line, if the next write would continue it.
@@ -25,7 +35,7 @@ impl OutputFile {
     /// Without `>>`, that text can be a label of the script. It stays unless the run `moves_group`, because a
     /// committed message must not be joined to half a line of a killed run.
     pub(super) fn end_last_line(&self, line_end: &[u8], moves_group: bool) -> io::Result<()> {
-        let mut file = &self.0;
+        let mut file = &self.file;
         let length = file.metadata()?.len();
         let appends = fcntl_getfl(file)?.contains(OFlags::APPEND)
             || (moves_group && file.stream_position()? == length);
@@ -56,21 +66,67 @@ impl OutputFile {
     /// Waits until the written lines would survive a crash of the machine.
     pub(super) fn sync(&self) -> io::Result<()> {
         use io::ErrorKind::{InvalidInput, Unsupported};
-        match self.0.sync_data() {
+        match self.file.sync_data() {
             // Some file systems cannot sync.
             Err(error) if matches!(error.kind(), InvalidInput | Unsupported) => Ok(()),
             result => result,
         }
     }
 
+    /// Warns once if the file was deleted and has grown. That is no error, because another process may still read it.
+    pub(super) fn warn_if_deleted(&self) {
+        let Ok(metadata) = self.file.metadata() else {
+            return;
+        };
+        let is_due = self.deletion.lock().on_metadata(&metadata);
+        if is_due {
+            warning!(
+                WarningKind::DeletedOutput,
+                "the output file was deleted, so its new messages count as read but are lost, \
+                 unless a process still reads that file; restart kzc after each rotation, \
+                 and reset the group's offsets to get those messages again"
+            );
+        }
+    }
+
     /// Returns up to `count` bytes before the position `end`.
     fn read_before(&self, end: u64, count: usize) -> io::Result<Vec<u8>> {
         // The descriptor itself is usually open only for writing.
-        let readable = File::open(format!("/dev/fd/{}", self.0.as_raw_fd()))?;
+        let readable = File::open(format!("/dev/fd/{}", self.file.as_raw_fd()))?;
         let mut bytes = vec![0; usize::try_from(end).map_or(count, |end| end.min(count))];
         let start = end - bytes.len() as u64;
         readable.read_exact_at(&mut bytes, start)?;
         Ok(bytes)
+    }
+}
+
+/// Notices that a file receives lines although it has lost its last name.
+#[derive(Debug)]
+struct DeletionWatch {
+    /// The length of the file when it last had a name. `None` if no warning can be due.
+    named_length: Option<u64>,
+}
+
+impl DeletionWatch {
+    fn new(metadata: &Metadata) -> Self {
+        // A parent that passes a file without a name reads it through its own descriptor.
+        let named_length = (metadata.nlink() > 0).then_some(metadata.len());
+        Self { named_length }
+    }
+
+    /// Records the present state of the file. Returns whether the warning is due, which it is only once.
+    fn on_metadata(&mut self, metadata: &Metadata) -> bool {
+        match self.named_length {
+            Some(_) if metadata.nlink() > 0 => {
+                self.named_length = Some(metadata.len());
+                false
+            }
+            Some(length) if length != metadata.len() => {
+                self.named_length = None;
+                true
+            }
+            Some(_) | None => false,
+        }
     }
 }
 
@@ -100,13 +156,40 @@ mod tests {
             fs::write(&path, before).unwrap();
             let appends = redirection == ">>";
             let file = File::options().write(true).append(appends).open(&path);
-            let file = OutputFile(file.unwrap());
+            let file = OutputFile::of(&file.unwrap()).unwrap().unwrap();
             if redirection == ">" {
-                (&file.0).seek(SeekFrom::End(0)).unwrap();
+                (&file.file).seek(SeekFrom::End(0)).unwrap();
             }
             file.end_last_line(line_end.as_bytes(), moves_group)
                 .unwrap();
             assert_eq!(fs::read_to_string(&path).unwrap(), after);
         }
+    }
+
+    #[test]
+    fn a_warning_is_due_once_a_deleted_file_has_grown() {
+        let folder = tempfile::tempdir().unwrap();
+        let [path, rotated] = ["out", "out.1"].map(|it| folder.path().join(it));
+        let file = File::create(&path).unwrap();
+        let mut watch = DeletionWatch::new(&file.metadata().unwrap());
+        let mut is_due_after = |text: &str| {
+            (&file).write_all(text.as_bytes()).unwrap();
+            watch.on_metadata(&file.metadata().unwrap())
+        };
+        assert!(!is_due_after("named\n"));
+        fs::rename(&path, &rotated).unwrap();
+        assert!(!is_due_after("renamed\n"));
+        fs::remove_file(&rotated).unwrap();
+        assert!(!is_due_after(""));
+        assert!(is_due_after("lost\n"));
+        assert!(!is_due_after("lost too\n"));
+    }
+
+    #[test]
+    fn a_file_without_a_name_at_the_start_causes_no_warning() {
+        let mut file = tempfile::tempfile().unwrap();
+        let mut watch = DeletionWatch::new(&file.metadata().unwrap());
+        file.write_all(b"for the parent\n").unwrap();
+        assert!(!watch.on_metadata(&file.metadata().unwrap()));
     }
 }
