@@ -108,6 +108,7 @@ impl Settings {
         settings.has_filter =
             arguments.topics.whitelist.is_some() || arguments.topics.blacklist.is_some();
         settings.check_end(arguments)?;
+        settings.warn_if_window_is_empty(arguments);
         Ok(settings)
     }
 
@@ -116,13 +117,8 @@ impl Settings {
         if let (Some(from), Some(until)) = (arguments.from_time, self.config.stop_at_time())
             && until < from
         {
-            let name = arguments
-                .until_time
-                .map_or(STOP_AT_TIME, |_| "--until-time");
-            let [from, until] = [from, until].map(|millis| {
-                let time = Timestamp::from_millisecond(millis);
-                time.map_or_else(|_| millis.to_string(), |time| time.to_string())
-            });
+            let name = end_time_name(arguments);
+            let [from, until] = [from, until].map(time_text);
             return Err(ExitError::Usage(format!(
                 "{name} {until} is before --from-time {from}"
             )));
@@ -133,6 +129,20 @@ impl Settings {
             )));
         }
         Ok(())
+    }
+
+    /// Warns if the run ends at its start time. That is no error, because a scheduler can pass an empty interval.
+    fn warn_if_window_is_empty(&self, arguments: &ConsumeArguments) {
+        if let Some(time) = arguments.from_time
+            && self.config.stop_at_time() == Some(time)
+        {
+            let (name, time) = (end_time_name(arguments), time_text(time));
+            warning!(
+                WarningKind::EmptyWindow,
+                "the window is empty, because --from-time and {name} are both {time}; \
+                 to read one day, set {name} to the next day"
+            );
+        }
     }
 
     /// Returns whether `--exit-at-end` leaves nothing to read, because the run starts at the end.
@@ -264,6 +274,19 @@ pub(crate) fn value(
 
 fn has_end_time(builder: &ConsumerConfigBuilder) -> Result<bool, ExitError> {
     Ok(!is_default(builder, STOP_AT_TIME, -1_i64)?)
+}
+
+/// Returns the flag or the key that has set the end time.
+fn end_time_name(arguments: &ConsumeArguments) -> &'static str {
+    match arguments.until_time {
+        Some(_) => "--until-time",
+        None => STOP_AT_TIME,
+    }
+}
+
+fn time_text(millis: i64) -> String {
+    let time = Timestamp::from_millisecond(millis);
+    time.map_or_else(|_| millis.to_string(), |time| time.to_string())
 }
 
 /// Returns whether `key` is missing, or set to its `default`.

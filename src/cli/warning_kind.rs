@@ -40,6 +40,8 @@ pub(crate) enum WarningKind {
     OutdatedOffset,
     /// An archive starts at a time before the log.
     LateStart,
+    /// A window ends at its start, so the run reads nothing.
+    EmptyWindow,
     /// The run has reached no leader.
     Outage,
 }
@@ -69,9 +71,11 @@ impl WarningKind {
                 let earlier = GAPS.fetch_add(1, Ordering::Relaxed);
                 reports_losses && earlier < LISTED_GAPS
             }
-            Self::GapCount | Self::DeletedTopic | Self::OutdatedOffset | Self::LateStart => {
-                reports_losses
-            }
+            Self::GapCount
+            | Self::DeletedTopic
+            | Self::OutdatedOffset
+            | Self::LateStart
+            | Self::EmptyWindow => reports_losses,
             Self::RestartedTopic | Self::Outage => true,
         };
         delayed_lines::pass_if(passes, log);

@@ -103,6 +103,34 @@ fn a_new_group_in_zookeeper_starts_at_the_end_silently() {
 }
 
 #[test]
+fn a_window_that_ends_at_its_start_is_reported() {
+    for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
+        let cluster = empty_cluster(version);
+        let messages = [LONG_AGO - 10, LONG_AGO, LONG_AGO + 10].map(written_at);
+        cluster.produce_messages(TOPIC, 0, messages).unwrap();
+        let kzc = Operator::of(&cluster);
+        for (end, name) in [
+            ("--until-time ", "--until-time"),
+            ("--property stop.at.time=", "stop.at.time"),
+        ] {
+            let window = |from: i64, until: i64| format!("--from-time {from} {end}{until}");
+            let empty = window(LONG_AGO, LONG_AGO);
+            let warning = format!(
+                "warning: the window is empty, because --from-time and {name} are both \
+                 2023-11-14T22:13:20Z; to read one day, set {name} to the next day"
+            );
+            let (stdout, stderr) = kzc.run(&format!("consume --topic orders {empty}"), "", 0);
+            assert!(stdout.is_empty() && stderr.contains(&warning), "{stderr}");
+            assert_eq!(job(&kzc, &format!("{empty} {STRICT}")), (0, vec![warning]));
+            assert_eq!(job(&kzc, &empty), (0, vec![]));
+            let without_messages = window(LONG_AGO + 1, LONG_AGO + 2);
+            let result = job(&kzc, &format!("{without_messages} {STRICT}"));
+            assert_eq!(result, (0, vec![]));
+        }
+    }
+}
+
+#[test]
 fn an_old_transaction_is_reported_once_the_group_reaches_it() {
     for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
         let cluster = empty_cluster(version);

@@ -157,8 +157,13 @@ impl<'a> Ledger<'a> {
         let is_untimed = !self.setup.has_zookeeper
             && run.options.until_time.is_some()
             && logs().any(ends_untimed);
+        let from_time = run.options.from_time;
+        let is_empty = from_time.is_some() && from_time == run.options.until_time;
         match logs().find(is_early) {
             _ if !run.options.must_succeed => Ok(()),
+            _ if run.reports(&["the window is empty"]) != is_empty => {
+                Err(format!("reports an empty window: {}", !is_empty))
+            }
             Some(log) => Err(format!("warns that {log} begins after its window")),
             None if run.reports(&["no timestamp"]) != is_untimed => {
                 Err(format!("reports missing timestamps: {}", !is_untimed))
