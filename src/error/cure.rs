@@ -6,6 +6,9 @@ use crate::error::error_code::ErrorCode;
 pub(crate) const SAME_STRATEGY: &str =
     "all members of a group need the same partition.assignment.strategy";
 
+/// Follows [`SAME_STRATEGY`]. After ZooKeeper is restored from a backup, a member can hold nodes that it has released.
+pub(crate) const RESTART_OWNER: &str = "if they already agree, restart the owner of the partition";
+
 /// The cure for a topic that an ACL hides.
 pub(crate) const GRANT_TOPIC: &str = "grant READ on the topic to the user of this client";
 

@@ -126,6 +126,32 @@ fn strategy_is_named_once_a_member_outlasts_a_crashed_one() {
 }
 
 #[test]
+fn restart_is_advised_only_for_an_owner_in_the_group() {
+    // Only the node of a member of the group has an expiry.
+    for (expiry, is_advised) in [(None, false), (Some(ms(1500)), true)] {
+        let (now, mut schedule) = triggered();
+        for attempt in 0..9 {
+            schedule.on_failure(now + ms(300 * attempt), &conflict(0), blocked(expiry));
+        }
+        let text = schedule.failure_to_report().unwrap().to_string();
+        assert_eq!(text.contains("restart the owner"), is_advised, "{text}");
+    }
+}
+
+#[test]
+fn first_rebalance_advises_a_restart_only_after_a_conflict() {
+    for (source, is_advised) in [(FAILURE, false), (conflict(0), true)] {
+        let error = Error::RebalanceFailed {
+            member: String::from("g_b"),
+            attempts: 3,
+            source: Box::new(source),
+        };
+        let text = error.chain();
+        assert_eq!(text.contains("restart the owner"), is_advised, "{text}");
+    }
+}
+
+#[test]
 fn lasting_conflict_is_reported_between_others() {
     let (now, mut schedule) = triggered();
     for (attempt, thread) in [(0, 0), (1, 1), (2, 0)] {
