@@ -16,6 +16,8 @@ pub(crate) struct TopicIdentity {
     is_doubted: bool,
     /// Whether the leader has reported no id, as with an `inter.broker.protocol.version` below 2.8.
     is_unreported: bool,
+    /// Whether neither a rebalance nor a job compares the stamp with the topic's node in ZooKeeper.
+    pub(crate) is_unwatched: bool,
 }
 
 impl TopicIdentity {
@@ -33,6 +35,15 @@ impl TopicIdentity {
 
     pub(crate) fn stamp(&self) -> TopicStamp {
         self.stamp
+    }
+
+    /// Whether the partition would keep its offsets in a later topic of the same name.
+    pub(crate) fn misses_new_topic(&self) -> bool {
+        match self.stamp {
+            TopicStamp::Id(_) => false,
+            TopicStamp::Created { .. } => self.is_unwatched,
+            TopicStamp::Unknown => true,
+        }
     }
 
     /// Returns the id for a fetch. A leader that reports none would reject it.

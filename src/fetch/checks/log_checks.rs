@@ -71,7 +71,7 @@ fn confirmed_id<'a>(
     let topic = info.topic_partition().topic();
     let is_same = |other| TopicStamp::from(other).compare(id.into()) == Incarnation::Same;
     match confirmed() {
-        Ok(view) if is_same(view.topic(topic).and_then(|it| it.id)) => Ok(id),
+        Ok(view) if is_same(view.topic_id(topic)) => Ok(id),
         Ok(_) => Err(FetchFailure::of_election(
             "the leader has an outdated topic id",
         )),
@@ -125,7 +125,7 @@ pub(crate) fn is_confirmable(info: &Arc<PartitionTopicInfo>, context: &FetchCont
 pub(crate) fn has_moved(info: &Arc<PartitionTopicInfo>, broker: i32, view: &ClusterView) -> bool {
     let of = info.topic_partition();
     let (epoch, id) = info.update(|it| (it.leaders.epoch(), it.identity.id()));
-    TopicStamp::differ(id, view.topic(of.topic()).and_then(|it| it.id))
+    TopicStamp::differ(id, view.topic_id(of.topic()))
         || match epoch.zip(view.leader_epoch(of)) {
             Some((ours, theirs)) => ours != theirs,
             None => view.leader(of).is_some_and(|it| it.id != broker),

@@ -12,13 +12,14 @@ use std::time::{Duration, Instant};
 use crate::cluster::{Broker, TopicPartition, java_hash};
 use crate::config::GroupCoordination;
 use crate::error::{Error, ErrorCode};
-use crate::events::{Event, ReportedReasons};
+use crate::events::{Event, POSSIBLE_LOSS, ReportedReasons};
 use crate::fetch::checks::{has_moved, is_confirmable, known_epochs, topics_of};
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::{ELECTION_TIME, record_cause};
 use crate::fetch::fetcher_thread::FetcherThread;
 use crate::fetch::leaders::reminders::due_reminders;
 use crate::fetch::leaders::silent_brokers::{CHECK_INTERVAL, SilentBrokers};
+use crate::fetch::leaders::unnoticed_topics::UnnoticedTopics;
 use crate::fetch::scaling::{FurtherFetchers, ScalingRules};
 use crate::net::Confirmation;
 use crate::net::cluster::cluster_view::ClusterView;
@@ -49,6 +50,7 @@ pub(crate) struct LeaderFinder {
     /// The last fetcher of each partition. Prevents two fetchers for one partition.
     places: HashMap<TopicPartition, FetcherKey>,
     silent_brokers: SilentBrokers,
+    unnoticed: UnnoticedTopics,
     /// When the leaders were last confirmed.
     confirmed: Instant,
     /// The first failed confirmation after the last successful one.
@@ -155,7 +157,14 @@ impl LeaderFinder {
             former.remove(partition);
         }
         self.further.remove(partition);
-        info.update(|state| state.leaders.set_epoch(view.leader_epoch(partition)));
+        let misses_new_topic = info.update(|state| {
+            state.leaders.set_epoch(view.leader_epoch(partition));
+            state.identity.misses_new_topic()
+        });
+        if misses_new_topic {
+            let topic = partition.topic();
+            self.unnoticed.watch(topic, view.topic_id(topic));
+        }
         if let Some(fetcher) = self
             .fetchers
             .get(&key)
@@ -188,6 +197,7 @@ impl LeaderFinder {
             fetchers: BTreeMap::new(),
             places: HashMap::new(),
             silent_brokers: SilentBrokers::new(),
+            unnoticed: UnnoticedTopics::default(),
             confirmed: sync::now(),
             unconfirmed: None,
             next_reminders: sync::now(),
@@ -211,6 +221,7 @@ impl LeaderFinder {
         self.silent_brokers
             .check(self.fetchers.values(), &self.context, stop);
         self.confirm_leaders(stop);
+        self.warn_of_recreated_topics();
         let now = sync::now();
         if now < self.next_reminders {
             return;
@@ -224,6 +235,17 @@ impl LeaderFinder {
         );
         for event in due_reminders(&self.infos, now) {
             self.context.report(event);
+        }
+    }
+
+    fn warn_of_recreated_topics(&mut self) {
+        let id_of = |topic: &str| self.context.metadata.view().topic_id(topic);
+        for topic in self.unnoticed.take_recreated(id_of) {
+            log::warn!(
+                target: POSSIBLE_LOSS,
+                "topic {topic} was deleted and created again, but this reader keeps its old offsets, so it may \
+                 skip messages; to get them, read the topic again from its beginning"
+            );
         }
     }
 

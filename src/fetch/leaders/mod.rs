@@ -10,6 +10,7 @@
 //! - `leaderless_partitions`: the partitions that wait for it
 //! - `silent_brokers`: moves partitions away from brokers that do not respond, and reports quotas
 //! - `reminders`: the reports that the thread repeats
+//! - `unnoticed_topics`: topics that were created again, for readers that cannot follow them
 //!
 //! The hard failures are those without an error:
 //!
@@ -28,6 +29,7 @@ mod leader_finder;
 mod leaderless_partitions;
 mod reminders;
 mod silent_brokers;
+mod unnoticed_topics;
 
 pub(crate) use leader_finder::LeaderFinder;
 pub(crate) use leaderless_partitions::LeaderlessPartitions;

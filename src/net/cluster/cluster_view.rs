@@ -80,9 +80,14 @@ impl ClusterView {
         };
         let mut ids = response.topic_ids.iter();
         let mut epochs = response.leader_epochs.iter();
-        ids.any(|(name, id)| TopicStamp::differ(self.topic(name).and_then(|it| it.id), Some(*id)))
+        ids.any(|(name, id)| TopicStamp::differ(self.topic_id(name), Some(*id)))
             || epochs.any(|(of, epoch)| Some(*epoch) < self.leader_epoch(of))
             || response.basic.topics.iter().any(is_deleted)
+    }
+
+    /// The id of a topic. `None` if the topic is missing, or the brokers are older than 2.8.
+    pub(crate) fn topic_id(&self, topic: &str) -> Option<TopicId> {
+        self.topic(topic)?.id
     }
 
     /// The version of broker `id`, from its registration.

@@ -1,0 +1,147 @@
+//! Readers that keep their offsets in a topic that was created again, and only warn.
+
+use crate::config::{GroupCoordination, OffsetsStorage};
+use crate::tests::logged_warnings::warnings_of;
+use crate::tests::simulated::harness::*;
+
+const MAX_AGE: Duration = seconds(20);
+const WARNING: &str = "topic orders was deleted and created again, but this reader";
+
+#[test]
+fn a_reader_without_a_group_warns_once_and_keeps_its_offset() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let log = warnings_of(|| {
+            let connector = without_group(&cluster);
+            let mut stream = choose(&connector, &[orders(0), orders(1)]);
+            take(&mut stream, 4);
+            replace_during_pause(&cluster, &connector, 2);
+            assert_eq!(take(&mut stream, 1), ["c"]);
+        });
+        assert_eq!(
+            (log.matches(WARNING).count(), log.lines().count()),
+            (1, 1),
+            "{log}"
+        );
+    });
+}
+
+#[test]
+fn a_reader_of_chosen_partitions_warns_with_zookeeper() {
+    for storage in [OffsetsStorage::ZooKeeper, OffsetsStorage::Kafka] {
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            let log = warnings_of(|| {
+                let connector = connect(with_zookeeper(&cluster, storage));
+                let mut stream = choose(&connector, &[orders(0)]);
+                take(&mut stream, 2);
+                replace_during_pause(&cluster, &connector, 1);
+                assert_eq!(take(&mut stream, 1), ["c"]);
+            });
+            assert_eq!(log.matches(WARNING).count(), 1, "{storage}: {log}");
+        });
+    }
+}
+
+#[test]
+fn a_member_that_follows_the_topic_gets_no_such_warning() {
+    for storage in [
+        None,
+        Some(OffsetsStorage::ZooKeeper),
+        Some(OffsetsStorage::Kafka),
+    ] {
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            let log = warnings_of(|| {
+                let (connector, mut stream) = join(match storage {
+                    Some(storage) => with_zookeeper(&cluster, storage),
+                    None => reader(&cluster),
+                });
+                take(&mut stream, 2);
+                replace_during_pause(&cluster, &connector, 1);
+                assert_eq!(take(&mut stream, 3), ["a", "b", "c"]);
+            });
+            assert!(!log.contains(WARNING), "{storage:?}: {log}");
+        });
+    }
+}
+
+#[test]
+fn a_new_leader_or_a_shorter_log_causes_no_warning() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(modern().brokers(2).topic(TOPIC, 1, 2));
+        cluster.produce(TOPIC, 0, ["0", "1"]).unwrap();
+        let log = warnings_of(|| {
+            let connector = without_group(&cluster);
+            let mut stream = choose(&connector, &[orders(0)]);
+            take(&mut stream, 2);
+            cluster.set_log_start(TOPIC, 0, 2).unwrap();
+            for leader in [1, 0] {
+                cluster.move_leader(TOPIC, 0, leader).unwrap();
+                sleep(2 * MAX_AGE);
+            }
+            cluster.produce(TOPIC, 0, ["2"]).unwrap();
+            assert_eq!(take(&mut stream, 1), ["2"]);
+        });
+        assert_eq!(log, "");
+    });
+}
+
+#[test]
+fn a_topic_that_was_replaced_before_the_start_is_not_new() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let log = warnings_of(|| {
+            let connector = without_group(&cluster);
+            // The metadata of this call stays in the connector.
+            connector.log_ranges([orders(0)]).unwrap();
+            recreate(&cluster, 1);
+            sleep(2 * MAX_AGE);
+            let mut stream = choose(&connector, &[orders(0)]);
+            assert_eq!(take(&mut stream, 3), ["a", "b", "c"]);
+            sleep(2 * MAX_AGE);
+        });
+        assert_eq!(log, "");
+    });
+}
+
+fn reader(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    config(cluster).metadata_max_age(MAX_AGE)
+}
+
+/// Topic ids and ZooKeeper, as from Kafka 2.8 to 3.9.
+fn with_zookeeper(cluster: &EmbeddedCluster, storage: OffsetsStorage) -> ConsumerConfigBuilder {
+    reader(cluster)
+        .zookeeper_connect(cluster.connect_string())
+        .group_coordination(GroupCoordination::ZooKeeper)
+        .offsets_storage(storage)
+        .auto_commit_enable(false)
+}
+
+fn without_group(cluster: &EmbeddedCluster) -> ConsumerConnector {
+    ConsumerConnector::connect_without_group(reader(cluster).build().unwrap()).unwrap()
+}
+
+fn choose(connector: &ConsumerConnector, partitions: &[TopicPartition]) -> MessageStream {
+    let streams = connector.create_message_streams_for(partitions.to_vec(), 1);
+    streams.unwrap().remove(0)
+}
+
+/// Replaces the topic while no fetch can fail. Then waits until the reader has confirmed its leaders several times.
+fn replace_during_pause(cluster: &EmbeddedCluster, connector: &ConsumerConnector, count: i32) {
+    let partitions = connector.owned_partitions();
+    connector.pause(&partitions).unwrap();
+    sleep(seconds(2));
+    recreate(cluster, count);
+    sleep(seconds(2));
+    connector.resume(&partitions).unwrap();
+    sleep(3 * MAX_AGE);
+}
+
+fn recreate(cluster: &EmbeddedCluster, partitions: i32) {
+    cluster.delete_topic(TOPIC).unwrap();
+    cluster.create_topic(TOPIC, partitions, 1).unwrap();
+    for partition in 0..partitions {
+        cluster.produce(TOPIC, partition, ["a", "b", "c"]).unwrap();
+    }
+}
