@@ -16,6 +16,8 @@ pub(crate) struct FirstStart {
     pub(crate) is_assigning: bool,
     /// `None` if the application expects to skip old messages, as a member of a new group does.
     pub(crate) report: Option<SkipReport>,
+    /// The offset that the group once had. The messages before it were read, so they do not count as skipped.
+    pub(crate) vanished: Option<i64>,
     /// The number of offsets before the start, and the time of that lookup, until they are reported.
     pub(crate) skipped: Option<(u64, Instant)>,
 }
@@ -51,8 +53,12 @@ impl FirstStart {
 
     /// Records the offsets of the `log` at whose end the partition will start.
     pub(crate) fn count(&mut self, log: Range<i64>, now: Instant) {
-        if self.needs_count() && !log.is_empty() {
-            self.skipped = Some((log.end.abs_diff(log.start), now));
+        let unread = match self.vanished {
+            Some(offset) if (log.start..=log.end).contains(&offset) => offset..log.end,
+            _ => log,
+        };
+        if self.needs_count() && !unread.is_empty() {
+            self.skipped = Some((unread.end.abs_diff(unread.start), now));
         }
     }
 
@@ -76,5 +82,29 @@ impl FirstStart {
     /// Follows a seek or a truncation to an earlier offset.
     pub(super) fn on_move(&mut self, offset: i64) {
         self.offset = self.offset.min(Some(offset));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_the_messages_after_a_vanished_offset() {
+        for (label, vanished, expected) in [
+            ("no earlier offset", None, Some(10)),
+            ("backlog", Some(17), Some(3)),
+            ("quiet log", Some(20), None),
+            ("offset has expired", Some(4), Some(10)),
+            ("log was replaced", Some(30), Some(10)),
+        ] {
+            let mut first = FirstStart {
+                report: Some(SkipReport::AsLoss),
+                vanished,
+                ..FirstStart::default()
+            };
+            first.count(10..20, Instant::now());
+            assert_eq!(first.skipped.map(|it| it.0), expected, "{label}");
+        }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
+use crate::topics::known_offsets::KnownOffsets;
 use crate::topics::sighting::{Sighting, Sightings};
 use crate::topics::stamp::{Incarnation, TopicStamp};
 use crate::topics::topic_life::{TopicChange, TopicLife};
@@ -25,6 +26,7 @@ pub(crate) struct TopicHistory {
     pub(crate) has_begun_filter: bool,
     /// The topics that earlier members have owned. If one has no offsets in Kafka, they have probably expired.
     pub(crate) formerly_owned: BTreeSet<String>,
+    pub(crate) offsets: KnownOffsets,
 }
 
 impl TopicHistory {
@@ -111,6 +113,7 @@ impl TopicHistory {
             let is_kept = !life.is_deleted() || room.checked_sub(1).map(|it| room = it).is_some();
             if !is_kept {
                 self.read.remove(topic);
+                self.offsets.forget(topic);
             }
             is_kept
         });

@@ -12,6 +12,7 @@
 //! - `sighting`: what one response shows of a topic
 //! - `topic_life`: what has become of the topics of one name, with the only timer for a missing one
 //! - `history`: the lives of all topics of a connector
+//! - `known_offsets`: the part of that history which notices that offsets have vanished
 //!
 //! If the history returned a change only once, a rebalance could overtake the thread that has received the change, and
 //! start the next topic before the job knows of it. For the same reason, a stamp replaces a count of incarnations: it
@@ -21,6 +22,7 @@
 //! its own leader has that topic.
 
 mod history;
+mod known_offsets;
 mod sighting;
 mod stamp;
 mod topic_life;

@@ -216,12 +216,16 @@ fn a_start_at_the_end_is_reported_unless_it_is_expected() {
     let other_topic: Fact = |it| {
         it.stored.offsets = [(TopicPartition::new("bills", 0), StartOffset::At(3))].into();
     };
+    let vanished: Fact = |it| {
+        it.topics.offsets.on_release(&orders(0), 3);
+        it.topics.offsets.on_missing(&orders(0));
+    };
     let manual = &[("auto.commit.enable", "false")];
     let on_broker = &[
         ("group.coordination", "kafka"),
         ("bootstrap.servers", "unused:9092"),
     ];
-    let rows: [(&[_], &[Fact], _); 14] = [
+    let rows: [(&[_], &[Fact], _); 18] = [
         (&[], &[], None),
         (&[], &[other_topic], None),
         (&[], &[sibling], Some(Soon)),
@@ -233,6 +237,10 @@ fn a_start_at_the_end_is_reported_unless_it_is_expected() {
         (&[], &[job, chosen], Some(AtEnd { is_old: false })),
         (manual, &[job], Some(AtEnd { is_old: false })),
         (manual, &[job, other_topic], Some(AtEnd { is_old: true })),
+        (&[], &[new_group, vanished], Some(AsLoss)),
+        (&[], &[job, vanished], Some(AsLoss)),
+        (manual, &[job, vanished], Some(AtEnd { is_old: true })),
+        (&[("auto.offset.reset", "smallest")], &[vanished], None),
         (&[], &[job, added], None),
         (&[("auto.offset.reset", "smallest")], &[job], None),
         (&[("auto.offset.reset", "by_duration:PT6M")], &[job], None),

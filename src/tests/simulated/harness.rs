@@ -4,6 +4,7 @@ pub(super) use std::time::Duration;
 
 use crate::cluster::OFFSETS_TOPIC;
 pub(super) use crate::config::SecurityProtocol;
+use crate::config::{GroupCoordination, OffsetsStorage};
 pub(super) use crate::embedded::{
     Api, BrokerVersion, ClusterBuilder, ConnectionFault, EmbeddedCluster,
 };
@@ -71,6 +72,44 @@ pub(super) fn join(config: ConsumerConfigBuilder) -> (ConsumerConnector, Message
     let connector = connect(config);
     let stream = connector.create_message_stream(TOPIC).unwrap();
     (connector, stream)
+}
+
+/// Runs a test on one partition, with each place for the members and the offsets of the group.
+pub(super) fn in_each_kind_of_group(test: fn(&SimulatedCluster, ConsumerConfigBuilder)) {
+    for (coordination, storage) in [
+        (GroupCoordination::ZooKeeper, OffsetsStorage::ZooKeeper),
+        (GroupCoordination::ZooKeeper, OffsetsStorage::Kafka),
+        (GroupCoordination::Kafka, OffsetsStorage::Kafka),
+    ] {
+        println!("members in {coordination}, offsets in {storage}");
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            let config = config(&cluster)
+                .zookeeper_connect(cluster.connect_string())
+                .group_coordination(coordination)
+                .offsets_storage(storage)
+                .dual_commit_enabled(false);
+            test(&cluster, config);
+        });
+    }
+}
+
+/// Cuts all members off until their sessions have ended, calls `change`, and waits until they have joined again.
+pub(super) fn during_outage(cluster: &SimulatedCluster, change: impl FnOnce()) {
+    const OUTAGE_MILLIS: u64 = 90_000;
+    let (outage, end) = (millis(OUTAGE_MILLIS), now() + millis(OUTAGE_MILLIS));
+    for client in 0..cluster.sessions.clients() {
+        cluster
+            .sessions
+            .with(|it| it.disconnect(client, 0, OUTAGE_MILLIS));
+    }
+    network(|it| {
+        it.cut(Route::All, Some(Duration::ZERO));
+        it.disturb(Route::All, NetworkFault::Close(usize::MAX), outage);
+    });
+    sleep(outage * 2 / 3);
+    change();
+    sleep(end.saturating_duration_since(now()) + seconds(20));
 }
 
 /// Counts the connections of all clients so far.

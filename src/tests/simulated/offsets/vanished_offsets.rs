@@ -1,0 +1,88 @@
+//! Members that have begun their group, and lose its offsets.
+
+use crate::AutoOffsetReset;
+use crate::tests::simulated::harness::*;
+use crate::tests::simulated::members::offset_path;
+
+#[test]
+fn the_first_member_reports_once_what_it_skips() {
+    in_each_kind_of_group(|cluster, config| {
+        let config = config.auto_offset_reset(AutoOffsetReset::Largest);
+        let (connector, mut stream) = begin_group(config.clone().consumer_id("a"));
+        during_outage(cluster, || {
+            delete_offset(cluster);
+            cluster.produce(TOPIC, 0, ["2", "3", "4"]).unwrap();
+        });
+        let counts = vec![(orders(0), 3)];
+        assert_eq!(skips(&connector), [Event::BacklogSkipped { counts }]);
+        let _second = join(config.consumer_id("b"));
+        sleep(seconds(10));
+        // An operator may have deleted the offsets to skip those messages.
+        cluster.produce(TOPIC, 0, ["5"]).unwrap();
+        assert_eq!(take(&mut stream, 1), ["5"]);
+        assert_eq!(skips(&connector), []);
+    });
+}
+
+#[test]
+fn a_member_reports_a_partition_that_it_had_given_up() {
+    in_each_kind_of_group(|cluster, config| {
+        let config = config.auto_offset_reset(AutoOffsetReset::Largest);
+        let (connector, _stream) = begin_group(config.clone().consumer_id("b"));
+        let (other, _other_stream) = join(config.clone().consumer_id("a"));
+        sleep(seconds(10));
+        assert_eq!(connector.owned_partitions(), []);
+        during_outage(cluster, || {
+            other.shutdown();
+            delete_offset(cluster);
+            cluster.produce(TOPIC, 0, ["2"]).unwrap();
+        });
+        let counts = vec![(orders(0), 1)];
+        assert_eq!(skips(&connector), [Event::BacklogSkipped { counts }]);
+    });
+}
+
+#[test]
+fn a_quiet_log_has_no_skip_to_report() {
+    in_each_kind_of_group(|cluster, config| {
+        let config = config.auto_offset_reset(AutoOffsetReset::Largest);
+        let (connector, mut stream) = begin_group(config);
+        during_outage(cluster, || delete_offset(cluster));
+        cluster.produce(TOPIC, 0, ["2"]).unwrap();
+        assert_eq!(take(&mut stream, 1), ["2"]);
+        assert_eq!(skips(&connector), []);
+    });
+}
+
+#[test]
+fn an_outage_that_keeps_the_offsets_skips_nothing() {
+    in_each_kind_of_group(|cluster, config| {
+        let config = config.auto_offset_reset(AutoOffsetReset::Largest);
+        let (connector, mut stream) = begin_group(config);
+        during_outage(cluster, || _ = cluster.produce(TOPIC, 0, ["2"]).unwrap());
+        assert_eq!(take(&mut stream, 1), ["2"]);
+        assert_eq!(skips(&connector), []);
+    });
+}
+
+/// Starts the first member, which skips the two old messages without a report, and stores that start.
+fn begin_group(config: ConsumerConfigBuilder) -> (ConsumerConnector, MessageStream) {
+    let (connector, stream) = join(config);
+    sleep(seconds(5));
+    assert_no_warning(&connector);
+    (connector, stream)
+}
+
+/// Deletes the offset in ZooKeeper, or lets that in Kafka expire.
+fn delete_offset(cluster: &SimulatedCluster) {
+    let session = cluster.zookeeper().local_session();
+    if session.delete(&offset_path(GROUP, TOPIC, 0), None).is_err() {
+        cluster.age_offsets(seconds(8 * 24 * 3600)).unwrap();
+    }
+}
+
+fn skips(connector: &ConsumerConnector) -> Vec<Event> {
+    let mut warnings = warnings(connector);
+    warnings.retain(|it| matches!(it, Event::BacklogSkipped { .. }));
+    warnings
+}
