@@ -10,6 +10,7 @@ use crate::offsets::stored_offsets::StartOffset;
 use crate::offsets::tests::member::{Member, orders};
 use crate::partition::{PartitionState, SkipReport};
 use crate::queue::ChunkQueue;
+use crate::tests::logged_warnings::warnings_of;
 use crate::topics::TopicChange;
 
 type Fact = fn(&mut Member);
@@ -202,6 +203,43 @@ fn an_unstored_start_is_reported_if_the_next_owner_skips() {
         let offsets = vec![(orders(0), 4)];
         let expected = is_reported.then_some(Event::StartNotStored { offsets });
         assert_eq!(member.reported(), Vec::from_iter(expected), "row {row}");
+    }
+}
+
+#[test]
+fn a_job_warns_once_if_it_continues_before_its_first_seek() {
+    let lose: Step = |it| it.commits.discard();
+    let commit: Step = |it| it.commits.set_stored(7);
+    let delete: Step = |it| it.end_topic(TopicChange::Deleted);
+    // The step after the seek to 7, the next offset of the group, and the next assignment.
+    let rows: [(&str, Step, i64, &[i32], usize); 7] = [
+        ("lost", lose, 2, &[0], 1),
+        ("lost to another worker", lose, 2, &[], 1),
+        ("kept", |_| (), 2, &[0], 0),
+        ("passed by another worker", lose, 9, &[0], 0),
+        ("committed, then given up", commit, 7, &[], 0),
+        ("committed, then reset", commit, 2, &[0], 0),
+        ("topic deleted", delete, 2, &[0], 0),
+    ];
+    for (label, step, stored, partitions, expected) in rows {
+        let mut member = Member::new(&[("auto.offset.reset", "smallest")]);
+        member.is_job = true;
+        member.assign().update(|state| {
+            assert!(state.on_start(state.ticket(), 2));
+            state.commits.set_stored(2);
+            assert!(state.seek(7));
+            step(state);
+        });
+        member.set_stored(stored);
+        let log = warnings_of(|| {
+            member.rebalance(partitions);
+            member.rebalance(partitions);
+        });
+        let counts = [
+            log.matches("orders/0 at 2 instead of 7").count(),
+            log.lines().count(),
+        ];
+        assert_eq!(counts, [expected; 2], "{label}: {log}");
     }
 }
 

@@ -2,12 +2,14 @@
 //!
 //! - `late_events`: lookups by time in a compacted log whose last message is old
 //! - `leaving`: workers that end beside others
+//! - `lost_seeks`: jobs in a new group whose session ends after their first seek
 //! - `overtaken`: retention deletes unread messages during a job
 //! - `stop_waits`: jobs that reach `stop.wait.ms`, or must not reach it
 //! - `transactions`: jobs that end at a healthy or a hanging transaction
 
 mod late_events;
 mod leaving;
+mod lost_seeks;
 mod overtaken;
 mod stop_waits;
 mod transactions;
