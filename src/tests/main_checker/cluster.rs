@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
 use crate::tests::group_checker::MEMBERS;
+use crate::tests::logged_warnings::warnings_of;
 use crate::tests::main_checker::history::{History, Step};
 use crate::tests::main_checker::requests::Requests;
 use crate::tests::main_checker::rules::Ledger;
@@ -28,8 +29,12 @@ pub(super) fn run(history: &History, seed: u64) -> Result<Ledger, String> {
         history.steps.iter().for_each(|step| cluster.apply(*step));
         cluster.finish()
     };
-    let ledger = catch_unwind(AssertUnwindSafe(|| simulate_seed(seed, body)));
-    let mut ledger = ledger.map_err(|_| "a thread has panicked")?;
+    let mut ledger = None;
+    let warnings = warnings_of(|| {
+        ledger = catch_unwind(AssertUnwindSafe(|| simulate_seed(seed, body))).ok();
+    });
+    let mut ledger = ledger.ok_or("a thread has panicked")?;
+    ledger.check_alarms(&warnings);
     ledger.failure.take().map_or(Ok(ledger), Err)
 }
 

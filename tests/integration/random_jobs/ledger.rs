@@ -64,6 +64,7 @@ impl<'a> Ledger<'a> {
                 self.check_lines(run),
                 self.check_repeats(run),
                 self.check_time_warnings(run),
+                check_output_warning(run),
             ];
             for log in self.history.logs.iter().filter(|it| run.has_end_in(it)) {
                 verdicts.push(self.check_ranges(run, log));
@@ -403,4 +404,12 @@ fn describe<'a>(messages: impl Iterator<Item = &'a Message>) -> Option<String> {
     let offsets = Vec::from_iter(messages.map(|it| it.offset));
     let (count, first, last) = (offsets.len(), offsets.first()?, offsets.last()?);
     Some(format!("{count} messages from {first} to {last}"))
+}
+
+/// No round deletes an output file.
+fn check_output_warning(run: &Run) -> Verdict {
+    if run.reports(&["the output file was deleted"]) {
+        return Err(String::from("warns of a deleted output"));
+    }
+    Ok(())
 }
