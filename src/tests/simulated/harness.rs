@@ -94,6 +94,11 @@ pub(super) fn in_each_kind_of_group(test: fn(&SimulatedCluster, ConsumerConfigBu
     }
 }
 
+/// Names a member. With and without ZooKeeper, the first name in the alphabet gets the first partition.
+pub(super) fn named(config: ConsumerConfigBuilder, name: &str) -> ConsumerConfigBuilder {
+    config.consumer_id(name).client_id(name)
+}
+
 /// Cuts all members off until their sessions have ended, calls `change`, and waits until they have joined again.
 pub(super) fn during_outage(cluster: &SimulatedCluster, change: impl FnOnce()) {
     const OUTAGE_MILLIS: u64 = 90_000;

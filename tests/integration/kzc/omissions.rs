@@ -108,7 +108,10 @@ fn a_window_that_ends_at_its_start_is_reported() {
         let cluster = empty_cluster(version);
         let messages = [LONG_AGO - 10, LONG_AGO, LONG_AGO + 10].map(written_at);
         cluster.produce_messages(TOPIC, 0, messages).unwrap();
-        let kzc = Operator::of(&cluster);
+        let kzc = match version {
+            BrokerVersion::V4_4 => Operator::of_brokers(&[cluster.bootstrap()[0].to_string()]),
+            _ => Operator::of(&cluster),
+        };
         for (end, name) in [
             ("--until-time ", "--until-time"),
             ("--property stop.at.time=", "stop.at.time"),

@@ -12,6 +12,7 @@
 //! - A worker without faults repeats nothing, and succeeds unless offsets of its group have expired.
 //!   Its window fails only for a log that begins later, unless that log is empty and its topic has older messages.
 //!   Each of its warnings about times has a cause.
+//! - No worker warns of a deleted output.
 //! - The reason of a failure is true, and `--summary-json` agrees with the status and the outputs.
 
 use std::collections::BTreeSet;

@@ -1,6 +1,7 @@
 //! Readers that keep their offsets in a topic that was created again, and only warn.
 
-use crate::config::{GroupCoordination, OffsetsStorage};
+use crate::StreamError;
+use crate::config::{AutoOffsetReset, GroupCoordination, OffsetsStorage};
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulated::harness::*;
 
@@ -22,6 +23,73 @@ fn a_reader_without_a_group_warns_once_and_keeps_its_offset() {
             (log.matches(WARNING).count(), log.lines().count()),
             (1, 1),
             "{log}"
+        );
+    });
+}
+
+#[test]
+fn the_warning_keeps_queued_messages_and_needs_no_request() {
+    simulate(|| {
+        let [usual, with_new_topic] = [false, true].map(|is_replaced| {
+            let cluster = start(modern(), 1);
+            let connector = without_group(&cluster);
+            let mut stream = choose(&connector, &[orders(0)]);
+            sleep(seconds(1));
+            connector.pause(&[orders(0)]).unwrap();
+            sleep(seconds(2));
+            if is_replaced {
+                recreate(&cluster, 1);
+            }
+            let log = warnings_of(|| sleep(2 * MAX_AGE));
+            assert_eq!(log.contains(WARNING), is_replaced, "{log}");
+            connector.resume(&[orders(0)]).unwrap();
+            sleep(seconds(1));
+            let count = requests(&cluster, Api::Metadata);
+            (take(&mut stream, 2), count)
+        });
+        assert_eq!(with_new_topic, usual);
+    });
+}
+
+#[test]
+fn a_seek_into_the_new_topic_outlasts_the_warning() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let connector = without_group(&cluster);
+        let mut stream = choose(&connector, &[orders(0)]);
+        take(&mut stream, 2);
+        connector.pause(&[orders(0)]).unwrap();
+        sleep(seconds(2));
+        recreate(&cluster, 1);
+        connector.seek(&orders(0), 1).unwrap();
+        connector.resume(&[orders(0)]).unwrap();
+        assert!(warnings_of(|| sleep(2 * MAX_AGE)).contains(WARNING));
+        assert_eq!(take(&mut stream, 2), ["b", "c"]);
+    });
+}
+
+#[test]
+fn a_shorter_new_topic_still_fails_a_reader_without_resets() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        cluster.produce(TOPIC, 0, ["2", "3"]).unwrap();
+        let config = reader(&cluster).auto_offset_reset(AutoOffsetReset::None);
+        let connector = ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap();
+        let mut stream = choose(&connector, &[orders(0)]);
+        connector.seek(&orders(0), 0).unwrap();
+        take(&mut stream, 4);
+        let log = warnings_of(|| replace_during_pause(&cluster, &connector, 1));
+        assert!(log.contains(WARNING), "{log}");
+        let error = stream.next().unwrap().unwrap_err();
+        assert!(
+            matches!(
+                error,
+                StreamError::NoOffset {
+                    offset: Some(4),
+                    ..
+                }
+            ),
+            "{error}"
         );
     });
 }
@@ -142,6 +210,8 @@ fn recreate(cluster: &EmbeddedCluster, partitions: i32) {
     cluster.delete_topic(TOPIC).unwrap();
     cluster.create_topic(TOPIC, partitions, 1).unwrap();
     for partition in 0..partitions {
-        cluster.produce(TOPIC, partition, ["a", "b", "c"]).unwrap();
+        // A batch begins at the old position, so nothing reveals the new log.
+        cluster.produce(TOPIC, partition, ["a", "b"]).unwrap();
+        cluster.produce(TOPIC, partition, ["c"]).unwrap();
     }
 }

@@ -36,8 +36,8 @@ fn a_job_with_manual_commits_keeps_its_first_seek() {
 fn a_worker_that_joins_undoes_no_seek() {
     in_each_kind_of_group(|_, config| {
         let log = warnings_of(|| {
-            let _first = start_and_seek(config.clone().consumer_id("b"));
-            let (_second, mut stream) = join(job(config).consumer_id("a"));
+            let _first = start_and_seek(named(config.clone(), "b"));
+            let (_second, mut stream) = join(named(job(config), "a"));
             assert_eq!(take(&mut stream, 1), ["1"]);
         });
         assert!(!log.contains(WARNING), "{log}");

@@ -1,6 +1,8 @@
 //! Members that have begun their group, and lose its offsets.
 
 use crate::AutoOffsetReset;
+use crate::events::POSSIBLE_LOSS;
+use crate::support::observe_log;
 use crate::tests::simulated::harness::*;
 use crate::tests::simulated::members::offset_path;
 
@@ -8,14 +10,14 @@ use crate::tests::simulated::members::offset_path;
 fn the_first_member_reports_once_what_it_skips() {
     in_each_kind_of_group(|cluster, config| {
         let config = config.auto_offset_reset(AutoOffsetReset::Largest);
-        let (connector, mut stream) = begin_group(config.clone().consumer_id("a"));
+        let (connector, mut stream) = begin_group(named(config.clone(), "a"));
         during_outage(cluster, || {
             delete_offset(cluster);
             cluster.produce(TOPIC, 0, ["2", "3", "4"]).unwrap();
         });
         let counts = vec![(orders(0), 3)];
         assert_eq!(skips(&connector), [Event::BacklogSkipped { counts }]);
-        let _second = join(config.consumer_id("b"));
+        let _second = join(named(config, "b"));
         sleep(seconds(10));
         // An operator may have deleted the offsets to skip those messages.
         cluster.produce(TOPIC, 0, ["5"]).unwrap();
@@ -28,8 +30,8 @@ fn the_first_member_reports_once_what_it_skips() {
 fn a_member_reports_a_partition_that_it_had_given_up() {
     in_each_kind_of_group(|cluster, config| {
         let config = config.auto_offset_reset(AutoOffsetReset::Largest);
-        let (connector, _stream) = begin_group(config.clone().consumer_id("b"));
-        let (other, _other_stream) = join(config.clone().consumer_id("a"));
+        let (connector, _stream) = begin_group(named(config.clone(), "b"));
+        let (other, _other_stream) = join(named(config.clone(), "a"));
         sleep(seconds(10));
         assert_eq!(connector.owned_partitions(), []);
         during_outage(cluster, || {
@@ -39,6 +41,35 @@ fn a_member_reports_a_partition_that_it_had_given_up() {
         });
         let counts = vec![(orders(0), 1)];
         assert_eq!(skips(&connector), [Event::BacklogSkipped { counts }]);
+    });
+}
+
+#[test]
+fn a_strict_job_reports_a_possible_loss_and_succeeds() {
+    in_each_kind_of_group(|cluster, config| {
+        let config = config
+            .auto_offset_reset(AutoOffsetReset::Largest)
+            .stop_at_end(true)
+            .fail_on_data_loss(true);
+        let connector = connect(config.stop_wait(seconds(600)));
+        connector.commit_offsets_for([(orders(0), 1)]).unwrap();
+        let stream = connector.create_message_stream(TOPIC).unwrap();
+        sleep(seconds(1));
+        let (sender, losses) = crossbeam_channel::unbounded();
+        let record_loss = move |record: &log::Record<'_>| {
+            if record.target() == POSSIBLE_LOSS {
+                sender.send(record.args().to_string()).unwrap();
+            }
+        };
+        observe_log(record_loss, || {
+            during_outage(cluster, || delete_offset(cluster))
+        });
+        assert_eq!(stream.map(Result::unwrap).count(), 0);
+        let losses = Vec::from_iter(losses.try_iter());
+        assert!(
+            matches!(&losses[..], [it] if it.contains("passes over 1 messages")),
+            "{losses:?}"
+        );
     });
 }
 
