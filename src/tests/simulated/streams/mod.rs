@@ -10,6 +10,7 @@
 //! - `losses`: the counter of losses
 //! - `outages`: programs that pause a partition, drop its messages, and seek later
 //! - `positions`: partitions that must stay silent until a seek or a resume
+//! - `timeouts`: streams that wait for `consumer.timeout.ms`
 
 mod ack_waits;
 mod bad_messages;
@@ -21,3 +22,4 @@ mod filled_batches;
 mod losses;
 mod outages;
 mod positions;
+mod timeouts;
