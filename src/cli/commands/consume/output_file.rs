@@ -121,13 +121,18 @@ impl DeletionWatch {
                 self.named_length = Some(metadata.len());
                 false
             }
-            Some(length) if length != metadata.len() => {
+            Some(length) if length != metadata.len() && was_written_last(metadata) => {
                 self.named_length = None;
                 true
             }
             Some(_) | None => false,
         }
     }
+}
+
+/// Whether the last change of the file was a write. A deletion sets only the time of the change.
+fn was_written_last(metadata: &Metadata) -> bool {
+    (metadata.mtime(), metadata.mtime_nsec()) >= (metadata.ctime(), metadata.ctime_nsec())
 }
 
 #[cfg(test)]
@@ -183,6 +188,21 @@ mod tests {
         assert!(!is_due_after(""));
         assert!(is_due_after("lost\n"));
         assert!(!is_due_after("lost too\n"));
+    }
+
+    #[test]
+    fn lines_from_before_the_deletion_cause_no_warning() {
+        // `gzip` has saved those lines, although the group commits them only after the deletion.
+        let named = tempfile::NamedTempFile::new().unwrap();
+        let mut file = named.reopen().unwrap();
+        let mut watch = DeletionWatch::new(&file.metadata().unwrap());
+        file.write_all(b"saved\n").unwrap();
+        // The clock of a file system is coarse.
+        file.set_modified(std::time::UNIX_EPOCH).unwrap();
+        named.close().unwrap();
+        assert!(!watch.on_metadata(&file.metadata().unwrap()));
+        file.write_all(b"lost\n").unwrap();
+        assert!(watch.on_metadata(&file.metadata().unwrap()));
     }
 
     #[test]
