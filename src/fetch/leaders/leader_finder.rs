@@ -243,7 +243,7 @@ impl LeaderFinder {
         for topic in self.unnoticed.take_recreated(id_of) {
             log::warn!(
                 target: POSSIBLE_LOSS,
-                "topic {topic} was deleted and created again, but this reader keeps its old offsets, so it may \
+                "topic {topic} was deleted and created again, but this reader may keep its old offsets, and \
                  skip messages; to get them, read the topic again from its beginning"
             );
         }

@@ -484,7 +484,7 @@ impl Ledger {
     /// Checks the logged `warnings` of all workers. Each of them notices a new topic, and seeks only after a fault.
     pub(super) fn check_alarms(&mut self, warnings: &str) {
         for line in warnings.lines() {
-            let misses_topic = line.contains("this reader keeps its old offsets");
+            let misses_topic = line.contains("this reader may keep its old offsets");
             let loses_seek = line.contains("has undone an uncommitted seek");
             if misses_topic || (loses_seek && !self.is_disturbed) {
                 self.fail(format!("alarm: a worker warns without a cause: {line}"));
