@@ -10,7 +10,7 @@ use crate::offsets::owned_partitions::OwnedPartitions;
 use crate::partition::PartitionState;
 use crate::queue::PartitionTopicInfo;
 
-/// Logs one warning for all partitions of `before` that continue before their first seek, in `owned` or elsewhere.
+/// Logs one warning for all partitions of `before` that continue before their first seek.
 pub(super) fn report_lost_seeks(before: &OwnedPartitions, owned: &OwnedPartitions) {
     let lost = Vec::from_iter(before.released().filter_map(|released| {
         let partition = released.topic_partition();

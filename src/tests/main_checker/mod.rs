@@ -23,6 +23,7 @@
 //! | foreign | no message of another cluster is delivered |
 //! | expiry | a job that runs every four days keeps its offsets on a broker |
 //! | time | on logs with a past, a job or a reset by time is exact and warns of nothing, except as the manual's section on times describes |
+//! | alarm | no worker warns that it has missed a new topic, or without a fault that it has lost a seek |
 //! | end | every stream and every shutdown ends |
 //!
 //! `Layout::recovery` is five socket timeouts and 150 round trips.
