@@ -54,6 +54,12 @@ const OVERLAPPING_EXPORTS: &str = "rm data/*; umask 022
     export -f kzc
     bash recipe; cat data/*; ls -l data/* | cut -c 1-10; ls data/*";
 
+/// Sends SIGTERM to an export that has written its lines.
+const KILLED_EXPORT: &str = "rm data/*
+    kzc() { command kzc \"$@\" && kill $$; }
+    export -f kzc
+    bash recipe 2>mail || echo $?; grep -o 'export failed' mail; ls data";
+
 #[test]
 fn each_block_is_run_or_listed() {
     let all = [
@@ -193,6 +199,10 @@ fn jobs() -> Vec<Recipe> {
             .on(&[V2_3])
             .after(OVERLAPPING_EXPORTS)
             .prints(&format!("{DAY} -rw-r--r-- data/orders-2020-10-25.txt")),
+        cron.clone()
+            .on(&[V2_3])
+            .after(KILLED_EXPORT)
+            .prints("143 export failed"),
         // This day has not ended.
         cron.clone()
             .on(&[V2_3])
