@@ -48,7 +48,11 @@ impl Trial {
 
     pub(super) fn on(version: BrokerVersion, name: &'static str, keys: &str) -> Self {
         let builder = quick_cluster().version(version);
-        let cluster = builder.topic(TOPIC, 2, 1).start().unwrap();
+        Self::with_cluster(builder.topic(TOPIC, 2, 1).start().unwrap(), name, keys)
+    }
+
+    /// Takes a cluster whose topic has at least two partitions, and fills the first two.
+    pub(super) fn with_cluster(cluster: EmbeddedCluster, name: &'static str, keys: &str) -> Self {
         for (partition, start) in (0..).zip(STARTS) {
             fill(&cluster, partition, start);
         }
@@ -146,7 +150,7 @@ impl Trial {
     }
 
     /// Returns the whole lines of all files in the folder.
-    fn lines(&self) -> Vec<String> {
+    pub(super) fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for file in fs::read_dir(&self.folder).unwrap() {
             let text = fs::read_to_string(file.unwrap().path()).unwrap();

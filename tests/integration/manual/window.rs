@@ -1,5 +1,8 @@
 //! A time window in a program.
 
+use std::io::{BufRead, BufReader};
+use std::time::Duration;
+
 use kafka_zk_consumer::embedded::BrokerVersion::V2_3;
 use kafka_zk_consumer::protocol::OffsetTime;
 
@@ -16,6 +19,22 @@ fn a_lost_session_adds_no_message_of_another_time() {
     trial.assert_exit(run, true);
     assert_eq!(trial.numbers(), offsets_in_window());
     assert_eq!([0, 1].map(|it| stored(&trial.cluster, it)), [None; 2]);
+}
+
+#[test]
+fn a_window_outlasts_an_election() {
+    // The dead broker stays leader until the test elects the other.
+    let builder = quick_cluster().version(V2_3).brokers(2).topic(TOPIC, 2, 2);
+    let builder = builder.broker_session_timeout(Duration::from_secs(600));
+    let mut trial = Trial::with_cluster(builder.start().unwrap(), "window", "");
+    trial.cluster.kill(1).unwrap();
+    let mut run = trial.start(Disk::Free);
+
+    let mut log = BufReader::new(run.0.stderr.as_mut().unwrap()).lines();
+    assert!(log.any(|it| it.unwrap().ends_with("retrying")), "no retry");
+    trial.cluster.move_leader(TOPIC, 1, 0).unwrap();
+    trial.assert_exit(run, true);
+    assert_eq!(trial.numbers(), offsets_in_window());
 }
 
 #[test]
