@@ -17,8 +17,10 @@ fn readme_program_shuts_down_and_lists_its_crates() {
     };
     let program = block("rust,no_run");
     // A signal during the join must end it too.
-    let (before_join, _) = program.split_once("create_message_stream").unwrap();
+    let (before_join, after_join) = program.split_once("create_message_stream").unwrap();
     assert!(before_join.contains(".shutdown()"), "{program}");
+    // With musl, nothing else waits for the last commit.
+    assert!(after_join.contains(".shutdown()"), "{program}");
     // The doc test cannot find a missing crate, because it has all development dependencies.
     let words = program.split(|it: char| !it.is_alphanumeric() && !"_:".contains(it));
     let mut used = BTreeSet::from_iter(words.filter_map(|it| Some(it.split_once("::")?.0)));
@@ -34,10 +36,11 @@ fn readme_program_shuts_down_and_lists_its_crates() {
 fn first_page_of_the_api_has_a_logger_and_a_shutdown() {
     let page = fs::read_to_string(root().join("src/lib.rs")).unwrap();
     let program = page.split("```").nth(1).unwrap();
-    let (before_join, _) = program.split_once("create_message_stream").unwrap();
+    let (before_join, after_join) = program.split_once("create_message_stream").unwrap();
     for call in ["env_logger::init", ".shutdown()"] {
         assert!(before_join.contains(call), "{program}");
     }
+    assert!(after_join.contains(".shutdown()"), "{program}");
 }
 
 #[test]

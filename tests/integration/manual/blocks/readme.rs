@@ -14,5 +14,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let message = message?;
         println!("{}", String::from_utf8_lossy(message.value().unwrap_or_default()));
     }
+    // With musl, as on Alpine, and on Windows, the process could exit before its last commit.
+    connector.shutdown();
     Ok(())
 }
