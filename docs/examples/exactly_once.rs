@@ -1,9 +1,38 @@
 //! Stores each order, such as `{"id":1,"item":"tea"}`, exactly once in the PostgreSQL at `DATABASE_URL`.
 //!
 //! The group commits as usual, so it can only repeat messages. The column `origin` recognises a repeat.
+//! For your own table, also with an upsert, change `Order`, `SET_UP` and `insert`.
 //!
-//! A message that does not fit `Order` or the type of a column goes to the table `dead_letters`. A job still succeeds,
-//! so watch that table. A violated constraint ends the program, and the log names the message.
+//! # Messages that the database refuses
+//!
+//! - A message that does not fit `Order` or the type of a column goes to the table `dead_letters`, with a warning.
+//!   **A job still succeeds**, so watch that table: one wrong type can send every message there. After a correction,
+//!   rewind the group with `kzc groups reset-offsets`.
+//! - At a violated constraint, the program stores the earlier messages, fails, and names the message, such as 574 of
+//!   `orders/2`. Change the constraint. Or to skip the message, stop the group, and reset only that partition, with
+//!   `--topic orders:2 --to-offset 575`.
+//! - PostgreSQL refuses an upsert that has a key twice. The program then halves the batch, so the last message wins.
+//!   Do not add a plain `distinct on`, which keeps any one of them.
+//!
+//! # Limits of the hash in `origin`
+//!
+//! - **If a message has several rows, add the number of each row to its hash**, or all but one are dropped as repeats.
+//! - A deleted row takes its hash with it. So if you update or delete results, write the hashes to a separate table in
+//!   the same transaction, and keep them until Kafka deletes their messages.
+//! - The database can lose rows that the group has committed, in a restore or a failover to an asynchronous standby.
+//!   Then rewind the group to before those rows.
+//! - Without timestamps, an equal message at the same offset of a recreated topic counts as a repeat.
+//!
+//! # The connection
+//!
+//! The program works through `PgBouncer`, and overrides `synchronous_commit=off` for its own transactions.
+//! For `sslmode=require`, run `cargo add native-tls postgres-native-tls`, and replace the argument `NoTls`:
+//!
+//! ```text
+//! postgres_native_tls::MakeTlsConnector::new(native_tls::TlsConnector::new().expect("TLS library"))
+//! ```
+//!
+//! Unlike psql, this verifies the certificate and host name. On Linux, `SSL_CERT_FILE` names a private CA.
 use std::error::Error as _;
 use std::str::FromStr;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
