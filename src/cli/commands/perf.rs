@@ -76,7 +76,7 @@ pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), Exi
             connector,
             &settings.config,
             joins_group,
-            &mut LeftOut::default(),
+            &mut LeftOut::nothing(ending),
         )?;
         if arguments.show_detailed_stats && !arguments.hide_header {
             print(DETAILED_HEADER, ending);

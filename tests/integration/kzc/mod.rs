@@ -29,6 +29,7 @@ mod schedulers;
 mod security;
 #[cfg(target_os = "linux")]
 mod terminal;
+mod window_waits;
 mod without_group;
 
 use std::time::Duration;

@@ -40,3 +40,22 @@ fn a_lookup_shows_whether_the_log_has_an_older_message() {
         assert_eq!(look_up(), (1, Some(false)));
     });
 }
+
+#[test]
+fn a_lookup_of_a_job_does_not_wait_for_a_leader() {
+    // Programs skip such a partition, or fall back to another start.
+    simulate(|| {
+        let cluster = start(modern().brokers(2), 2);
+        cluster.stop(1).unwrap();
+        let connector = connect(config(&cluster).stop_at_end(true));
+        let (errors, took) = timed(|| {
+            let times = [(orders(1), OffsetTime::Timestamp(0))];
+            [
+                connector.offsets_for_times(times).unwrap_err(),
+                connector.log_ranges([orders(1)]).unwrap_err(),
+            ]
+        });
+        assert!(errors.iter().all(Error::is_retriable), "{errors:?}");
+        assert!(took < seconds(3), "{took:?}");
+    });
+}

@@ -1,0 +1,125 @@
+//! Runs of `kzc consume` that need a missing leader to find their start.
+
+use kafka_zk_consumer::ErrorCode;
+use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use rustix::process::Signal;
+
+use super::kzc;
+use super::running::Running;
+use crate::members::{TOPIC, quick_cluster};
+
+/// Longer than the limit of a test, so a run that waits for it fails its test.
+const LONG_WAIT: &str = "--property stop.wait.ms=600000";
+
+const RETRY: &str = "ms (stop.wait.ms)";
+
+#[test]
+fn a_window_waits_for_a_leader() {
+    for (selection, expected) in [
+        ("--topic orders", &["0", "1"][..]),
+        ("--include o.*", &["0", "1"]),
+        ("--topic orders --partition 1", &["1"]),
+    ] {
+        let cluster = with_dead_partition();
+        let mut run = start(&cluster, &format!("{selection} --from-time 1h {LONG_WAIT}"));
+        run.wait_for_error("retrying");
+        cluster.restart(1).unwrap();
+        let mut lines = Vec::from_iter(run.lines().map(Result::unwrap));
+        lines.sort();
+        assert_eq!(lines, expected, "{selection}");
+        assert_eq!(run.end(), 0, "{selection}");
+    }
+}
+
+#[test]
+fn a_quiet_window_outlasts_refused_lookups_in_silence() {
+    let cluster = cluster();
+    let fault = ResponseFault::Error(ErrorCode::NotLeaderOrFollower);
+    for _ in 0..8 {
+        cluster.spoil_response(1, Api::ListOffsets, fault).unwrap();
+    }
+    let (status, stdout, stderr) = run(&cluster, "--topic orders --from-time 1h --quiet");
+    assert_eq!((status, stdout.lines().count(), &*stderr), (0, 2, ""));
+    assert_eq!(cluster.responses_to_spoil(1).unwrap(), 0);
+}
+
+#[test]
+fn a_window_fails_after_its_wait_and_its_other_lines() {
+    let words = "--topic orders --from-time 1h --property stop.wait.ms=3000";
+    let (status, stdout, stderr) = run(&with_dead_partition(), words);
+    assert_eq!((status, &*stdout), (1, "0\n"), "{stderr}");
+    assert_eq!(stderr.matches(RETRY).count(), 1, "{stderr}");
+    let last = stderr.lines().last().unwrap();
+    assert!(last.contains("no leader of orders/1"), "{stderr}");
+}
+
+#[test]
+fn a_signal_ends_the_wait_and_fails_the_window() {
+    let cluster = with_dead_partition();
+    let words = format!("--topic orders --from-time 1h {LONG_WAIT}");
+    let mut run = start(&cluster, &words);
+    run.wait_for_error(RETRY);
+    assert_eq!(run.signal(Signal::TERM), 1);
+}
+
+#[test]
+fn a_sample_reads_the_live_partitions_at_once() {
+    let cluster = with_dead_partition();
+    for start in [
+        "--offset -1",
+        "--from-time 1h --timeout-ms 600000",
+        "--from-time 1h --max-messages 1",
+    ] {
+        let (status, stdout, stderr) =
+            run(&cluster, &format!("--topic orders {start} {LONG_WAIT}"));
+        assert_eq!((status, &*stdout), (1, "0\n"), "{start}: {stderr}");
+        assert!(!stderr.contains(RETRY), "{start}: {stderr}");
+    }
+}
+
+#[test]
+fn a_window_with_a_typo_fails_at_once() {
+    let cluster = cluster();
+    cluster.create_topic("small", 1, 1).unwrap();
+    for selection in [
+        "--topic ordres",
+        "--include ordres.*",
+        "--topic orders --partition 7",
+        "--topic orders --topic ordres --partition 1",
+        "--topic orders --topic small --partition 1",
+    ] {
+        let (status, _, stderr) = run(&cluster, &format!("{selection} --from-time 1h {LONG_WAIT}"));
+        assert!(status > 0, "{selection}: {stderr}");
+        assert!(!stderr.contains(RETRY), "{selection}: {stderr}");
+    }
+}
+
+/// Starts two brokers. Each has one partition, whose only message is its number.
+fn cluster() -> EmbeddedCluster {
+    let builder = quick_cluster().version(BrokerVersion::V4_4).brokers(2);
+    let cluster = builder.topic(TOPIC, 2, 1).start().unwrap();
+    for partition in 0..2 {
+        let value = partition.to_string();
+        cluster.produce(TOPIC, partition, [value]).unwrap();
+    }
+    cluster
+}
+
+fn with_dead_partition() -> EmbeddedCluster {
+    let cluster = cluster();
+    cluster.stop(1).unwrap();
+    cluster
+}
+
+fn start(cluster: &EmbeddedCluster, more: &str) -> Running {
+    Running::start(&Vec::from_iter(line(cluster, more).split(' ')))
+}
+
+fn run(cluster: &EmbeddedCluster, more: &str) -> (i32, String, String) {
+    kzc(&Vec::from_iter(line(cluster, more).split(' ')), "")
+}
+
+fn line(cluster: &EmbeddedCluster, more: &str) -> String {
+    let broker = &cluster.bootstrap()[0];
+    format!("consume --bootstrap-server {broker} --exit-at-end {more}")
+}
