@@ -23,6 +23,7 @@
 //! | foreign | no message of another cluster is delivered |
 //! | expiry | a job that runs every four days keeps its offsets on a broker |
 //! | time | on logs with a past, a job or a reset by time is exact and warns of nothing, except as the manual's section on times describes |
+//! | epoch | a member with offsets in ZooKeeper reports exactly the unclean elections, and reads each new message once, also after rebalances |
 //! | alarm | no worker warns that it has missed a new topic, or without a fault that it has lost a seek |
 //! | end | every stream and every shutdown ends |
 //!
@@ -71,11 +72,13 @@
 //! - `costs`: the requests and the waits under that load
 //! - `servers`, `requests`: the changes of topics and brokers, and the faults of single requests
 //! - `old_logs`: the search for the rule `time`, which has its own histories
+//! - `elections`: the same for the rule `epoch`
 //! - `examples`: histories with a name
 
 mod buffering;
 mod cluster;
 mod costs;
+mod elections;
 mod examples;
 mod history;
 mod layout;

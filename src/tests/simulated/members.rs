@@ -54,7 +54,7 @@ pub(super) use self::member::*;
 pub(super) use self::numbers::*;
 pub(super) use self::owners::*;
 pub(super) use self::producer::*;
-pub(super) use self::reader::*;
+pub(crate) use self::reader::*;
 pub(crate) use self::settings::*;
 pub(super) use self::watch::*;
 pub(super) use super::harness::{millis, seconds};
