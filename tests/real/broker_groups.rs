@@ -187,7 +187,7 @@ fn hand_over_across_an_unclean_election(node: &KRaftNode) {
         starts.map(|start| start.join().unwrap())
     });
     wait_until(LIMIT, "a topic on both brokers", || {
-        node.open().create_assigned_topic(TOPIC, &[2, 3]).is_ok()
+        node.open().create_assigned_topic(TOPIC, &[&[2, 3]]).is_ok()
     });
     let ours = |group| run_job_on(broker_config(&node.servers(), group), TOPIC);
     let java = |group, count| {

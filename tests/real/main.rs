@@ -26,5 +26,6 @@ mod kraft_migration;
 mod manual_queries;
 mod moved_topics;
 mod python_clients;
+mod rolling_restarts;
 mod security;
 mod servers;

@@ -241,11 +241,17 @@ impl BrokerConnection {
         self.administer(CREATE_TOPICS, 2, topic, &fields)
     }
 
-    /// Creates a topic with one partition on these brokers. The first one leads it.
-    pub fn create_assigned_topic(&mut self, topic: &str, replicas: &[i32]) -> io::Result<()> {
-        let count = i32::try_from(replicas.len()).expect("few replicas");
-        // The assignment of partition 0 replaces the numbers of partitions and replicas. No settings.
-        let assignment = [&[1, 0, count], replicas, &[0]].concat();
+    /// Creates a topic with these replicas of each partition. The first replica is the leader.
+    pub fn create_assigned_topic(&mut self, topic: &str, replicas: &[&[i32]]) -> io::Result<()> {
+        let count = |length| i32::try_from(length).expect("few partitions and replicas");
+        // The assignment replaces the numbers of partitions and replicas.
+        let mut assignment = vec![count(replicas.len())];
+        for (partition, brokers) in (0..).zip(replicas) {
+            assignment.extend([partition, count(brokers.len())]);
+            assignment.extend(*brokers);
+        }
+        // No settings.
+        assignment.push(0);
         let mut fields = vec![0xff; 6];
         fields.extend(assignment.into_iter().flat_map(i32::to_be_bytes));
         self.administer(CREATE_TOPICS, 2, topic, &fields)

@@ -198,6 +198,11 @@ impl KRaftNode {
         self.process.wait_for_exit(START_LIMIT);
     }
 
+    /// Sends SIGKILL. The node keeps its partitions until its session expires.
+    pub fn kill(&mut self) {
+        self.process.kill();
+    }
+
     /// Starts a stopped node with the same ports and data.
     pub fn restart(&mut self) {
         self.process = serve(self.version, self.port, &self.folder, self.full_speed);
