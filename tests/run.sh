@@ -23,6 +23,8 @@ main() {
         together common_tests simulations
         ;;
     --all-brokers | "")
+        # A release needs all seeds of the random searches.
+        [ -z "${1:-}" ] || export KZC_CHECKER_FACTOR=${KZC_CHECKER_FACTOR:-1}
         # All steps use the same features, because each other set would need another build.
         features=(--features real-brokers)
         setup=(tests/setup.sh "$@")

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use std::{env, panic, process, thread};
 
-use crate::support::Random;
+use crate::support::{Random, search_depth};
 use crate::tests::own_process;
 use crate::tests::own_process::MEMORY;
 
@@ -39,8 +39,8 @@ fn decode_mutations() {
     let from_environment = |name| env::var(name).ok().map(|text| text.parse().unwrap());
     let first = from_environment("KZC_MUTATION_SEED");
     let first: u64 = first.unwrap_or_else(|| Random::new(process::id().into()).number() >> 1);
-    let time = Duration::from_secs(from_environment("KZC_MUTATION_SECONDS").unwrap_or(10));
-    println!("KZC_MUTATION_SEED={first}");
+    let seconds = from_environment("KZC_MUTATION_SECONDS").unwrap_or(search_depth(10));
+    println!("KZC_MUTATION_SEED={first} KZC_MUTATION_SECONDS={seconds}");
     let samples = [
         crate::protocol::tests::hostile::samples(),
         crate::protocol::tests::written_samples::samples(),
@@ -59,7 +59,7 @@ fn decode_mutations() {
     watch(first);
     let started = Instant::now();
     let mut seed = first;
-    while started.elapsed() < time {
+    while started.elapsed() < Duration::from_secs(seconds) {
         CURRENT.store(seed, Ordering::Relaxed);
         check(&samples, seed);
         seed = seed.wrapping_add(1);

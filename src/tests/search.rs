@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::ops::Range;
 use std::time::Instant;
 
-use crate::support::{Random, is_log_printed};
+use crate::support::{Random, from_environment, is_log_printed, search_depth};
 
 /// Orders of threads to try for each shorter history, because the same seed chooses another order there.
 const ORDERS: u64 = 8;
@@ -39,12 +39,20 @@ pub(super) fn search<H: Clone + Display, S: Clone>(
     println!("{count} histories in {:.1?}", began.elapsed());
 }
 
-/// Returns `count` seeds, times `KZC_CHECKER_FACTOR`, from `KZC_CHECKER_SEED` on.
+/// Returns the seeds of a random search that has `count` of them in CI.
 pub(super) fn seeds(count: u64) -> Seeds {
-    let setting = |name, default| std::env::var(name).map_or(default, |it| it.parse().expect(name));
-    let first = setting("KZC_CHECKER_SEED", 0);
+    first_seeds(search_depth(count))
+}
+
+/// Returns the seeds for at least `count` orders of the threads in a named test.
+pub(super) fn orders(count: u64) -> Seeds {
+    first_seeds(search_depth(count).max(count))
+}
+
+fn first_seeds(count: u64) -> Seeds {
+    let first = from_environment("KZC_CHECKER_SEED").unwrap_or(0);
     Seeds {
-        remaining: first..first + count * setting("KZC_CHECKER_FACTOR", 1),
+        remaining: first..first + count,
         current: None,
     }
 }

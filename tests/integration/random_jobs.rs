@@ -43,13 +43,13 @@ use parking_lot::Mutex;
 use crate::random_jobs::ledger::{Ledger, Totals};
 use crate::random_jobs::plan::Plan;
 use crate::random_jobs::round::Round;
-use crate::support::{from_environment, random_seed};
+use crate::support::{from_environment, random_seed, search_depth};
 
 /// Most rounds that run at the same time. They wait most of the time.
 const LANES: u64 = 12;
 
-/// Lanes of the default number of rounds.
-const DEFAULT_LANES: u64 = 3;
+/// Lanes of the number of rounds in CI.
+const CI_LANES: u64 = 3;
 
 /// The clock of a round, which counts its steps and observations.
 type Tick = usize;
@@ -63,9 +63,9 @@ fn jobs_lose_nothing_in_silence() {
 }
 
 /// Runs a round for each seed, and prints what they have added up.
-fn play_rounds<T: Debug + Default + Send>(default: u64, is_sound: fn(u64, &Mutex<T>) -> bool) {
+fn play_rounds<T: Debug + Default + Send>(full: u64, is_sound: fn(u64, &Mutex<T>) -> bool) {
     let first = random_seed();
-    let rounds = from_environment("KZC_RANDOM_ROUNDS").unwrap_or(default);
+    let rounds = from_environment("KZC_RANDOM_ROUNDS").unwrap_or(search_depth(full));
     println!("KZC_RANDOM_SEED={first} KZC_RANDOM_ROUNDS={rounds}");
     let next = AtomicU64::new(0);
     let (totals, failed) = (Mutex::default(), Mutex::new(Vec::new()));
@@ -78,7 +78,7 @@ fn play_rounds<T: Debug + Default + Send>(default: u64, is_sound: fn(u64, &Mutex
             }
         }
     };
-    let lanes = rounds.div_ceil(default / DEFAULT_LANES).min(LANES);
+    let lanes = rounds.div_ceil(full / CI_LANES).min(LANES);
     thread::scope(|scope| (0..lanes).for_each(|_| drop(scope.spawn(lane))));
     println!("{:?}", totals.into_inner());
     let failed = failed.into_inner();

@@ -39,7 +39,7 @@ mod zookeeper;
 use std::time::Duration;
 
 use crate::random_run::driver::Driver;
-use crate::support::{from_environment, random_seed};
+use crate::support::{from_environment, random_seed, search_depth};
 
 const TOPIC: &str = "numbers";
 const GROUP: &str = "g";
@@ -66,11 +66,12 @@ fn broker_group_survives_random_faults() {
 
 fn run(has_zookeeper: bool) {
     let seed = random_seed();
-    let seconds = from_environment("KZC_RANDOM_SECONDS").unwrap_or(20);
-    println!("KZC_RANDOM_SEED={seed} KZC_RANDOM_SECONDS={seconds}");
+    let seconds = from_environment("KZC_RANDOM_SECONDS").unwrap_or(search_depth(20));
+    let replay = format!("KZC_RANDOM_SEED={seed} KZC_RANDOM_SECONDS={seconds}");
+    println!("{replay}");
     let mut driver = Driver::start(seed, has_zookeeper);
     let is_sound = driver.run(Duration::from_secs(seconds));
     let record = driver.finish();
     println!("{}", record.summary());
-    assert!(is_sound, "{}KZC_RANDOM_SEED={seed}", record.transcript());
+    assert!(is_sound, "{}{replay}", record.transcript());
 }

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 
 use crate::cluster::BrokerAddress;
 use crate::cluster::address_order::Ranks;
-use crate::tests::search::seeds;
+use crate::tests::search::orders;
 use crate::tests::simulation::scheduler::{explore, host, now, restart_log_time, sleep};
 use crate::tests::simulation::shared_link::SharedLink;
 use crate::tests::simulation::wire::{CLIENT, SERVER, Wire};
@@ -83,7 +83,7 @@ pub(crate) enum NetworkFault {
 /// Runs a named test with sockets in memory, in a few orders of its threads.
 pub(crate) fn simulate(test: impl Fn() + Send + Sync + 'static) {
     let test = Arc::new(test);
-    for seed in seeds(2) {
+    for seed in orders(2) {
         println!("seed {seed}");
         let test = Arc::clone(&test);
         simulate_seed(seed, move || test());

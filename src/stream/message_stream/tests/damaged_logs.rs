@@ -10,7 +10,7 @@ use std::{env, process};
 use crate::fetch::FetchContext;
 use crate::fetch::tests::{PlannedFetch, unconnected_context};
 use crate::protocol::OuterEntries;
-use crate::support::Random;
+use crate::support::{Random, search_depth};
 
 use super::*;
 use damaged_log::DamagedLog;
@@ -19,6 +19,9 @@ use small_parts::SmallParts;
 
 /// Number of requests after which a log counts as stalled.
 const MOST_REQUESTS: usize = 500;
+
+/// Number of logs in CI.
+const LOGS: u64 = 2_000;
 
 #[test]
 fn damage_in_a_log_loses_only_the_damaged_entry() {
@@ -55,7 +58,10 @@ fn damage_in_a_log_is_reported_alike_with_parts() {
         );
         (logs, parts) = (logs + 1, parts + small.parts);
     }
-    assert!(parts > logs / 8, "only {parts} parts in {logs} logs");
+    // Fewer logs can lack parts by chance.
+    if search_depth(LOGS) >= LOGS {
+        assert!(parts > logs / 8, "only {parts} parts in {logs} logs");
+    }
 }
 
 #[test]
@@ -179,8 +185,9 @@ fn seeds() -> Range<u64> {
     let from_environment = |name| env::var(name).ok().map(|text| text.parse().unwrap());
     let first = from_environment("KZC_DAMAGE_SEED");
     let first: u64 = first.unwrap_or_else(|| Random::new(process::id().into()).number() >> 1);
-    println!("KZC_DAMAGE_SEED={first}");
-    first..first + from_environment("KZC_DAMAGE_LOGS").unwrap_or(2_000)
+    let logs = from_environment("KZC_DAMAGE_LOGS").unwrap_or(search_depth(LOGS));
+    println!("KZC_DAMAGE_SEED={first} KZC_DAMAGE_LOGS={logs}");
+    first..first + logs
 }
 
 /// The messages and errors that the application has received.

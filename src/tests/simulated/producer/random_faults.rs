@@ -7,11 +7,12 @@ use std::collections::BTreeSet;
 
 use crate::protocol::Codec;
 use crate::runtime::spawn;
-use crate::support::Random;
+use crate::support::{Random, search_depth};
 use crate::tests::search::seeds;
 use crate::tests::simulated::producer::harness::*;
 use crate::tests::simulation::simulate_seed;
 
+const SEEDS: u64 = 16;
 const BROKERS: i32 = 3;
 /// A further broker, which has the only replica of partition 3.
 const SOLE_REPLICA: i32 = BROKERS;
@@ -21,17 +22,20 @@ const MOST_PARTITIONS: i32 = 6;
 #[test]
 fn acknowledged_messages_are_in_the_log_and_in_order() {
     let (mut repeated, mut failed) = (0, 0);
-    for seed in seeds(16) {
+    for seed in seeds(SEEDS) {
         println!("seed {seed}");
         let (repeats, failures) = simulate_seed(seed, move || run(Random::new(!seed)));
         repeated += repeats;
         failed += failures;
     }
     println!("{repeated} repeated messages, {failed} failed calls");
-    assert!(
-        repeated > 0 && failed > 0,
-        "the faults have missed the calls"
-    );
+    // Fewer seeds can miss the calls by chance.
+    if search_depth(SEEDS) >= SEEDS {
+        assert!(
+            repeated > 0 && failed > 0,
+            "the faults have missed the calls"
+        );
+    }
 }
 
 /// Returns the numbers of repeated messages and of failed calls.

@@ -21,6 +21,10 @@ use crate::cli::commands::archive::stage::{FileRules, Stage};
 use crate::cli::commands::archive::stray_files::refuse_stray_files;
 use crate::cli::commands::consume::json_lines::ValueForm;
 use crate::cli::commands::consume::record::Record;
+use search_depth::search_depth;
+
+#[path = "../../../../../tests/support/search_depth.rs"]
+mod search_depth;
 
 const WORKERS: usize = 3;
 const RUNS_OF_A_WORKER: usize = 3;
@@ -28,9 +32,8 @@ const HISTORIES: u64 = 150;
 
 #[test]
 fn no_history_breaks_the_guarantee() {
-    let number = |name, default| env::var(name).map_or(default, |it| it.parse().unwrap());
-    let first = number("KZC_CHECKER_SEED", 0);
-    for seed in first..first + HISTORIES * number("KZC_CHECKER_FACTOR", 1) {
+    let first = env::var("KZC_CHECKER_SEED").map_or(0, |it| it.parse().unwrap());
+    for seed in first..first + search_depth(HISTORIES) {
         if let Some(story) = history(seed, None) {
             panic!(
                 "{story}\nreplay it:\nKZC_CHECKER_SEED={seed} cargo test --bin kzc no_history_breaks"

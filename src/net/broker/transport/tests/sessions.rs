@@ -18,7 +18,7 @@ use crate::config::SecurityProtocol;
 use crate::net::broker::transport::deadline_socket::closed_by_broker;
 use crate::net::broker::transport::tls_session::TlsSession;
 use crate::security::{Security, to_pem};
-use crate::support::{Random, from_environment, random_seed};
+use crate::support::{Random, from_environment, random_seed, search_depth};
 
 /// The most bytes of one request, response or read. It exceeds the buffer of a session.
 const MOST_BYTES: usize = 1 << 18;
@@ -31,7 +31,7 @@ fn random_splits_keep_all_data_and_report_the_end() {
     let mut random = Random::new(0);
     let data = Vec::from_iter((0..MOST_BYTES / 4).flat_map(|_| random.number().to_le_bytes()));
     let (first, rounds) = (random_seed(), from_environment("KZC_RANDOM_ROUNDS"));
-    for seed in first..first + rounds.unwrap_or(48) {
+    for seed in first..first + rounds.unwrap_or(search_depth(48)) {
         println!("KZC_RANDOM_SEED={seed}");
         let mut random = Random::new(!seed);
         let mut server = random.choice(&servers).unwrap().clone();
