@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::process::{Command, Stdio};
 use std::{env, io};
 
-use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::embedded::{BrokerVersion, ClusterBuilder, EmbeddedCluster};
 use tempfile::TempDir;
 
 use super::programs::{BLOCK, HOLD};
@@ -47,19 +47,27 @@ impl Trial {
     }
 
     pub(super) fn on(version: BrokerVersion, name: &'static str, keys: &str) -> Self {
-        let builder = quick_cluster().version(version);
-        Self::with_cluster(builder.topic(TOPIC, 2, 1).start().unwrap(), name, keys)
+        Self::with_cluster(quick_cluster().topic(TOPIC, 2, 1), version, name, keys)
     }
 
-    /// Takes a cluster whose topic has at least two partitions, and fills the first two.
-    pub(super) fn with_cluster(cluster: EmbeddedCluster, name: &'static str, keys: &str) -> Self {
+    /// Takes the builder of a cluster whose topic has two partitions.
+    pub(super) fn with_cluster(
+        builder: ClusterBuilder,
+        version: BrokerVersion,
+        name: &'static str,
+        keys: &str,
+    ) -> Self {
+        let cluster = builder.version(version).start().unwrap();
         for (partition, start) in (0..).zip(STARTS) {
             fill(&cluster, partition, start);
         }
+        let address = match version {
+            BrokerVersion::V4_4 => format!("bootstrap.servers={}", cluster.bootstrap()[0]),
+            _ => format!("zookeeper.connect={}", cluster.connect_string()),
+        };
         let properties = format!(
-            "zookeeper.connect={}\nzookeeper.session.timeout.ms=30000\ngroup.id={GROUP}\n\
-             auto.offset.reset=smallest\nmax.poll.records=50\n{keys}\n",
-            cluster.connect_string()
+            "{address}\nzookeeper.session.timeout.ms=30000\ngroup.id={GROUP}\n\
+             auto.offset.reset=smallest\nmax.poll.records=50\n{keys}\n"
         );
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("consumer.properties"), properties).unwrap();
