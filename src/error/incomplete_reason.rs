@@ -12,6 +12,9 @@ pub enum IncompleteReason {
     /// The connector was shut down. The next run continues.
     ShutDown,
     /// The messages were consumed, but their offset is not stored. The next run repeats them.
+    ///
+    /// With automatic commits, it replaces `ShutDown` if the last commit fails, or if a lost session or an error of
+    /// `on_revoke` prevents that commit. A job with a loss or an unreadable partition reports that cause instead.
     CommitFailed,
     /// A damaged or too large message stops the partition, also in the next run.
     BadMessage,

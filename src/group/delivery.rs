@@ -123,10 +123,14 @@ impl Delivery {
 
     /// Releases all partitions without a commit, because the session may have ended.
     pub(crate) fn lose(&self) {
+        let owned = self.owned();
         // The end of the lease and the end of its session count once.
-        if !self.owned().partitions.is_empty() {
+        if !owned.partitions.is_empty() {
             self.context.stats.sessions_lost.increment();
         }
+        let dead_thread = self.context.failure.error();
+        let cause = dead_thread.map_or(Error::SessionExpired, Into::into);
+        self.with_job(|job| job.on_last_commit(&owned, Some(cause.chain())));
         self.lose_partitions();
         self.pauses.clear();
         self.state.set(ConnectorState::SessionLost);
@@ -336,12 +340,15 @@ impl Delivery {
                 let attempts = self.context.config.commit_attempts();
                 // As in `on_revoke`, only the time limit of a shutdown ends this commit.
                 let stop = self.session.requests_cancelled();
-                self.committer
-                    .commit_and_withdraw(attempts, &stop, || self.cancel_reason());
+                let cause = || self.cancel_reason();
+                let failure = self.committer.commit_and_withdraw(attempts, &stop, cause);
+                self.with_job(|job| job.on_last_commit(owned, failure));
                 self.with_job(|job| job.on_release(owned));
             }
             ReleaseKind::NoCommit => self.withdraw(owned),
             ReleaseKind::Discard => {
+                let failure = String::from("on_revoke of the listener has failed");
+                self.with_job(|job| job.on_last_commit(owned, Some(failure)));
                 discard_uncommitted(owned);
                 self.withdraw(owned);
             }

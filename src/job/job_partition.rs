@@ -195,6 +195,19 @@ impl JobPartition {
         }
     }
 
+    /// Whether a loss, a permanent obstacle or a denied right makes the job fail here.
+    pub(super) fn fails_job(&self) -> bool {
+        let is_done = self.has_reached_goal() && (self.stream.is_none() || self.progress.is_read);
+        let is_unreadable = self.failure().is_some() || self.is_denied();
+        !self.losses.is_empty() || (is_unreadable && !is_done)
+    }
+
+    /// Whether the worker has released it with consumed messages that no commit covers.
+    pub(super) fn has_uncommitted_messages(&self) -> bool {
+        // In a new group, even the start of an unread partition is uncommitted.
+        self.stream.is_some() && !self.progress.is_committed && !self.read.is_empty()
+    }
+
     /// Returns an error for each loss, once. One that has stopped the partition may be reported already.
     pub(super) fn take_losses(&mut self, name: &TopicPartition) -> Vec<StreamError> {
         let mut losses = take(&mut self.losses);

@@ -32,8 +32,14 @@ pub(super) struct JobState {
     pub(super) unlisted: BTreeSet<String>,
     /// Whether a request for the ends has succeeded for all partitions.
     has_ends: bool,
-    /// The error of the last commit.
+    /// The error of the last commit of finished partitions.
     commit_failure: Option<String>,
+    /// Why the last assignment has ended without its commit.
+    release_failure: Option<String>,
+    /// Whether the job fails for a loss or an unreadable partition.
+    ///
+    /// Stays set after a stream has taken that error, because a program may check another stream first.
+    has_worse_error: bool,
     /// The error of the last check that fetched topics were not replaced.
     check_failure: Option<String>,
     pub(super) phase: JobPhase,
@@ -145,6 +151,8 @@ impl JobState {
             unlisted: BTreeSet::new(),
             has_ends: false,
             commit_failure: None,
+            release_failure: None,
+            has_worse_error: false,
             check_failure: None,
             phase: JobPhase::Joining,
             is_bounded: false,
@@ -283,6 +291,11 @@ impl JobState {
         self.commit_failure = failure;
     }
 
+    /// Records the outcome of the commit at the end of an assignment.
+    pub(super) fn on_last_commit(&mut self, failure: Option<String>) {
+        self.release_failure = failure;
+    }
+
     /// Records the outcome of a check that fetched topics were not replaced.
     pub(super) fn on_check(&mut self, failure: Option<String>) {
         self.check_failure = failure;
@@ -307,6 +320,8 @@ impl JobState {
     ///
     /// Reports each short partition once. The last stream of a topic also reports losses and hidden topics.
     pub(super) fn end(&mut self, stream: usize, cause: EndCause) -> Vec<StreamError> {
+        self.has_worse_error |=
+            !self.unlisted.is_empty() || self.partitions.values().any(JobPartition::fails_job);
         let is_last = self.is_last(stream);
         let standing = match (self.phase, cause) {
             (JobPhase::Joining, _) => Standing::Joining,
@@ -587,7 +602,7 @@ impl JobState {
                 let unknown = || String::from("the last commit has not stored it");
                 Shortfall::Uncommitted(failure.clone().unwrap_or_else(unknown))
             }
-            _ if cause == EndCause::Shutdown => Shortfall::ShutDown,
+            _ if cause == EndCause::Shutdown => self.shortfall_at_shutdown(it),
             (_, Fate::Pending(cause), _) => cause.clone(),
             _ if self.phase != JobPhase::Assigned => Shortfall::Unassigned,
             _ if is_own && it.progress.is_unconfirmed => {
@@ -598,5 +613,20 @@ impl JobState {
             _ => Shortfall::OtherMember,
         };
         it.incomplete(of, &shortfall)
+    }
+
+    /// Returns the reason for a partition that a shutdown has interrupted. Programs accept `ShutDown` as a success.
+    fn shortfall_at_shutdown(&self, partition: &JobPartition) -> Shortfall {
+        match &self.release_failure {
+            // A handler that outlasts the shutdown leaves its message uncommitted, but the job makes progress.
+            None => Shortfall::ShutDown,
+            // A manual commit returns its error to the application, and a dry run needs none.
+            Some(_) if self.proof == Proof::OwnConsumed => Shortfall::ShutDown,
+            // Most programs end at their first other error, and the next run may not find a loss again.
+            Some(_) if self.has_worse_error => Shortfall::ShutDown,
+            // The next run repeats nothing.
+            Some(_) if !partition.has_uncommitted_messages() => Shortfall::ShutDown,
+            Some(failure) => Shortfall::Uncommitted(failure.clone()),
+        }
     }
 }

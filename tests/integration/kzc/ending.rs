@@ -1,11 +1,12 @@
 //! Signals and closed pipes.
 
 use std::io::Write;
-use std::thread;
+use std::{fs, thread};
 
 use rustix::io::ioctl_fionread;
 use rustix::process::Signal;
 
+use super::jobs::{JOB, ranges_file};
 use super::running::{Running, cluster, consume, run, words};
 use crate::members::*;
 use crate::support::*;
@@ -67,6 +68,31 @@ fn failed_last_commit_is_an_error_with_each_cause_once() {
     for part in ["shutdown incomplete", "the next run can repeat messages"] {
         assert_eq!(stderr.matches(part).count(), 1, "{stderr}");
     }
+}
+
+#[test]
+fn failed_last_commit_at_a_limit_lists_no_partition() {
+    let mut cluster = cluster(1);
+    // The pipe holds the run back until ZooKeeper is dead.
+    cluster
+        .produce(TOPIC, 0, vec!["x".repeat(1000); 500])
+        .unwrap();
+    let (_folder, file) = ranges_file("");
+    let more = "--max-messages 400 --property zookeeper.session.timeout.ms=20000 --summary-json";
+    let more = Vec::from_iter(JOB.into_iter().chain(more.split(' ')).chain([&*file]));
+    let mut running = Running::on(&cluster, "consume", &more);
+    let mut lines = running.lines();
+    lines.next().unwrap().unwrap();
+    cluster.kill_zookeeper();
+    assert_eq!(lines.map_while(Result::ok).count(), 399);
+    assert_eq!(running.end(), 1);
+    let summary: serde_json::Value = fs::read_to_string(&file).unwrap().parse().unwrap();
+    assert_eq!(summary["ended_by"], "limit");
+    assert_eq!(summary["incomplete"], serde_json::json!([]));
+    assert_eq!(
+        summary["error"],
+        "the last commit may have failed, so the next run can repeat messages"
+    );
 }
 
 /// `timeout 5 kzc consume` signals the child and then its process group. Counting both ended the run without a

@@ -1,5 +1,6 @@
 //! When does a batch job succeed, and what does it read?
 //!
+//! - `last_commit`: jobs that are shut down before their end, and cannot commit
 //! - `late_events`: lookups by time in a compacted log whose last message is old
 //! - `leaving`: workers that end beside others
 //! - `lost_seeks`: jobs in a new group whose session ends after their first seek
@@ -7,6 +8,7 @@
 //! - `stop_waits`: jobs that reach `stop.wait.ms`, or must not reach it
 //! - `transactions`: jobs that end at a healthy or a hanging transaction
 
+mod last_commit;
 mod late_events;
 mod leaving;
 mod lost_seeks;
