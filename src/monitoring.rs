@@ -9,6 +9,11 @@
 //! first has a warning. The others are at level info, which `kzc -v` shows, and each has an event.
 //! [`StatsSnapshot::losses`] counts the expired, truncated and skipped messages of any consumer, once for each
 //! occurrence.
+//!
+//! [`StatsSnapshot::possible_skips`] counts the warnings that a service with automatic commits has started without a
+//! valid offset: [`Event::BacklogSkipped`], [`Event::StoredEpochMissing`], and with `auto.offset.reset=largest`
+//! [`Event::OffsetsInOtherStorage`]. It also counts if you widen a filter to an older topic. Without ZooKeeper, it
+//! misses a group whose offsets have all expired, because that looks like a new one.
 
 pub use crate::error::IncompleteReason;
 pub use crate::events::{Event, Events};

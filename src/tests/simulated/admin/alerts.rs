@@ -24,6 +24,18 @@ fn a_healthy_member_causes_no_alert() {
 
 #[test]
 #[ignore = "needs promtool"]
+fn a_new_group_that_starts_at_the_end_causes_no_alert() {
+    assert_alerts(&[], |group| {
+        group.write(10);
+        for instance in ["a", "b", "a"] {
+            group.join_with(instance, 1, &[("auto.offset.reset", "largest")]);
+            group.run(2, HEALTHY);
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs promtool"]
 fn a_spare_member_causes_no_alert() {
     assert_alerts(&[], |group| {
         for instance in ["a", "b", "c"] {
@@ -266,6 +278,20 @@ fn a_loss_before_the_first_sample_fires() {
         group.write(50);
         group.cluster.set_log_start(TOPIC, 0, 50).unwrap();
         group.join("b");
+        group.run(2, HEALTHY);
+    });
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn a_skipped_backlog_fires() {
+    assert_alerts(&["MessagesSkipped"], |group| {
+        group.write(10);
+        // The group has no offset for the other partition.
+        connect(config(&group.cluster))
+            .commit_offsets_for([(orders(0), 10)])
+            .unwrap();
+        group.join_with("a", 1, &[("auto.offset.reset", "largest")]);
         group.run(2, HEALTHY);
     });
 }

@@ -10,6 +10,7 @@
 //! - `losses`: the counter of losses
 //! - `outages`: programs that pause a partition, drop its messages, and seek later
 //! - `positions`: partitions that must stay silent until a seek or a resume
+//! - `possible_skips`: the counter of possible skips
 //! - `timeouts`: streams that wait for `consumer.timeout.ms`
 
 mod ack_waits;
@@ -22,4 +23,5 @@ mod filled_batches;
 mod losses;
 mod outages;
 mod positions;
+mod possible_skips;
 mod timeouts;
