@@ -32,6 +32,8 @@ pub(crate) enum WarningKind {
     DiscardedOutput,
     /// The run commits lines of a file that was deleted after its start.
     DeletedOutput,
+    /// The run commits lines that replace the earlier content of its file.
+    OverwrittenOutput,
     /// A topic of an archive was deleted.
     DeletedTopic,
     /// A topic of an archive starts again, and repeats its messages.
@@ -64,7 +66,7 @@ impl WarningKind {
             // Python's `subprocess.DEVNULL` looks the same, and is intended.
             Self::DiscardedOutput => false,
             // A run without an end cannot have `--fail-on-data-loss`.
-            Self::DeletedOutput => true,
+            Self::DeletedOutput | Self::OverwrittenOutput => true,
             // A busy producer nearly always has an open transaction.
             Self::OpenTransaction { is_stuck } => is_stuck,
             Self::Gap => {

@@ -1,8 +1,11 @@
 //! Outputs that block, close or fail: only written messages are consumed.
 
-use std::{fs, io};
+use std::fs;
+use std::io::{self, Seek, SeekFrom};
+use std::process::Command;
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use rustix::fs::{Mode, OFlags, open};
 use rustix::process::Signal;
 
 use super::jobs::{HEADER, JOB, ranges_file};
@@ -235,6 +238,43 @@ fn a_quiet_run_warns_once_if_it_commits_to_a_deleted_file() {
         let deletions = stderr.matches("the output file was deleted").count();
         let counts = [deletions, stderr.lines().count()];
         assert_eq!(counts, [warnings; 2], "{label}: {stderr}");
+    }
+}
+
+#[test]
+fn a_quiet_run_warns_if_it_overwrites_and_commits() {
+    let cluster = cluster(1);
+    cluster.produce(TOPIC, 0, ["c"]).unwrap();
+    let [write, both] = [OFlags::WRONLY, OFlags::RDWR];
+    let [add, empty] = [write | OFlags::APPEND, write | OFlags::TRUNC];
+    for (label, flags, position, group, warns, after) in [
+        ("start", write, 0, "--group a", true, "c\nb\n"),
+        ("middle", write, 2, "--group b", true, "a\nc\n"),
+        ("end", write, 4, "--group c", false, "a\nb\nc\n"),
+        (">>", add, 0, "--group d", false, "a\nb\nc\n"),
+        (">", empty, 0, "--group e", false, "c\n"),
+        ("<>", both, 0, "--group f", false, "c\nb\n"),
+        ("dry", write, 0, "--group g --no-commit", false, "c\nb\n"),
+        ("no group", write, 0, "", false, "c\nb\n"),
+    ] {
+        let (folder, path) = ranges_file("a\nb\n");
+        let summary = folder.path().join("summary.json");
+        let mut file = fs::File::from(open(&path, flags | OFlags::CLOEXEC, Mode::empty()).unwrap());
+        file.seek(SeekFrom::Start(position)).unwrap();
+        let more = format!("{group} --from-beginning --exit-at-end --quiet --summary-json");
+        let more = Vec::from_iter(more.split_whitespace());
+        let mut command = Command::new(env!("CARGO_BIN_EXE_kzc"));
+        command
+            .args(words(&cluster, "consume", &more))
+            .arg(&summary);
+        let output = command.stdout(file).output().unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.success(), "{label}: {stderr}");
+        for text in [stderr, fs::read_to_string(summary).unwrap()] {
+            let has_cure = text.contains("StandardOutput=append: in systemd, or >>");
+            assert_eq!(has_cure, warns, "{label}: {text}");
+        }
+        assert_eq!(fs::read_to_string(&path).unwrap(), after, "{label}");
     }
 }
 

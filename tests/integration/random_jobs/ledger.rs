@@ -12,7 +12,7 @@
 //! - A worker without faults repeats nothing, and succeeds unless offsets of its group have expired.
 //!   Its window fails only for a log that begins later, unless that log is empty and its topic has older messages.
 //!   Each of its warnings about times has a cause.
-//! - No worker warns of a deleted output.
+//! - No worker warns of a deleted output. A worker warns of an overwritten one exactly if it has one and commits.
 //! - The reason of a failure is true, and `--summary-json` agrees with the status and the outputs.
 
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use crate::random_jobs::accounts::{Accounts, identify, mistaken_log};
 use crate::random_jobs::log::{FUTURE, Log, Message, NO_TIME, covers};
 use crate::random_jobs::outcome::{check_status, check_summary};
-use crate::random_jobs::plan::Setup;
+use crate::random_jobs::plan::{Setup, Sink};
 use crate::random_jobs::round::History;
 use crate::random_jobs::run::Run;
 use crate::random_jobs::{Tick, Verdict};
@@ -411,6 +411,15 @@ fn describe<'a>(messages: impl Iterator<Item = &'a Message>) -> Option<String> {
 fn check_output_warning(run: &Run) -> Verdict {
     if run.reports(&["the output file was deleted"]) {
         return Err(String::from("warns of a deleted output"));
+    }
+    let overwrites = run.options.sink == Sink::RewoundFile && run.uses_group();
+    let warns = run.reports(&["this run overwrites lines"]);
+    if warns && !overwrites {
+        return Err(String::from("warns of an overwritten output"));
+    }
+    // A signal can end a worker before its warning.
+    if overwrites && !warns && !run.lines.is_empty() {
+        return Err(String::from("overwrites its output in silence"));
     }
     Ok(())
 }

@@ -46,6 +46,14 @@ impl Output {
                 output.first = output.size();
                 File::options().append(true).open(file).unwrap().into()
             }
+            Sink::RewoundFile => {
+                let own = tempfile::NamedTempFile::new_in(file.parent().unwrap());
+                let (_, path) = own.unwrap().keep().unwrap();
+                // With only one byte, the size still shows when each line arrives.
+                fs::write(&path, "x").unwrap();
+                output.file = Some(path.clone());
+                File::options().write(true).open(path).unwrap().into()
+            }
             Sink::FullDevice => {
                 let device = File::options().write(true).open("/dev/full");
                 device.unwrap().into()

@@ -106,6 +106,8 @@ pub(super) enum Sink {
     File,
     /// The same file, on a disk that is nearly full.
     LimitedFile,
+    /// A file of this worker that is open at its start, and not empty.
+    RewoundFile,
     FullDevice,
     ReadOnly,
     /// Rust replaces it with `/dev/null`, so only the ranges show what the worker has discarded.
@@ -289,6 +291,7 @@ impl<'a> Planner<'a> {
             1 => pick(&mut self.random, &[Sink::ReadOnly, Sink::Closed]),
             2 | 3 if is_file_free => Sink::LimitedFile,
             4 | 5 if is_file_free => Sink::File,
+            6 => Sink::RewoundFile,
             2..10 => Sink::Pipe,
             _ => Sink::BlockedPipe,
         };

@@ -89,6 +89,31 @@ impl OutputFile {
         }
     }
 
+    /// Warns if the next write replaces earlier lines, as with `StandardOutput=file:` of systemd.
+    ///
+    /// Does not move to the end: a parent that rewinds the file and truncates it after the run would keep stale lines.
+    pub(super) fn warn_if_overwriting(&self) -> io::Result<()> {
+        if self.is_overwriting()? {
+            warning!(
+                WarningKind::OverwrittenOutput,
+                "the output file is open before its end, so this run overwrites lines that the group \
+                 may have committed; use StandardOutput=append: in systemd, or >> in a shell"
+            );
+        }
+        Ok(())
+    }
+
+    fn is_overwriting(&self) -> io::Result<bool> {
+        let mut file = &self.file;
+        // A parent that can read through this descriptor has probably taken the earlier lines.
+        if fcntl_getfl(file)?.intersects(OFlags::APPEND | OFlags::RDWR) {
+            return Ok(false);
+        }
+        // The length comes first, because another worker can write through the same descriptor in between.
+        let length = file.metadata()?.len();
+        Ok(file.stream_position()? < length)
+    }
+
     /// Returns up to `count` bytes before the position `end`.
     fn read_before(&self, end: u64, count: usize) -> io::Result<Vec<u8>> {
         // The descriptor itself is usually open only for writing.
@@ -169,6 +194,20 @@ mod tests {
                 .unwrap();
             assert_eq!(fs::read_to_string(&path).unwrap(), after);
         }
+    }
+
+    #[test]
+    fn workers_that_share_a_descriptor_do_not_overwrite() {
+        let path = tempfile::NamedTempFile::new().unwrap();
+        let mut shared = File::create(&path).unwrap();
+        let file = OutputFile::of(&shared).unwrap().unwrap();
+        std::thread::scope(|scope| {
+            let write = move |_| shared.write_all(b"line\n").unwrap();
+            let other = scope.spawn(|| (0..20_000).for_each(write));
+            while !other.is_finished() {
+                assert!(!file.is_overwriting().unwrap());
+            }
+        });
     }
 
     #[test]
