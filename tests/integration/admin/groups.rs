@@ -188,6 +188,30 @@ fn invalid_arguments_and_files_write_nothing() {
 }
 
 #[test]
+fn an_import_notes_each_group_that_it_creates() {
+    let (old, new) = (cluster_with_orders(1, 0), brokers_with_orders());
+    for cluster in [&old, &new] {
+        cluster.create_topic("bills", 1, 1).unwrap();
+    }
+    for kzc in [Operator::of(&old), Operator::of_brokers(&new.servers())] {
+        kzc.import("readers", "bills,0,0");
+        let note = "raeders: the group does not exist, so this reset creates it; a similar group is readers";
+        let both = "readers,orders,0,0\nraeders,orders,0,0";
+        for (label, more, file, notes) in [
+            ("a dry run", "raeders", "orders,0,0", 1),
+            ("a new topic of a group", "readers", "orders,0,0", 0),
+            ("names in the file", "--execute", both, 1),
+            ("the same again", "--execute", both, 0),
+        ] {
+            let words = format!("groups reset-offsets --from-file - {more}");
+            let (_, stderr) = kzc.run(&words, file, 0);
+            let counts = [note, "creates it"].map(|it| stderr.matches(it).count());
+            assert_eq!(counts, [notes; 2], "{label}: {stderr}");
+        }
+    }
+}
+
+#[test]
 fn absolute_reset_of_a_topic_creates_the_group() {
     let (old, new) = (cluster_with_orders(1, 9), brokers_with_orders());
     new.produce(TOPIC, 0, ["a"; 9]).unwrap();
