@@ -36,6 +36,30 @@ fn a_wrong_timestamp_is_reported_if_it_ends_a_window() {
 }
 
 #[test]
+fn a_refused_offset_reports_no_skipped_backlog() {
+    let cluster = empty_cluster(BrokerVersion::V2_3);
+    cluster.create_topic("bills", 1, 1).unwrap();
+    for topic in [TOPIC, "bills"] {
+        cluster.produce(topic, 0, ["m"; 9]).unwrap();
+    }
+    cluster.set_log_start(TOPIC, 0, 5).unwrap();
+    let kzc = Operator::of(&cluster);
+    let job = "consume --topic orders --partition 0 --exit-at-end";
+    for start in [
+        "--offset 2",
+        "--offset 10",
+        "--offset 2 --topic bills",
+        "--offset 2 --fail-on-data-loss",
+    ] {
+        let (_, stderr) = kzc.run(&format!("{job} {start}"), "", 2);
+        assert!(stderr.contains("which is 5 to 9"), "{start}: {stderr}");
+        assert_eq!(stderr.lines().count(), 1, "{start}: {stderr}");
+    }
+    let (_, stderr) = kzc.run(job, "", 0);
+    assert!(stderr.contains("passes over 4 messages"), "{stderr}");
+}
+
+#[test]
 fn damaged_messages_make_one_line_and_a_count() {
     let cluster = cluster_with_orders(1, 7);
     for offset in [1, 3, 5] {
