@@ -60,6 +60,29 @@ fn a_last_commit_ends_after_its_topic_was_replaced() {
 }
 
 #[test]
+fn a_job_that_leaves_in_an_outage_reports_its_commit() {
+    let outage = Disconnect {
+        member: 0,
+        silence: 0,
+        outage: 9000,
+    };
+    let steps = [
+        Join(0),
+        Wait(200),
+        Consume(0, 2),
+        Wait(100),
+        outage,
+        Leave(0),
+        Wait(9000),
+    ];
+    let history = History {
+        messages: 4,
+        ..History::new(1, &steps)
+    };
+    expect_in_both_modes(history, &[("t/0", "the offset is not committed")]);
+}
+
+#[test]
 fn small_backlogs_in_small_responses_cause_no_flood() {
     let history = History {
         is_job: false,

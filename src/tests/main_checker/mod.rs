@@ -12,6 +12,7 @@
 //! | commit | in a job, a commit of the application covers what it has consumed and will not receive again, or names the partition |
 //! | retry | the commit of a job's only worker returns no retriable error within `stop.wait.ms` |
 //! | cause | each error has its cause: a shutdown, a deleted topic, lost messages, a denied right, or the end of `stop.wait.ms` |
+//! | shutdown | with automatic commits, a job whose only errors are `ShutDown` has committed all but its messages in flight |
 //! | parts | beside an unreachable leader or a denied topic, a job commits all other partitions, and its errors name that cause |
 //! | timer | within `Layout::recovery` after the last fault, a job ends without `stop.wait.ms`, also after a deletion or beside an ended stream |
 //! | flow | within `Layout::recovery` after the last fault, members read each partition whose leader they can reach |
@@ -24,7 +25,7 @@
 //! | expiry | a job that runs every four days keeps its offsets on a broker |
 //! | time | on logs with a past, a job or a reset by time is exact and warns of nothing, except as the manual's section on times describes |
 //! | epoch | a member with offsets in ZooKeeper reports exactly the unclean elections, and reads each new message once, also after rebalances |
-//! | alarm | no worker warns that it has missed a new topic, or without a fault that it has lost a seek |
+//! | alarm | no worker counts a possible skip, or warns that it has missed a new topic |
 //! | end | every stream and every shutdown ends |
 //!
 //! `Layout::recovery` is five socket timeouts and 150 round trips.

@@ -461,6 +461,7 @@ impl Ledger {
         if !self.history.auto_commits {
             return;
         }
+        self.check_last_commit(process);
         for name in self.history.names() {
             let is_reported = errors
                 .iter()
@@ -481,12 +482,10 @@ impl Ledger {
         }
     }
 
-    /// Checks the logged `warnings` of all workers. Each of them notices a new topic, and seeks only after a fault.
+    /// Checks the logged `warnings` of all workers. Each of them notices a new topic.
     pub(super) fn check_alarms(&mut self, warnings: &str) {
         for line in warnings.lines() {
-            let misses_topic = line.contains("this reader may keep its old offsets");
-            let loses_seek = line.contains("has undone an uncommitted seek");
-            if misses_topic || (loses_seek && !self.is_disturbed) {
+            if line.contains("this reader may keep its old offsets") {
                 self.fail(format!("alarm: a worker warns without a cause: {line}"));
             }
         }
@@ -496,6 +495,34 @@ impl Ledger {
     pub(super) fn fail(&mut self, failure: String) {
         log::debug!("{failure}");
         self.failure.get_or_insert(failure);
+    }
+
+    /// Checks that a worker whose only errors are `ShutDown` has committed what it has consumed.
+    fn check_last_commit(&mut self, process: usize) {
+        let errors = self.workers[process].errors.clone();
+        let is_shutdown =
+            |it: &StreamError| it.incomplete_reason() == Some(IncompleteReason::ShutDown);
+        if !errors.iter().all(is_shutdown) || self.has_met_loss(process) {
+            return;
+        }
+        for error in &errors {
+            let StreamError::Incomplete {
+                topic_partition,
+                position,
+                ..
+            } = error
+            else {
+                continue;
+            };
+            let Some(log) = self.topics.log(topic_partition) else {
+                continue;
+            };
+            let next_start = log.stored.unwrap_or(0).max(log.start);
+            // One message can outlast the shutdown.
+            if *position > Some(next_start + 1) {
+                self.fail(format!("shutdown: worker {process} leaves the group at {next_start}, with only: {error}"));
+            }
+        }
     }
 
     /// Checks that a worker has failed for each partition in which it has passed a gap.
