@@ -66,7 +66,8 @@ real_tests() {
 
 # These take the processor time that the other tests leave. At the lowest priority, they would starve on a busy machine.
 simulations() {
-    step nice -n 5 cargo test "${features[@]}" --lib --bins -- "${simulated[@]}"
+    # The further threads of runner.sh would take time from the other tests.
+    RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(nproc)} step nice -n 5 cargo test "${features[@]}" --lib --bins -- "${simulated[@]}"
 }
 
 # Runs a longer random run, the ignored tests, and some without the default features.

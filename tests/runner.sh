@@ -24,6 +24,12 @@ done
 export LANG=C.UTF-8 TZ=UTC
 [ -z "${KZC_JAVA_OPTIONS:-}" ] || export JAVA_TOOL_OPTIONS=$KZC_JAVA_OPTIONS
 
+# Most tests wait, so they need more threads than a small machine has processors. `--test-threads` overrides this.
+# The tests in real/ and the ignored ones start JVMs, which would need too much memory.
+if [[ ${1##*/} != real-* && ! $* =~ --(include-)?ignored && $(nproc) -lt 8 ]]; then
+    export RUST_TEST_THREADS=${RUST_TEST_THREADS:-8}
+fi
+
 umask 022
 # Parallel clusters need many sockets.
 [ "$(ulimit -Sn)" -ge 4096 ] || ulimit -Sn 4096 2>/dev/null || ulimit -Sn hard

@@ -77,6 +77,9 @@ pub(crate) fn explore<T: Send + 'static>(
     seed: u64,
     body: impl Fn() -> T + Send + Sync + 'static,
 ) -> T {
+    // Simulations never wait, so they would starve the tests on the real clock. Linux changes only this thread.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::setpriority_process(None, 5);
     let mut config = shuttle::Config::new();
     config.stack_size = 1 << 19;
     config.failure_persistence = shuttle::FailurePersistence::None;
