@@ -159,6 +159,7 @@ mod tests {
     use super::*;
     use crate::coordination::assignment::test_members::{Members, members};
     use crate::coordination::topic_count::TopicCount;
+    use crate::support::search_depth;
 
     const VERSIONS: [RoundRobinVersion; 3] = [
         RoundRobinVersion::V0_8_2,
@@ -310,6 +311,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(search_depth(256).try_into().unwrap()))]
+
         #[test]
         fn equal_subscriptions_get_equal_shares(
             topics in btree_map("topic-[0-9]{1,2}", 0..119_i32, 0..20),
