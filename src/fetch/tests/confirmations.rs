@@ -6,14 +6,14 @@ use super::*;
 #[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn lasting_failure_to_confirm_leaders_is_reported_once() {
     simulate(|| {
-        let harness = fetching("300000");
+        let harness = fetching("30000");
         for outage in 1..=2 {
-            let reasons = unregister(&harness, Duration::from_secs(1000));
+            let reasons = unregister(&harness, Duration::from_secs(100));
             assert_eq!(reasons.len(), 1, "{reasons:?}");
             assert!(reasons[0].contains("moved to KRaft"), "{reasons:?}");
             let failures = harness.context.stats().leader_lookup_failures.get();
             assert!(failures >= 2 * outage, "{failures}");
-            sleep(Duration::from_secs(310));
+            sleep(Duration::from_secs(35));
         }
         assert_eq!((harness.next_chunk(0), harness.next_chunk(0)), (2, 4));
     });
@@ -23,7 +23,7 @@ fn lasting_failure_to_confirm_leaders_is_reported_once() {
 #[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn short_failures_to_confirm_leaders_are_not_reported() {
     // The second outage hides the broker from only one confirmation.
-    for (max_age, outage, pause) in [("1000", 8, 3), ("300000", 310, 300)] {
+    for (max_age, outage, pause) in [("1000", 8, 3), ("30000", 35, 30)] {
         simulate(move || {
             let harness = fetching(max_age);
             for _ in 0..3 {

@@ -326,6 +326,7 @@ fn ignores_the_preferred_read_replica() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
 fn reports_a_leaderless_partition_once_with_the_reason() {
     // A partition that never gets a leader must not wait without a report.
     let unlisted = |response: &mut MetadataResponse| {
@@ -347,38 +348,40 @@ fn reports_a_leaderless_partition_once_with_the_reason() {
         (silent, "no broker lists it"),
     ];
     for (damage, part) in cases {
-        let cluster = Arc::new(ScriptedCluster::default());
-        let is_damaged = Arc::new(Mutex::new(true));
-        let (of_metadata, damaged) = (Arc::clone(&cluster), Arc::clone(&is_damaged));
-        let broker = scripted(&cluster)
-            .respond(move |_: MetadataRequest| {
-                let mut response = of_metadata.metadata();
-                if *damaged.lock() {
-                    damage(&mut response);
-                }
-                response
-            })
-            .start();
-        cluster.brokers.lock().push(broker.as_broker(0));
-        let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[]);
-        let event = harness.await_event(|event| matches!(event, Event::NoLeader { .. }));
-        let text = event.to_string();
-        assert!(text.starts_with("no leader of orders/0: "), "{text}");
-        assert!(text.contains(part), "{text}");
-        let lookups = || harness.context.stats().snapshot().leader_lookups;
-        let later = lookups() + 5;
-        let deadline = Instant::now() + TIMEOUT;
-        while lookups() < later {
-            assert!(Instant::now() < deadline, "it is looked for no more");
-            std::thread::yield_now();
-        }
-        assert_eq!(
-            harness.events.next_timeout(Duration::ZERO),
-            None,
-            "reported once"
-        );
-        *is_damaged.lock() = false;
-        assert_eq!(harness.next_chunk(0), 0);
+        simulate(move || {
+            let cluster = Arc::new(ScriptedCluster::default());
+            let is_damaged = Arc::new(Mutex::new(true));
+            let (of_metadata, damaged) = (Arc::clone(&cluster), Arc::clone(&is_damaged));
+            let broker = scripted(&cluster)
+                .respond(move |_: MetadataRequest| {
+                    let mut response = of_metadata.metadata();
+                    if *damaged.lock() {
+                        damage(&mut response);
+                    }
+                    response
+                })
+                .start();
+            cluster.brokers.lock().push(broker.as_broker(0));
+            let harness = FetchHarness::start_on(cluster, vec![broker], &[Some(0)], &[]);
+            let event = harness.await_event(|event| matches!(event, Event::NoLeader { .. }));
+            let text = event.to_string();
+            assert!(text.starts_with("no leader of orders/0: "), "{text}");
+            assert!(text.contains(part), "{text}");
+            let lookups = || harness.context.stats().snapshot().leader_lookups;
+            let later = lookups() + 5;
+            let deadline = now() + TIMEOUT;
+            while lookups() < later {
+                assert!(now() < deadline, "it is looked for no more");
+                sleep(Duration::from_millis(10));
+            }
+            assert_eq!(
+                harness.events.next_timeout(Duration::ZERO),
+                None,
+                "reported once"
+            );
+            *is_damaged.lock() = false;
+            assert_eq!(harness.next_chunk(0), 0);
+        });
     }
 }
 

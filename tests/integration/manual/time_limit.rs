@@ -48,7 +48,8 @@ fn a_stopped_run_fails_for_a_deleted_topic() {
 fn for_both_loops(test: fn(Trial)) {
     // With this pause, the job notices a deleted topic long before its limit.
     let keys = "rebalance.backoff.ms=100";
-    let job = format!("{keys}\nstop.at.end=true\nfail.on.data.loss=true");
+    // By default, the shutdown would wait 20 seconds for the held handler.
+    let job = format!("{keys}\nstop.at.end=true\nfail.on.data.loss=true\ndrain.timeout.ms=100");
     thread::scope(|scope| {
         scope.spawn(|| test(Trial::new("time_limit", keys)));
         scope.spawn(|| test(Trial::new("time_limit_batches", &job)));

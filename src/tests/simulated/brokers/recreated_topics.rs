@@ -186,7 +186,9 @@ fn a_topic_that_is_replaced_before_its_claim_is_read_once() {
     {
         simulate(move || {
             let cluster = start(modern().version(BrokerVersion::V2_3), 1);
-            let settings = config(&cluster).offsets_storage(storage);
+            let settings = config(&cluster)
+                .offsets_storage(storage)
+                .consumer_timeout(Some(seconds(10)));
             let connector = connect(settings.dual_commit_enabled(storage == OffsetsStorage::Kafka));
             cluster.sessions.with(|it| it.round_trip = millis(100));
             let member = connector.clone();
