@@ -23,6 +23,7 @@ mod first_examples;
 mod glob_imports;
 mod keys;
 mod listing;
+mod metrics;
 #[path = "../support/runtime.rs"]
 mod runtime;
 mod signature;
