@@ -32,6 +32,10 @@ pub(super) struct JobPartition {
     pub(super) lost_by: Option<usize>,
     /// The offset after those messages.
     lost_until: Option<i64>,
+    /// The highest consumed offset that was not stored at a release.
+    ///
+    /// A slow handler can move `progress` later, when no commit could have covered its message.
+    unstored_until: Option<i64>,
     /// The offset from which a message was last found before the goal.
     searched: Option<i64>,
     /// Whether a failed commit may have lowered the group's offset since it was last known.
@@ -174,6 +178,9 @@ impl JobPartition {
         }
         let is_open = !self.progress.is_committed && !self.fate.is_deleted();
         let has_consumed = is_open && position > stored && !self.read.is_empty();
+        if has_consumed {
+            self.unstored_until = self.unstored_until.max(position);
+        }
         let is_processing = returned > position.max(stored) && !self.fate.is_deleted();
         let is_lost = !commits && (has_consumed || is_processing);
         // An assignment that has failed to start keeps the loss of the one before.
@@ -204,8 +211,8 @@ impl JobPartition {
 
     /// Whether the worker has released it with consumed messages that no commit covers.
     pub(super) fn has_uncommitted_messages(&self) -> bool {
-        // In a new group, even the start of an unread partition is uncommitted.
-        self.stream.is_some() && !self.progress.is_committed && !self.read.is_empty()
+        let is_behind = self.progress.stored < self.unstored_until;
+        self.stream.is_some() && (is_behind || (self.goes_back && !self.read.is_empty()))
     }
 
     /// Returns an error for each loss, once. One that has stopped the partition may be reported already.

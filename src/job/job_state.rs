@@ -618,7 +618,7 @@ impl JobState {
     /// Returns the reason for a partition that a shutdown has interrupted. Programs accept `ShutDown` as a success.
     fn shortfall_at_shutdown(&self, partition: &JobPartition) -> Shortfall {
         match &self.release_failure {
-            // A handler that outlasts the shutdown leaves its message uncommitted, but the job makes progress.
+            // A handler that outlasts the shutdown leaves its message uncommitted, although commits work.
             None => Shortfall::ShutDown,
             // A manual commit returns its error to the application, and a dry run needs none.
             Some(_) if self.proof == Proof::OwnConsumed => Shortfall::ShutDown,

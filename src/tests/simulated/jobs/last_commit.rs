@@ -107,6 +107,30 @@ fn a_handler_that_outlasts_the_shutdown_is_no_failure() {
 }
 
 #[test]
+fn a_handler_that_outlasts_its_session_is_no_failure() {
+    in_each_kind_of_group(|cluster, config| {
+        cluster.produce(TOPIC, 0, ["2"]).unwrap();
+        let (connector, mut stream) = join(job(config));
+        take(&mut stream, 2);
+        assert_eq!(connector.commit_offsets().unwrap(), [(orders(0), 1)]);
+        during_outage(cluster, || connector.shutdown());
+        assert_eq!(reasons(stream), [ShutDown]);
+    });
+}
+
+#[test]
+fn a_rebalance_does_not_hide_refused_commits() {
+    in_each_kind_of_group(|cluster, config| {
+        let (connector, mut stream) = join(job(config));
+        refuse_commits(&connector);
+        consume_one(&mut stream);
+        during_outage(cluster, || ());
+        connector.shutdown();
+        assert_eq!(reasons(stream), [CommitFailed]);
+    });
+}
+
+#[test]
 fn an_outage_after_a_complete_commit_is_no_failure() {
     in_each_kind_of_group(|cluster, config| {
         let (connector, mut stream) = join(job(config));
