@@ -212,6 +212,25 @@ fn an_import_notes_each_group_that_it_creates() {
 }
 
 #[test]
+fn an_import_needs_no_leader_of_another_partition() {
+    use kafka_zk_consumer::embedded::{Api, ResponseFault};
+    let cluster = quick_cluster()
+        .brokers(2)
+        .topic("orders", 2, 1)
+        .start()
+        .unwrap();
+    let kzc = Operator::of(&cluster);
+    kzc.import("old", "orders,1,0");
+    cluster
+        .spoil_response(1, Api::ListOffsets, ResponseFault::NoResponse)
+        .unwrap();
+    let file = "old,orders,0,0\nnew,orders,0,0\nnewer,orders,0,0";
+    let (_, stderr) = kzc.run("groups reset-offsets --from-file -", file, 0);
+    assert_eq!(stderr.matches("creates it").count(), 2, "{stderr}");
+    assert_eq!(cluster.responses_to_spoil(1).unwrap(), 1);
+}
+
+#[test]
 fn absolute_reset_of_a_topic_creates_the_group() {
     let (old, new) = (cluster_with_orders(1, 9), brokers_with_orders());
     new.produce(TOPIC, 0, ["a"; 9]).unwrap();
