@@ -54,6 +54,27 @@ fn a_window_fails_after_its_wait_and_its_other_lines() {
 }
 
 #[test]
+fn a_window_without_any_leader_waits_only_once() {
+    let words = "--topic dead --from-time 1h --property stop.wait.ms=3000";
+    let (status, _, stderr) = run(&with_dead_topic(), words);
+    assert_eq!(status, 1, "{stderr}");
+    assert_eq!(stderr.matches("retrying").count(), 1, "{stderr}");
+}
+
+#[test]
+fn a_window_without_any_leader_reads_one_that_returns() {
+    let cluster = with_dead_topic();
+    let mut run = start(
+        &cluster,
+        "--topic dead --from-time 1h --property stop.wait.ms=8000",
+    );
+    run.wait_for_error("retrying");
+    cluster.restart(1).unwrap();
+    assert_eq!(Vec::from_iter(run.lines().map(Result::unwrap)), ["back"]);
+    assert_eq!(run.end(), 1);
+}
+
+#[test]
 fn a_signal_ends_the_wait_and_fails_the_window() {
     let cluster = with_dead_partition();
     let words = format!("--topic orders --from-time 1h {LONG_WAIT}");
@@ -108,6 +129,18 @@ fn cluster() -> EmbeddedCluster {
 fn with_dead_partition() -> EmbeddedCluster {
     let cluster = cluster();
     cluster.stop(1).unwrap();
+    cluster
+}
+
+/// Starts three brokers, and stops the two that have the topic `dead`.
+fn with_dead_topic() -> EmbeddedCluster {
+    let builder = quick_cluster().version(BrokerVersion::V4_4).brokers(3);
+    let cluster = builder.start().unwrap();
+    cluster
+        .create_assigned_topic("dead", &[vec![1], vec![2]])
+        .unwrap();
+    cluster.produce("dead", 0, ["back"]).unwrap();
+    (1..3).for_each(|broker| cluster.stop(broker).unwrap());
     cluster
 }
 
