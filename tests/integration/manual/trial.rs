@@ -79,6 +79,13 @@ impl Trial {
         }
     }
 
+    /// Replaces the property file by one that names only the first broker.
+    pub(super) fn omit_zookeeper(&self) {
+        let broker = &self.cluster.bootstrap()[0];
+        let properties = format!("bootstrap.servers={broker}\ngroup.id={GROUP}\n");
+        fs::write(self.folder.path().join("consumer.properties"), properties).unwrap();
+    }
+
     /// Runs the block to its end, and returns its standard error.
     #[track_caller]
     pub(super) fn run(&mut self, disk: Disk, succeeds: bool) -> String {

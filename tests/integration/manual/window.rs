@@ -38,6 +38,20 @@ fn a_window_outlasts_an_election() {
 }
 
 #[test]
+fn a_window_waits_for_its_only_bootstrap_server() {
+    let mut trial = Trial::on(V2_3, "window", "");
+    trial.omit_zookeeper();
+    trial.cluster.stop(0).unwrap();
+    let mut run = trial.start(Disk::Free);
+
+    let mut log = BufReader::new(run.0.stderr.as_mut().unwrap()).lines();
+    assert!(log.any(|it| it.unwrap().ends_with("retrying")), "no retry");
+    trial.cluster.restart(0).unwrap();
+    trial.assert_exit(run, true);
+    assert_eq!(trial.numbers(), offsets_in_window());
+}
+
+#[test]
 fn two_runs_at_once_each_print_the_whole_window() {
     let mut trial = Trial::on(V2_3, "window", "");
     let runs = [trial.start_held(), trial.start_held()];
