@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
+use kafka_zk_consumer::embedded::ConnectionFault;
 
 use super::trial::{BATCH, Disk, MESSAGES, STARTS, Trial, expire_sessions};
 use crate::members::old_logs::{OldCluster, Past, timed_message};
@@ -11,6 +12,9 @@ use crate::support::{LIMIT, wait_for, wait_until};
 
 /// The values with which each trial begins.
 const FIRST: Range<i64> = STARTS[0]..STARTS[0] + MESSAGES;
+
+/// The last of them in each partition, which the second phase repeats.
+const LAST: [i64; 2] = [STARTS[1] - 1, FIRST.end - 1];
 
 #[test]
 fn a_cache_is_full_only_after_a_large_backlog() {
@@ -22,7 +26,7 @@ fn a_cache_is_full_only_after_a_large_backlog() {
     }
     let _cache = trial.start(Disk::Free);
     assert_full_with(&trial, FIRST.chain(backlog));
-    assert_follows(&trial, 2, []);
+    assert_follows(&trial, 2, [LAST[0], 39_999]);
 }
 
 #[test]
@@ -51,15 +55,18 @@ fn a_cache_fills_from_logs_that_end_without_a_message() {
         let gap = FIRST.end - BATCH..FIRST.end;
         let mut values = Vec::from_iter(FIRST.start..gap.start);
         cluster.compact(TOPIC, 1, gap).unwrap();
+        let mut last = Vec::new();
         for (partition, past) in (3..).zip(Past::ALL) {
             let value = |offset| i64::from(partition) * 1000 + offset;
             let log = cluster.fill(&orders(partition), past, |it| value(it).to_string());
             values.extend(log.messages.iter().map(|it| value(it.0)));
+            let at_end = log.messages.last().filter(|it| it.0 == log.end - 1);
+            last.extend(at_end.map(|it| value(it.0)));
         }
 
         let _cache = trial.start(Disk::Free);
         assert_full_with(&trial, values);
-        assert_follows(&trial, 10, []);
+        assert_follows(&trial, 10, last);
     }
 }
 
@@ -79,8 +86,21 @@ fn writes_between_the_phases_arrive_once() {
         write(&trial, 2, 20..30);
         trial.release();
         assert_full_with(&trial, FIRST);
-        assert_follows(&trial, 3, 10..30);
+        assert_follows(&trial, 3, (10..30).chain(LAST));
     }
+}
+
+#[test]
+fn a_quiet_cache_notices_an_unclean_election() {
+    let mut trial = Trial::on(V2_3, "cache", "");
+    let _cache = trial.start(Disk::Free);
+    let is_following = || phases(&trial).is_some_and(|[_, followed]| followed == LAST);
+    wait_until(LIMIT, "the first fetch of the service", is_following);
+    trial.cluster.disturb(0, ConnectionFault::Refuse).unwrap();
+    trial.cluster.truncate(TOPIC, 1, FIRST.end - BATCH).unwrap();
+    write(&trial, 1, 100..200);
+    trial.cluster.heal(0).unwrap();
+    assert_follows(&trial, 2, (100..200).chain(LAST));
 }
 
 #[test]
@@ -98,8 +118,9 @@ fn each_start_of_a_cache_gets_the_whole_topic() {
     let member = connect(steady_config(&trial.cluster, GROUP).stop_at_end(true));
     member.create_message_stream(TOPIC).unwrap().for_each(drop);
     let await_copies = |trial: &Trial, copies| {
-        let all = FIRST.flat_map(|it| vec![it; copies]);
-        let all = Vec::from_iter(all);
+        let all = FIRST.chain(LAST).flat_map(|it| vec![it; copies]);
+        let mut all = Vec::from_iter(all);
+        all.sort_unstable();
         wait_until(LIMIT, "full caches", || trial.numbers() == all);
     };
 

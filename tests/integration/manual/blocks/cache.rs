@@ -6,13 +6,14 @@ fn run(mut update: impl FnMut(&Message), on_full: impl FnOnce()) -> Result<(), E
     for message in streams.into_iter().flatten() {
         update(&message?);
     }
-    on_full();
 
     let (service, streams) = open(false)?;
     // Without the seeks, the cache would return to older values.
     for (partition, range) in job.ranges_read() {
-        service.seek(&partition, range.end)?;
+        // The last message comes again, because only its leader epoch reveals an unclean election.
+        service.seek(&partition, range.end - 1)?;
     }
+    on_full();
     for message in streams.into_iter().flatten() {
         update(&message?);
     }
