@@ -282,6 +282,8 @@ fn with_logger(test: &str, body: impl Fn(bool)) {
     own_process::run(&format!("tests::panicking_logger::{test}"), || {
         log::set_logger(&PanickingLogger).unwrap();
         log::set_max_level(LevelFilter::Trace);
+        // The first backtrace loads the symbols, which on a busy machine would outlast the member's session.
+        drop(std::backtrace::Backtrace::capture().to_string());
         body(false);
         body(true);
     });
