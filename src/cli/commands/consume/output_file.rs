@@ -96,8 +96,8 @@ impl OutputFile {
         if self.is_overwriting()? {
             warning!(
                 WarningKind::OverwrittenOutput,
-                "the output file is open before its end, so this run overwrites lines that the group \
-                 may have committed; use StandardOutput=append: in systemd, or >> in a shell"
+                "the output file is not empty and not in append mode, so this run overwrites lines \
+                 that the group may have committed; use StandardOutput=append: in systemd, or >> in a shell"
             );
         }
         Ok(())
