@@ -122,6 +122,7 @@ fn a_handler_that_outlasts_its_session_is_no_failure() {
 fn a_rebalance_does_not_hide_refused_commits() {
     in_each_kind_of_group(|cluster, config| {
         let (connector, mut stream) = join(job(config));
+        connector.commit_offsets_for([(orders(0), 0)]).unwrap();
         refuse_commits(&connector);
         consume_one(&mut stream);
         during_outage(cluster, || ());

@@ -61,7 +61,10 @@ fn a_lookup_of_a_time_before_the_log_counts_nothing() {
         cluster.set_log_start(TOPIC, 0, 1).unwrap();
         let skips = skips_of(largest(&config), |connector| {
             let times = [(orders(0), OffsetTime::Timestamp(1000))];
-            connector.offsets_for_times(times).unwrap();
+            let found = connector.offsets_for_times(times).unwrap();
+            connector.seek(&orders(0), found[0].1).unwrap();
+            let is_early = |it: &Event| matches!(it, Event::TimeBeforeLog { .. });
+            assert!(events(connector).iter().any(is_early));
         });
         assert_eq!(skips, 0);
     });
