@@ -11,7 +11,7 @@ use crate::events::Event;
 use crate::protocol::MessageFormat;
 use crate::queue::HAND_OVERS;
 use crate::stream::{BatchLimits, Message, MessageStream};
-use crate::support::Random;
+use crate::support::{Random, search_depth};
 use crate::sync;
 use crate::tests::checker::book::{Checked, Duty};
 use crate::tests::checker::log::Content;
@@ -74,7 +74,8 @@ fn unpacking_ahead_breaks_no_rule() {
         }
         scenario
     });
-    assert!(HAND_OVERS.get() > 100, "{} hand-overs", HAND_OVERS.get());
+    let hand_overs = u64::try_from(HAND_OVERS.get()).unwrap();
+    assert!(hand_overs > search_depth(100), "{hand_overs} hand-overs");
 }
 
 #[test]
