@@ -55,13 +55,12 @@ fn a_cache_fills_from_logs_that_end_without_a_message() {
         let gap = FIRST.end - BATCH..FIRST.end;
         let mut values = Vec::from_iter(FIRST.start..gap.start);
         cluster.compact(TOPIC, 1, gap).unwrap();
-        let mut last = Vec::new();
+        let mut last = vec![LAST[0], FIRST.end - BATCH - 1];
         for (partition, past) in (3..).zip(Past::ALL) {
             let value = |offset| i64::from(partition) * 1000 + offset;
             let log = cluster.fill(&orders(partition), past, |it| value(it).to_string());
             values.extend(log.messages.iter().map(|it| value(it.0)));
-            let at_end = log.messages.last().filter(|it| it.0 == log.end - 1);
-            last.extend(at_end.map(|it| value(it.0)));
+            last.extend(log.messages.last().map(|it| value(it.0)));
         }
 
         let _cache = trial.start(Disk::Free);
@@ -104,6 +103,39 @@ fn a_quiet_cache_notices_an_unclean_election() {
 }
 
 #[test]
+fn an_unclean_election_during_the_fill_skips_nothing() {
+    let cut = FIRST.end - BATCH;
+    // The new log ends before, at, or after the old one.
+    for written in [100..110, 100..100 + BATCH, 100..200] {
+        let mut trial = Trial::on(V2_3, "cache", "");
+        let _cache = start_held_in_partition_1(&mut trial);
+        trial.cluster.truncate(TOPIC, 1, cut).unwrap();
+        write(&trial, 1, written.clone());
+        trial.release();
+        assert_full_with(&trial, STARTS[1]..FIRST.end);
+        assert_follows(&trial, 2, written.chain(STARTS[1]..cut));
+    }
+}
+
+#[test]
+fn a_cache_outlasts_the_deletion_of_its_last_message() {
+    for is_compacted in [false, true] {
+        let mut trial = Trial::on(V2_3, "cache", "");
+        let _cache = start_held_in_partition_1(&mut trial);
+        write(&trial, 1, 100..110);
+        let cluster = &trial.cluster;
+        if is_compacted {
+            cluster.compact(TOPIC, 1, STARTS[1]..FIRST.end).unwrap();
+        } else {
+            cluster.set_log_start(TOPIC, 1, FIRST.end).unwrap();
+        }
+        trial.release();
+        assert_full_with(&trial, STARTS[1]..FIRST.end);
+        assert_follows(&trial, 2, 100..110);
+    }
+}
+
+#[test]
 fn a_cache_that_cannot_fill_fails_and_is_never_full() {
     let mut trial = Trial::new("cache", "");
     trial.cluster.corrupt(TOPIC, 0, STARTS[0] + 60).unwrap();
@@ -131,6 +163,12 @@ fn each_start_of_a_cache_gets_the_whole_topic() {
     drop(caches);
     let _restarted = trial.start(Disk::Free);
     await_copies(&trial, 3);
+}
+
+/// Empties partition 0, so that the first line proves that the job has fetched the other one.
+fn start_held_in_partition_1(trial: &mut Trial) -> KilledOnDrop {
+    trial.cluster.set_log_start(TOPIC, 0, STARTS[1]).unwrap();
+    trial.start_held()
 }
 
 fn write(trial: &Trial, partition: i32, values: Range<i64>) {

@@ -1,21 +1,35 @@
+use std::collections::HashMap;
+
 use kafka_zk_consumer::configuration::AutoOffsetReset;
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error, Message, MessageStream};
 
 fn run(mut update: impl FnMut(&Message), on_full: impl FnOnce()) -> Result<(), Error> {
-    let (job, streams) = open(true)?;
+    let identity = |message: &Message| (message.offset(), message.timestamp());
+    let mut last = HashMap::new();
+    let (_, streams) = open(true)?;
     for message in streams.into_iter().flatten() {
-        update(&message?);
+        let message = message?;
+        update(&message);
+        last.insert(message.topic_partition().clone(), identity(&message));
     }
 
     let (service, streams) = open(false)?;
     // Without the seeks, the cache would return to older values.
-    for (partition, range) in job.ranges_read() {
-        // The last message comes again, because only its leader epoch reveals an unclean election.
-        service.seek(&partition, range.end - 1)?;
+    for (partition, (offset, _)) in &last {
+        service.seek(partition, *offset)?;
     }
     on_full();
     for message in streams.into_iter().flatten() {
-        update(&message?);
+        let message = message?;
+        let partition = message.topic_partition();
+        // The last message must come again, or an unclean election may have replaced earlier ones too.
+        if last.remove(partition).is_some_and(|it| it != identity(&message)) {
+            eprintln!("{partition} has changed during the fill; reading it again");
+            let logs = service.log_ranges([partition.clone()])?;
+            service.seek(partition, logs[partition].start)?;
+        } else {
+            update(&message);
+        }
     }
     Ok(())
 }
