@@ -32,7 +32,7 @@ pub(super) struct JobPartition {
     pub(super) lost_by: Option<usize>,
     /// The offset after those messages.
     lost_until: Option<i64>,
-    /// The highest consumed offset that was not stored at a release.
+    /// The highest consumed offset that was not stored at a release, since the worker last read here.
     ///
     /// A slow handler can move `progress` later, when no commit could have covered its message.
     unstored_until: Option<i64>,
@@ -178,6 +178,10 @@ impl JobPartition {
         }
         let is_open = !self.progress.is_committed && !self.fate.is_deleted();
         let has_consumed = is_open && position > stored && !self.read.is_empty();
+        // A seek back can end below an offset that this assignment has stored in the meantime.
+        if !read.is_empty() {
+            self.unstored_until = None;
+        }
         if has_consumed {
             self.unstored_until = self.unstored_until.max(position);
         }

@@ -144,6 +144,26 @@ fn an_outage_after_a_complete_commit_is_no_failure() {
 }
 
 #[test]
+fn a_committed_seek_back_revives_no_earlier_failure() {
+    in_each_kind_of_group(|cluster, config| {
+        cluster.produce(TOPIC, 0, ["2"]).unwrap();
+        let (connector, mut stream) = join(job(config));
+        take(&mut stream, 1);
+        consume_one(&mut stream);
+        during_outage(cluster, || ());
+        take(&mut stream, 1);
+        consume_one(&mut stream);
+        assert_eq!(stream.commit().unwrap(), [(orders(0), 2)]);
+
+        connector.seek(&orders(0), 0).unwrap();
+        consume_one(&mut stream);
+        assert_eq!(stream.commit().unwrap(), [(orders(0), 1)]);
+        during_outage(cluster, || connector.shutdown());
+        assert_eq!(reasons(stream), [ShutDown]);
+    });
+}
+
+#[test]
 fn a_refused_commit_of_an_unread_partition_is_no_failure() {
     in_each_kind_of_group(|_, config| {
         let connector = connect(job(config));
