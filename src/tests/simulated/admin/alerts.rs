@@ -13,6 +13,11 @@ const QUIET: Load = Load {
     read: 100,
 };
 
+const OVERLOAD: Load = Load {
+    written: 10,
+    read: 8,
+};
+
 #[test]
 #[ignore = "needs promtool"]
 fn a_healthy_member_causes_no_alert() {
@@ -195,14 +200,18 @@ fn one_stuck_stream_of_two_fires() {
 #[ignore = "needs promtool"]
 fn a_slow_application_fires() {
     assert_alerts(&["ApplicationSlow"], |group| {
+        group.join_with("a", 1, &[("fetch.message.max.bytes", "1024")]);
+        group.run(45, OVERLOAD);
+    });
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn a_slow_application_with_large_fetches_fires_later() {
+    assert_alerts(&["ApplicationSlow"], |group| {
         group.join("a");
-        group.run(
-            45,
-            Load {
-                written: 10,
-                read: 8,
-            },
-        );
+        // Only a fetch renews the lag, and the application can need over half an hour for one.
+        group.run(75, OVERLOAD);
     });
 }
 
