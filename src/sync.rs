@@ -8,7 +8,7 @@
 //! 1. `Lifecycle::shutting_down`, then `Lifecycle::stage`, then `Lifecycle::skipped_join`.
 //! 2. `Committer::writing`, then `Committer::steering`.
 //! 3. A connection: `CoordinatorChannel::coordinator` or `SimpleConsumer::channel`.
-//! 4. `TopicTracker::history`, then `Pauses::paused`, `Job::locked` or `Fetcher::round`.
+//! 4. `TopicTracker::history`, then `Pauses::paused`, `Job::locked` or `Fetcher::partitions`.
 //! 5. `LeaderlessPartitions::state`.
 //! 6. `PartitionTopicInfo::state`.
 //! 7. `ClusterMetadata::state`; `Offer::state`; or `Canceller::call`, then `Canceller::reason`.

@@ -64,4 +64,4 @@ pub(crate) use leaders::LeaderlessPartitions;
 #[cfg(test)]
 pub(crate) use leaders::due_reminders;
 #[cfg(test)]
-pub(crate) use request::FetchRound;
+pub(crate) use request::FetcherPartitions;

@@ -267,7 +267,7 @@ impl Room {
 ///
 /// While a partition waits, every other one gets room at most once more. Without this rule, short message sets always
 /// take the room that a long one needs. This orders the fetchers and requests of one queue; the order within
-/// one request is that of its `FetchRound`.
+/// one request is that of its `FetcherPartitions`.
 ///
 /// The others do not wait for a partition without a known backlog, or whose fetcher is busy. Such a partition can miss
 /// each moment at which the queue is below its limit on message sets. So once another fetcher has overtaken it, it may

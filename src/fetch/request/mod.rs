@@ -1,12 +1,12 @@
 //! Plans the next request of a fetcher.
 //!
 //! ```text
-//!  FetchRound ---> Slots ---> Lines, one per queue ---> RequestBuilder ---> FetchRequest
+//!  FetcherPartitions ---> Slots ---> Lines, one per queue ---> RequestBuilder ---> FetchRequest
 //!                    |
 //!                    +------> IdlePartitions ---> FetchSession
 //! ```
 //!
-//! - `fetch_round`: chooses the partitions of a request, and records their results
+//! - `fetcher_partitions`: chooses the partitions of a request, and records their results
 //! - `place`: where a partition can be in a round
 //! - `slots`: moves the partitions between these places. Partitions wait for room in `Lines`. At the end of their
 //!   logs they stay in `IdlePartitions`, until a response or `queue::Changes` ends that
@@ -39,13 +39,13 @@
 //! the timer of a job.
 
 mod failed_lookups;
-mod fetch_round;
+mod fetcher_partitions;
 mod id_timer;
 mod line_order;
 mod place;
 mod request_builder;
 mod slots;
 
-pub(crate) use fetch_round::{FetchRound, Plan};
+pub(crate) use fetcher_partitions::{FetcherPartitions, Plan};
 pub(crate) use place::{PartitionResult, ResponseKind};
 pub(crate) use request_builder::RequestedPartition;

@@ -10,7 +10,7 @@ use crate::error::{ErrorCode, StreamError};
 use crate::fetch::checks::Wanted;
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::FetchFailure;
-use crate::fetch::request::{FetchRound, PartitionResult, RequestedPartition, ResponseKind};
+use crate::fetch::request::{FetcherPartitions, PartitionResult, RequestedPartition, ResponseKind};
 use crate::fetch::response::parts::{PADDING, PART_SIZE, SetParts};
 use crate::fetch::scaling::LoadMeter;
 use crate::net::Absence;
@@ -27,7 +27,7 @@ use crate::sync::{self, Mutex};
 
 /// Checks the partitions of one response, and records their results.
 pub(crate) struct ResponseCheck<'a> {
-    round: &'a Mutex<FetchRound>,
+    partitions: &'a Mutex<FetcherPartitions>,
     context: &'a FetchContext,
     meter: Option<&'a LoadMeter>,
     /// The current message set.
@@ -70,8 +70,8 @@ impl<'a> ResponseCheck<'a> {
         if size == 0 {
             return ArrivingSet::default();
         }
-        let mut round = self.round.lock();
-        let Some(requested) = round.request(&partition.topic_partition) else {
+        let mut partitions = self.partitions.lock();
+        let Some(requested) = partitions.request(&partition.topic_partition) else {
             return ArrivingSet::default();
         };
         let (offset, fetch_size) = (requested.ticket.offset, requested.fetch_size);
@@ -80,7 +80,7 @@ impl<'a> ResponseCheck<'a> {
             self.exceeded_by = Some(requested.info.queue().id());
         }
         let has_damage = requested.info.update(|state| state.damage.is_known());
-        drop(round);
+        drop(partitions);
         let configured = self.context.config().fetch_message_max_bytes();
         let [fetch_size, configured] =
             [fetch_size, configured].map(|it| usize::try_from(it).unwrap_or(0));
@@ -111,8 +111,8 @@ impl<'a> ResponseCheck<'a> {
         self.record_arrival(&partition.topic_partition, set.received().len());
         let is_first = !self.parts.is_split();
         let (part, next) = self.parts.split_front(set, &self.context.pool)?;
-        let mut round = self.round.lock();
-        let rest = round.request(&partition.topic_partition)?;
+        let mut partitions = self.partitions.lock();
+        let rest = partitions.request(&partition.topic_partition)?;
         if is_first {
             // Otherwise the first parts would take the room of the later ones, even in an empty queue.
             self.parts.has_room = rest.charge.extend(self.parts.expected_memory(&part));
@@ -123,7 +123,7 @@ impl<'a> ResponseCheck<'a> {
             ..*rest
         };
         rest.ticket.offset = next;
-        drop(round);
+        drop(partitions);
         self.record_memory(&requested.info, part.bytes_with_hints() - part.len());
         self.with_room(Chunk {
             is_continued: true,
@@ -135,13 +135,13 @@ impl<'a> ResponseCheck<'a> {
     pub(crate) fn rest(&mut self, partition: ArrivingPartition, set: ArrivingSet) -> Option<Chunk> {
         let (of, header) = (partition.topic_partition, partition.header);
         self.current = None;
-        let mut round = self.round.lock();
+        let mut partitions = self.partitions.lock();
         let end = self.end_without_messages(&header, &set);
-        if end.is_some_and(|end| round.confirm_idle(&of, end)) {
+        if end.is_some_and(|end| partitions.confirm_idle(&of, end)) {
             return None;
         }
-        let requested = round.take_request(&of);
-        drop(round);
+        let requested = partitions.take_request(&of);
+        drop(partitions);
         match (requested, header.error) {
             (Some(requested), None) => return self.valid_entries(requested, &header, set),
             (Some(requested), Some(code)) => self.on_error_code(&requested, code),
@@ -224,15 +224,15 @@ impl<'a> ResponseCheck<'a> {
         }
     }
 
-    /// Begins before the request that `round` has just planned.
+    /// Begins before the request that `partitions` has just planned.
     pub(crate) fn new(
-        round: &'a Mutex<FetchRound>,
+        partitions: &'a Mutex<FetcherPartitions>,
         context: &'a FetchContext,
         meter: Option<&'a LoadMeter>,
     ) -> Self {
         context.stats().fetch_requests.increment();
         Self {
-            round,
+            partitions,
             context,
             meter,
             parts: SetParts::default(),
@@ -252,11 +252,11 @@ impl<'a> ResponseCheck<'a> {
     pub(crate) fn finish(mut self, absence: Option<Absence>) -> ResponseSummary {
         let took = sync::now() - self.sent;
         self.context.stats().fetch_micros.add_micros(took);
-        let mut round = self.round.lock();
+        let mut partitions = self.partitions.lock();
         if absence == Some(Absence::Failed) {
-            round.require_idle();
+            partitions.require_idle();
         }
-        let mut missing = round.take_missing();
+        let mut missing = partitions.take_missing();
         let first_missing = missing.first().map(|(info, _)| info);
         if let Some(info) = self
             .current
@@ -264,9 +264,9 @@ impl<'a> ResponseCheck<'a> {
             .or(first_missing)
             .filter(|_| absence.is_none())
         {
-            round.set_result(info.topic_partition(), PartitionResult::Broken);
+            partitions.set_result(info.topic_partition(), PartitionResult::Broken);
         }
-        drop(round);
+        drop(partitions);
         match absence {
             Some(Absence::Failed) => {
                 for (info, _) in &missing {
@@ -291,7 +291,7 @@ impl<'a> ResponseCheck<'a> {
         self.context.pool.shrink(now);
         self.context.offers.pool.shrink(now);
         if let (Some(meter), Some(_)) = (self.meter, absence) {
-            meter.on_response(took, self.round);
+            meter.on_response(took, self.partitions);
         }
         let kind = if self.has_data {
             ResponseKind::Data
@@ -301,7 +301,7 @@ impl<'a> ResponseCheck<'a> {
             ResponseKind::Empty
         };
         if kind != ResponseKind::EmptiedByQuota {
-            self.round.lock().order_lines(self.exceeded_by);
+            self.partitions.lock().order_lines(self.exceeded_by);
         }
         ResponseSummary {
             kind,
@@ -437,11 +437,13 @@ impl<'a> ResponseCheck<'a> {
     }
 
     fn set_result(&self, info: &PartitionTopicInfo, result: PartitionResult) {
-        self.round.lock().set_result(info.topic_partition(), result);
+        self.partitions
+            .lock()
+            .set_result(info.topic_partition(), result);
     }
 
     fn fail(&self, info: &PartitionTopicInfo, failure: FetchFailure) {
-        self.round
+        self.partitions
             .lock()
             .fail_requested(info.topic_partition(), failure);
     }
@@ -474,7 +476,7 @@ impl<'a> ResponseCheck<'a> {
 
     /// Records that `bytes` of an incomplete message set have arrived, for the timer of a job.
     fn record_arrival(&self, partition: &TopicPartition, bytes: usize) {
-        if let Some(requested) = self.round.lock().request(partition) {
+        if let Some(requested) = self.partitions.lock().request(partition) {
             let (position, time) = ((requested.ticket.offset, bytes), sync::now());
             let arrived = Some(Arrived { position, time });
             requested.info.update(|state| state.arrived = arrived);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::fetch::leaders::LeaderlessPartitions;
-use crate::fetch::request::FetchRound;
+use crate::fetch::request::FetcherPartitions;
 use crate::fetch::scaling::backlog::BrokerBacklog;
 use crate::fetch::scaling::scaling_rule::{ScalingEnd, ScalingRule};
 use crate::net::SimpleConsumer;
@@ -82,14 +82,14 @@ impl LoadMeter {
         });
     }
 
-    pub(crate) fn on_response(&self, took: Duration, round: &sync::Mutex<FetchRound>) {
+    pub(crate) fn on_response(&self, took: Duration, partitions: &sync::Mutex<FetcherPartitions>) {
         let (rules, bytes) = (&self.rules, self.bytes.get());
         if self.consumer.is_throttled() {
             rules.update(self.broker, ScalingRule::on_throttle);
         } else if rules.update(self.broker, |rule, now| rule.on_response(bytes, took, now))
             && !self.consumer.is_near()
         {
-            let partitions = round.lock().partitions();
+            let partitions = partitions.lock().all();
             let backlog = BrokerBacklog::of(&partitions);
             if rules.update(self.broker, |rule, _| rule.on_backlog(backlog)) {
                 self.leaderless.nudge();

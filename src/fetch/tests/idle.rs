@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fetch::Fetcher;
-use crate::fetch::request::{FetchRound, Plan, ResponseKind};
+use crate::fetch::request::{FetcherPartitions, Plan, ResponseKind};
 use crate::fetch::response::ResponseCheck;
 use crate::net::{Absence, FetchSession};
 use crate::partition::SetSize;
@@ -148,7 +148,7 @@ fn an_idle_partition_fails_if_a_full_response_lacks_it() {
     let mut rounds = Rounds::idle(6, 3, ROOM);
     rounds.ends.pop();
     rounds.fetch();
-    let failed = rounds.round.lock().take_failed();
+    let failed = rounds.partitions.lock().take_failed();
     let failed = Vec::from_iter(failed.iter().map(|(it, _)| it.topic_partition()));
     assert_eq!(failed, [&TopicPartition::new(TOPIC, 2)]);
 }
@@ -156,7 +156,10 @@ fn an_idle_partition_fails_if_a_full_response_lacks_it() {
 #[test]
 fn a_removed_idle_partition_leaves_the_session() {
     let mut rounds = Rounds::idle(7, 3, ROOM);
-    rounds.round.lock().remove(&TopicPartition::new(TOPIC, 1));
+    rounds
+        .partitions
+        .lock()
+        .remove(&TopicPartition::new(TOPIC, 1));
     assert_eq!(updates(|| rounds.fetch()), 0);
     assert_eq!(Vec::from_iter(rounds.session_of_broker.keys()), [&0, &2]);
 }
@@ -165,12 +168,12 @@ fn a_removed_idle_partition_leaves_the_session() {
 fn a_fetcher_without_a_connection_does_not_wake_itself() {
     let mut rounds = Rounds::new(7, 1, ROOM);
     let (wake, woken) = bounded(1);
-    *rounds.round.lock() = FetchRound::new(wake);
-    rounds.round.lock().add(Arc::clone(&rounds.infos[0]));
+    *rounds.partitions.lock() = FetcherPartitions::new(wake);
+    rounds.partitions.lock().add(Arc::clone(&rounds.infos[0]));
     rounds.infos[0].pause();
     woken.try_recv().unwrap();
     for _ in 0..2 {
-        rounds.round.lock().record_new_leader();
+        rounds.partitions.lock().record_new_leader();
         assert!(matches!(rounds.plan(), Plan::Wait));
     }
     assert!(woken.is_empty());
@@ -183,11 +186,11 @@ fn lookups_use_up_no_turns() {
     let mut rounds = Rounds::new(7, 200, ROOM);
     let (of, queue) = (TopicPartition::new(TOPIC, 200), rounds.infos[0].queue());
     let without_start = PartitionTopicInfo::at(of.clone(), Arc::clone(queue), None);
-    rounds.round.lock().add(without_start);
+    rounds.partitions.lock().add(without_start);
     for _ in 0..2 {
         assert!(matches!(rounds.plan(), Plan::LookUp(_)));
     }
-    rounds.round.lock().remove(&of);
+    rounds.partitions.lock().remove(&of);
     assert!(matches!(rounds.plan(), Plan::Fetch { .. }));
 }
 
@@ -202,7 +205,7 @@ fn updates(work: impl FnOnce()) -> usize {
 struct Rounds {
     context: FetchContext,
     infos: Vec<Arc<PartitionTopicInfo>>,
-    round: sync::Mutex<FetchRound>,
+    partitions: sync::Mutex<FetcherPartitions>,
     session: FetchSession,
     version: i16,
     /// The readable end of each log.
@@ -221,12 +224,14 @@ impl Rounds {
         let info =
             |it| PartitionTopicInfo::at(TopicPartition::new(TOPIC, it), queue.clone(), Some(0));
         let infos: Vec<_> = (0..).take(count).map(info).collect();
-        let mut round = FetchRound::new(bounded(1).0);
-        infos.iter().for_each(|info| round.add(Arc::clone(info)));
+        let mut partitions = FetcherPartitions::new(bounded(1).0);
+        infos
+            .iter()
+            .for_each(|info| partitions.add(Arc::clone(info)));
         Self {
             context: unconnected_context(Context::with(&[]).0),
             infos,
-            round: sync::Mutex::new(round),
+            partitions: sync::Mutex::new(partitions),
             session: FetchSession::new(),
             version,
             ends: vec![0; count],
@@ -245,7 +250,7 @@ impl Rounds {
 
     fn plan(&mut self) -> Plan {
         let config = self.context.config();
-        self.round.lock().plan(config, &mut self.session)
+        self.partitions.lock().plan(config, &mut self.session)
     }
 
     fn fetch(&mut self) {
@@ -276,10 +281,10 @@ impl Rounds {
         }
         let frame = response_frame(&response, 4, 0, Vec::new()).unwrap();
         let mut response = ReplayedResponse::new(4, usize::MAX, Reader::new(&frame[8..])).unwrap();
-        let mut check = ResponseCheck::new(&self.round, &self.context, None);
+        let mut check = ResponseCheck::new(&self.partitions, &self.context, None);
         Fetcher::receive(&mut response, &mut check).unwrap();
         check.finish(Some(absence));
-        self.round.lock().finish(ResponseKind::Data);
+        self.partitions.lock().finish(ResponseKind::Data);
     }
 
     /// Applies the next request to the session of the broker.

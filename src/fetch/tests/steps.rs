@@ -3,7 +3,7 @@
 use super::*;
 use crate::config::OnBadMessage;
 use crate::fetch::fetcher_thread::Fetcher;
-use crate::fetch::request::{FetchRound, Plan};
+use crate::fetch::request::{FetcherPartitions, Plan};
 use crate::fetch::response::ResponseCheck;
 use crate::net::{Absence, ArrivingResponse, FetchSession};
 use crate::partition::{Next, StoppedAt, Ticket, bad_messages};
@@ -59,27 +59,28 @@ impl PartitionSteps for Arc<PartitionTopicInfo> {
 
 /// A fetch request with reserved room.
 pub(crate) struct PlannedFetch<'a> {
-    round: sync::Mutex<FetchRound>,
+    partitions: sync::Mutex<FetcherPartitions>,
     request: FetchRequest,
     context: &'a FetchContext,
 }
 
 impl<'a> PlannedFetch<'a> {
     pub(crate) fn new(infos: &[&Arc<PartitionTopicInfo>], context: &'a FetchContext) -> Self {
-        let mut round = FetchRound::new(bounded(1).0);
+        let mut partitions = FetcherPartitions::new(bounded(1).0);
         for info in infos {
-            round.insert(Arc::clone(info));
+            partitions.insert(Arc::clone(info));
             if let Next::Verify(position) = info.next_step() {
                 info.update(|state| state.on_verified(position.ticket));
             }
         }
-        let Plan::Fetch { request, .. } = round.plan(context.config(), &mut FetchSession::new())
+        let Plan::Fetch { request, .. } =
+            partitions.plan(context.config(), &mut FetchSession::new())
         else {
             panic!("nothing to fetch");
         };
-        let round = sync::Mutex::new(round);
+        let partitions = sync::Mutex::new(partitions);
         Self {
-            round,
+            partitions,
             request,
             context,
         }
@@ -95,10 +96,10 @@ impl<'a> PlannedFetch<'a> {
         self,
         exchange: impl FnOnce(&FetchRequest, &mut ResponseCheck) -> Result<Absence, Error>,
     ) -> Result<usize, Error> {
-        let mut check = ResponseCheck::new(&self.round, self.context, None);
+        let mut check = ResponseCheck::new(&self.partitions, self.context, None);
         let result = exchange(&self.request, &mut check);
         check.finish(result.as_ref().ok().copied());
-        result.map(|_| self.round.lock().take_failed().len())
+        result.map(|_| self.partitions.lock().take_failed().len())
     }
 }
 

@@ -13,7 +13,7 @@ use crate::coordination::ConsumerThreadId;
 use crate::error::Error;
 use crate::events::Events;
 use crate::fetch::tests::unconnected_context;
-use crate::fetch::{FetchContext, FetchRound, Fetcher, Fetchers};
+use crate::fetch::{FetchContext, Fetcher, FetcherPartitions, Fetchers};
 use crate::group::Delivery;
 use crate::group::MemberShutdown;
 use crate::job::{EndFinder, Job, JobClient, JobLogs, JobWatcher, Proof};
@@ -244,7 +244,7 @@ pub(super) struct Generation {
     /// By broker. `None` while it runs.
     pub(super) fetchers: Mutex<[Option<Fetcher>; 2]>,
     pub(super) stop: Stopper,
-    rounds: [Arc<sync::Mutex<FetchRound>>; 2],
+    partitions: [Arc<sync::Mutex<FetcherPartitions>>; 2],
     /// The last broker of each partition.
     pub(super) places: Mutex<[usize; 2]>,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -278,7 +278,7 @@ impl Fetchers for ModelFetchers {
         let generation = Arc::new(Generation {
             fetchers: Mutex::new([Some(first), Some(second)]),
             stop: Stopper::new(),
-            rounds: [of_first, of_second],
+            partitions: [of_first, of_second],
             places: Mutex::default(),
             threads: Mutex::default(),
             context: self.context.clone(),
@@ -299,17 +299,17 @@ impl Fetchers for ModelFetchers {
         };
         generation.stop.stop();
         generation
-            .rounds
+            .partitions
             .iter()
-            .for_each(|round| round.lock().wake());
+            .for_each(|partitions| partitions.lock().wake());
         let threads = std::mem::take(&mut *generation.threads.lock());
         threads
             .into_iter()
             .for_each(|thread| thread.join().unwrap());
         generation
-            .rounds
+            .partitions
             .iter()
-            .for_each(|round| drop(round.lock().take_partitions()));
+            .for_each(|partitions| drop(partitions.lock().take_all()));
         self.context.leaderless.clear();
     }
 
@@ -326,8 +326,8 @@ impl Generation {
             let of = info.topic_partition();
             let leader = self.servers.book(of).log.leader;
             let former = std::mem::replace(&mut self.places.lock()[number(of)], leader);
-            self.rounds[former].lock().remove(of);
-            self.rounds[leader].lock().add(info);
+            self.partitions[former].lock().remove(of);
+            self.partitions[leader].lock().add(info);
         }
     }
 

@@ -35,7 +35,7 @@ const MOST_OMITTED: usize = 64;
 ///
 /// The leader finder can remove a partition during a request. That releases its room, which a silent broker would keep
 /// until the request times out.
-pub(crate) struct FetchRound {
+pub(crate) struct FetcherPartitions {
     slots: Slots,
     line_order: LineOrder,
     changes: Arc<Changes>,
@@ -78,7 +78,7 @@ struct LineFront {
     omitted: usize,
 }
 
-impl FetchRound {
+impl FetcherPartitions {
     /// `wake` receives a token when there may be more to request.
     pub(crate) fn new(wake: Sender<()>) -> Self {
         Self {
@@ -443,7 +443,7 @@ impl FetchRound {
     }
 
     pub(crate) fn record_new_leader(&mut self) {
-        for info in self.partitions() {
+        for info in self.all() {
             // A notification would wake this fetcher again, forever if it opens no connection.
             info.watcher.set(None);
             info.update(|state| state.on_new_leader());
@@ -459,13 +459,13 @@ impl FetchRound {
         self.changes.wake();
     }
 
-    pub(crate) fn partitions(&self) -> Vec<Arc<PartitionTopicInfo>> {
+    pub(crate) fn all(&self) -> Vec<Arc<PartitionTopicInfo>> {
         let slots = self.slots.all();
         slots.map(|slot| Arc::clone(&slot.info)).collect()
     }
 
-    pub(crate) fn take_partitions(&mut self) -> Vec<Arc<PartitionTopicInfo>> {
-        let all = self.partitions();
+    pub(crate) fn take_all(&mut self) -> Vec<Arc<PartitionTopicInfo>> {
+        let all = self.all();
         for info in &all {
             self.remove(info.topic_partition());
         }
