@@ -50,7 +50,7 @@ pub(crate) enum Plan {
     Fetch {
         request: FetchRequest,
         /// The pause after an empty response, if the broker does not delay that itself.
-        idle_pause: Option<Duration>,
+        idle_delay: Option<Duration>,
         /// A check of topic ids that must precede the request.
         check: Option<Lookup>,
     },
@@ -117,7 +117,7 @@ impl FetcherPartitions {
         // Their idle partitions need no request. The fetcher waits for room, which a waiting fetch would not notice.
         let idle = self.slots.idle().count_except(&full_queues);
         let now = draft.request.now;
-        let Some((request, idle_pause)) = draft.request.build(idle) else {
+        let Some((request, idle_delay)) = draft.request.build(idle) else {
             let awaits_room = !self.slots.lines().queues().is_empty();
             self.failed_lookups.on_fetch(awaits_room, now);
             return self
@@ -131,7 +131,7 @@ impl FetcherPartitions {
         let needs_check = draft.has_paused && !draft.session.checks_ids();
         Plan::Fetch {
             request,
-            idle_pause,
+            idle_delay,
             check: needs_check.then(|| Lookup::Ids(self.positions())),
         }
     }
