@@ -49,14 +49,14 @@ impl MessageStream {
     /// Has no effect if they are consumed already, after a seek, and for a message of another stream.
     #[deprecated = "use `consumed.on=ack` and `Message::ack`"]
     pub fn mark_consumed_through(&mut self, message: &Message) {
-        let (info, epoch) = message.info_and_epoch();
+        let (info, version) = message.info_and_version();
         let view = info.update(|state| state.stream_view());
         // `peek` shows a message that the stream has not returned.
         let next = view.returned.min(Some(message.offset().saturating_add(1)));
         if Arc::ptr_eq(info.queue(), self.queue_and_parts().0)
             && let Some(next) = next.filter(|_| next > view.consumed)
         {
-            info.mark_consumed(next, epoch);
+            info.mark_consumed(next, version);
         }
     }
 

@@ -327,7 +327,10 @@ fn delivers_valid_messages_before_broken_framing() {
     let QueueEntry::Messages(chunk) = harness.take(0) else {
         panic!("the sound ones come first");
     };
-    assert!(chunk.info.is_current(chunk.ticket.epoch), "to be delivered");
+    assert!(
+        chunk.info.is_current(chunk.ticket.position_version),
+        "to be delivered"
+    );
     assert_eq!(harness.next_bad_message(0).0, 7);
 }
 

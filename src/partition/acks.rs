@@ -11,8 +11,8 @@ const SLACK: usize = 64;
 /// Identifies a message of a partition. A stream returns messages in the order of their ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MessageId {
-    /// An offset can return after a seek, a reset or a truncation, but only in a later epoch.
-    pub(crate) epoch: u64,
+    /// An offset can return after a seek, a reset or a truncation, but only in a later position version.
+    pub(crate) position_version: u64,
     pub(crate) offset: i64,
     /// The position in its buffer, because the messages of a nested compressed message share their offset.
     pub(crate) place: usize,
@@ -20,9 +20,9 @@ pub(crate) struct MessageId {
 
 impl MessageId {
     #[inline]
-    pub(crate) fn new(epoch: u64, offset: i64, place: usize) -> Self {
+    pub(crate) fn new(version: u64, offset: i64, place: usize) -> Self {
         Self {
-            epoch,
+            position_version: version,
             offset,
             place,
         }
@@ -71,7 +71,7 @@ impl Unacknowledged {
     pub(super) fn add(&mut self, id: MessageId, now: Instant) {
         let at = Some(self.last_check.map_or(now, |it| it.max(now)));
         if self.peeked.is_some() || self.ring.back().is_some_and(|last| last.id >= id) {
-            return self.insert(id.epoch, id.offset, id.place, at);
+            return self.insert(id.position_version, id.offset, id.place, at);
         }
         self.ring.push_back(Returned { id, at, holders: 1 });
         self.len += 1;
@@ -81,8 +81,8 @@ impl Unacknowledged {
     ///
     /// Takes the parts of the id, so that they stay in registers. A copy of fields that were just written stalls the CPU.
     #[cold]
-    fn insert(&mut self, epoch: u64, offset: i64, place: usize, at: Option<Instant>) {
-        let id = MessageId::new(epoch, offset, place);
+    fn insert(&mut self, version: u64, offset: i64, place: usize, at: Option<Instant>) {
+        let id = MessageId::new(version, offset, place);
         let peeked = self.peeked.take().filter(|it| it.0 == id);
         let holders = 1 + peeked.map_or(0, |(_, clones)| clones);
         let new = Returned { id, at, holders };
@@ -205,8 +205,8 @@ impl Unacknowledged {
             .ring
             .iter()
             .filter_map(|it| Some((it.id.offset, it.at?)));
-        // Only a later epoch can have lower offsets.
-        if self.ring.front()?.id.epoch == self.ring.back()?.id.epoch {
+        // Only a later position version can have lower offsets.
+        if self.ring.front()?.id.position_version == self.ring.back()?.id.position_version {
             open.next()
         } else {
             open.min()
@@ -301,10 +301,10 @@ mod tests {
             for (step, random) in steps {
                 if step < 20 {
                     last = match step {
-                        0 => MessageId::new(last.epoch + 1, last.offset - 9, 0),
-                        1 => MessageId::new(last.epoch, last.offset + 5, 0),
-                        2 | 3 => MessageId::new(last.epoch, last.offset, random % 3),
-                        _ => MessageId::new(last.epoch, last.offset + 1, 0),
+                        0 => MessageId::new(last.position_version + 1, last.offset - 9, 0),
+                        1 => MessageId::new(last.position_version, last.offset + 5, 0),
+                        2 | 3 => MessageId::new(last.position_version, last.offset, random % 3),
+                        _ => MessageId::new(last.position_version, last.offset + 1, 0),
                     };
                     acks.add(last, now);
                     *open.entry(last).or_default() += 1;

@@ -33,16 +33,16 @@ pub(crate) fn on_corrupt_entry(
     state: &mut PartitionState,
     at: StoppedAt,
     position: i64,
-    epoch: u64,
+    version: u64,
 ) -> bool {
-    if state.is_outdated(epoch) {
+    if state.is_outdated(version) {
         return false;
     }
     if at.resume == position && at.damaged.is_none() {
         // Otherwise the next response could begin with this entry, and hide that it overlaps the one before.
         state.damage.set_entry_start(Some(position));
     }
-    state.rewind(Some(position), epoch);
+    state.rewind(Some(position), version);
     state.identity.doubt();
     let is_reported = state.damage.confirms(at.offset);
     if is_reported {
@@ -54,11 +54,11 @@ pub(crate) fn on_corrupt_entry(
 /// Records that the stream has reached the point where fetching stopped. Returns whether to report it.
 ///
 /// Not during a pause: the partition is fetched again after the resume, and stops again.
-pub(crate) fn on_halt(state: &mut PartitionState, epoch: u64) -> bool {
+pub(crate) fn on_halt(state: &mut PartitionState, version: u64) -> bool {
     if state.is_paused {
-        state.rewind(state.ticket().offset, epoch);
+        state.rewind(state.ticket().offset, version);
     }
-    let applies = !state.is_outdated(epoch);
+    let applies = !state.is_outdated(version);
     if applies {
         state.stop.reach();
     }

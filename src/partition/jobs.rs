@@ -83,13 +83,13 @@ pub(crate) fn is_end(state: &PartitionState, position: i64) -> bool {
 ///
 /// A fetch names its topic without an id, so it can have read the next topic of that name.
 pub(crate) fn confirm(state: &mut PartitionState, ticket: LookupTicket) {
-    state.end.confirmed = Some((ticket.offset, ticket.epoch));
+    state.end.confirmed = Some((ticket.offset, ticket.position_version));
 }
 
 /// Returns the position if it has moved since the last check of the topic.
 pub(crate) fn unconfirmed(state: &PartitionState) -> Option<LookupTicket> {
     let ticket = state.ticket();
-    (state.end.confirmed? != (ticket.offset, ticket.epoch)).then_some(ticket)
+    (state.end.confirmed? != (ticket.offset, ticket.position_version)).then_some(ticket)
 }
 
 /// Returns the offsets that the job has consumed.

@@ -8,7 +8,7 @@ use crate::partition::acks::AckCounts;
 pub(crate) struct StreamView {
     pub(crate) returned: Option<i64>,
     pub(crate) consumed: Option<i64>,
-    pub(crate) epoch: u64,
+    pub(crate) position_version: u64,
     pub(crate) ownership: Ownership,
     pub(crate) is_paused: bool,
     pub(crate) unacknowledged: AckCounts,

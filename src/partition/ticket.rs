@@ -7,8 +7,8 @@
 pub(crate) struct Ticket<Offset = i64> {
     /// The fetch offset.
     pub(crate) offset: Offset,
-    /// The epoch of the position.
-    pub(crate) epoch: u64,
+    /// The version of the position.
+    pub(crate) position_version: u64,
     /// The running number of the leader. A former leader's response can be wrong even at the right offset.
     pub(crate) leader: u64,
 }
@@ -21,7 +21,7 @@ impl<Offset> Ticket<Offset> {
     pub(crate) fn at<Other>(self, offset: Other) -> Ticket<Other> {
         Ticket {
             offset,
-            epoch: self.epoch,
+            position_version: self.position_version,
             leader: self.leader,
         }
     }

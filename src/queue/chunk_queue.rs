@@ -340,7 +340,7 @@ pub(crate) enum QueueEntry {
     /// The following messages of `info` begin at the later `offset`.
     Reposition {
         info: Arc<PartitionTopicInfo>,
-        epoch: u64,
+        position_version: u64,
         offset: i64,
     },
     Halt(Halt),
@@ -404,7 +404,7 @@ impl Chunk {
 #[derive(Debug)]
 pub(crate) struct Halt {
     pub(crate) info: Arc<PartitionTopicInfo>,
-    pub(crate) epoch: u64,
+    pub(crate) position_version: u64,
     pub(crate) error: Box<StreamError>,
 }
 

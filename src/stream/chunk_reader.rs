@@ -27,7 +27,7 @@ pub(super) struct CorruptEntry {
 /// Checks and unpacks the messages of a chunk, in the application's thread. A fetcher may unpack some ahead.
 pub(super) struct ChunkReader {
     info: Arc<PartitionTopicInfo>,
-    epoch: u64,
+    position_version: u64,
     /// The next offset to deliver. The message set may begin before it.
     position: i64,
     /// The offset of the fetch.
@@ -106,7 +106,7 @@ impl ChunkReader {
         let cursor = EntryCursor::without(chunk.aborted).trusting(checked);
         let buffer = MessageBuffer {
             info: Arc::clone(&chunk.info),
-            epoch: chunk.ticket.epoch,
+            position_version: chunk.ticket.position_version,
             high_watermark: chunk.high_watermark,
             bytes: Bytes::from_owner(chunk.message_set),
         };
@@ -118,7 +118,7 @@ impl ChunkReader {
             end,
             later: LaterRanges::new(later),
             info: chunk.info,
-            epoch: chunk.ticket.epoch,
+            position_version: chunk.ticket.position_version,
             position,
             start: position,
             begins_entry: chunk.begins_entry,
@@ -139,8 +139,8 @@ impl ChunkReader {
         &self.info
     }
 
-    pub(super) fn epoch(&self) -> u64 {
-        self.epoch
+    pub(super) fn position_version(&self) -> u64 {
+        self.position_version
     }
 
     pub(super) fn position(&self) -> i64 {
@@ -198,7 +198,7 @@ impl ChunkReader {
             };
             let mut lender = Lender {
                 info: &self.info,
-                epoch: self.epoch,
+                position_version: self.position_version,
                 position: self.position,
                 end: self.end,
                 later: &mut self.later,
@@ -241,18 +241,22 @@ impl ChunkReader {
         self.visit(&mut |lent, raw| {
             let id = lent.id_at(&raw);
             // Before the visit, because the visitor may acknowledge the message.
-            if !lent.info_and_epoch().0.add_unacknowledged(id, clock.now()) {
+            if !lent
+                .info_and_version()
+                .0
+                .add_unacknowledged(id, clock.now())
+            {
                 return Break(Stop::Barred);
             }
-            let is_full = lent.info_and_epoch().0.queue().in_flight().is_full();
+            let is_full = lent.info_and_version().0.queue().in_flight().is_full();
             lent.replace_holder(true);
             let visited = visit(lent, raw);
             if matches!(visited, Break(Stop::Peeked)) {
                 // The flag stays set, so that the partition counts the clones.
-                lent.info_and_epoch().0.set_peeked(id);
+                lent.info_and_version().0.set_peeked(id);
             } else if lent.replace_holder(false) {
                 // The visitor has neither taken the message nor acknowledged it.
-                lent.info_and_epoch().0.remove_holder(id);
+                lent.info_and_version().0.remove_holder(id);
             }
             match visited {
                 Continue(()) if is_full => Break(Stop::Taken),
@@ -268,7 +272,7 @@ impl ChunkReader {
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> (usize, Option<Rest>) {
         self.is_peeked = false;
-        if !self.info.is_current(self.epoch) {
+        if !self.info.is_current(self.position_version) {
             return (0, Some(self.why_barred()));
         }
         let level = self.inner.last_mut().unwrap_or(&mut self.outer);
@@ -295,7 +299,7 @@ impl ChunkReader {
     /// Returns why a message is not delivered: the chunk is outdated, or a pause barred it, which may be over.
     #[cold]
     fn why_barred(&self) -> Rest {
-        if self.info.is_outdated(self.epoch) {
+        if self.info.is_outdated(self.position_version) {
             return Rest::End;
         }
         Rest::Again
@@ -326,7 +330,7 @@ impl ChunkReader {
         if wrapper.offset < self.position {
             return Continue(());
         }
-        if !self.info.is_current(self.epoch) {
+        if !self.info.is_current(self.position_version) {
             return Break(self.why_barred());
         }
         match self.open(wrapper) {
@@ -405,7 +409,7 @@ impl ChunkReader {
         };
         let buffer = MessageBuffer {
             info: Arc::clone(&around.info),
-            epoch: around.epoch,
+            position_version: around.position_version,
             high_watermark: around.high_watermark,
             bytes: Bytes::from_owner(unpacked),
         };

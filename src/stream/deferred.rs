@@ -37,23 +37,28 @@ impl Deferred {
         ended: Option<ChunkReader>,
         context: &Context,
     ) -> Option<StreamError> {
-        let ended = ended.map(|it| (Arc::clone(it.info()), it.position(), it.epoch()));
+        let ended = ended.map(|it| (Arc::clone(it.info()), it.position(), it.position_version()));
         match (self, ended) {
             (Self::Misuse(error), _) => Some(*error),
-            (Self::Halt(Halt { info, epoch, error }), _) => {
-                report_stop(&info, *error, context, |state| {
-                    bad_messages::on_halt(state, epoch)
-                })
-            }
-            (Self::Corrupt(entry), Some((info, position, epoch))) if !info.is_paused() => {
+            (
+                Self::Halt(Halt {
+                    info,
+                    position_version: version,
+                    error,
+                }),
+                _,
+            ) => report_stop(&info, *error, context, |state| {
+                bad_messages::on_halt(state, version)
+            }),
+            (Self::Corrupt(entry), Some((info, position, version))) if !info.is_paused() => {
                 let stops = |state: &mut PartitionState| {
-                    bad_messages::on_corrupt_entry(state, entry.at, position, epoch)
+                    bad_messages::on_corrupt_entry(state, entry.at, position, version)
                 };
                 report_stop(&info, *entry.error, context, stops)
             }
             (Self::Corrupt(_) | Self::Again, ended) => {
-                let (info, position, epoch) = ended?;
-                info.update(|state| state.rewind(Some(position), epoch));
+                let (info, position, version) = ended?;
+                info.update(|state| state.rewind(Some(position), version));
                 None
             }
         }

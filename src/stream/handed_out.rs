@@ -12,7 +12,7 @@ use crate::stream::message::Message;
 pub(crate) struct HandedOut {
     /// The offset in the current chunk.
     present: Option<i64>,
-    /// Earlier chunks and repositions with their epochs and offsets, in order.
+    /// Earlier chunks and repositions with their position versions and offsets, in order.
     before: Vec<(Arc<PartitionTopicInfo>, u64, i64)>,
     /// The batch of `process_batch`, until its handler succeeds. Its offsets are in `before`.
     ///
@@ -28,15 +28,15 @@ impl HandedOut {
     }
 
     /// Records that the partition continues at `offset`.
-    pub(crate) fn reposition(&mut self, info: Arc<PartitionTopicInfo>, epoch: u64, offset: i64) {
-        self.before.push((info, epoch, offset));
+    pub(crate) fn reposition(&mut self, info: Arc<PartitionTopicInfo>, version: u64, offset: i64) {
+        self.before.push((info, version, offset));
     }
 
     /// Records the end of the current chunk.
     pub(crate) fn leave(&mut self, chunk: &ChunkReader) {
         if let Some(next) = self.present.take() {
             let info = Arc::clone(chunk.info());
-            self.before.push((info, chunk.epoch(), next));
+            self.before.push((info, chunk.position_version(), next));
         }
     }
 
@@ -58,32 +58,32 @@ impl HandedOut {
         // The first message of a partition decides, and threads report their failures in any order.
         all.sort_by_key(|it| it.offset());
         for message in all {
-            let (info, epoch) = message.info_and_epoch();
-            if self.forget(info, epoch) {
+            let (info, version) = message.info_and_version();
+            if self.forget(info, version) {
                 // A message of an earlier batch must not move the consumed offset back.
                 let consumed = info.update(|state| state.stream_view().consumed);
                 let offset = message.offset().max(consumed.unwrap_or(0));
-                info.mark_consumed(offset, epoch);
-                info.update(|state| state.rewind(Some(offset), epoch));
+                info.mark_consumed(offset, version);
+                info.update(|state| state.rewind(Some(offset), version));
             }
         }
     }
 
-    /// Forgets the offsets of a partition and epoch, except in the current chunk. Returns whether there were any.
-    fn forget(&mut self, info: &Arc<PartitionTopicInfo>, epoch: u64) -> bool {
+    /// Forgets the offsets of a partition and position version, except in the current chunk. Returns whether there were any.
+    fn forget(&mut self, info: &Arc<PartitionTopicInfo>, version: u64) -> bool {
         let count = self.before.len();
         self.before
-            .retain(|(of, at, _)| !(Arc::ptr_eq(of, info) && *at == epoch));
+            .retain(|(of, at, _)| !(Arc::ptr_eq(of, info) && *at == version));
         self.before.len() < count
     }
 
     /// Moves the position of each partition to its last offset here.
     pub(crate) fn mark_returned(&self, present: Option<&ChunkReader>) {
-        for (info, epoch, next) in &self.before {
-            info.mark_returned(*next, *epoch);
+        for (info, version, next) in &self.before {
+            info.mark_returned(*next, *version);
         }
         if let (Some(next), Some(chunk)) = (self.present, present) {
-            chunk.info().mark_returned(next, chunk.epoch());
+            chunk.info().mark_returned(next, chunk.position_version());
         }
     }
 
@@ -95,15 +95,15 @@ impl HandedOut {
             self.mark_earlier_chunks();
         }
         if let (Some(next), Some(chunk)) = (self.present.take(), present) {
-            chunk.info().mark_consumed(next, chunk.epoch());
+            chunk.info().mark_consumed(next, chunk.position_version());
         }
     }
 
     #[cold]
     fn mark_earlier_chunks(&mut self) {
         self.rewind(&[], None);
-        for (info, epoch, next) in self.before.drain(..) {
-            info.mark_consumed(next, epoch);
+        for (info, version, next) in self.before.drain(..) {
+            info.mark_consumed(next, version);
         }
     }
 }

@@ -59,7 +59,7 @@ impl HeldMessages {
 pub(super) fn warn_if_consumed(rest: &[Message]) {
     let is_consumed = |it: &&Message| {
         it.is_current()
-            && it.info_and_epoch().0.update(|state| state.committable()) > Some(it.offset())
+            && it.info_and_version().0.update(|state| state.committable()) > Some(it.offset())
     };
     if let Some(first) = rest.iter().find(is_consumed) {
         log::warn!(

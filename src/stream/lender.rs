@@ -11,7 +11,7 @@ use crate::stream::message::Message;
 /// The state that each message needs, copied from its `ChunkReader` so that it can stay in registers.
 pub(super) struct Lender<'a, V> {
     pub(super) info: &'a PartitionTopicInfo,
-    pub(super) epoch: u64,
+    pub(super) position_version: u64,
     /// The next offset to deliver.
     pub(super) position: i64,
     /// The first offset that is not delivered, unless it is in a later range.
@@ -75,7 +75,7 @@ impl<V: FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>> Visitor for Lender
         if offset < self.position {
             return Break(Stop::Before(offset));
         }
-        if !self.info.is_current(self.epoch) {
+        if !self.info.is_current(self.position_version) {
             return Break(Stop::Barred);
         }
         let flow = (self.visit)(self.lent, message);

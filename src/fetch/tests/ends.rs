@@ -173,10 +173,14 @@ impl FetchHarness {
             match self.infos[0].queue().take(Some(deadline)) {
                 Ok(None) => {}
                 Ok(Some(QueueEntry::Messages(chunk))) => {
-                    self.infos[0].mark_consumed(chunk.ticket.offset, chunk.ticket.epoch);
+                    self.infos[0].mark_consumed(chunk.ticket.offset, chunk.ticket.position_version);
                 }
-                Ok(Some(QueueEntry::Reposition { offset, epoch, .. })) => {
-                    self.infos[0].mark_consumed(offset, epoch);
+                Ok(Some(QueueEntry::Reposition {
+                    offset,
+                    position_version: version,
+                    ..
+                })) => {
+                    self.infos[0].mark_consumed(offset, version);
                 }
                 other => panic!("the end is not reached: {other:?}"),
             }

@@ -165,7 +165,7 @@ impl FetchHarness {
     /// Skips a bad message like a stream with `on.bad.message=skip`.
     pub(super) fn skip(&self, partition: usize) {
         let info = &self.infos[partition];
-        assert!(info.update(|state| bad_messages::on_halt(state, state.ticket().epoch)));
+        assert!(info.update(|state| bad_messages::on_halt(state, state.ticket().position_version)));
         assert!(info.skip().is_some());
     }
 

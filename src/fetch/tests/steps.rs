@@ -45,7 +45,12 @@ pub(crate) trait PartitionSteps {
     /// Stops before a bad message, which the stream has found twice and reported with `event`.
     fn stop_at(&self, at: StoppedAt, event: &Event, now: Instant) {
         self.info().update(|state| {
-            while !bad_messages::on_corrupt_entry(state, at, at.offset, state.ticket().epoch) {}
+            while !bad_messages::on_corrupt_entry(
+                state,
+                at,
+                at.offset,
+                state.ticket().position_version,
+            ) {}
             bad_messages::on_report(state, event, OnBadMessage::Fail, now);
         });
     }

@@ -19,8 +19,8 @@ fn a_release_keeps_the_position_before_unfinished_messages() {
         let view = state.stream_view();
         let positions = [state.committable(), state.released_at, view.returned];
         assert_eq!(positions, [Some(expected); 3]);
-        // The marks of the stream count only in their epoch.
-        assert_eq!(view.epoch == 0, expected == 8);
+        // The marks of the stream count only in their position version.
+        assert_eq!(view.position_version == 0, expected == 8);
         assert_eq!(view.unacknowledged, AckCounts::default());
     }
 }

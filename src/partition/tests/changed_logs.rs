@@ -128,8 +128,8 @@ fn damage_starts_a_check_for_a_recreated_topic() {
     assert_eq!(state.next(), Next::Identify, "found by the fetcher");
 
     state.on_topic_id(state.ticket(), TopicId::new(1));
-    let epoch = fetch(&mut state).epoch;
-    bad_messages::on_corrupt_entry(&mut state, StoppedAt::before(6), 6, epoch);
+    let version = fetch(&mut state).position_version;
+    bad_messages::on_corrupt_entry(&mut state, StoppedAt::before(6), 6, version);
     assert_eq!(state.next(), Next::Identify, "found by the stream");
 }
 

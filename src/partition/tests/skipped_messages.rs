@@ -49,7 +49,7 @@ fn a_search_after_a_skip_begins_again_after_a_pause() {
     for _ in 0..2 {
         assert_eq!(next_after_damage(&mut state, 20), 8);
         assert_eq!(next_after_damage(&mut state, 20), 12);
-        state.rewind(Some(6), state.ticket().epoch);
+        state.rewind(Some(6), state.ticket().position_version);
     }
 }
 

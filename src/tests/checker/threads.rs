@@ -385,7 +385,7 @@ fn run(scenario: &Scenario, seed: u64) -> Checked {
         actors.into_iter().for_each(|actor| actor.join().unwrap());
         if !scenario.has(Action::Shutdown) {
             run.await_end(began);
-            run.check_epochs();
+            run.check_versions();
             run.rig.shut_down();
         }
         run.seen.lock().is_over = true;
@@ -698,7 +698,7 @@ impl Run {
     }
 
     /// Checks that no messages were fetched again without a cause. A stream hides the first wrong batch in that way.
-    fn check_epochs(&self) {
+    fn check_versions(&self) {
         let has_cause =
             |step: &Step| matches!(step.action, Action::Rewind(_) | Action::PauseAndResume(_));
         if self.scenario.has_bad
@@ -708,10 +708,10 @@ impl Run {
             return;
         }
         for info in self.rig.delivery.owned().infos() {
-            let epoch = info.update(|state| state.ticket().epoch);
+            let version = info.update(|state| state.ticket().position_version);
             self.rig
                 .servers
-                .require(epoch == 0, "refetch: valid messages were dropped");
+                .require(version == 0, "refetch: valid messages were dropped");
         }
     }
 

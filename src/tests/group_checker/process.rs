@@ -167,11 +167,11 @@ impl Process {
 
     /// Processes one message of each partition.
     pub(super) fn consume(self: &Arc<Self>) {
-        for (info, epoch) in self.delivered() {
+        for (info, version) in self.delivered() {
             // The lock replaces the wait of a rebalance for messages in flight.
             info.update(|_| {
                 let next = self.ledger.lock().process(&info);
-                next.inspect(|next| info.mark_consumed(*next, epoch));
+                next.inspect(|next| info.mark_consumed(*next, version));
             });
         }
     }
@@ -186,7 +186,7 @@ impl Process {
         }
     }
 
-    /// Returns the partitions whose messages the application receives, with the epochs of their positions.
+    /// Returns the partitions whose messages the application receives, with the position versions of their positions.
     fn delivered(&self) -> impl Iterator<Item = (Arc<PartitionTopicInfo>, u64)> {
         let has_started = self.state.lock().has_started;
         let ledger = self.ledger.lock();
@@ -194,10 +194,10 @@ impl Process {
             .readers
             .iter()
             .filter(|it| has_started && it.process == self.number);
-        let infos = Vec::from_iter(own.map(|it| (Arc::clone(&it.info), it.epoch)));
+        let infos = Vec::from_iter(own.map(|it| (Arc::clone(&it.info), it.position_version)));
         infos
             .into_iter()
-            .filter(|(info, epoch)| info.is_current(*epoch))
+            .filter(|(info, version)| info.is_current(*version))
     }
 
     /// Commits once, as the thread `auto-commit` does.
@@ -347,7 +347,7 @@ impl Fetchers for ModelFetchers {
                 session,
                 partition: number(info.topic_partition()),
                 position: process.find_start(&info, was_lost),
-                epoch: 0,
+                position_version: 0,
                 info,
             };
             if !process.state.lock().has_crashed {

@@ -132,7 +132,7 @@ impl Ledger {
     pub(super) fn seek(&mut self, info: &Arc<PartitionTopicInfo>) -> Option<i64> {
         let reader = self.reader(info).filter(|it| it.position > 0)?;
         reader.position -= 1;
-        reader.epoch += 1;
+        reader.position_version += 1;
         let (partition, position) = (reader.partition, reader.position);
         self.allow_rewind(partition, position);
         Some(position)
@@ -206,8 +206,8 @@ pub(super) struct Reader {
     pub(super) session: i64,
     pub(super) partition: usize,
     pub(super) position: i64,
-    /// The epoch of that position, which each seek raises.
-    pub(super) epoch: u64,
+    /// The position version of that position, which each seek raises.
+    pub(super) position_version: u64,
     pub(super) info: Arc<PartitionTopicInfo>,
 }
 

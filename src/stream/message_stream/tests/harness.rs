@@ -131,7 +131,7 @@ impl StreamHarness {
     }
 
     /// Stops at a message of 2,000,000 bytes, as a fetcher does.
-    pub(super) fn fetch_too_large(&self, offset: i64, epoch: u64) -> bool {
+    pub(super) fn fetch_too_large(&self, offset: i64, version: u64) -> bool {
         let error = StreamError::TooLarge {
             topic_partition: self.info.topic_partition().clone(),
             offset,
@@ -146,7 +146,7 @@ impl StreamHarness {
         };
         let ticket = Ticket {
             offset,
-            epoch,
+            position_version: version,
             ..self.info.ticket()
         };
         self.info

@@ -78,7 +78,7 @@ fn a_revoked_partition_counts_only_the_beginning() {
 }
 
 #[test]
-fn a_later_epoch_keeps_its_position() {
+fn a_later_version_keeps_its_position() {
     for offset in [1, 50] {
         let mut harness = StreamHarness::new(0);
         let batch = batch_of_six(&mut harness);
