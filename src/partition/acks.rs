@@ -34,20 +34,20 @@ impl MessageId {
 pub(crate) struct AckCounts {
     /// Messages that the application can still acknowledge.
     pub(crate) pending: usize,
-    /// Messages whose last holder was dropped.
+    /// Messages whose last ack handle was dropped.
     pub(crate) abandoned: usize,
 }
 
 /// The unacknowledged messages of a partition, with `consumed.on=ack`.
 ///
-/// A *holder* of a message is a `Message` or an `Acker` that can acknowledge it.
+/// An *ack handle* of a message is a `Message` or an `Acker` that can acknowledge it.
 #[derive(Debug, Default)]
 pub(crate) struct Unacknowledged {
     /// Sorted by id. The first one is unacknowledged.
     ring: VecDeque<Returned>,
     /// The number of unacknowledged entries.
     len: usize,
-    /// The number of unacknowledged entries without a holder.
+    /// The number of unacknowledged entries without an ack handle.
     abandoned: usize,
     /// Offset of the first message that was taken back from a batch. No commit passes it.
     discarded: Option<i64>,
@@ -62,18 +62,22 @@ struct Returned {
     id: MessageId,
     /// When the stream returned the message. `None` once it is acknowledged.
     at: Option<Instant>,
-    holders: usize,
+    ack_handles: usize,
 }
 
 impl Unacknowledged {
-    /// Adds a message with one holder. It was returned at `now` or, if that is stale, after the last check.
+    /// Adds a message with one ack handle. It was returned at `now` or, if that is stale, after the last check.
     #[inline(always)]
     pub(super) fn add(&mut self, id: MessageId, now: Instant) {
         let at = Some(self.last_check.map_or(now, |it| it.max(now)));
         if self.peeked.is_some() || self.ring.back().is_some_and(|last| last.id >= id) {
             return self.insert(id.position_version, id.offset, id.place, at);
         }
-        self.ring.push_back(Returned { id, at, holders: 1 });
+        self.ring.push_back(Returned {
+            id,
+            at,
+            ack_handles: 1,
+        });
         self.len += 1;
     }
 
@@ -84,13 +88,17 @@ impl Unacknowledged {
     fn insert(&mut self, version: u64, offset: i64, place: usize, at: Option<Instant>) {
         let id = MessageId::new(version, offset, place);
         let peeked = self.peeked.take().filter(|it| it.0 == id);
-        let holders = 1 + peeked.map_or(0, |(_, clones)| clones);
-        let new = Returned { id, at, holders };
+        let ack_handles = 1 + peeked.map_or(0, |(_, clones)| clones);
+        let new = Returned {
+            id,
+            at,
+            ack_handles,
+        };
         let index = self.ring.partition_point(|it| it.id < new.id);
         match self.ring.get_mut(index).filter(|it| it.id == new.id) {
             Some(entry) if entry.at.is_some() => {
-                self.abandoned -= usize::from(entry.holders == 0);
-                (entry.at, entry.holders) = (new.at, entry.holders + holders);
+                self.abandoned -= usize::from(entry.ack_handles == 0);
+                (entry.at, entry.ack_handles) = (new.at, entry.ack_handles + ack_handles);
                 return;
             }
             Some(entry) => *entry = new,
@@ -113,13 +121,13 @@ impl Unacknowledged {
 
     fn acknowledge_among_others(&mut self, id: &MessageId) -> bool {
         let Some(entry) = self.find(*id) else {
-            // A holder does not report its drop after an acknowledgement.
+            // An ack handle does not report its drop after an acknowledgement.
             self.change_peeked(*id, -1);
             return false;
         };
         entry.at = None;
-        // A clone from `peek` is no holder after an early acknowledgement, but can repeat that.
-        if entry.holders == 0 {
+        // A clone from `peek` is no ack handle after an early acknowledgement, but can repeat that.
+        if entry.ack_handles == 0 {
             self.abandoned -= 1;
         }
         self.len -= 1;
@@ -137,7 +145,7 @@ impl Unacknowledged {
 
     /// Takes back a message that `peek` only shows.
     pub(crate) fn set_peeked(&mut self, id: MessageId) {
-        let clones = self.find(id).map(|it| it.holders.saturating_sub(1));
+        let clones = self.find(id).map(|it| it.ack_handles.saturating_sub(1));
         self.acknowledge(id);
         self.peeked = clones.map(|clones| (id, clones));
     }
@@ -148,29 +156,29 @@ impl Unacknowledged {
         }
     }
 
-    /// Records that a holder of a message was cloned.
-    pub(crate) fn add_holder(&mut self, id: MessageId) {
+    /// Records that an ack handle of a message was cloned.
+    pub(crate) fn add_ack_handle(&mut self, id: MessageId) {
         self.change_peeked(id, 1);
-        if let Some(entry) = self.find(id).filter(|it| it.holders > 0) {
-            entry.holders += 1;
+        if let Some(entry) = self.find(id).filter(|it| it.ack_handles > 0) {
+            entry.ack_handles += 1;
         }
     }
 
-    /// Records that a holder was dropped. Returns whether that has abandoned the message.
-    pub(crate) fn remove_holder(&mut self, id: MessageId) -> bool {
+    /// Records that an ack handle was dropped. Returns whether that has abandoned the message.
+    pub(crate) fn remove_ack_handle(&mut self, id: MessageId) -> bool {
         self.change_peeked(id, -1);
-        let Some(entry) = self.find(id).filter(|it| it.holders > 0) else {
+        let Some(entry) = self.find(id).filter(|it| it.ack_handles > 0) else {
             return false;
         };
-        entry.holders -= 1;
-        let is_abandoned = entry.holders == 0;
+        entry.ack_handles -= 1;
+        let is_abandoned = entry.ack_handles == 0;
         self.abandoned += usize::from(is_abandoned);
         is_abandoned
     }
 
     pub(crate) fn first_abandoned(&self) -> Option<i64> {
         let entries = (self.abandoned > 0).then_some(&self.ring)?;
-        let is_abandoned = |it: &&Returned| it.at.is_some() && it.holders == 0;
+        let is_abandoned = |it: &&Returned| it.at.is_some() && it.ack_handles == 0;
         entries.iter().find(is_abandoned).map(|it| it.id.offset)
     }
 
@@ -312,20 +320,20 @@ mod tests {
                 } else {
                     let recent = returned.len().min(if (36..40).contains(&step) { 800 } else { 3 });
                     let id = returned[returned.len() - 1 - random % recent];
-                    let holders = open.get_mut(&id).filter(|it| **it > 0);
+                    let ack_handles = open.get_mut(&id).filter(|it| **it > 0);
                     match step {
                         ..40 => prop_assert_eq!(acks.acknowledge(id), open.remove(&id).is_some()),
                         40..44 => {
-                            acks.add_holder(id);
-                            holders.into_iter().for_each(|it| *it += 1);
+                            acks.add_ack_handle(id);
+                            ack_handles.into_iter().for_each(|it| *it += 1);
                         }
                         _ => {
-                            prop_assert_eq!(acks.remove_holder(id), holders.as_deref() == Some(&1));
-                            holders.into_iter().for_each(|it| *it -= 1);
+                            prop_assert_eq!(acks.remove_ack_handle(id), ack_handles.as_deref() == Some(&1));
+                            ack_handles.into_iter().for_each(|it| *it -= 1);
                         }
                     }
                 }
-                let mut abandoned = open.iter().filter(|(_, holders)| **holders == 0);
+                let mut abandoned = open.iter().filter(|(_, ack_handles)| **ack_handles == 0);
                 prop_assert_eq!(acks.counts().abandoned, abandoned.clone().count());
                 prop_assert_eq!(acks.first_abandoned(), abandoned.next().map(|(id, _)| id.offset));
                 prop_assert_eq!(acks.len(), open.len());

@@ -20,7 +20,7 @@
 //! - `buffer_pool`: reuses the buffers of message sets
 //! - `unpack_ahead`: a fetcher without room decompresses for the streams
 //!
-//! The layer `partition` defines *position version*, *jump*, *holder* and *abandoned*. The other terms are:
+//! The layer `partition` defines *position version*, *jump* and *abandoned*. The other terms are:
 //!
 //! - *chunk*: a queued message set, or a part of a large one
 //! - *room*: the bytes and message sets that a queue can take. It is *open* below the limit on message sets

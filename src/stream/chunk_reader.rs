@@ -249,14 +249,14 @@ impl ChunkReader {
                 return Break(Stop::Barred);
             }
             let is_full = lent.info_and_version().0.queue().in_flight().is_full();
-            lent.replace_holder(true);
+            lent.replace_ack_handle(true);
             let visited = visit(lent, raw);
             if matches!(visited, Break(Stop::Peeked)) {
                 // The flag stays set, so that the partition counts the clones.
                 lent.info_and_version().0.set_peeked(id);
-            } else if lent.replace_holder(false) {
+            } else if lent.replace_ack_handle(false) {
                 // The visitor has neither taken the message nor acknowledged it.
-                lent.info_and_version().0.remove_holder(id);
+                lent.info_and_version().0.remove_ack_handle(id);
             }
             match visited {
                 Continue(()) if is_full => Break(Stop::Taken),

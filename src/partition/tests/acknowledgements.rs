@@ -45,16 +45,17 @@ fn a_commit_goes_back_for_a_second_message_of_an_offset() {
 
 #[test]
 fn only_the_last_clone_of_a_peeked_message_abandons_it() {
-    // The cloned message, the dropped one, the next one of the stream, and its holders.
-    for (cloned, dropped, next, holders) in [(7, 6, 7, 2), (7, 7, 7, 1), (6, 5, 7, 1), (7, 6, 8, 1)]
+    // The cloned message, the dropped one, the next one of the stream, and its ack handles.
+    for (cloned, dropped, next, ack_handles) in
+        [(7, 6, 7, 2), (7, 7, 7, 1), (6, 5, 7, 1), (7, 6, 8, 1)]
     {
         let mut acks = returned_5_to_7().acks;
         acks.set_peeked(id(7));
-        acks.add_holder(id(cloned));
-        acks.remove_holder(id(dropped));
+        acks.add_ack_handle(id(cloned));
+        acks.remove_ack_handle(id(dropped));
         acks.add(id(next), Instant::now());
-        let drops = (1..9).find(|_| acks.remove_holder(id(next)));
-        assert_eq!(drops, Some(holders), "{cloned} {dropped} {next}");
+        let drops = (1..9).find(|_| acks.remove_ack_handle(id(next)));
+        assert_eq!(drops, Some(ack_handles), "{cloned} {dropped} {next}");
     }
 }
 

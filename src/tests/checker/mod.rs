@@ -9,7 +9,7 @@
 //! | ahead | no commit covers a message that the application has not processed |
 //! | back | no commit goes back without a seek, a reported reset or a reported truncation |
 //! | drain | a rebalance or a shutdown waits for the messages in flight, and no longer |
-//! | abandon | exactly the messages that lose their last holder are reported, and fail a job after the time for a seek, but not during their pause |
+//! | abandon | exactly the messages that lose their last ack handle are reported, and fail a job after the time for a seek, but not during their pause |
 //! | limit | a job delivers no message that was written after its start |
 //! | end | a stream of a job ends only after all messages and their commit, or names the partitions that are short |
 //! | ranges | a job of ranges reports exactly those as read |

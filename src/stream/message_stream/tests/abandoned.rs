@@ -8,7 +8,7 @@ use crate::tests::simulation::alone;
 const ACK: (&str, &str) = ("consumed.on", "ack");
 
 #[test]
-fn only_the_drop_of_the_last_holder_is_reported() {
+fn only_the_drop_of_the_last_ack_handle_is_reported() {
     let mut harness = harness(None, "10");
     let message = harness.stream.next().unwrap().unwrap();
     let (clone, acker) = (message.clone(), message.acker());
@@ -37,7 +37,7 @@ fn a_dropped_batch_logs_one_line() {
 }
 
 #[test]
-fn any_holder_can_acknowledge_for_all() {
+fn any_ack_handle_can_acknowledge_for_all() {
     let mut harness = harness(None, "10");
     let batch = harness.stream.next_batch(up_to(3)).unwrap().unwrap();
     batch[0].clone().ack();
