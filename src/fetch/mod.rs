@@ -26,7 +26,7 @@
 //!
 //! - *backlog*: the unfetched messages of a partition, or a partition that has some
 //! - *round*: one request of a fetcher, from its plan to its response
-//! - *slot*: the state of a partition in a fetcher. Its *place* is its step in the round
+//! - *slot*: the entry of a partition in a fetcher
 //! - *line*: the partitions of a fetcher that wait for room in one queue
 //! - *rank*: the number that orders a line and a request. A partition gets the highest one after its turn
 //! - *due*: the next round must find the partition's next step

@@ -1,6 +1,6 @@
 //! The partitions of a fetcher, from one request to its response.
 //!
-//! A round visits only the due partitions and the front of each line; [`Place`] has the terms. So its cost depends on
+//! A round visits only the due partitions and the front of each line; [`SlotState`] has the terms. So its cost depends on
 //! the partitions that have changed, not on the number of all partitions.
 
 use std::collections::BTreeMap;
@@ -17,8 +17,8 @@ use crate::fetch::fetch_failure::{Failures, FetchFailure};
 use crate::fetch::request::failed_lookups::FailedLookups;
 use crate::fetch::request::id_timer::{IdTimer, LastSeen};
 use crate::fetch::request::line_order::LineOrder;
-use crate::fetch::request::place::{PartitionResult, Place, ResponseKind};
 use crate::fetch::request::request_builder::{RequestBuilder, RequestedPartition};
+use crate::fetch::request::slot_state::{PartitionResult, ResponseKind, SlotState};
 use crate::fetch::request::slots::{Slot, Slots};
 use crate::net::FetchSession;
 use crate::partition::{FetchNeeds, LookupTicket, Next, Ticket, UnverifiedPosition};
@@ -153,11 +153,11 @@ impl FetcherPartitions {
     /// Puts the due partitions that can be fetched into the lines of their queues.
     fn line_up(&mut self, draft: &mut Draft) {
         for partition in self.changes.take() {
-            self.end_idle(&partition, Place::Due);
+            self.end_idle(&partition, SlotState::Due);
         }
         for partition in self.slots.take_due() {
             if self.next_fetch(&partition, draft).is_some() {
-                self.slots.move_to(&partition, Place::InLine);
+                self.slots.move_to(&partition, SlotState::InLine);
             }
         }
     }
@@ -205,11 +205,11 @@ impl FetcherPartitions {
         let (Some(needs), Some(slot)) = (needs, self.slots.get_mut(partition)) else {
             return true;
         };
-        let place = if needs.is_idle && !slot.is_new {
+        let state = if needs.is_idle && !slot.is_new {
             let standing = draft.request.partition(partition, needs);
             let fetch_size = standing.max_bytes;
             draft.session.keep(standing);
-            Place::Idle {
+            SlotState::Idle {
                 ticket: needs.ticket,
                 fetch_size,
                 confirmed: 0,
@@ -221,7 +221,7 @@ impl FetcherPartitions {
                 // Only a full request sets the order of a session.
                 draft.session.restart();
             }
-            Place::requested(request)
+            SlotState::requested(request)
         } else {
             return false;
         };
@@ -231,7 +231,7 @@ impl FetcherPartitions {
         if mem::take(&mut slot.is_new) {
             draft.session.restart_for(partition);
         }
-        self.slots.move_to(partition, place);
+        self.slots.move_to(partition, state);
         true
     }
 
@@ -247,43 +247,43 @@ impl FetcherPartitions {
             }
             (next, needs)
         });
-        let place = match next {
+        let state = match next {
             Next::Fetch(_) => return needs,
             Next::Leave => {
                 self.slots.remove(partition);
                 return None;
             }
-            Next::Wait => Place::Parked,
+            Next::Wait => SlotState::Parked,
             Next::AtEnd => {
                 // This may have been the last partition for which the stream waits.
                 info.queue().nudge();
-                Place::Parked
+                SlotState::Parked
             }
             Next::Identify => {
                 draft.needs_ids = true;
-                Place::Due
+                SlotState::Due
             }
             Next::FindStart(ticket) => {
                 draft.starts.push((Arc::clone(info), ticket));
-                Place::Due
+                SlotState::Due
             }
             Next::Verify(position) => {
                 draft.unverified.push((Arc::clone(info), position));
-                Place::Due
+                SlotState::Due
             }
         };
-        self.slots.move_to(partition, place);
+        self.slots.move_to(partition, state);
         None
     }
 
     /// Moves a partition that may be idle, because another thread or the response has changed it.
-    fn end_idle(&mut self, partition: &TopicPartition, place: Place) {
+    fn end_idle(&mut self, partition: &TopicPartition, state: SlotState) {
         let slot = self.slots.get_mut(partition);
-        if let Some(slot) = slot.filter(|slot| slot.place().is_idle()) {
+        if let Some(slot) = slot.filter(|slot| slot.state().is_idle()) {
             self.id_timer.on_idle_end(&mut slot.seen);
             slot.info.watcher.set(None);
         }
-        self.slots.move_to(partition, place);
+        self.slots.move_to(partition, state);
     }
 
     fn positions(&self) -> Wanted<LookupTicket> {
@@ -335,8 +335,8 @@ impl FetcherPartitions {
 
     /// Adds the idle partitions that the response lacks to the missing ones. Only a session may omit them.
     pub(crate) fn require_idle(&mut self) {
-        let is_unconfirmed = |slot: &&Slot| match slot.place() {
-            Place::Idle { confirmed, .. } => *confirmed != self.number,
+        let is_unconfirmed = |slot: &&Slot| match slot.state() {
+            SlotState::Idle { confirmed, .. } => *confirmed != self.number,
             _ => false,
         };
         let missing = self.slots.all_idle().filter(is_unconfirmed);
@@ -348,7 +348,7 @@ impl FetcherPartitions {
     /// Makes an idle partition an ordinary one of the current request.
     fn activate(&mut self, request: RequestedPartition) {
         let partition = request.info.topic_partition().clone();
-        self.end_idle(&partition, Place::requested(request));
+        self.end_idle(&partition, SlotState::requested(request));
     }
 
     /// Returns the partitions that the response lacks, and releases their room.
@@ -367,8 +367,8 @@ impl FetcherPartitions {
     /// Records the failure of a partition, unless it has moved since the request.
     pub(crate) fn fail_requested(&mut self, partition: &TopicPartition, failure: FetchFailure) {
         let slot = self.slots.get(partition);
-        if slot.is_some_and(|slot| slot.place().result().is_some()) {
-            self.slots.move_to(partition, Place::Failed(failure));
+        if slot.is_some_and(|slot| slot.state().result().is_some()) {
+            self.slots.move_to(partition, SlotState::Failed(failure));
         }
     }
 
@@ -377,7 +377,7 @@ impl FetcherPartitions {
     /// Returns the partitions that the broker has served in the last response, except for idle ones.
     pub(crate) fn fetched(&self) -> impl Iterator<Item = &TopicPartition> {
         use PartitionResult::{Delivered, Nothing};
-        let is_fetched = |slot: &&Slot| matches!(slot.place().result(), Some(Nothing | Delivered));
+        let is_fetched = |slot: &&Slot| matches!(slot.state().result(), Some(Nothing | Delivered));
         let fetched = self.slots.due().filter(is_fetched);
         fetched.map(|slot| slot.info.topic_partition())
     }
@@ -392,9 +392,9 @@ impl FetcherPartitions {
     /// Backlogs that got no messages come first, then omitted partitions, and those with messages last. The room of a
     /// queue and of the response goes to the first ones.
     pub(crate) fn finish(&mut self, response: ResponseKind) -> Option<Lookup> {
-        debug_assert!(!self.slots.due().any(|it| it.place().has_request()));
+        debug_assert!(!self.slots.due().any(|it| it.state().has_request()));
         self.slots.rank_requested(response);
-        let out_of_range = |slot: &Slot| match slot.place().result()? {
+        let out_of_range = |slot: &Slot| match slot.state().result()? {
             PartitionResult::OutOfRange(it) => {
                 Some((Arc::clone(&slot.info), it.at(Some(it.offset))))
             }
@@ -410,7 +410,7 @@ impl FetcherPartitions {
     pub(crate) fn fail(&mut self, failed: Failures) {
         for (info, failure) in failed {
             let partition = info.topic_partition();
-            self.slots.move_to(partition, Place::Failed(failure));
+            self.slots.move_to(partition, SlotState::Failed(failure));
         }
     }
 
@@ -447,7 +447,7 @@ impl FetcherPartitions {
             // A notification would wake this fetcher again, forever if it opens no connection.
             info.watcher.set(None);
             info.update(|state| state.on_new_leader());
-            self.end_idle(info.topic_partition(), Place::Due);
+            self.end_idle(info.topic_partition(), SlotState::Due);
         }
     }
 
@@ -479,9 +479,9 @@ impl FetcherPartitions {
 
 /// Returns the request of an idle partition, with an empty reservation. `None` for other partitions.
 fn standing_request(slot: &Slot) -> Option<RequestedPartition> {
-    let Place::Idle {
+    let SlotState::Idle {
         ticket, fetch_size, ..
-    } = *slot.place()
+    } = *slot.state()
     else {
         return None;
     };

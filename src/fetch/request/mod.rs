@@ -7,8 +7,8 @@
 //! ```
 //!
 //! - `fetcher_partitions`: chooses the partitions of a request, and records their results
-//! - `place`: where a partition can be in a round
-//! - `slots`: moves the partitions between these places. Partitions wait for room in `Lines`. At the end of their
+//! - `slot_state`: where a partition can be in a round
+//! - `slots`: moves the partitions between these states. Partitions wait for room in `Lines`. At the end of their
 //!   logs they stay in `IdlePartitions`, until a response or `queue::Changes` ends that
 //! - `line_order`: lets other streams go first after a message above `fetch.max.bytes`
 //! - `request_builder`: reserves the room, and chooses the wait
@@ -42,10 +42,10 @@ mod failed_lookups;
 mod fetcher_partitions;
 mod id_timer;
 mod line_order;
-mod place;
 mod request_builder;
+mod slot_state;
 mod slots;
 
 pub(crate) use fetcher_partitions::{FetcherPartitions, Plan};
-pub(crate) use place::{PartitionResult, ResponseKind};
 pub(crate) use request_builder::RequestedPartition;
+pub(crate) use slot_state::{PartitionResult, ResponseKind};

@@ -1,4 +1,4 @@
-//! The partitions of a fetcher, each in one [`Place`].
+//! The partitions of a fetcher, each in one [`SlotState`].
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem;
@@ -9,14 +9,14 @@ use indexmap::{IndexMap, IndexSet};
 use crate::cluster::TopicPartition;
 use crate::fetch::fetch_failure::Failures;
 use crate::fetch::request::id_timer::LastSeen;
-use crate::fetch::request::place::{PartitionResult, Place, ResponseKind};
 use crate::fetch::request::request_builder::RequestedPartition;
+use crate::fetch::request::slot_state::{PartitionResult, ResponseKind, SlotState};
 use crate::net::FetchSession;
 use crate::queue::{PartitionTopicInfo, QueueId};
 
 /// One slot for each partition of a fetcher.
 ///
-/// The other collections are indexes of the places, so that a round need not visit all partitions.
+/// The other collections are indexes of the states, so that a round need not visit all partitions.
 #[derive(Default)]
 pub(super) struct Slots {
     slots: IndexMap<TopicPartition, Slot>,
@@ -32,7 +32,7 @@ pub(super) struct Slots {
 
 pub(super) struct Slot {
     pub(super) info: Arc<PartitionTopicInfo>,
-    place: Place,
+    state: SlotState,
     /// Orders its line and a request, the lowest first. It outlasts a pause or a seek, so the partition is then first.
     rank: u64,
     /// Whether the partition has not been requested since it was added.
@@ -47,25 +47,28 @@ pub(super) struct Slot {
 }
 
 impl Slots {
-    /// Moves a partition to another place, unless it was removed. No other function moves one.
-    pub(super) fn move_to(&mut self, partition: &TopicPartition, place: Place) {
+    /// Moves a partition to another state, unless it was removed. No other function moves one.
+    pub(super) fn move_to(&mut self, partition: &TopicPartition, state: SlotState) {
         let Some(slot) = self.slots.get_mut(partition) else {
             return;
         };
-        debug_assert!(slot.place.leads_to(&place), "{partition} skips a place");
-        match slot.place {
-            Place::InLine => self.lines.leave(&slot.info, slot.rank),
-            Place::Idle { .. } => self.idle.remove(&slot.info),
-            Place::Due | Place::Requested { .. } | Place::Parked | Place::Failed(_) => {}
+        debug_assert!(slot.state.leads_to(&state), "{partition} skips a state");
+        match slot.state {
+            SlotState::InLine => self.lines.leave(&slot.info, slot.rank),
+            SlotState::Idle { .. } => self.idle.remove(&slot.info),
+            SlotState::Due
+            | SlotState::Requested { .. }
+            | SlotState::Parked
+            | SlotState::Failed(_) => {}
         }
-        match place {
-            Place::InLine => self.lines.join(&slot.info, slot.rank),
-            Place::Idle { .. } => self.idle.add(&slot.info),
-            Place::Parked => {}
-            Place::Due | Place::Requested { .. } => _ = self.due.insert(partition.clone()),
-            Place::Failed(_) => self.failed.push(partition.clone()),
+        match state {
+            SlotState::InLine => self.lines.join(&slot.info, slot.rank),
+            SlotState::Idle { .. } => self.idle.add(&slot.info),
+            SlotState::Parked => {}
+            SlotState::Due | SlotState::Requested { .. } => _ = self.due.insert(partition.clone()),
+            SlotState::Failed(_) => self.failed.push(partition.clone()),
         }
-        slot.place = place;
+        slot.state = state;
     }
 
     /// Adds a due partition after all others. Replaces an earlier slot.
@@ -75,7 +78,7 @@ impl Slots {
         self.last_rank += 1;
         let slot = Slot {
             info,
-            place: Place::Due,
+            state: SlotState::Due,
             rank: self.last_rank,
             is_new: true,
             was_behind: false,
@@ -88,7 +91,7 @@ impl Slots {
     }
 
     pub(super) fn remove(&mut self, partition: &TopicPartition) {
-        self.move_to(partition, Place::Due);
+        self.move_to(partition, SlotState::Due);
         self.slots.swap_remove(partition);
     }
 
@@ -99,7 +102,7 @@ impl Slots {
     pub(super) fn rank_requested(&mut self, response: ResponseKind) {
         let requested = self.due.iter().filter_map(|partition| {
             let (index, _, slot) = self.slots.get_full(partition)?;
-            let class = match slot.place.result()? {
+            let class = match slot.state.result()? {
                 PartitionResult::Nothing | PartitionResult::OutOfRange(_) => 0,
                 PartitionResult::Delivered => 1,
                 PartitionResult::Broken => 2,
@@ -112,7 +115,7 @@ impl Slots {
             let Some((partition, slot)) = self.slots.get_index_mut(index) else {
                 continue;
             };
-            let has_nothing = slot.place.result() == Some(PartitionResult::Nothing);
+            let has_nothing = slot.state.result() == Some(PartitionResult::Nothing);
             let is_passed_over = response == ResponseKind::Data && slot.was_behind && has_nothing;
             slot.needs_full_request = is_passed_over && slot.was_first;
             if is_passed_over || response == ResponseKind::EmptiedByQuota {
@@ -128,7 +131,7 @@ impl Slots {
     pub(super) fn for_each_requested(&mut self, visit: impl Fn(&mut Slot)) {
         for partition in &self.due {
             let slot = self.slots.get_mut(partition);
-            if let Some(slot) = slot.filter(|it| it.place.result().is_some()) {
+            if let Some(slot) = slot.filter(|it| it.state.result().is_some()) {
                 visit(slot);
             }
         }
@@ -150,7 +153,7 @@ impl Slots {
         let mut failed = Vec::new();
         for partition in mem::take(&mut self.failed) {
             if let Some(slot) = self.slots.get(&partition)
-                && let Place::Failed(failure) = &slot.place
+                && let SlotState::Failed(failure) = &slot.state
             {
                 failed.push((Arc::clone(&slot.info), failure.clone()));
                 self.remove(&partition);
@@ -198,8 +201,8 @@ impl Slots {
 }
 
 impl Slot {
-    pub(super) fn place(&self) -> &Place {
-        &self.place
+    pub(super) fn state(&self) -> &SlotState {
+        &self.state
     }
 
     pub(super) fn rank(&self) -> u64 {
@@ -208,30 +211,30 @@ impl Slot {
 
     /// Returns the request of a partition that has no response yet.
     pub(super) fn request(&mut self) -> Option<&mut RequestedPartition> {
-        match &mut self.place {
-            Place::Requested { request, .. } => request.as_mut(),
+        match &mut self.state {
+            SlotState::Requested { request, .. } => request.as_mut(),
             _ => None,
         }
     }
 
     pub(super) fn take_request(&mut self) -> Option<RequestedPartition> {
-        match &mut self.place {
-            Place::Requested { request, .. } => request.take(),
+        match &mut self.state {
+            SlotState::Requested { request, .. } => request.take(),
             _ => None,
         }
     }
 
     /// Records the result of a requested partition.
     pub(super) fn set_result(&mut self, new: PartitionResult) {
-        if let Place::Requested { result, .. } = &mut self.place {
+        if let SlotState::Requested { result, .. } = &mut self.state {
             *result = new;
         }
     }
 
     /// Records that the response to request `number` ends the log at `end`. Returns whether the partition is idle there.
     pub(super) fn confirm_idle(&mut self, number: u64, end: i64) -> bool {
-        match &mut self.place {
-            Place::Idle {
+        match &mut self.state {
+            SlotState::Idle {
                 ticket, confirmed, ..
             } if ticket.offset == end => *confirmed = number,
             _ => return false,

@@ -9,14 +9,14 @@
 //!          Parked <------+ Idle -- a changed response --+
 //! ```
 //!
-//! From any place, a change by another thread leads to `Due`, and a failure to `Failed`.
+//! From any state, a change by another thread leads to `Due`, and a failure to `Failed`.
 
 use crate::fetch::fetch_failure::FetchFailure;
 use crate::fetch::request::request_builder::RequestedPartition;
 use crate::partition::Ticket;
 
-/// The place of a partition in a round.
-pub(super) enum Place {
+/// The state of a partition in a round.
+pub(super) enum SlotState {
     /// Its next step is unknown, or a lookup.
     Due,
     /// It waits for room, in the line of its queue.
@@ -63,7 +63,7 @@ pub(crate) enum PartitionResult {
     OutOfRange(Ticket),
 }
 
-impl Place {
+impl SlotState {
     pub(super) fn requested(request: RequestedPartition) -> Self {
         Self::Requested {
             request: Some(request),
@@ -71,7 +71,7 @@ impl Place {
         }
     }
 
-    /// Whether a partition may move from this place to `next`. The next round makes a requested one due first.
+    /// Whether a partition may move from this state to `next`. The next round makes a requested one due first.
     pub(super) fn leads_to(&self, next: &Self) -> bool {
         match next {
             Self::Due | Self::Failed(_) => true,
