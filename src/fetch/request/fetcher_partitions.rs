@@ -52,7 +52,7 @@ pub(crate) enum Plan {
         /// The pause after an empty response, if the broker does not delay that itself.
         idle_delay: Option<Duration>,
         /// A check of topic ids that must precede the request.
-        check: Option<Lookup>,
+        id_check: Option<Lookup>,
     },
     LookUp(Lookup),
     /// No partition can be requested.
@@ -132,7 +132,7 @@ impl FetcherPartitions {
         Plan::Fetch {
             request,
             idle_delay,
-            check: needs_check.then(|| Lookup::Ids(self.positions())),
+            id_check: needs_check.then(|| Lookup::Ids(self.positions())),
         }
     }
 

@@ -6,4 +6,4 @@
 mod parts;
 mod response_check;
 
-pub(crate) use response_check::{ResponseCheck, ResponseSummary};
+pub(crate) use response_check::{ResponseSummary, ResponseValidator};

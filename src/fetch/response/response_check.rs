@@ -26,7 +26,7 @@ use crate::queue::{Chunk, ChunkQueue, PartitionTopicInfo, PooledBuffer, QueueId,
 use crate::sync::{self, Mutex};
 
 /// Checks the partitions of one response, and records their results.
-pub(crate) struct ResponseCheck<'a> {
+pub(crate) struct ResponseValidator<'a> {
     partitions: &'a Mutex<FetcherPartitions>,
     context: &'a FetchContext,
     meter: Option<&'a LoadMeter>,
@@ -60,7 +60,7 @@ pub(crate) struct ResponseSummary {
     pub(crate) gap_steps: Wanted<(Ticket, GapStep)>,
 }
 
-impl<'a> ResponseCheck<'a> {
+impl<'a> ResponseValidator<'a> {
     /// Returns the buffer for the message set of `partition`.
     pub(crate) fn buffer(&mut self, partition: &ArrivingPartition) -> ArrivingSet {
         let (header, size) = (&partition.header, partition.size);

@@ -4,7 +4,7 @@ use super::*;
 use crate::config::OnBadMessage;
 use crate::fetch::fetcher_thread::Fetcher;
 use crate::fetch::request::{FetcherPartitions, Plan};
-use crate::fetch::response::ResponseCheck;
+use crate::fetch::response::ResponseValidator;
 use crate::net::{Absence, ArrivingResponse, FetchSession};
 use crate::partition::{Next, StoppedAt, Ticket, bad_messages};
 use crate::protocol::{ArrivingPartition, ArrivingSet, FetchDecoder, FullFetchRequest, Reader};
@@ -93,17 +93,17 @@ impl<'a> PlannedFetch<'a> {
 
     /// Returns the number of failed partitions, or the error.
     pub(crate) fn receive(self, response: &mut dyn ArrivingResponse) -> Result<usize, Error> {
-        self.send(|_, check| Fetcher::receive(response, check))
+        self.send(|_, validator| Fetcher::receive(response, validator))
     }
 
     /// As [`receive`](Self::receive), for the response that `exchange` checks.
     pub(crate) fn send(
         self,
-        exchange: impl FnOnce(&FetchRequest, &mut ResponseCheck) -> Result<Absence, Error>,
+        exchange: impl FnOnce(&FetchRequest, &mut ResponseValidator) -> Result<Absence, Error>,
     ) -> Result<usize, Error> {
-        let mut check = ResponseCheck::new(&self.partitions, self.context, None);
-        let result = exchange(&self.request, &mut check);
-        check.finish(result.as_ref().ok().copied());
+        let mut validator = ResponseValidator::new(&self.partitions, self.context, None);
+        let result = exchange(&self.request, &mut validator);
+        validator.finish(result.as_ref().ok().copied());
         result.map(|_| self.partitions.lock().take_failed().len())
     }
 }
