@@ -30,7 +30,6 @@
 //! - *overtaken*: without room, while another fetcher has got some
 //! - *notice*: an entry without messages. It moves the consumed offset, or is a *halt*, the error that ends fetching
 //! - *mark*: an offset that the stream writes without a lock
-//! - *barrier*: a reason to deliver nothing, which is a pause or a revocation
 //! - *gate*: a stream passes it before it returns messages, so that a rebalance knows for which thread to wait
 //! - *pending*: unacknowledged, but not abandoned
 //! - *nudge*: wakes a stream without an entry. A *token* in a channel wakes a fetcher or a rebalance
