@@ -328,7 +328,7 @@ fn delivers_valid_messages_before_broken_framing() {
         panic!("the sound ones come first");
     };
     assert!(
-        chunk.info.is_current(chunk.ticket.position_version),
+        chunk.info.may_deliver(chunk.ticket.position_version),
         "to be delivered"
     );
     assert_eq!(harness.next_bad_message(0).0, 7);

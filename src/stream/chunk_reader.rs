@@ -272,7 +272,7 @@ impl ChunkReader {
         visit: &mut impl FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>,
     ) -> (usize, Option<Rest>) {
         self.is_peeked = false;
-        if !self.info.is_current(self.position_version) {
+        if !self.info.may_deliver(self.position_version) {
             return (0, Some(self.why_barred()));
         }
         let level = self.inner.last_mut().unwrap_or(&mut self.outer);
@@ -330,7 +330,7 @@ impl ChunkReader {
         if wrapper.offset < self.position {
             return Continue(());
         }
-        if !self.info.is_current(self.position_version) {
+        if !self.info.may_deliver(self.position_version) {
             return Break(self.why_barred());
         }
         match self.open(wrapper) {

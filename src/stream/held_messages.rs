@@ -58,7 +58,7 @@ impl HeldMessages {
 /// Warns if the application puts back messages that will not come again.
 pub(super) fn warn_if_consumed(rest: &[Message]) {
     let is_consumed = |it: &&Message| {
-        it.is_current()
+        it.may_deliver()
             && it.info_and_version().0.update(|state| state.committable()) > Some(it.offset())
     };
     if let Some(first) = rest.iter().find(is_consumed) {

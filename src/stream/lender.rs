@@ -75,7 +75,7 @@ impl<V: FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>> Visitor for Lender
         if offset < self.position {
             return Break(Stop::Before(offset));
         }
-        if !self.info.is_current(self.position_version) {
+        if !self.info.may_deliver(self.position_version) {
             return Break(Stop::Barred);
         }
         let flow = (self.visit)(self.lent, message);

@@ -101,7 +101,7 @@ fn damage_after_the_end_does_not_affect_a_job() {
     fetcher.receive(&response(&misplaced_after_first_part(), false)[..]);
     assert_eq!(fetcher.info.fetched(), Some(50));
     let chunk = fetcher.chunks().next().unwrap();
-    assert!(fetcher.info.is_current(chunk.ticket.position_version));
+    assert!(fetcher.info.may_deliver(chunk.ticket.position_version));
 }
 
 #[test]

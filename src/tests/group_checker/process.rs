@@ -197,7 +197,7 @@ impl Process {
         let infos = Vec::from_iter(own.map(|it| (Arc::clone(&it.info), it.position_version)));
         infos
             .into_iter()
-            .filter(|(info, version)| info.is_current(*version))
+            .filter(|(info, version)| info.may_deliver(*version))
     }
 
     /// Commits once, as the thread `auto-commit` does.
