@@ -46,9 +46,9 @@ impl HeldMessages {
         lent.references() > self.most_references
     }
 
-    /// Warns if too many messages are held, including those `in_chunk`. The `last_batch` is allowed too.
-    pub(super) fn check(&mut self, in_chunk: usize, last_batch: usize, events: &EventSender) {
-        if in_chunk + self.buffers.count() > ALLOWED.max(last_batch + 1) {
+    /// Warns if too many messages are held, including those `in_chunk`. The last batch is allowed too.
+    pub(super) fn check(&mut self, in_chunk: usize, last_batch_len: usize, events: &EventSender) {
+        if in_chunk + self.buffers.count() > ALLOWED.max(last_batch_len + 1) {
             self.most_references = usize::MAX;
             events.send(Event::ConsumedMessagesHeld);
         }
