@@ -6,7 +6,7 @@
 //! separate locks):
 //!
 //! 1. `Lifecycle::shutting_down`, then `Lifecycle::stage`, then `Lifecycle::skipped_join`.
-//! 2. `Committer::writing`, then `Committer::steering`.
+//! 2. `Committer::writing`, then `Committer::seeking_or_pausing`.
 //! 3. A connection: `CoordinatorChannel::coordinator` or `SimpleConsumer::channel`.
 //! 4. `TopicTracker::history`, then `Pauses::paused`, `Job::locked` or `Fetcher::partitions`.
 //! 5. `LeaderlessPartitions::state`.
@@ -14,7 +14,7 @@
 //! 7. `ClusterMetadata::state`; `Offer::state`; or `Canceller::call`, then `Canceller::reason`.
 //! 8. Any other lock, such as `ChunkQueue::state`, `Committer::owned` or `ZkSession::state`.
 //!
-//! Only lines 1 to 3, except `steering`, are held during requests to brokers or ZooKeeper, and the lock of the Kerberos
+//! Only lines 1 to 3, except `seeking_or_pausing`, are held during requests to brokers or ZooKeeper, and the lock of the Kerberos
 //! cache during those to a KDC. The listener can run under line 1, and the commit hook also under line 2.
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ impl MessageStream {
         let (queue, parts) = self.queue_and_parts();
         parts
             .committer
-            .steer(std::slice::from_ref(topic_partition), |owned| {
+            .seek_or_pause(std::slice::from_ref(topic_partition), |owned| {
                 let info = owned.info(topic_partition);
                 let has_moved =
                     info.is_some_and(|it| Arc::ptr_eq(it.queue(), queue) && it.seek(offset));

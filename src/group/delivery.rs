@@ -231,7 +231,7 @@ impl Delivery {
 
     pub(crate) fn pause(&self, partitions: &[TopicPartition]) -> Result<(), Error> {
         self.committer
-            .steer(partitions, |owned| self.pauses.pause(partitions, owned))
+            .seek_or_pause(partitions, |owned| self.pauses.pause(partitions, owned))
     }
 
     pub(crate) fn resume(&self, partitions: &[TopicPartition]) -> Result<(), Error> {

@@ -29,7 +29,7 @@
 //! - `broker_group`: replaces the first two steps on clusters without ZooKeeper
 //! - `fixed_assignment`: replaces them for partitions that the application chooses
 //!
-//! The layers `offsets`, `job` and `topics` define their own terms, such as *steer*, *share* and *stamp*.
+//! The layers `offsets`, `job` and `topics` define their own terms, such as *share* and *stamp*.
 //!
 //! | term | meaning |
 //! |---|---|

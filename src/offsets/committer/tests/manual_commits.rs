@@ -152,7 +152,10 @@ fn a_refused_call_keeps_its_message_unconsumed() {
     let calls: [fn(&CommitHarness) -> Error; 2] = [
         |bench| {
             let pause = |it: &OwnedPartitions| it.unrevoked(&partition(0), "pause").map(drop);
-            bench.committer.steer(&[partition(0)], pause).unwrap_err()
+            bench
+                .committer
+                .seek_or_pause(&[partition(0)], pause)
+                .unwrap_err()
         },
         |bench| {
             bench.committer.withdraw();
