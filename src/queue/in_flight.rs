@@ -14,8 +14,8 @@ use crate::thread::StopSignal;
 pub(crate) struct InFlight {
     /// `ack.max.pending`. `None` unless `consumed.on` is `ack`.
     max_unacknowledged: Option<usize>,
-    /// Whether the stream must call [`enter`](Self::enter) before it returns a message. Read for each message.
-    is_gated: AtomicBool,
+    /// Whether the stream must call [`acquire_permit`](Self::acquire_permit) before it returns a message. Read for each message.
+    needs_permit: AtomicBool,
     /// Messages that the application can still acknowledge.
     unacknowledged: AtomicUsize,
     /// Messages that it has dropped instead. They count towards the limit, but no thread waits for them.
@@ -54,8 +54,8 @@ impl InFlightState {
 
 /// Whether a stream may return messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Gate {
-    Open,
+pub(crate) enum PermitResult {
+    Granted,
     /// Wait for an acknowledgement first.
     Full,
     /// Report the misuse first. Returned once.
@@ -66,7 +66,7 @@ impl InFlight {
     pub(super) fn new(max_unacknowledged: Option<usize>) -> Self {
         Self {
             max_unacknowledged,
-            is_gated: AtomicBool::new(true),
+            needs_permit: AtomicBool::new(true),
             unacknowledged: AtomicUsize::new(0),
             abandoned: AtomicUsize::new(0),
             resumes: AtomicUsize::new(0),
@@ -76,36 +76,36 @@ impl InFlight {
     }
 
     #[inline]
-    pub(crate) fn is_gated(&self) -> bool {
-        self.is_gated.load(Ordering::Relaxed)
+    pub(crate) fn needs_permit(&self) -> bool {
+        self.needs_permit.load(Ordering::Relaxed)
     }
 
-    /// Opens the gate if nothing prevents that. From then on, `reader` can have messages.
+    /// Acquires the permit if nothing prevents that. From then on, `reader` can have messages.
     ///
     /// The stream looks for revoked partitions only afterwards. So it returns nothing more once a member that has
     /// revoked them finds no reader.
-    pub(crate) fn enter(&self, reader: Option<ThreadId>) -> Gate {
+    pub(crate) fn acquire_permit(&self, reader: Option<ThreadId>) -> PermitResult {
         let mut state = self.state.lock();
         if std::mem::take(&mut state.is_misused) {
-            return Gate::AckDisabled;
+            return PermitResult::AckDisabled;
         }
         if self.is_full() {
-            return Gate::Full;
+            return PermitResult::Full;
         }
         state.reader = reader;
-        self.is_gated.store(false, Ordering::Relaxed);
-        Gate::Open
+        self.needs_permit.store(false, Ordering::Relaxed);
+        PermitResult::Granted
     }
 
-    /// Closes the gate. The reader has consumed all messages, except for unacknowledged ones.
-    pub(crate) fn leave(&self) {
+    /// Releases the permit. The reader has consumed all messages, except for unacknowledged ones.
+    pub(crate) fn release_permit(&self) {
         let mut state = self.state.lock();
         (state.reader, state.is_handling) = (None, false);
-        self.is_gated.store(true, Ordering::Relaxed);
+        self.needs_permit.store(true, Ordering::Relaxed);
         state.notify();
     }
 
-    /// Records whether this thread runs a handler of `process_batch`, while the gate is open.
+    /// Records whether this thread runs a handler of `process_batch`, while it has the permit.
     pub(crate) fn set_handling(&self, is_handling: bool) {
         let thread = sync::thread_id();
         let mut state = self.state.lock();
@@ -243,7 +243,7 @@ impl InFlight {
         let is_accepted = self.max_unacknowledged.is_some();
         if !is_accepted {
             self.state.lock().is_misused = true;
-            self.is_gated.store(true, Ordering::Relaxed);
+            self.needs_permit.store(true, Ordering::Relaxed);
         }
         is_accepted
     }

@@ -30,7 +30,7 @@
 //! - *overtaken*: without room, while another fetcher has got some
 //! - *notice*: an entry without messages. It moves the consumed offset, or is a *halt*, the error that ends fetching
 //! - *mark*: an offset that the stream writes without a lock
-//! - *gate*: a stream passes it before it returns messages, so that a rebalance knows for which thread to wait
+//! - *read permit*: a stream acquires it before it returns messages, so that a rebalance knows for which thread to wait
 //! - *pending*: unacknowledged, but not abandoned
 //! - *nudge*: wakes a stream without an entry. A *token* in a channel wakes a fetcher or a rebalance
 //! - *offer*: compressed batches that a fetcher may decompress for a stream
@@ -48,7 +48,7 @@ mod unpack_ahead;
 pub(crate) use buffer_pool::{BufferPool, PooledBuffer};
 pub(crate) use changes::Changes;
 pub(crate) use chunk_queue::{Charge, Chunk, ChunkQueue, Halt, NoEntry, QueueEntry, QueueId};
-pub(crate) use in_flight::Gate;
+pub(crate) use in_flight::PermitResult;
 pub(crate) use jump_report::{SkipOccasion, report_jumps, report_skipped};
 pub(crate) use partition_topic_info::PartitionTopicInfo;
 pub(crate) use room::{Full, StreamPace, TURN_RENEWAL};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::offsets::Committer;
 use crate::queue::ChunkQueue;
-use crate::stream::stream_gate::GateGuard;
+use crate::stream::read_permit::PermitGuard;
 use crate::thread::{StopSignal, Stopper};
 
 /// Lives as long as the application awaits a commit. A drop without [`finish`](Self::finish) cancels that commit.
@@ -13,20 +13,20 @@ pub(crate) struct CommitGuard {
     queue: Arc<ChunkQueue>,
     call: Stopper,
     /// A rebalance waits for its drop, as it does for the commit of a blocking stream.
-    _gate: GateGuard,
+    _permit: PermitGuard,
 }
 
 impl CommitGuard {
     pub(super) fn new(
         committer: &Arc<Committer>,
         queue: &Arc<ChunkQueue>,
-        gate: GateGuard,
+        permit: PermitGuard,
     ) -> Self {
         Self {
             committer: Arc::clone(committer),
             queue: Arc::clone(queue),
             call: Stopper::new(),
-            _gate: gate,
+            _permit: permit,
         }
     }
 

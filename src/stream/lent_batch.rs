@@ -3,13 +3,13 @@
 use crate::stream::demand::Handover;
 use crate::stream::message::Message;
 use crate::stream::queue_reader::QueueReader;
-use crate::stream::stream_gate::GateGuard;
+use crate::stream::read_permit::PermitGuard;
 
 /// A batch that only [`consume`](Self::consume) consumes. After a drop or a leak, the stream delivers it again.
 pub(crate) struct LentBatch<'a> {
     reader: &'a mut QueueReader,
     /// A rebalance waits for the handler.
-    gate: GateGuard,
+    permit: PermitGuard,
 }
 
 impl<'a> LentBatch<'a> {
@@ -19,10 +19,10 @@ impl<'a> LentBatch<'a> {
             return None;
         }
         reader.handed_out.withhold(batch, reader.current.as_ref());
-        reader.gate.on_return();
+        reader.permit.on_return();
         reader.queue.in_flight().set_handling(true);
-        let gate = reader.gate.guard();
-        Some(Self { reader, gate })
+        let permit = reader.permit.guard();
+        Some(Self { reader, permit })
     }
 
     pub(crate) fn messages(&self) -> &[Message] {
@@ -44,7 +44,7 @@ impl<'a> LentBatch<'a> {
         // A rebalance must wait for the manual commit that follows, or the next owner would repeat the batch.
         if reader.handover == Handover::Next && !reader.parts.commits_automatically {
             reader.queue.in_flight().set_handling(false);
-            self.gate.keep_open();
+            self.permit.keep();
         }
         count
     }

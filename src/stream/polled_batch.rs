@@ -75,7 +75,7 @@ impl PolledBatch {
                 return Ok(BatchStep::Ready(Some(Vec::new())));
             }
             let reader = &mut stream.reader;
-            // Without any room, the stream waits at its gate.
+            // Without any room, the stream waits for its permit.
             let most = match handover {
                 Handover::Ack => most.min(reader.queue.in_flight().room().max(1)),
                 _ => most,

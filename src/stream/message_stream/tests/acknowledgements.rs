@@ -228,7 +228,7 @@ fn unacknowledged_messages_take_no_room_in_the_queue() {
 
 #[test]
 fn a_drain_misses_no_message_that_next_returns() {
-    // `next` passes no gate for the second message of a chunk.
+    // `next` acquires no permit for the second message of a chunk.
     in_many_orders(|| {
         let mut harness = harness(0..2, &[("consumer.timeout.ms", "10")]);
         harness.stream.next().unwrap().unwrap().ack();

@@ -4,29 +4,29 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::error::StreamError;
-use crate::queue::{ChunkQueue, Gate};
+use crate::queue::{ChunkQueue, PermitResult};
 use crate::stream::ack_wait::{AckCheck, AckWait};
 use crate::stream::cheap_clock::CheapClock;
 use crate::stream::end_state::EndState;
 use crate::stream::stream_parts::StreamParts;
 use crate::sync::{self, ThreadId};
 
-/// The gate that a stream passes before it returns messages.
+/// The permit that a stream acquires before it returns messages.
 ///
-/// A rebalance or a shutdown waits while it is open, except with `consumed.on=return`.
-/// It cannot open at `ack.max.pending`.
-pub(super) struct StreamGate {
+/// A rebalance or a shutdown waits while the stream has it, except with `consumed.on=return`.
+/// The stream cannot acquire it at `ack.max.pending`.
+pub(super) struct ReadPermit {
     queue: Arc<ChunkQueue>,
-    /// The thread that has passed the gate last.
+    /// The thread that has acquired the permit last.
     thread: ThreadId,
     ack_wait: AckWait,
     /// Dates the unacknowledged messages.
     pub(super) clock: CheapClock,
 }
 
-/// The result of [`StreamGate::pass`].
+/// The result of [`ReadPermit::acquire`].
 pub(super) enum Admission {
-    Open,
+    Granted,
     /// Wait for an acknowledgement, and try again at this time at the latest.
     Full(Instant),
     /// Report this mistake with acknowledgements first.
@@ -35,26 +35,26 @@ pub(super) enum Admission {
     Ended,
 }
 
-/// Closes the gate when it is dropped, so that no error, panic or cancellation leaves it open.
+/// Releases the permit when it is dropped, so that no error, panic or cancellation delays a rebalance.
 #[must_use]
-pub(crate) struct GateGuard(Option<Arc<ChunkQueue>>);
+pub(crate) struct PermitGuard(Option<Arc<ChunkQueue>>);
 
-impl GateGuard {
-    /// Leaves the gate open, because the application has messages that it has not consumed.
-    pub(super) fn keep_open(mut self) {
+impl PermitGuard {
+    /// Keeps the permit, because the application has messages that it has not consumed.
+    pub(super) fn keep(mut self) {
         self.0 = None;
     }
 }
 
-impl Drop for GateGuard {
+impl Drop for PermitGuard {
     fn drop(&mut self) {
         if let Some(queue) = &self.0 {
-            queue.in_flight().leave();
+            queue.in_flight().release_permit();
         }
     }
 }
 
-impl StreamGate {
+impl ReadPermit {
     pub(super) fn new(queue: &Arc<ChunkQueue>, parts: &StreamParts) -> Self {
         let reports = (parts.context.events.clone(), parts.shutdown_begun.clone());
         queue.in_flight().set_reports(Some(reports));
@@ -66,50 +66,50 @@ impl StreamGate {
         }
     }
 
-    /// Opens the gate if nothing prevents that. A rebalance then waits for this thread if it `is_awaited`.
-    pub(super) fn pass(
+    /// Acquires the permit if nothing prevents that. A rebalance then waits for this thread if it `is_awaited`.
+    pub(super) fn acquire(
         &mut self,
         is_awaited: bool,
         ending: &mut EndState,
         parts: &StreamParts,
     ) -> Admission {
         self.clock.expire();
-        while self.queue.in_flight().is_gated() || self.queue.in_flight().is_full() {
+        while self.queue.in_flight().needs_permit() || self.queue.in_flight().is_full() {
             self.thread = sync::thread_id();
             match self
                 .queue
                 .in_flight()
-                .enter(is_awaited.then_some(self.thread))
+                .acquire_permit(is_awaited.then_some(self.thread))
             {
-                Gate::Open => {}
-                Gate::AckDisabled => return Admission::Misuse(StreamError::AckDisabled),
-                Gate::Full if ending.has_ended() => return Admission::Ended,
-                Gate::Full => {
+                PermitResult::Granted => {}
+                PermitResult::AckDisabled => return Admission::Misuse(StreamError::AckDisabled),
+                PermitResult::Full if ending.has_ended() => return Admission::Ended,
+                PermitResult::Full => {
                     if let Some(acks) = self.ack_wait.check(&self.queue, ending, parts) {
                         return self.at_limit(acks, ending, parts);
                     }
                 }
             }
         }
-        Admission::Open
+        Admission::Granted
     }
 
-    /// Closes the gate if the stream has moved to another thread, so that a shutdown waits for that thread.
+    /// Releases the permit if the stream has moved to another thread, so that a shutdown waits for that thread.
     #[inline]
     pub(super) fn follow_thread(&self) {
         if self.thread != sync::thread_id() {
-            self.close();
+            self.release();
         }
     }
 
-    /// Returns a guard for a step after which the gate is closed.
-    pub(super) fn guard(&self) -> GateGuard {
-        GateGuard(Some(Arc::clone(&self.queue)))
+    /// Returns a guard for a step after which the permit is released.
+    pub(super) fn guard(&self) -> PermitGuard {
+        PermitGuard(Some(Arc::clone(&self.queue)))
     }
 
     /// Lets a rebalance or a shutdown continue without the last messages, unless they need an acknowledgement.
-    pub(super) fn close(&self) {
-        self.queue.in_flight().leave();
+    pub(super) fn release(&self) {
+        self.queue.in_flight().release_permit();
     }
 
     /// Records that the stream has returned a message, which ends a wait for acknowledgements.
