@@ -67,7 +67,7 @@ struct Draft<'a> {
     unverified: Wanted<UnverifiedPosition>,
     needs_ids: bool,
     /// Whether a partition was not requested for so long that its topic can be another one.
-    has_paused: bool,
+    may_have_missed_deletion: bool,
 }
 
 /// The next partition that a round visits in a line.
@@ -104,7 +104,7 @@ impl FetcherPartitions {
             starts: Vec::new(),
             unverified: Vec::new(),
             needs_ids: false,
-            has_paused: false,
+            may_have_missed_deletion: false,
         };
         self.number += 1;
         self.line_up(&mut draft);
@@ -125,10 +125,10 @@ impl FetcherPartitions {
                 .map_or(Plan::Wait, Plan::LookUp);
         };
         if self.id_timer.on_request(now) {
-            draft.has_paused |= self.slots.all_idle().any(|slot| slot.seen.has_id());
+            draft.may_have_missed_deletion |= self.slots.all_idle().any(|slot| slot.seen.has_id());
         }
         // The request keeps its room during the check. Otherwise other brokers would take it, and cause the next pause.
-        let needs_check = draft.has_paused && !draft.session.checks_ids();
+        let needs_check = draft.may_have_missed_deletion && !draft.session.checks_ids();
         Plan::Fetch {
             request,
             idle_delay,
@@ -226,7 +226,7 @@ impl FetcherPartitions {
             return false;
         };
         let (timer, now) = (&self.id_timer, draft.request.now);
-        draft.has_paused |= timer.on_partition(&mut slot.seen, now);
+        draft.may_have_missed_deletion |= timer.on_partition(&mut slot.seen, now);
         draft.session.identify(partition, needs.topic_id);
         if mem::take(&mut slot.is_new) {
             draft.session.restart_for(partition);
@@ -292,7 +292,7 @@ impl FetcherPartitions {
     }
 
     /// Records that a check of all topic ids has ended, which `took` this long.
-    pub(crate) fn record_ids(&mut self, took: Duration) {
+    pub(crate) fn record_id_check(&mut self, took: Duration) {
         let all = self.slots.all_mut().map(|slot| &mut slot.seen);
         self.id_timer.on_check(all, took, sync::now());
     }
@@ -303,7 +303,7 @@ impl FetcherPartitions {
     }
 
     /// Records that the broker has delayed the last response for this `time`.
-    pub(crate) fn record_wait(&mut self, time: Duration) {
+    pub(crate) fn record_wait_at_broker(&mut self, time: Duration) {
         self.id_timer.on_wait(time);
         self.slots
             .for_each_requested(|slot| slot.seen.on_wait(time));
@@ -352,7 +352,7 @@ impl FetcherPartitions {
     }
 
     /// Returns the partitions that the response lacks, and releases their room.
-    pub(crate) fn take_missing(&mut self) -> Wanted<Ticket> {
+    pub(crate) fn take_open_requests(&mut self) -> Wanted<Ticket> {
         let missing = self.slots.take_requests();
         missing.map(|it| (it.info, it.ticket)).collect()
     }
@@ -391,7 +391,7 @@ impl FetcherPartitions {
     ///
     /// Backlogs that got no messages come first, then omitted partitions, and those with messages last. The room of a
     /// queue and of the response goes to the first ones.
-    pub(crate) fn finish(&mut self, response: ResponseKind) -> Option<Lookup> {
+    pub(crate) fn end_round(&mut self, response: ResponseKind) -> Option<Lookup> {
         debug_assert!(!self.slots.due().any(|it| it.state().has_request()));
         self.slots.rank_requested(response);
         let out_of_range = |slot: &Slot| match slot.state().result()? {

@@ -256,7 +256,7 @@ impl<'a> ResponseValidator<'a> {
         if absence == Some(Absence::Failed) {
             partitions.require_idle();
         }
-        let mut missing = partitions.take_missing();
+        let mut missing = partitions.take_open_requests();
         let first_missing = missing.first().map(|(info, _)| info);
         if let Some(info) = self
             .current

@@ -284,7 +284,7 @@ impl Rounds {
         let mut validator = ResponseValidator::new(&self.partitions, &self.context, None);
         Fetcher::receive(&mut response, &mut validator).unwrap();
         validator.finish(Some(absence));
-        self.partitions.lock().finish(ResponseKind::Data);
+        self.partitions.lock().end_round(ResponseKind::Data);
     }
 
     /// Applies the next request to the session of the broker.
