@@ -431,19 +431,19 @@ impl Charge {
     }
 
     /// Raises a reservation to at least `bytes`. Returns `false`, without effect, if there is no room for them.
-    pub(crate) fn extend(&mut self, bytes: usize) -> bool {
+    pub(crate) fn try_grow_reservation(&mut self, bytes: usize) -> bool {
         let bytes = bytes.max(self.used.bytes);
         self.replace(UsedBytes { bytes, ..self.used }, true)
     }
 
     /// Sets the charge to the `bytes` of a response. Returns `false`, without effect, if there is no room for them.
-    pub(crate) fn settle(&mut self, bytes: usize) -> bool {
+    pub(crate) fn try_set_used(&mut self, bytes: usize) -> bool {
         let reserved_at = None;
         self.replace(UsedBytes { bytes, reserved_at }, true)
     }
 
     /// Sets the charge to the bytes in use: fewer than reserved, or more after decompression.
-    pub(crate) fn resize(&mut self, bytes: usize) {
+    pub(crate) fn force_set_used(&mut self, bytes: usize) {
         let reserved_at = None;
         self.replace(UsedBytes { bytes, reserved_at }, false);
     }
@@ -466,7 +466,7 @@ impl Charge {
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        self.resize(0);
+        self.force_set_used(0);
     }
 }
 
@@ -496,7 +496,7 @@ mod tests {
         let queue = ChunkQueue::without_acks(10, 100);
         let (waiter, _token) = bounded(1);
         let mut kept = vec![queue.reserve(10, &waiter).unwrap()];
-        assert!(kept[0].settle(10));
+        assert!(kept[0].try_set_used(10));
         let full_since = || match queue.reserve(100, &waiter) {
             Err(Full::Since(since)) => since,
             other => panic!("{other:?}"),
@@ -504,7 +504,7 @@ mod tests {
         let since = full_since();
         for bytes in [0, 5] {
             let mut request = queue.reserve(80, &waiter).unwrap();
-            assert!(request.settle(bytes));
+            assert!(request.try_set_used(bytes));
             assert_eq!(full_since(), since);
             kept.push(request);
         }
@@ -540,11 +540,11 @@ mod tests {
             panic!("a chunk is there");
         };
         assert!(queue.reserve(60, &waiter).is_err(), "60 of 100 are in use");
-        kept.charge.resize(20);
+        kept.charge.force_set_used(20);
         assert!(token.try_recv().is_ok());
         let second = queue.reserve(60, &waiter).unwrap();
         drop(second);
-        kept.charge.resize(500);
+        kept.charge.force_set_used(500);
         assert!(
             queue.reserve(1, &waiter).is_err(),
             "decompressed bytes count"
@@ -560,7 +560,7 @@ mod tests {
         let (waiter, token) = bounded(1);
         let mut first = queue.reserve(60, &waiter).unwrap();
         assert_eq!(queue.reserve(60, &waiter).unwrap_err(), Full::Reserved);
-        first.resize(50);
+        first.force_set_used(50);
         assert!(token.try_recv().is_ok());
         let full = queue.reserve(60, &waiter).unwrap_err();
         assert!(matches!(full, Full::Since(_)), "{full:?}");
@@ -575,14 +575,14 @@ mod tests {
         let (waiter, _token) = bounded(1);
         let mut first = queue.reserve(10, &waiter).unwrap();
         let mut second = queue.reserve(10, &waiter).unwrap();
-        assert!(first.settle(80));
-        assert!(!second.settle(30), "90 of 100 are in use");
-        assert!(second.settle(5), "less than reserved always fits");
+        assert!(first.try_set_used(80));
+        assert!(!second.try_set_used(30), "90 of 100 are in use");
+        assert!(second.try_set_used(5), "less than reserved always fits");
         drop(first);
         let mut third = queue.reserve(10, &waiter).unwrap();
         drop(second);
         assert!(
-            third.settle(500),
+            third.try_set_used(500),
             "an empty queue has room for a message set of any size"
         );
     }

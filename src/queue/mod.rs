@@ -24,7 +24,7 @@
 //!
 //! - *chunk*: a queued message set, or a part of a large one
 //! - *room*: the bytes and message sets that a queue can take. It is *open* below the limit on message sets
-//! - *charge*: the room of one chunk. It begins as a *reservation*, and is *settled* when the size is known
+//! - *charge*: the room of one chunk. It begins as a *reservation*, until the size is known
 //! - *overdue*: reserved for a second or more. If another request takes that room, the queue is *overbooked*
 //! - *turn*: one message set of a partition, in the order of fetches
 //! - *overtaken*: without room, while another fetcher has got some

@@ -76,7 +76,7 @@ impl Offers {
             return None;
         }
         let mut charge = of_chunk.split_off(0);
-        charge.settle(ROOM).then_some(())?;
+        charge.try_set_used(ROOM).then_some(())?;
         let offer = Arc::new(Offer {
             set: set.clone(),
             pool: Arc::clone(&self.pool),

@@ -421,7 +421,7 @@ impl ChunkReader {
 
     fn charge_for_levels(&mut self) {
         let bytes = self.fetched_bytes.saturating_add(self.unpacked());
-        self.charge.resize(bytes);
+        self.charge.force_set_used(bytes);
     }
 
     /// Returns the unpacked size of the open compressed messages.

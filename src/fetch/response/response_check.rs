@@ -115,7 +115,9 @@ impl<'a> ResponseValidator<'a> {
         let rest = partitions.request(&partition.topic_partition)?;
         if is_first {
             // Otherwise the first parts would take the room of the later ones, even in an empty queue.
-            self.parts.has_room = rest.charge.extend(self.parts.expected_memory(&part));
+            self.parts.has_room = rest
+                .charge
+                .try_grow_reservation(self.parts.expected_memory(&part));
         }
         let requested = RequestedPartition {
             info: Arc::clone(&rest.info),
@@ -194,8 +196,8 @@ impl<'a> ResponseValidator<'a> {
             meter.on_chunk(&chunk);
         }
         if self.parts.has_room {
-            chunk.charge.resize(chunk.bytes());
-        } else if !chunk.charge.settle(chunk.bytes()) {
+            chunk.charge.force_set_used(chunk.bytes());
+        } else if !chunk.charge.try_set_used(chunk.bytes()) {
             // There is no room for more than expected. The next request reserves enough.
             return None;
         }

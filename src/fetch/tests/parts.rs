@@ -118,7 +118,7 @@ fn a_used_queue_takes_only_the_parts_that_fit() {
     let fetcher = OnePartition::with_room(3 * MIB, None);
     // A mere reservation would give way after a second.
     let mut others = fetcher.info.queue().empty_reservation();
-    others.resize(MIB / 2);
+    others.force_set_used(MIB / 2);
     fetcher.expect_nothing();
     fetcher.receive(&response(&set(0..750, ENTRY), false)[..]);
     assert_eq!(fetcher.offsets(), [0..103, 103..206]);
