@@ -8,7 +8,7 @@ use crate::partition::offset_ranges::OffsetRanges;
 /// The end of a partition, and what its leader has reported. The default is a partition without an end.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReadingEnd {
-    is_wanted: bool,
+    is_in_job: bool,
     /// The offset where reading ends. `None` until the job has found it.
     offset: Option<i64>,
     /// The first offset of the log when the job started. `None` for a newer log, where even a seek delivers nothing.
@@ -33,7 +33,7 @@ impl ReadingEnd {
     /// Creates an end whose offset is unknown, for a partition at `position`.
     pub(super) fn new(ranges: OffsetRanges, position: Option<i64>) -> Self {
         Self {
-            is_wanted: true,
+            is_in_job: true,
             ranges,
             since: position,
             ..Self::default()
@@ -103,7 +103,7 @@ impl ReadingEnd {
 
     /// Records that reading has ended at `until`, and continues at `offset`.
     fn restart(&mut self, until: Option<i64>, offset: i64) {
-        if self.is_wanted {
+        if self.is_in_job {
             self.add_since(until);
             (self.since, self.passed) = (Some(offset), OffsetRanges::default());
         }
@@ -112,7 +112,7 @@ impl ReadingEnd {
     /// Records a reset from `fetched` forward to `offset`. The messages from `position` on are still in the queue.
     pub(super) fn pass(&mut self, position: Option<i64>, fetched: Option<i64>, offset: i64) {
         match fetched {
-            Some(from) if position != fetched && self.is_wanted => self.passed.add(from..offset),
+            Some(from) if position != fetched && self.is_in_job => self.passed.add(from..offset),
             _ => self.restart(position, offset),
         }
     }
@@ -148,12 +148,12 @@ impl ReadingEnd {
         }
     }
 
-    pub(super) fn is_wanted(&self) -> bool {
-        self.is_wanted
+    pub(super) fn is_in_job(&self) -> bool {
+        self.is_in_job
     }
 
     pub(super) fn is_unknown(&self) -> bool {
-        self.is_wanted && self.offset.is_none()
+        self.is_in_job && self.offset.is_none()
     }
 
     /// Whether there is nothing more to fetch.
@@ -169,7 +169,7 @@ impl ReadingEnd {
     /// Records a response at `offset`. Returns whether that is at or after the end, where fetching ends.
     pub(super) fn ends_before(&mut self, offset: i64) -> bool {
         let is_after = offset >= self.limit();
-        if is_after && self.is_wanted {
+        if is_after && self.is_in_job {
             self.cut_short = Some(Shortfall::Truncated);
         }
         is_after

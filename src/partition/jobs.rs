@@ -71,7 +71,7 @@ pub(crate) fn limit_reset(
 
 /// Whether the job has nothing more to fetch, unless the application acts.
 pub(crate) fn is_fetched(state: &PartitionState) -> bool {
-    state.end.is_wanted() && (state.stop.is_set() || state.end.is_fetched(state.ticket().offset))
+    state.end.is_in_job() && (state.stop.is_set() || state.end.is_fetched(state.ticket().offset))
 }
 
 /// Whether the job has no message from `position` on. Unlike `Progress::is_read`, it needs no check of the topic.
