@@ -365,7 +365,7 @@ pub(crate) struct Chunk {
     /// The room in the queue, until the stream has processed the set.
     pub(crate) charge: Charge,
     /// Whether an entry is known to begin at the requested offset. If not, the first messages may be before it.
-    pub(crate) begins_entry: bool,
+    pub(crate) is_at_batch_start: bool,
     /// Whether more of the same message set follows. Only the last part counts for `queued.max.message.chunks`.
     pub(crate) is_continued: bool,
     pub(crate) high_watermark: Option<i64>,
@@ -386,7 +386,7 @@ impl Chunk {
             message_set,
             next: ticket.offset,
             charge,
-            begins_entry: false,
+            is_at_batch_start: false,
             is_continued: false,
             high_watermark: None,
             aborted: AbortedTransactions::default(),

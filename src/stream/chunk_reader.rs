@@ -33,7 +33,7 @@ pub(super) struct ChunkReader {
     /// The offset of the fetch.
     start: i64,
     /// Whether an entry is known to begin at `start`. Otherwise, messages before it are skipped.
-    begins_entry: bool,
+    is_at_batch_start: bool,
     /// The end of the job, or of its present range. `i64::MAX` if there is no end.
     end: i64,
     later: LaterRanges,
@@ -121,7 +121,7 @@ impl ChunkReader {
             position_version: chunk.ticket.position_version,
             position,
             start: position,
-            begins_entry: chunk.begins_entry,
+            is_at_batch_start: chunk.is_at_batch_start,
             outer: Level::new(buffer, cursor, None),
             inner: Vec::new(),
             held: HeldBuffers::default(),
@@ -211,7 +211,9 @@ impl ChunkReader {
             (self.position, self.end, count) = (lender.position, lender.end, lender.count);
             let other = match flow {
                 Continue(other) => other,
-                Break(Stop::Before(_)) if !self.begins_entry && self.position == self.start => {
+                Break(Stop::Before(_))
+                    if !self.is_at_batch_start && self.position == self.start =>
+                {
                     continue;
                 }
                 Break(Stop::Before(_)) if self.later.is_skipping(self.position) => continue,
