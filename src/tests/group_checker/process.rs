@@ -186,7 +186,7 @@ impl Process {
         }
     }
 
-    /// Returns the partitions whose messages the application receives, with the position versions of their positions.
+    /// Returns the partitions whose messages the application receives, with the versions of their positions.
     fn delivered(&self) -> impl Iterator<Item = (Arc<PartitionTopicInfo>, u64)> {
         let has_started = self.state.lock().has_started;
         let ledger = self.ledger.lock();

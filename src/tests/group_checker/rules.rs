@@ -206,7 +206,7 @@ pub(super) struct Reader {
     pub(super) session: i64,
     pub(super) partition: usize,
     pub(super) position: i64,
-    /// The position version of that position, which each seek raises.
+    /// The version of that position, which each seek raises.
     pub(super) position_version: u64,
     pub(super) info: Arc<PartitionTopicInfo>,
 }
