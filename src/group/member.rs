@@ -1,4 +1,17 @@
 //! A member of a group, and one attempt to rebalance.
+//!
+//! The group has no leader. Each member registers in ZooKeeper, reads the members and topics there, and computes the
+//! same assignment as all others. It then *claims* each of its partitions by creating an ephemeral *owner node*. That
+//! fails while the former owner still has its node, so the caller repeats the attempt. This file handles the nodes;
+//! [`Delivery`] stops and starts the fetchers, commits, and calls the application's rebalance listener.
+//!
+//! This is `ZKRebalancerListener.rebalance` of Kafka 0.8, but a member whose assignment is unchanged keeps fetching.
+//! The classic path is `rebalance`, `register`, `assign`, `claim`. Three additions can be skipped at a first reading:
+//!
+//! - The *lease* is the time for which the ZooKeeper session is certainly alive. When it ends, the member stops its
+//!   delivery, because others may own the partitions. If the session has survived after all, the member *recovers*.
+//! - A *job* is a consumer that stops at its *limits*: the offsets where the logs ended at its start.
+//! - A topic is *denied* if an ACL of the brokers keeps the member from reading it or its offsets.
 
 mod group_view;
 
@@ -23,17 +36,19 @@ use crate::zk::ZkClient;
 /// Used by the thread that creates the streams, and then by the thread `rebalance`.
 pub(crate) struct Member {
     pub(crate) id: String,
-    /// Its calls also end when a shutdown begins.
+    /// A handle whose calls end when a shutdown begins, and wait for a connection only until the lease ends.
     pub(crate) zk: Arc<ZkClient>,
     pub(crate) group: GroupRegistry,
+    /// Holds the subscription (`topic_count`), reads the group and its topics, and computes the assignment.
     pub(crate) view: GroupView,
     pub(crate) delivery: Arc<Delivery>,
+    /// Decides when a job must rebalance for the sake of other members.
     pub(super) release: JobRelease,
     brokers: BrokerRegistry,
     /// The ids of all members, as of the last attempt.
     pub(super) members: Vec<String>,
-    /// Partitions whose owner nodes this member may hold, including those of failed attempts. The release skips
-    /// nodes of other sessions.
+    /// Partitions whose owner nodes this member may hold, including those of failed attempts. A needless entry is
+    /// harmless, because `release_claimed` deletes no node of another session.
     claimed: BTreeSet<TopicPartition>,
 }
 
@@ -55,7 +70,7 @@ impl Member {
         delivery: Arc<Delivery>,
     ) -> Self {
         let (context, stop) = (delivery.context.clone(), delivery.shutdown_begun.clone());
-        // A rebalance must stop the delivery when the lease ends, so it must not wait for longer.
+        // The thread that rebalances also stops the delivery when the lease ends, so it must not wait for longer.
         let zk = zk.observing(&stop).within_lease();
         let topics = TopicRegistry::new(Arc::clone(&zk));
         Self {
@@ -77,6 +92,7 @@ impl Member {
 
         // Register, and set the watches.
         self.register()?;
+        // `watch` reads the brokers again, and returns whether there is still none.
         if self.brokers.is_empty()? && self.brokers.watch()? {
             return Ok(Rebalanced::NoBrokers);
         }
@@ -95,30 +111,38 @@ impl Member {
             // Start: read the stored offsets, call the listener, and start the fetchers.
             self.start_visible(mine, session)?;
         }
+        // Records that recreated topics are handled, or the next rebalance would restart them at their first message.
         self.delivery.topics.with(TopicHistory::on_assignment);
         Ok(Rebalanced::Done)
     }
 
+    /// Ensures that the member is registered, and reads and watches the list of members.
     fn register(&mut self) -> Result<(), Error> {
         self.drop_finished_topics()?;
-        self.find_begun_topics()?;
+        self.record_formerly_owned_topics()?;
+        self.record_topics_with_offsets();
         self.ensure_registered()?;
         self.members = self.group.watch_members()?;
         self.release.on_join(&self.delivery, self.members.len() > 1);
+        // A new member gives up after a few attempts, so our shutdown must know for how long one has been waiting.
         self.delivery.newcomers.on_members(&self.members);
         Ok(())
     }
 
-    /// Returns the partitions of this member.
+    /// Returns the partitions of this member, each with the consumer thread (the stream) that reads it.
     fn assign(&mut self) -> Result<Vec<ThreadPartition>, Error> {
-        // A missing node needs no second check.
+        // Records which topics exist. A topic without a node is certainly deleted, so we allow it no time to reappear.
         let report = |it: &_| self.delivery.report_topics(it, Duration::ZERO);
         let assignment = self.view.assign(&self.group, &self.members, report)?;
+        // Partitions that appear after the first assignment count as new, so they never start at the end of their log.
         self.delivery.topics.with(TopicHistory::on_join);
         Ok(assignment.of_member(&self.id))
     }
 
-    /// Deletes the old owner nodes, and the pauses of the partitions that other members get even after a failure.
+    /// Deletes all old owner nodes, before the member claims `mine`.
+    ///
+    /// A partition that the application has paused stays paused only while this member keeps it. Other members can take
+    /// the rest even if this attempt fails, so we forget those pauses here.
     fn release_claimed_for(&mut self, mine: &[ThreadPartition]) -> Result<(), Error> {
         self.delivery
             .pauses
@@ -128,7 +152,8 @@ impl Member {
 
     /// Continues the partitions that the end of the lease has stopped, if the session still holds all their nodes.
     ///
-    /// Includes partitions that are not `mine` any more, so that a commit precedes their release.
+    /// No other member has owned them then, so they need not return to the stored offsets. This includes partitions
+    /// that are not `mine` any more, so that the member can commit them before it releases them.
     fn recover(&self, mine: &[ThreadPartition], session: i64) -> Result<(), Error> {
         let Some(lost) = self.delivery.recoverable(session) else {
             return Ok(());
@@ -138,13 +163,17 @@ impl Member {
             return Ok(());
         }
         match self.delivery.recover(&lost) {
+            // No other member needs these partitions, so the next attempt can try to recover them again.
             Err(error) if error.is_retriable() && owned_before == mine => Err(error),
-            // A lasting failure must not keep partitions from other members.
+            // After any other failure, the rebalance continues without the recovery, and messages may repeat. A retry
+            // would not help, or would keep partitions from their next owners for as long as the failure lasts.
             Ok(()) | Err(_) => Ok(()),
         }
     }
 
-    /// Starts the delivery, without the topics whose offsets the coordinator denies.
+    /// Starts the delivery, without the denied topics.
+    ///
+    /// One denied topic fails the whole request for the offsets in Kafka. So we remove it, and try again with the rest.
     fn start_visible(&self, mut mine: Vec<ThreadPartition>, session: i64) -> Result<(), Error> {
         let delivery = &self.delivery;
         let reported = delivery.topics.with(TopicHistory::take_denied);
@@ -186,7 +215,7 @@ impl Member {
         denied.any(|it| committer.peek(&[TopicPartition::new(it, 0)], stop).is_ok())
     }
 
-    /// Returns whether the `thread` of an owner node belongs to a registered member.
+    /// Returns whether the `thread` in an owner node, `<member id>-<number>`, belongs to a registered member.
     pub(super) fn is_in_group(&self, thread: &str) -> bool {
         let member = thread.rsplit_once('-');
         member.is_some_and(|(id, _)| self.members.iter().any(|it| it == id))
@@ -200,16 +229,19 @@ impl Member {
     /// Unsubscribes from the topics that a job has finished.
     fn drop_finished_topics(&mut self) -> Result<(), Error> {
         if let Some(rest) = unfinished(&self.delivery, &self.view.topic_count) {
-            // Members on the JVM notice only a new node, not new data.
+            // Members on the JVM notice only a new node, not new data, so `ensure_registered` must create it again.
             self.group.unregister(&self.id)?;
             self.view.topic_count = rest;
         }
         Ok(())
     }
 
-    fn find_begun_topics(&self) -> Result<(), Error> {
+    /// Records the topics that earlier members have owned, which shows that the group is not new.
+    ///
+    /// If Kafka has no offsets for such a topic, they have probably expired, and skipped messages count as a loss.
+    fn record_formerly_owned_topics(&self) -> Result<(), Error> {
         let is_in_kafka = self.delivery.context.config.stores_offsets_in_kafka();
-        // After its first assignment, the member could not distinguish its own nodes.
+        // `generation` counts our assignments. After the first, we could take our own nodes for those of others.
         if is_in_kafka && self.delivery.owned().generation == 0 {
             let topics = self.view.topic_names()?;
             let old = match self.group.topics_of_former_members(topics.clone()) {
@@ -221,14 +253,21 @@ impl Member {
                 .topics
                 .with(|it| it.formerly_owned.extend(old));
         }
+        Ok(())
+    }
+
+    /// Records the topics in which the group had offsets before this member joined.
+    ///
+    /// A start at the end of a log is normal in a new group, but in such a topic the skipped messages are reported.
+    fn record_topics_with_offsets(&self) {
+        let is_in_kafka = self.delivery.context.config.stores_offsets_in_kafka();
         find_begun_topics(&self.delivery, self.view.has_filter(), || {
-            // The search for a coordinator would delay the report that there is no broker.
+            // The search for the broker that has the offsets would delay the report that there is no broker.
             if is_in_kafka && self.brokers.is_empty()? {
                 return Err(Error::GroupChanged);
             }
             self.view.own_partitions()
         });
-        Ok(())
     }
 
     /// Registers the member, unless its node exists and is unchanged.
@@ -248,6 +287,8 @@ impl Member {
     /// Returns whether the member owns exactly these partitions in this session, including the owner nodes.
     fn owns_already(&self, mine: &[ThreadPartition], session: i64) -> Result<bool, Error> {
         let owned = self.delivery.owned();
+        // Even the same partitions need a new start: to try a denied topic again, to apply limits that a job has raised
+        // since their start, or to read a topic that was deleted and created again.
         if owned.generation == 0
             || owned.session != Some(session)
             || owned.threads() != mine
@@ -262,7 +303,7 @@ impl Member {
 
     /// Returns the first node of this member that is missing or changed. Called between rebalances.
     pub(crate) fn first_missing_node(&self) -> Result<Option<String>, Error> {
-        // A wait would delay the report of the lost connection, and the next one causes a rebalance anyway.
+        // Do not wait for a connection: that would delay the report of its loss, and a reconnection rebalances anyway.
         let group = GroupRegistry::new(
             self.zk.while_connected(),
             self.delivery.context.config.group_id(),
@@ -296,6 +337,7 @@ impl Member {
             if matches!(claim, Err(Error::OwnershipConflict { .. })) {
                 self.delivery.pauses.forget(partition);
             } else {
+                // Also after an error, because a request without a response may have created the node.
                 self.claimed.insert(partition.clone());
             }
             outcome = outcome.and(claim);
