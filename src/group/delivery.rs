@@ -1,9 +1,21 @@
 //! Starts and stops the delivery of partitions, however they were assigned.
 //!
-//! A *partition* is a log of messages on a server, the *broker*. An *offset* is the position of a message in it.
-//! The *members* of a group share the partitions, and a *rebalance* assigns them again when a member joins or leaves.
-//! A *commit* stores how far the application has come, in ZooKeeper or on a broker, so that the next owner continues
+//! A *partition* is a log of messages on a server, the *broker*. An *offset* is the position of a message in it. The
+//! *members* of a group share the partitions, and a *rebalance* assigns them again when a member joins or leaves. A
+//! *commit* stores how far the application has come, in ZooKeeper or on a broker, so that the next owner continues
 //! there. A member commits at intervals, and before it releases a partition.
+//!
+//! Each assignment begins with `start`, and ends in one of two ways:
+//!
+//! - `revoke` is the orderly end. It stops the fetchers, and *drains*: it waits for the *messages in flight*, which the
+//!   application has received but not finished. Then it calls the application's rebalance *listener*, and commits.
+//! - `lose` follows the end of the *lease*, the time for which the member's session is certainly alive. Other members
+//!   may own the partitions already, so it neither drains nor commits.
+//!
+//! Both then *release* the partitions, so that no later commit covers them. The caller deletes any nodes in ZooKeeper.
+//!
+//! Kafka 0.8 has these steps in `ZKRebalancerListener`, without a drain or a lease. Read `start`, `revoke`,
+//! `call_on_revoke` and `release` first. Skip `recover`, and all about a *job*, a consumer that stops at fixed offsets.
 
 mod assignment_start;
 mod message_wait;
@@ -44,14 +56,19 @@ pub(crate) type ThreadPartition = (TopicPartition, ConsumerThreadId);
 /// A connector has one. Only one thread at a time may start, revoke, lose or shut down.
 pub(crate) struct Delivery {
     pub(crate) context: Context,
+    /// The session with ZooKeeper, or with the broker that coordinates the group.
     pub(crate) session: Arc<dyn GroupSession>,
+    /// Commits, and holds the current assignment.
     pub(crate) committer: Arc<Committer>,
     pub(crate) listener: ListenerCalls,
     pub(crate) state: Arc<StateCell>,
     /// Stopped when a shutdown begins. Ends the waits of a rebalance.
     pub(crate) shutdown_begun: StopSignal,
+    /// Keeps the partitions that the application has paused in that state across rebalances.
     pub(super) pauses: Pauses,
+    /// Notices new members, which give up if our shutdown keeps the partitions for too long.
     pub(super) newcomers: Newcomers,
+    /// Remembers which topics exist, to notice when a topic is deleted or created again.
     pub(crate) topics: Arc<TopicTracker>,
     /// The last assignment, from its loss until the member [recovers](Self::recover) or revokes it.
     lost: Mutex<Option<Arc<OwnedPartitions>>>,
@@ -83,17 +100,19 @@ impl Delivery {
         start_assignment(self, assigned, session, false)
     }
 
-    /// Returns the assignment that the member has lost in `session`, if it could continue at its positions.
+    /// Returns the assignment that the member has lost in `session`, if it could continue at its consumed offsets.
     ///
-    /// `None` with a listener, whose `on_lost` may have discarded the results of uncommitted messages.
+    /// A session can outlast its lease, and a return to the stored offsets would then repeat messages needlessly.
+    /// Returns `None` with a listener, whose `on_lost` may have discarded the results of uncommitted messages.
     pub(super) fn recoverable(&self, session: i64) -> Option<Arc<OwnedPartitions>> {
         let lost = self.lost.lock().clone();
         lost.filter(|it| it.session == Some(session) && !self.listener.is_set())
     }
 
-    /// Continues a [recoverable](Self::recoverable) assignment at its positions. No other member may have owned it.
+    /// Continues a [recoverable](Self::recoverable) assignment. Requires that no other member has owned it since.
     pub(super) fn recover(&self, lost: &OwnedPartitions) -> Result<(), Error> {
-        // Such a job continues at the positions of the release, and its commit can be waiting for this assignment.
+        // A job with manual commits needs no drain, because it continues where it was at the release. Its application
+        // can also be in a commit that waits for this assignment, so each would wait for the other until a timeout.
         if !self.job().is_some_and(|job| job.keeps_uncommitted()) {
             self.drain_for_rebalance(lost)?;
         }
@@ -105,8 +124,9 @@ impl Delivery {
     /// Fails if the session is lost, and at a shutdown, which then releases the partitions itself.
     pub(crate) fn revoke(&self) -> Result<(), Error> {
         self.stop_fetching(PartitionTopicInfo::stop_delivery);
-        // Other members can own these partitions once their owner nodes are deleted.
+        // Other members can own the partitions after this call, so a lost assignment must not be recovered later.
         *self.lost.lock() = None;
+        // If a topic was deleted and created again, the next owner must not find the offsets of the old topic.
         self.committer.reset_recreated(&self.shutdown_begun);
         self.drain_for_rebalance(&self.owned())?;
         let release = self.call_on_revoke();
@@ -114,9 +134,10 @@ impl Delivery {
             .inspect_err(|_| self.context.events.send(Event::LeaseEnded))
     }
 
-    /// Releases all partitions if the streams of a job have ended. The member must then leave instead of rebalancing.
+    /// Releases all partitions if the streams of a job have ended. Returns `false` if the application may still commit.
     ///
-    /// Otherwise the next job would wait for its share. Returns `false` if the application may still commit.
+    /// After `true`, the member must leave the group. A rebalance would assign it partitions that it never reads, and
+    /// the next job in the group would wait for them.
     pub(super) fn release_after_job(&self) -> bool {
         self.job().is_some_and(|job| job.is_over()) && self.revoke().is_ok()
     }
@@ -124,7 +145,7 @@ impl Delivery {
     /// Releases all partitions without a commit, because the session may have ended.
     pub(crate) fn lose(&self) {
         let owned = self.owned();
-        // The end of the lease and the end of its session count once.
+        // This runs when the lease ends, and again if the session then expires. Only the first call finds partitions.
         if !owned.partitions.is_empty() {
             self.context.stats.sessions_lost.increment();
         }
@@ -145,7 +166,9 @@ impl Delivery {
     ) -> Self {
         let of_committer = Arc::clone(&session);
         let failure = context.failure.clone();
-        // A thread can die between a failed `on_revoke` and the release, and a commit would then pass unflushed messages.
+        // Once a thread of the connector has died, the committer sees no session, and so rejects commits in a group.
+        // The thread may have died between a failed `on_revoke` and the release, and a commit would then cover messages
+        // whose results the application has not stored.
         let session_id = Box::new(move || {
             if failure.has_occurred() {
                 None
@@ -177,7 +200,7 @@ impl Delivery {
 
     /// Sets the queues of the streams and their job, before their first rebalance.
     pub(crate) fn set_streams(&self, queues: StreamQueues, job: Option<Arc<Job>>) {
-        // An earlier call may have failed, and left the group.
+        // An earlier attempt to create streams may have failed and left the group, so forget its state.
         self.pauses.clear();
         *self.lost.lock() = None;
         *self.queues.lock() = Arc::new(queues);
@@ -194,13 +217,17 @@ impl Delivery {
         }
     }
 
-    /// See [`TopicTracker::report`].
+    /// Records which topics a request has found, and stops the partitions of deleted ones.
+    ///
+    /// A topic counts as deleted once it has been missing for `patience`.
     pub(crate) fn report_topics(&self, sightings: &Sightings, patience: Duration) {
         self.topics
             .report(sightings, patience, self.job().as_deref());
     }
 
-    /// Returns whether the member commits by itself. Ranges are usually a repetition, which must not move the group.
+    /// Returns whether the member commits by itself.
+    ///
+    /// A job with explicit ranges of offsets never does: it usually repeats old messages, and must not move the group.
     pub(crate) fn commits_automatically(&self) -> bool {
         self.context.config.auto_commit_enable() && !self.has_ranges()
     }
@@ -238,14 +265,16 @@ impl Delivery {
         self.pauses.resume(partitions, &self.committer)
     }
 
-    /// Returns the signal that ends the waits of a call. After the shutdown, only the listener may call.
+    /// Returns the signal that ends the waits in a call of the application, such as a commit.
+    ///
+    /// Fails once a shutdown has ended such calls, except inside the listener, whose `on_revoke` may still commit.
     pub(crate) fn stop_of_caller(&self) -> Result<StopSignal, Error> {
         let open = || Some(self.calls_ended.signal()).filter(|stop| !stop.is_stopped());
         let stop = self.listener.stop_of_caller().or_else(open);
         stop.ok_or(Error::Closed)
     }
 
-    /// Excludes the messages of this thread from the drain, because it waits for the shutdown.
+    /// Excludes the messages of this thread from the drain: it waits for the shutdown, and so cannot finish them.
     pub(crate) fn ignore_caller(&self) {
         self.drain.ignore_caller();
     }
@@ -281,10 +310,13 @@ impl Delivery {
     fn stop_fetching(&self, stop: impl Fn(&Arc<PartitionTopicInfo>)) {
         self.owned().infos().for_each(stop);
         self.fetchers.stop();
+        // Messages that were skipped by a start at the end of a log may not have been reported yet.
         report_skipped(self.owned().infos(), SkipOccasion::End, &self.context);
         self.queues().all().for_each(|queue| queue.clear());
     }
 
+    /// Waits for the messages in flight, up to a timeout, because the next owner would otherwise repeat them.
+    ///
     /// Fails at a shutdown, which waits for the messages itself.
     fn drain_for_rebalance(&self, owned: &OwnedPartitions) -> Result<(), Error> {
         let timeout = self.context.config.rebalance_drain_timeout();
@@ -321,7 +353,8 @@ impl Delivery {
         }
         // Seeks must fail from here on, because the last commit could miss them.
         owned.infos().for_each(|info| info.revoke());
-        // The start of a shutdown must not cut the listener's commits short, because it finds nothing left to commit.
+        // A shutdown that begins during this rebalance finds the partitions released, and cannot commit them. So the
+        // listener's commits must not end with `shutdown_begun`, but only at the time limit of that shutdown.
         let stop = self.session.requests_cancelled();
         let kind = if !self.listener.revoke(&owned, &stop) {
             ReleaseKind::Discard
@@ -363,9 +396,11 @@ impl Delivery {
     /// Releases all partitions without a commit, and calls `on_lost`.
     fn lose_partitions(&self) {
         let lost = self.owned();
-        // All stop before the first is revoked, so that a refused pause applies to each partition that it names.
+        // A pause fails if one of its partitions is revoked, and the application then expects the messages of all of
+        // them again. Only a stopped partition records that failure, so we stop all before we revoke the first.
         lost.infos().for_each(PartitionTopicInfo::stop_delivery);
         self.stop_fetching(PartitionTopicInfo::revoke);
+        // If a commit of the application fails before or after this loss, its messages must be delivered again.
         lost.with_released()
             .for_each(|info| info.update(|state| state.commits.on_loss()));
         self.withdraw(&lost);
@@ -373,13 +408,14 @@ impl Delivery {
         *self.lost.lock() = Some(lost);
     }
 
+    /// Removes the assignment from the committer, without a commit.
     fn withdraw(&self, owned: &Arc<OwnedPartitions>) {
-        // First, so that a commit of the application that finds no partitions knows of their loss.
+        // The job comes first, so that a commit of the application that finds no partitions can report their loss.
         self.with_job(|job| job.on_release(owned));
         self.committer.withdraw();
     }
 
-    /// Names the service whose requests the time limit of the shutdown has cancelled, or the dead thread.
+    /// Returns why the last commit was cancelled: a thread has died, or a server was too slow for the shutdown.
     fn cancel_reason(&self) -> String {
         if let Some(error) = self.context.failure.error() {
             return error.to_string();
