@@ -1,3 +1,16 @@
+//! The current ZooKeeper session, its connection, and its lease.
+//!
+//! A *session* owns the ephemeral nodes of a member, and so its partitions. A *link* is one connection to one server.
+//! The session survives a broken link if the client reaches any server within the session timeout. The *supervisor*, on
+//! the thread `zk-session`, opens the links, and records each change here with `publish`, `withdraw` and `expire`. A
+//! *call* is a blocking operation of another thread, which waits in `link` for a connection to send its requests.
+//!
+//! Sessions are expired by the *leader* of the ZooKeeper servers, and a client learns of that only when it reconnects.
+//! So Kafka 0.8, which waits for that event in `ZKSessionExpireListener`, continues to read beside the next owner. We
+//! deliver messages only during a *lease*: the time for which the last contact proves that the session is alive.
+//!
+//! Read `lease_ends`, `contact` and `link` first, and skip the options of `Caller`.
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -23,15 +36,18 @@ const SAME_LINK_AFTER: Duration = Duration::from_millis(200);
 pub(super) struct ZkSession {
     pub(super) config: ZkConfig,
     pub(super) connect: ConnectString,
+    /// Runs the async tasks of the client on `zk-session`.
     pub(super) executor: Arc<Executor<'static>>,
     pub(super) events: Arc<EventQueue>,
     pub(super) watches: Arc<Watches>,
     /// Rung by [`ZkClient::close`](crate::zk::ZkClient::close). Then the supervisor closes the session and ends.
     pub(super) closing: Bell,
+    /// The time limit of a shutdown, at which the supervisor calls `cancel`.
     pub(super) shutdown_limit: ShutdownLimit,
-    /// Whether a server could not list the identities of the client.
+    /// Whether a server could not respond to `whoAmI`, the request that lists the logins of the client.
     #[cfg(feature = "security")]
     pub(super) lacks_who_am_i: std::sync::atomic::AtomicBool,
+    /// Passes `cancel` on to waits outside this client, such as for a commit to a broker.
     requests_cancelled: Stopper,
     state: Mutex<LinkState>,
     /// Notified when the link or session changes, and on cancel.
@@ -43,8 +59,9 @@ struct LinkState {
     link: Option<Arc<dyn Link>>,
     /// `None` until the first session, and after a session expired until the next one.
     session: Option<i64>,
+    /// The timeout that the server has granted, or the configured one before the first link.
     session_timeout: Duration,
-    /// When the last request that reached the leader was sent.
+    /// When the last request that reached the leader was sent. The leader's timeout cannot have restarted earlier.
     last_contact: Instant,
     /// When the response to such a request last arrived.
     last_response: Instant,
@@ -54,14 +71,14 @@ struct LinkState {
 impl LinkState {
     /// Returns the time until which the session is certainly alive.
     ///
-    /// A follower reports its sessions to the leader only every half tick, so the leader may end a session
-    /// before its timeout. The last quarter is the reserve for this.
+    /// The other servers, the followers, report their active sessions to the leader only every half `tickTime`. So the
+    /// leader may end a session before its timeout, and we leave the last quarter as a reserve.
     fn lease_ends(&self) -> Instant {
         self.last_contact + self.session_timeout * 3 / 4
     }
 }
 
-/// Limits of the calls through one handle. Each call also has a deadline.
+/// The limits of the calls through one `ZkClient`. Several such handles share a session, each with its own limits.
 #[derive(Clone, Debug)]
 pub(super) struct Caller {
     pub(super) stop: StopSignal,
@@ -69,7 +86,7 @@ pub(super) struct Caller {
     pub(super) within_lease: bool,
     /// Whether calls without a connection end at once.
     pub(super) needs_link: bool,
-    /// Whether responses move the time limit of a shutdown.
+    /// Whether responses extend the time limit of a shutdown, so that a long commit can finish.
     pub(super) is_progress: bool,
     /// The only session in which calls may write. `None`: the session at the time of the call.
     pub(super) session: Option<i64>,
@@ -140,6 +157,7 @@ impl ZkSession {
         self.state.lock().last_contact
     }
 
+    /// Makes waiting and later calls fail. The session stays open.
     pub(super) fn cancel(&self) {
         self.state.lock().cancelled = true;
         self.requests_cancelled.stop();
@@ -150,9 +168,12 @@ impl ZkSession {
         self.requests_cancelled.signal()
     }
 
-    /// Waits for a link other than `failed`. If none appears soon, returns the same one again.
+    /// Waits for a link over which a call can send its requests.
     ///
-    /// Fails if the link does not belong to `session`.
+    /// `failed` is the number (`generation`) of the link on which the call has just failed. The supervisor may be about
+    /// to replace that link, so we return it again only after `SAME_LINK_AFTER`.
+    ///
+    /// A call that names a `session` fails once that has expired, because its partitions may have another owner.
     pub(super) fn link(
         &self,
         failed: Option<u64>,
@@ -195,10 +216,11 @@ impl ZkSession {
         self.state.lock().last_response
     }
 
-    /// Renews the lease after a successful write or sync, which was sent at `sent`.
+    /// Renews the lease after a successful write or `sync` request, which was sent at `sent`.
     ///
-    /// Reads do not count, because a follower without a leader serves them too. A leader that is cut off responds to
-    /// a sync until it steps down. That is safe, because the next leader waits a whole timeout before it ends a session.
+    /// Both pass through the leader. Reads do not count, because a follower without a leader serves them too. A leader
+    /// that is cut off responds to a `sync` until it steps down. That is safe, because the next leader waits a whole
+    /// timeout before it ends a session.
     pub(super) fn contact(&self, session: i64, sent: Instant) {
         let mut state = self.state.lock();
         if state.session == Some(session) {
@@ -230,6 +252,7 @@ impl ZkSession {
     pub(super) fn expire(&self) {
         let mut state = self.state.lock();
         state.session = None;
+        // The lease is computed from `last_contact`, so we end it by moving that time a whole timeout into the past.
         let ended = sync::now().checked_sub(state.session_timeout);
         state.last_contact =
             ended.map_or(state.last_contact, |ended| state.last_contact.min(ended));
