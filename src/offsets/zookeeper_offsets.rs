@@ -1,4 +1,15 @@
-//! Stores offsets in ZooKeeper.
+//! Stores offsets in ZooKeeper, as decimal text in `/consumers/<group>/offsets/<topic>/<partition>`.
+//!
+//! `fetch` reads the nodes at the start of an assignment, and `commit` writes the offsets that have changed.
+//!
+//! Kafka 0.8's `commitOffsetToZooKeeper` writes unconditionally, so a member that has lost a partition without noticing
+//! can overwrite the offset of the next owner. We *fence* such a member: each write names the version of the node that
+//! we last saw. If the node has changed, we write again only if our session still owns the partition, and otherwise
+//! fail with `OffsetFenced`. So an offset from a tool is overwritten as in Kafka, but we report that.
+//!
+//! At a first reading, skip all about topics that are deleted and created again. An offset of the old topic would skip
+//! messages of the new one. `fetch` recognizes such an offset because it was written before the topic's node was
+//! created, so we must not write one later. A commit therefore checks the topic before and after its write.
 
 use std::collections::HashMap;
 
@@ -14,27 +25,29 @@ use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredO
 use crate::offsets::unchecked_writes::UncheckedWrites;
 use crate::topics::TopicStamp;
 
-/// The offset store for `offsets.storage=zookeeper`, in `/consumers/<group>/offsets`.
+/// The offset store for `offsets.storage=zookeeper`.
 ///
-/// Unlike Kafka: a member that has lost a partition without noticing cannot overwrite the offsets of the next
-/// owner. An offset from another process, such as a tool, is overwritten as in Kafka, and reported.
+/// A call without a session comes from a consumer outside the group, which owns no partition and is not fenced.
 pub(crate) struct ZooKeeperOffsets {
+    /// Sends the requests, and checks versions and owners.
     nodes: OffsetRegistry,
     context: Context,
-    /// The nodes of the owned partitions, as of the last fetch.
+    /// The nodes of the assigned partitions, as we have last read or written them.
     known: Mutex<HashMap<TopicPartition, KnownNode>>,
+    /// The writes after which `check_writes` could not check the topic yet.
     unchecked: Mutex<UncheckedWrites>,
 }
 
 /// The known state of the node of an offset.
 #[derive(Clone, Copy, Debug)]
 struct KnownNode {
+    /// The version that the next write expects, or that the node is absent or was never read.
     node: SeenNode,
     /// The stored offset, which is not written again (KAFKA-987).
     offset: Option<i64>,
-    /// The offset of a write with an unknown outcome.
+    /// The offset of a failed write, which may have been stored although its response was lost.
     attempted: Option<i64>,
-    /// The topic as of the last fetch. `None` if commits ignore its deletion.
+    /// When the topic's node was created, which identifies the topic. `None` if commits ignore its deletion.
     topic: Option<TopicStamp>,
 }
 
@@ -74,8 +87,11 @@ impl ZooKeeperOffsets {
         known.unwrap_or(KnownNode::UNKNOWN)
     }
 
-    /// Returns for each offset whether it must be written. Takes one round trip if any has changed.
+    /// Returns for each offset whether it must be written: it has changed, and its topic was not deleted.
+    ///
+    /// The check of the topics takes one round trip if any offset has changed.
     fn are_due(&self, offsets: &[(TopicPartition, i64)], call: &OffsetCall) -> Vec<bool> {
+        // Outside a group, an offset that the application names is written even if we know it as stored.
         let is_forced = call.session.is_none() && call.is_explicit;
         let is_changed = |(partition, offset): &(_, i64)| {
             is_forced || self.known(partition).offset != Some(*offset)
@@ -84,18 +100,21 @@ impl ZooKeeperOffsets {
         let topics = changed
             .filter_map(|(partition, _)| Some((partition.topic(), self.known(partition).topic?)));
         let is_deleted = self.nodes.are_deleted(topics.collect());
-        // An offset of a deleted topic would skip messages of the next topic with that name.
+        // Offset 0 is harmless even in a new topic of that name, because it skips nothing.
         let is_obsolete = |(partition, offset): &(TopicPartition, i64)| {
             *offset > 0 && is_deleted.get(partition.topic()) == Some(&true)
         };
         Vec::from_iter(offsets.iter().map(|it| is_changed(it) && !is_obsolete(it)))
     }
 
-    /// Undoes the writes that the replacement of their topic has overtaken.
+    /// Deletes the offsets that we have written after their topic was created again.
+    ///
+    /// That can happen between `are_due` and the write, and ZooKeeper cannot make a write depend on a node's creation.
     fn check_writes(&self, sent: &[(TopicPartition, i64)], results: &Results, call: &OffsetCall) {
-        // Commits run one at a time, so the requests need no lock.
+        // Commits run one at a time, so we can take the list out instead of holding its lock during the requests.
         let mut unchecked = std::mem::take(&mut *self.unchecked.lock());
         for ((partition, offset), result) in sent.iter().zip(results) {
+            // Includes failed writes, which may have been stored, unless they were fenced.
             let may_skip = *offset > 0 && !matches!(result, Err(Error::OffsetFenced { .. }));
             if let Some(stamp) = self.known(partition).topic
                 && may_skip
@@ -103,7 +122,7 @@ impl ZooKeeperOffsets {
                 unchecked.add(partition, *offset, stamp);
             }
         }
-        // A failed commit must not wait for ZooKeeper again.
+        // If all writes have failed, do not wait for ZooKeeper a second time. The next commit checks them.
         if results.is_empty() || results.iter().any(Result::is_ok) {
             let fenced = call.session.map(|it| self.nodes.in_session(it));
             for partition in unchecked.undo_late(fenced.as_ref().unwrap_or(&self.nodes)) {
@@ -115,7 +134,7 @@ impl ZooKeeperOffsets {
         *self.unchecked.lock() = unchecked;
     }
 
-    /// Writes offsets of partitions that `session` owns, or without one regardless of stored offsets and owners.
+    /// Writes offsets, and remembers the new versions of their nodes.
     fn write(&self, offsets: &[(TopicPartition, i64)], session: Option<i64>) -> Results {
         let versions = match session {
             Some(session) => self.write_owned(offsets, session),
@@ -154,6 +173,9 @@ impl ZooKeeperOffsets {
         versions.collect()
     }
 
+    /// Reports that a write has replaced `found`, the offset of another process.
+    ///
+    /// Reports nothing if `found` is our own, as after a lost response, or if we never read the node and cannot know.
     fn report_overwritten(&self, written: &OwnedOffset, found: Option<i64>) {
         let before = self.known(&written.partition);
         let is_ours = found.is_some() && (found == before.attempted || found == before.offset);
@@ -175,7 +197,8 @@ impl OffsetStore for ZooKeeperOffsets {
         partitions: &[TopicPartition],
         call: &OffsetCall,
     ) -> Result<StoredOffsets, Error> {
-        // Chosen partitions outside a job continue in a recreated topic, without another fetch.
+        // A member of a group or a batch job stops reading a deleted topic. Any other consumer continues in the next
+        // topic of that name without calling `fetch` again, so its commits must ignore the deletion.
         let ends_with_topic = call.session.is_some() || self.context.config.stop_at_end();
         let mut stored = StoredOffsets::default();
         let mut all_known = HashMap::new();
@@ -190,7 +213,7 @@ impl OffsetStore for ZooKeeperOffsets {
             }
             let known = KnownNode {
                 node: seen.node,
-                // The offset of an earlier topic must be replaced even by an equal one.
+                // `None` for the offset of an earlier topic, which must be replaced even by an equal number.
                 offset: start.and_then(StartOffset::number),
                 attempted: None,
                 topic: Some(seen.topic).filter(|it| ends_with_topic && it.is_known()),
@@ -199,12 +222,14 @@ impl OffsetStore for ZooKeeperOffsets {
             stored
                 .stamps
                 .insert(partition.topic().to_owned(), seen.topic);
-            // ZooKeeper shows whether an offset is older than its topic.
+            // `start_of` has excluded the offsets of earlier topics, so this offset belongs to the current topic.
             if start.and_then(StartOffset::number) > Some(0) {
                 stored.current.insert(partition.clone());
             }
             stored.offsets.extend(start.map(|start| (partition, start)));
         }
+        // Find the partitions that were added after the first commit in their topic. The group expects all their
+        // messages, so they must not start at the end of the log.
         let config = &self.context.config;
         if config.auto_offset_reset() == AutoOffsetReset::Largest || config.stop_at_end() {
             let missing = partitions
@@ -220,7 +245,7 @@ impl OffsetStore for ZooKeeperOffsets {
         Ok(stored)
     }
 
-    /// Skips stored offsets, and those of deleted topics.
+    /// Writes the offsets that are due. The others count as committed.
     fn commit(
         &self,
         offsets: &[(TopicPartition, i64)],
@@ -243,6 +268,7 @@ impl OffsetStore for ZooKeeperOffsets {
         false
     }
 
+    /// Reads offsets of any member. Unlike `fetch`, leaves the versions that our commits expect as they are.
     fn peek(
         &self,
         partitions: &[TopicPartition],
@@ -255,6 +281,7 @@ impl OffsetStore for ZooKeeperOffsets {
     }
 }
 
+/// Returns where a partition starts according to its node. `None` if no offset is stored.
 fn start_of(seen: &SeenOffset) -> Option<StartOffset> {
     match &seen.stored {
         _ if seen.is_of_earlier_topic => Some(StartOffset::First),
