@@ -1,4 +1,14 @@
 //! Stores offsets in Kafka.
+//!
+//! One broker, the group's *coordinator*, keeps them in the topic `__consumer_offsets`. `fetch` sends it an OffsetFetch
+//! request at the start of an assignment, and `commit` sends an OffsetCommit request.
+//!
+//! Kafka 0.8.2 does this in `fetchOffsets` and `commitOffsets` of `ZookeeperConsumerConnector`, and takes some errors
+//! for "no offset". Then `auto.offset.reset` would skip or repeat messages, so we retry or fail instead.
+//!
+//! We also store an *origin* with each offset: the topic's id, its number of partitions, and the leader epoch. With
+//! these, the next owner recognizes a topic that was deleted and created again, an added partition, and a truncated
+//! log. At a first reading, skip the origins in `start_offsets`, and also `fetch_unknown_again` and `excuse_gone`.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -19,13 +29,16 @@ use crate::topics::{Sighting, Sightings, TopicStamp, partitions_of};
 ///
 /// Writes all offsets each time, because brokers delete offsets that are not renewed (KAFKA-1510).
 ///
-/// Brokers cannot fence members in ZooKeeper. So consumed offsets are committed only while the session of the owner
-/// nodes is alive, and the call ends with its lease. Two risks remain: the commit may reach the log after the first
-/// one of the next owner, and another process may have deleted an owner node.
+/// If the members are in ZooKeeper, the coordinator does not know the owners, and accepts a commit of a former one. So
+/// a member commits only during its *lease*, the time for which its session is certainly alive. Two risks remain: a
+/// delayed commit may follow the first one of the next owner, and another process may have deleted our claim to the
+/// partition in ZooKeeper.
 pub(crate) struct KafkaOffsets {
+    /// Finds the coordinator, and sends it the requests.
     channel: OffsetChannel,
+    /// The session with ZooKeeper, or with the coordinator in a group without ZooKeeper. Also lists the topics.
     session: Arc<dyn GroupSession>,
-    /// The topics as of the last request for them.
+    /// The identity and the partitions of each topic, as of the last request for them.
     topics: Mutex<Sightings>,
     stats: Arc<Stats>,
     /// `offsets.commit.max.retries`. Unlike in Kafka 0.9 to 1.1, it also applies to the last commit of a shutdown.
@@ -51,12 +64,15 @@ impl KafkaOffsets {
         session: Arc<dyn GroupSession>,
     ) -> Self {
         let options = CoordinatorOptions {
+            // Commits and heartbeats share any sign that another broker has become the coordinator.
             doubts: session.coordinator_doubts(),
+            // The pool keeps the connection for us, because the last commit has no time to wait for a new one.
             tenure: Tenure::Reserved,
             ..CoordinatorOptions::of(&context.config)
         };
         let (mut channel, of_channel) =
             (OffsetChannel::new(directory, options), Arc::clone(&session));
+        // A commit of several requests extends the time limit of a shutdown while it makes progress.
         channel.on_progress = Box::new(move || of_channel.on_progress());
         Self {
             channel,
@@ -68,6 +84,7 @@ impl KafkaOffsets {
         }
     }
 
+    /// Returns the condition that cancels a request: the caller is stopped, or the lease has ended.
     fn end(&self, call: &OffsetCall) -> CallEnd {
         let (session, id) = (Arc::clone(&self.session), call.session);
         CallEnd::unless(&call.stop, move || {
@@ -75,7 +92,7 @@ impl KafkaOffsets {
         })
     }
 
-    /// Replaces [`Error::Closed`] if the lease has ended the call, not a shutdown.
+    /// Names the cause of a cancelled request: [`Error::Closed`] becomes `SessionExpired` if the lease has ended it.
     fn explain(error: Error, call: &OffsetCall) -> Error {
         match error {
             Error::Closed if !call.stop.is_stopped() => Error::SessionExpired,
@@ -85,7 +102,8 @@ impl KafkaOffsets {
 
     /// Repeats the request until each partition has a result, up to `retries` times.
     ///
-    /// Also requests the `others`. They matter only if one of `partitions` has no offset.
+    /// Also requests the `others`, the remaining partitions of the same topics. They matter only if one of `partitions`
+    /// has no offset: their origins then show whether that partition is new.
     fn fetch_repeatedly(
         &self,
         partitions: &[TopicPartition],
@@ -136,6 +154,7 @@ impl KafkaOffsets {
         call: &OffsetCall,
     ) -> Result<Fetched, Error> {
         let mut fetched = Fetched::default();
+        // An owner requires stable offsets, which no open transaction is about to change.
         let results =
             self.channel
                 .fetch_with_origins(partitions, call.session.is_some(), &self.end(call));
@@ -147,7 +166,6 @@ impl KafkaOffsets {
                         .offsets
                         .extend(offset.map(|offset| (partition.clone(), offset)));
                 }
-                // Unlike Kafka 0.8.2.2, where some errors count as no offset, and restart the partition.
                 Err(error) if error.is_retriable() => {
                     log::debug!("offset not known yet: {}", error.chain());
                     fetched.unresolved.push((partition.clone(), error));
@@ -189,9 +207,11 @@ impl KafkaOffsets {
         }
     }
 
-    /// Accepts a refused reset to offset 0 of each partition that a recreated topic lacks.
+    /// Turns the failed commit of a partition that no longer exists into a success.
     ///
-    /// Only ZooKeeper proves that. A broker with old metadata refuses an added partition in the same way.
+    /// When a topic is created again, the member commits offset 0 for its old partitions. If the new topic has fewer,
+    /// the coordinator rejects the rest as unknown. But a broker with old metadata rejects an added partition in the
+    /// same way, so we require that ZooKeeper lacks the partition too.
     fn excuse_gone(
         &self,
         offsets: &[(TopicPartition, i64)],
@@ -211,6 +231,7 @@ impl KafkaOffsets {
             .partitions(&names, &call.stop)
             .unwrap_or_default();
         for ((of, _), result) in refused {
+            // Only a topic that was read from ZooKeeper has a creation time.
             let in_zookeeper = topics
                 .get(of.topic())
                 .filter(|it| it.stamp().time().is_some());
@@ -246,7 +267,7 @@ impl KafkaOffsets {
     }
 }
 
-/// Returns where `partitions` start, given the offsets of their topics.
+/// Returns where `partitions` start, given the present `topics` and the offsets that were `found` in them.
 pub(crate) fn start_offsets(
     partitions: &[TopicPartition],
     topics: &Sightings,
@@ -277,16 +298,19 @@ pub(crate) fn start_offsets(
             is_mirrored: false,
         };
         match found.get(of) {
+            // The offset belongs to a deleted topic of the same name, and would skip messages of this one.
             Some((_, old)) if TopicStamp::differ(old.topic_id, origin.topic_id) => {
                 stored.offsets.insert(of.clone(), StartOffset::First);
             }
             Some((offset, old)) => {
                 stored.offsets.insert(of.clone(), StartOffset::At(*offset));
+                // The offset certainly belongs to this topic if the ids match, or if MirrorMaker has translated it.
                 if old.is_mirrored || old.topic_id.and(origin.topic_id).is_some() {
                     stored.current.insert(of.clone());
                 }
                 origin.leader_epoch = old.leader_epoch;
             }
+            // The partition is newer than the group, which expects all its messages. It must not start at the end.
             None if recreated.contains(of.topic())
                 || origin.partitions.is_some_and(|it| of.partition() >= it) =>
             {
@@ -299,9 +323,10 @@ pub(crate) fn start_offsets(
     stored
 }
 
-/// Returns the number of partitions for which the group has chosen a start.
+/// Returns the number of partitions for which the group has chosen a start. Any further ones were added later.
 ///
-/// That another partition has an offset proves nothing: in a new group, one member commits before the other starts.
+/// A partition without an offset need not be new just because others have one: in a new group, one member commits
+/// before another starts. So commits store this number, and the smallest counts until all partitions have an offset.
 fn started_partitions(name: &str, topic: &Sighting, found: &FoundOffsets) -> Option<i32> {
     let name: Arc<str> = name.into();
     let origin = |number: &i32| {
@@ -347,6 +372,7 @@ impl OffsetStore for KafkaOffsets {
         Ok(start_offsets(partitions, &topics, &offsets))
     }
 
+    /// Reads offsets of any member, with a single attempt.
     fn peek(
         &self,
         partitions: &[TopicPartition],
@@ -375,6 +401,7 @@ impl OffsetStore for KafkaOffsets {
         if offsets.is_empty() {
             return Ok(Vec::new());
         }
+        // Without ZooKeeper, the commit names our generation of the group, so the coordinator rejects a former owner.
         let generation = call.session.and_then(|id| self.session.generation(id));
         let (origins, metadata, end) = (&call.origins, &call.metadata, &self.end(call));
         let results = self
@@ -400,7 +427,7 @@ impl OffsetStore for KafkaOffsets {
 
 /// Fails if the offset of one of these partitions is in an open transaction. Otherwise returns them for a retry.
 ///
-/// A transaction can stay open for minutes. The caller must notice rebalances and timers during that time.
+/// A transaction can stay open for minutes. If we waited here, the caller would miss rebalances and its timers.
 fn fail_at_pending_offset(
     mut unresolved: Vec<(TopicPartition, Error)>,
 ) -> Result<Vec<(TopicPartition, Error)>, Error> {
