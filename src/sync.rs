@@ -14,8 +14,8 @@
 //! 7. `ClusterMetadata::state`; `Offer::state`; or `Canceller::call`, then `Canceller::reason`.
 //! 8. Any other lock, such as `ChunkQueue::state`, `Committer::owned` or `ZkSession::state`.
 //!
-//! Only lines 1 to 3, except `seeking_or_pausing`, are held during requests to brokers or ZooKeeper, and the lock of the Kerberos
-//! cache during those to a KDC. The listener can run under line 1, and the commit hook also under line 2.
+//! Only lines 1 to 3, except `seeking_or_pausing`, are held during requests to brokers or ZooKeeper, and the lock of
+//! the Kerberos cache during those to a KDC. The listener can run under line 1, and the commit hook also under line 2.
 
 #[cfg(test)]
 pub(crate) use crate::tests::simulation::{
