@@ -1,7 +1,25 @@
-//! The partitions of a fetcher, from one request to its response.
+//! Holds the partitions of one fetcher, and chooses which of them go into its next request.
 //!
-//! A round visits only the due partitions and the front of each line; [`SlotState`] has the terms. So its cost depends on
-//! the partitions that have changed, not on the number of all partitions.
+//! This is the `partitionMap` of Kafka's `AbstractFetcherThread`, which requests all its partitions each time. We first
+//! reserve *room* for each response: bytes in the bounded queue of the stream that reads the partition. A partition
+//! that gets no room is left out, so a full queue never blocks the fetcher.
+//!
+//! A *round* is one request: `plan` builds it, `take_request` and `set_result` record the response for each partition,
+//! and `end_round` orders the next request. Each partition has a *slot* here, in one of these states:
+//!
+//! - `Due`: the next round must find out what the partition needs.
+//! - `InLine`: it waits for room. Each queue has one *line* of waiting partitions, sorted by a number, their *rank*. A
+//!   partition that has had its *turn*, one message set, gets the highest rank, and so goes to the back.
+//! - `Requested`: it is in the current request. The next round treats it as due.
+//! - `Idle`: it is at the end of its log, and reserves no room. The `FetchSession` keeps it in each request (KIP-227).
+//! - `Parked`: it is paused, stopped by an error, or at the end of a batch job, until another thread changes it.
+//! - `Failed`: the fetcher must hand it back to the leader finder.
+//!
+//! A round visits only the due partitions and the front of each line. So its cost depends on the partitions that have
+//! changed, not on the number of all partitions.
+//!
+//! At a first reading, skip idle partitions and *lookups*. These are the requests that can precede a fetch: for a start
+//! offset, for the log of a new leader, or for topic ids, which reveal that a topic was created again.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -28,7 +46,7 @@ use crate::sync;
 
 /// The number of partitions without room after which a round skips the rest of a line.
 ///
-/// More than one, because a later partition can need less room, or have the next turn.
+/// More than one, because a later partition can need less room, or be next in the queue's own order of turns.
 const MOST_OMITTED: usize = 64;
 
 /// The partitions of a fetcher, with their parts of the current request and its result.
@@ -37,9 +55,13 @@ const MOST_OMITTED: usize = 64;
 /// until the request times out.
 pub(crate) struct FetcherPartitions {
     slots: Slots,
+    /// Puts a line after the others if one of its messages has just taken a whole response.
     line_order: LineOrder,
+    /// The idle and parked partitions that another thread has changed, for example by a seek.
     changes: Arc<Changes>,
+    /// Measures the time without a request, in which a topic can be deleted and created again unnoticed.
     id_timer: IdTimer,
+    /// Postpones a kind of lookup that has failed, so that its retries leave time for fetches.
     failed_lookups: FailedLookups,
     /// The number of the current request.
     number: u64,
@@ -49,7 +71,7 @@ pub(crate) struct FetcherPartitions {
 pub(crate) enum Plan {
     Fetch {
         request: FetchRequest,
-        /// The pause after an empty response, if the broker does not delay that itself.
+        /// The delay after an empty response. Set only if the configuration makes the broker respond at once.
         idle_delay: Option<Duration>,
         /// A check of topic ids that must precede the request.
         id_check: Option<Lookup>,
@@ -63,10 +85,12 @@ pub(crate) enum Plan {
 struct Draft<'a> {
     request: RequestBuilder<'a>,
     session: &'a mut FetchSession,
+    /// The partitions that need a start offset.
     starts: Wanted<LookupTicket>,
+    /// The partitions whose fetched messages a new leader may lack.
     unverified: Wanted<UnverifiedPosition>,
     needs_ids: bool,
-    /// Whether a partition was not requested for so long that its topic can be another one.
+    /// Whether a partition was not requested for so long that its topic may have been created again.
     may_have_missed_deletion: bool,
 }
 
@@ -79,7 +103,7 @@ struct LineFront {
 }
 
 impl FetcherPartitions {
-    /// `wake` receives a token when there may be more to request.
+    /// `wake` receives a message when there may be more to request.
     pub(crate) fn new(wake: Sender<()>) -> Self {
         Self {
             slots: Slots::default(),
@@ -93,7 +117,7 @@ impl FetcherPartitions {
 
     // Before the request.
 
-    /// Plans the next request: missing offsets first, then a fetch of each partition with room in its queue.
+    /// Plans the next request: a lookup if a partition needs one, or else a fetch of the partitions that get room.
     ///
     /// The request lacks the idle partitions, which `session` keeps.
     pub(crate) fn plan(&mut self, config: &ConsumerConfig, session: &mut FetchSession) -> Plan {
@@ -109,25 +133,29 @@ impl FetcherPartitions {
         self.number += 1;
         self.line_up(&mut draft);
         self.slots.update_session(draft.session);
-        // Before any reservation, which uses up the turn of its partition.
+        // Lookups precede the reservations. A queue counts a reservation as a turn, even if no fetch follows.
         if let Some(lookup) = self.next_lookup(&mut draft) {
             return Plan::LookUp(lookup);
         }
         let full_queues = self.serve_lines(&mut draft);
-        // Their idle partitions need no request. The fetcher waits for room, which a waiting fetch would not notice.
+        // Idle partitions alone are worth a request, unless their queue is full. Then the fetcher should wait for room
+        // instead, because it would not notice new room while the broker holds a request.
         let idle = self.slots.idle().count_except(&full_queues);
         let now = draft.request.now;
         let Some((request, idle_delay)) = draft.request.build(idle) else {
+            // There is nothing to fetch, so a postponed lookup may be allowed again.
             let awaits_room = !self.slots.lines().queues().is_empty();
             self.failed_lookups.on_fetch(awaits_room, now);
             return self
                 .next_lookup(&mut draft)
                 .map_or(Plan::Wait, Plan::LookUp);
         };
+        // Idle partitions are in every request, so they are unobserved only if the fetcher sends none for a while.
         if self.id_timer.on_request(now) {
             draft.may_have_missed_deletion |= self.slots.all_idle().any(|slot| slot.seen.has_id());
         }
-        // The request keeps its room during the check. Otherwise other brokers would take it, and cause the next pause.
+        // Unless the fetch itself names the topic ids, we check them first, and keep the reserved room during the
+        // check. Otherwise other fetchers would take the room, and the long wait for it would require the next check.
         let needs_check = draft.may_have_missed_deletion && !draft.session.checks_ids();
         Plan::Fetch {
             request,
@@ -164,7 +192,8 @@ impl FetcherPartitions {
 
     /// Adds the front of each line to the request. Returns the queues for which partitions still wait.
     ///
-    /// Merges the lines by rank, because `fetch.max.bytes` limits them all together.
+    /// The lines share the `fetch.max.bytes` of one response, so they are merged by rank, as in a merge sort: `fronts`
+    /// has the next partition of each line. The loop serves the lowest, and replaces it by its successor in that line.
     fn serve_lines(&mut self, draft: &mut Draft) -> Vec<QueueId> {
         let mut fronts = BTreeMap::new();
         for queue in self.slots.lines().queues() {
@@ -191,6 +220,7 @@ impl FetcherPartitions {
                 let key = self.line_order.key(front.queue, rank);
                 fronts.insert(key, LineFront { partition, ..front });
             } else if front.omitted > 0 {
+                // We are done with this line. Served partitions have left it, so the rest are omitted or unvisited.
                 let unvisited = lines.length(front.queue) - front.omitted;
                 draft.request.skip(unvisited);
                 full_queues.push(front.queue);
@@ -199,7 +229,7 @@ impl FetcherPartitions {
         full_queues
     }
 
-    /// Takes the next step for a partition of a line. Returns `false` if it must wait for room.
+    /// Moves a partition out of its line, usually into the request. Returns `false` if it must wait for room.
     fn serve(&mut self, partition: &TopicPartition, draft: &mut Draft) -> bool {
         let needs = self.next_fetch(partition, draft);
         let (Some(needs), Some(slot)) = (needs, self.slots.get_mut(partition)) else {
@@ -218,7 +248,8 @@ impl FetcherPartitions {
             slot.was_behind = needs.is_behind;
             slot.was_first = draft.request.len() == 1;
             if slot.needs_full_request {
-                // Only a full request sets the order of a session.
+                // The partition was first in our last request, but only others got messages. So the broker's session
+                // may have another order, which only a request that names all partitions replaces (KAFKA-12330).
                 draft.session.restart();
             }
             SlotState::requested(request)
@@ -229,20 +260,22 @@ impl FetcherPartitions {
         draft.may_have_missed_deletion |= timer.on_partition(&mut slot.seen, now);
         draft.session.identify(partition, needs.topic_id);
         if mem::take(&mut slot.is_new) {
+            // A session that already knows the partition would omit its unchanged high watermark.
             draft.session.restart_for(partition);
         }
         self.slots.move_to(partition, state);
         true
     }
 
-    /// Returns what a fetch of the partition needs. If its next step is no fetch, takes that step instead.
+    /// Returns what a fetch of the partition needs. If it cannot be fetched, parks it, removes it, or notes its lookup.
     fn next_fetch(&mut self, partition: &TopicPartition, draft: &mut Draft) -> Option<FetchNeeds> {
         let info = &self.slots.get(partition)?.info;
         let (next, needs) = info.update(|state| {
             let next = state.next();
             let needs = FetchNeeds::of(next, state);
             if matches!(next, Next::Wait | Next::AtEnd) || needs.is_some_and(|it| it.is_idle) {
-                // Under the lock, so that no resume or seek can come in between.
+                // No round visits a parked or idle partition, so it must notify us of changes. We subscribe under its
+                // lock, because we would miss a resume or seek that came in between.
                 info.watcher.set(Some(Arc::clone(&self.changes)));
             }
             (next, needs)
@@ -255,7 +288,7 @@ impl FetcherPartitions {
             }
             Next::Wait => SlotState::Parked,
             Next::AtEnd => {
-                // This may have been the last partition for which the stream waits.
+                // Wake the stream, because this may have been the last partition that its job waits for.
                 info.queue().nudge();
                 SlotState::Parked
             }
@@ -286,6 +319,7 @@ impl FetcherPartitions {
         self.slots.move_to(partition, state);
     }
 
+    /// Returns each partition with a *ticket*: a copy of its position, by which a late response is recognised.
     fn positions(&self) -> Wanted<LookupTicket> {
         let position = |slot: &Slot| (Arc::clone(&slot.info), slot.info.update(|it| it.ticket()));
         self.slots.all().map(position).collect()
@@ -297,12 +331,14 @@ impl FetcherPartitions {
         self.id_timer.on_check(all, took, sync::now());
     }
 
-    /// Records that `lookup` has failed for a partition, which `took` this long.
+    /// Postpones lookups of this kind, after one that `took` this long has failed for a partition.
     pub(crate) fn postpone(&mut self, lookup: &Lookup, took: Duration) {
         self.failed_lookups.add(lookup, took, sync::now());
     }
 
-    /// Records that the broker has delayed the last response for this `time`.
+    /// Records that the broker has held the last request for this `time`.
+    ///
+    /// A deletion of a topic would have ended that wait, so it does not count as time without a request.
     pub(crate) fn record_wait_at_broker(&mut self, time: Duration) {
         self.id_timer.on_wait(time);
         self.slots
@@ -317,7 +353,7 @@ impl FetcherPartitions {
         slot.is_some_and(|slot| slot.confirm_idle(self.number, end))
     }
 
-    /// Returns the request of a partition that has no response yet. `None` also if the partition has moved.
+    /// Returns the request of a partition that has no response yet. `None` also if the partition was removed since.
     pub(crate) fn request(&mut self, of: &TopicPartition) -> Option<&mut RequestedPartition> {
         self.slot_in_response(of)?.request()
     }
@@ -326,6 +362,7 @@ impl FetcherPartitions {
         self.slot_in_response(of)?.take_request()
     }
 
+    /// Returns the slot of a partition that the response names. An idle one becomes `Requested`, to receive its result.
     fn slot_in_response(&mut self, partition: &TopicPartition) -> Option<&mut Slot> {
         if let Some(request) = standing_request(self.slots.get(partition)?) {
             self.activate(request);
@@ -333,7 +370,9 @@ impl FetcherPartitions {
         self.slots.get_mut(partition)
     }
 
-    /// Adds the idle partitions that the response lacks to the missing ones. Only a session may omit them.
+    /// Treats idle partitions as missing if the response lacks them, so that `take_open_requests` returns them.
+    ///
+    /// Call it if the response had to name every partition.
     pub(crate) fn require_idle(&mut self) {
         let is_unconfirmed = |slot: &&Slot| match slot.state() {
             SlotState::Idle { confirmed, .. } => *confirmed != self.number,
@@ -357,14 +396,14 @@ impl FetcherPartitions {
         missing.map(|it| (it.info, it.ticket)).collect()
     }
 
-    /// Records the result of a partition, unless it has moved since the request.
+    /// Records the result of a partition, unless it was removed since the request.
     pub(crate) fn set_result(&mut self, partition: &TopicPartition, result: PartitionResult) {
         if let Some(slot) = self.slots.get_mut(partition) {
             slot.set_result(result);
         }
     }
 
-    /// Records the failure of a partition, unless it has moved since the request.
+    /// Records the failure of a partition, unless it was removed since the request.
     pub(crate) fn fail_requested(&mut self, partition: &TopicPartition, failure: FetchFailure) {
         let slot = self.slots.get(partition);
         if slot.is_some_and(|slot| slot.state().result().is_some()) {
@@ -382,15 +421,15 @@ impl FetcherPartitions {
         fetched.map(|slot| slot.info.topic_partition())
     }
 
-    /// Records a response that no quota has emptied, with the queue whose message has exceeded `fetch.max.bytes`.
+    /// Puts the line of a queue last if its message has exceeded `fetch.max.bytes`. `None` restores the order by rank.
     pub(crate) fn order_lines(&mut self, exceeded_by: Option<QueueId>) {
         self.line_order.on_response(exceeded_by);
     }
 
     /// Orders the next request, after a response. Returns the lookup for offsets that are outside their logs.
     ///
-    /// Backlogs that got no messages come first, then omitted partitions, and those with messages last. The room of a
-    /// queue and of the response goes to the first ones.
+    /// Partitions that got none of their waiting messages come first, then partitions without room, and partitions with
+    /// messages last. The order matters because the room of a queue and of the response goes to the first ones.
     pub(crate) fn end_round(&mut self, response: ResponseKind) -> Option<Lookup> {
         debug_assert!(!self.slots.due().any(|it| it.state().has_request()));
         self.slots.rank_requested(response);
@@ -414,7 +453,10 @@ impl FetcherPartitions {
         }
     }
 
-    /// Fails all partitions after a failed request. They return in this order, so the next request begins with others.
+    /// Fails all partitions after a failed request.
+    ///
+    /// They fail in the order of their new ranks, and the leader finder returns them in that order. So the partition at
+    /// which the response broke off comes last, and cannot keep the others from their messages.
     pub(crate) fn fail_all(&mut self, reason: &str) {
         self.slots.rank_requested(ResponseKind::Empty);
         let mut all = Vec::from_iter(self.slots.all());
@@ -442,9 +484,11 @@ impl FetcherPartitions {
         self.wake();
     }
 
+    /// Treats the broker as a new leader of all partitions, because it may have restarted and lost the end of its logs.
     pub(crate) fn record_new_leader(&mut self) {
         for info in self.all() {
-            // A notification would wake this fetcher again, forever if it opens no connection.
+            // Unsubscribe first. Our own update would wake this fetcher, which calls this again while it has no
+            // connection, in a busy loop.
             info.watcher.set(None);
             info.update(|state| state.on_new_leader());
             self.end_idle(info.topic_partition(), SlotState::Due);
@@ -477,7 +521,7 @@ impl FetcherPartitions {
     }
 }
 
-/// Returns the request of an idle partition, with an empty reservation. `None` for other partitions.
+/// Returns the request that the session repeats for an idle partition, without room. `None` for other partitions.
 fn standing_request(slot: &Slot) -> Option<RequestedPartition> {
     let SlotState::Idle {
         ticket, fetch_size, ..
