@@ -1,4 +1,12 @@
-//! Reserves room for the partitions of a fetch request, and chooses its wait.
+//! Builds one fetch request: reserves room for its partitions, and chooses how long the broker may hold it.
+//!
+//! Kafka's `FetchRequestBuilder` takes every partition. Ours takes one only if it can reserve *room*, the expected
+//! bytes of the response, in the queue of the partition's stream. Otherwise the partition is *omitted*.
+//!
+//! An omitted partition cannot be fetched until this request returns, and the broker holds a request while it has no
+//! messages for it. So omissions shorten `max_wait`, above all for a partition with a *backlog* of unfetched messages.
+//!
+//! Read `add`, `omit` and `build`, and skip `least_wait` and `enlarged` at first.
 
 use std::collections::HashMap;
 use std::mem;
@@ -17,37 +25,39 @@ use crate::sync;
 /// Minimum wait of a request that gets only a part of `fetch.wait.max.ms`. Less would be sent as 0.
 const SHORTEST_WAIT: Duration = Duration::from_millis(1);
 
-/// Pause after an empty response that the broker does not delay. Prevents a busy loop on both sides.
-const IDLE_PAUSE: Duration = Duration::from_millis(10);
+/// Delay after an empty response that the broker has sent at once. Prevents a busy loop on both sides.
+const IDLE_DELAY: Duration = Duration::from_millis(10);
 
 /// Maximum wait of a request while another partition has a backlog and no room.
 const WAIT_BEFORE_BACKLOG: Duration = Duration::from_millis(2);
 
-/// A fetch request, while a round adds partitions to it.
+/// A fetch request, while the fetcher adds partitions to it.
 pub(super) struct RequestBuilder<'a> {
     config: &'a ConsumerConfig,
+    /// Lets a full queue wake this fetcher when it has room again.
     wake: &'a Sender<()>,
     pub(super) now: Instant,
     partitions: Vec<FetchPartition>,
-    /// The bytes that they are expected to take of the response.
+    /// The expected size of the response: the last message set of each partition with a known backlog.
     expected: usize,
     max_wait: Duration,
-    /// The wait that reads of tiered storage need.
+    /// The wait that the broker needs to read from tiered (remote) storage. Overrides a shorter `max_wait`.
     least_wait: Duration,
-    /// Number of partitions omitted because others have the room.
+    /// Number of partitions omitted because others have the room (`Full::Reserved`), not because a stream is slow.
     omitted: usize,
     /// Why the last partition was omitted.
     last_omission: Option<Full>,
-    /// The room reserved for partitions whose fetch size has grown.
+    /// The room reserved in each queue for partitions whose fetch size has grown above `fetch.message.max.bytes`.
     enlarged: HashMap<QueueId, usize>,
 }
 
 /// A partition of the current request.
 pub(crate) struct RequestedPartition {
     pub(crate) info: Arc<PartitionTopicInfo>,
+    /// The position at the time of the request. The response is dropped if the partition has left it, as by a seek.
     pub(crate) ticket: Ticket,
     pub(crate) fetch_size: i32,
-    /// The room for the response.
+    /// The room reserved for the response. Dropping it frees the room.
     pub(crate) charge: Charge,
 }
 
@@ -67,10 +77,7 @@ impl<'a> RequestBuilder<'a> {
         }
     }
 
-    /// Adds a partition if the response and its stream's queue have room.
-    ///
-    /// Otherwise the request waits no longer than the queue has been full. So a stream that continues soon is served
-    /// soon, and one that never reads does not cause a busy loop.
+    /// Adds a partition if the response and its stream's queue have room. Otherwise omits it, and returns `None`.
     pub(super) fn add(
         &mut self,
         info: &Arc<PartitionTopicInfo>,
@@ -83,7 +90,7 @@ impl<'a> RequestBuilder<'a> {
         };
         let most = usize::try_from(self.config.fetch_max_bytes()).unwrap_or(0);
         let is_only_backlog = self.expected == 0;
-        // A backlog that the broker cuts off would reserve room in vain.
+        // The broker ends the response at `fetch.max.bytes`, so a partition beyond that would reserve room in vain.
         let charge = if bytes == 0 || is_only_backlog || self.expected + bytes <= most {
             self.reserve(info, needs)
         } else {
@@ -114,6 +121,7 @@ impl<'a> RequestBuilder<'a> {
         }
     }
 
+    /// Returns the entry of a partition in a request, without adding it.
     pub(super) fn partition(
         &self,
         partition: &TopicPartition,
@@ -129,9 +137,10 @@ impl<'a> RequestBuilder<'a> {
         }
     }
 
-    /// Returns the request, which also serves `idle` partitions. `None` if it would serve no partition.
+    /// Returns the request, to which the fetch session adds `idle` partitions that are at the ends of their logs.
     ///
-    /// Also returns the pause after an empty response, if the broker does not delay that itself.
+    /// `None` if there is no partition at all. Also returns the delay after an empty response, if the configuration
+    /// makes the broker respond at once.
     pub(super) fn build(&mut self, idle: usize) -> Option<(FetchRequest, Option<Duration>)> {
         let requested = match self.partitions.len() {
             0 if idle == 0 => return None,
@@ -152,7 +161,7 @@ impl<'a> RequestBuilder<'a> {
             ..FetchRequest::default()
         };
         let responds_at_once = self.config.fetch_wait_max().is_zero() || request.min_bytes < 1;
-        Some((request, responds_at_once.then(|| IDLE_PAUSE / requests)))
+        Some((request, responds_at_once.then(|| IDLE_DELAY / requests)))
     }
 
     fn reserve(&mut self, info: &PartitionTopicInfo, needs: FetchNeeds) -> Result<Charge, Full> {
@@ -165,16 +174,20 @@ impl<'a> RequestBuilder<'a> {
             return reserve();
         }
         let enlarged = self.enlarged.entry(queue.id()).or_default();
-        // Otherwise the brokers would respond one after the other, because each request would take all room.
+        // Stop adding enlarged fetches at half of the queue. If one request took all room, the fetchers of other
+        // brokers would have to wait for its response instead of running in parallel.
         if *enlarged >= queue.max_bytes() / 2 {
             return Err(Full::Reserved);
         }
         reserve().inspect(|_| *enlarged += bytes)
     }
 
-    /// Shortens the wait for a partition that is omitted.
+    /// Records that a partition is omitted, and shortens the wait so that it soon gets another chance.
     fn omit(&mut self, full: Full, needs: FetchNeeds) {
         let longest_wait = match full {
+            // The stream is slow. Wait only as long as its queue has been full, so a stream that continues soon is
+            // served soon, and one that never reads causes no busy loop. But retry within `TURN_RENEWAL`, or the
+            // partition could lose its turn at the queue.
             Full::Since(since) => self.now.duration_since(since).min(TURN_RENEWAL),
             Full::Reserved if needs.has_backlog => WAIT_BEFORE_BACKLOG,
             Full::Reserved => Duration::MAX,
