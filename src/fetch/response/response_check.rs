@@ -1,4 +1,21 @@
-//! Converts the message sets of a fetch response into chunks, while they arrive.
+//! Checks a fetch response while it arrives, and converts its messages into chunks for the queues of the streams.
+//!
+//! A response has one *message set* for each partition: a piece of its log, made of *entries* (messages or batches).
+//! The broker can cut the last entry off at the fetch size. A *chunk* has the complete and valid entries, and the next
+//! fetch begins after them. Each chunk needs *room* in its bounded queue; the request has reserved that as a `charge`.
+//!
+//! Kafka 0.8 does this in `processFetchRequest`, after it has read the whole response. We pass a large or slow set on
+//! in *parts*, so that its stream can begin early. The fetcher makes these calls, and queues the chunks:
+//!
+//! ```text
+//!  new ---> for each partition: buffer, part (any number of times), rest ---> finish
+//! ```
+//!
+//! A seek or a rebalance can come before the response. So results carry a *ticket*, the partition's position at the
+//! time of the request, and the partition ignores a result whose ticket is outdated.
+//!
+//! The classic path is `rest`, `valid_entries` and `on_error_code`. At a first reading, skip parts, *damage* (corrupt
+//! entries), and the `record_*` methods, which mostly measure how much the next fetch should request.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -29,6 +46,7 @@ use crate::sync::{self, Mutex};
 pub(crate) struct ResponseValidator<'a> {
     partitions: &'a Mutex<FetcherPartitions>,
     context: &'a FetchContext,
+    /// Measures whether the broker needs more fetchers.
     meter: Option<&'a LoadMeter>,
     /// The current message set.
     parts: SetParts,
@@ -36,7 +54,7 @@ pub(crate) struct ResponseValidator<'a> {
     current: Option<Arc<PartitionTopicInfo>>,
     /// Whether any partition had data.
     has_data: bool,
-    /// The queue of a message set above `fetch.max.bytes`.
+    /// The queue of a message set above `fetch.max.bytes`. The next request serves other queues first.
     exceeded_by: Option<QueueId>,
     /// Partitions without new messages.
     empty: Vec<(Arc<PartitionTopicInfo>, Ticket)>,
@@ -56,17 +74,19 @@ pub(crate) struct ResponseValidator<'a> {
 pub(crate) struct ResponseSummary {
     pub(crate) kind: ResponseKind,
     pub(crate) took: Duration,
-    /// What the partitions without messages require.
+    /// The checks for partitions that keep getting no messages before the end of their logs.
+    ///
+    /// The cause can be a *gap*, offsets whose messages compaction has removed, or a slow read of tiered storage.
     pub(crate) gap_steps: Wanted<(Ticket, GapStep)>,
 }
 
 impl<'a> ResponseValidator<'a> {
-    /// Returns the buffer for the message set of `partition`.
+    /// Returns the buffer for the message set of `partition`, with an `Arrival`, which checks entries as they arrive.
     pub(crate) fn buffer(&mut self, partition: &ArrivingPartition) -> ArrivingSet {
         let (header, size) = (&partition.header, partition.size);
         self.wait.get_or_insert_with(|| sync::now() - self.sent);
         self.parts = SetParts::new(size);
-        // An empty set never returns its buffer to the pool.
+        // Take no buffer from the pool, because an empty set would never return it.
         if size == 0 {
             return ArrivingSet::default();
         }
@@ -84,13 +104,16 @@ impl<'a> ResponseValidator<'a> {
         let configured = self.context.config().fetch_message_max_bytes();
         let [fetch_size, configured] =
             [fetch_size, configured].map(|it| usize::try_from(it).unwrap_or(0));
-        // A later part would not know that an aborted transaction has ended, and skip committed messages.
+        // Only an ordinary set is split. With aborted transactions, a later part would not know that one has ended in
+        // an earlier part, and would skip committed messages.
         let is_ordinary = header.error.is_none() && self.aborted(header).is_empty() && !has_damage;
         let part_size = is_ordinary.then_some(PART_SIZE);
         let capacity = size.min(fetch_size).min(part_size.unwrap_or(usize::MAX));
         let mut arrival = Arrival::new(offset, header.high_watermark, capacity);
+        // *Hints* are the results of our check, which go with the chunk and save the stream that work.
         arrival.reuse(self.context.pool.take_hints());
         if fetch_size > configured {
+            // The fetch size grows while the stream keeps up, but the configured size still limits each entry.
             // Otherwise it would depend on timing whether a message is too large.
             arrival.limit_entries(configured);
         }
@@ -114,7 +137,8 @@ impl<'a> ResponseValidator<'a> {
         let mut partitions = self.partitions.lock();
         let rest = partitions.request(&partition.topic_partition)?;
         if is_first {
-            // Otherwise the first parts would take the room of the later ones, even in an empty queue.
+            // Reserve room for the whole set. Otherwise its first parts would leave none for the later ones, even in an
+            // empty queue.
             self.parts.has_room = rest
                 .charge
                 .try_grow_reservation(self.parts.expected_memory(&part));
@@ -133,12 +157,15 @@ impl<'a> ResponseValidator<'a> {
         })
     }
 
-    /// Returns the valid entries of a complete set, after its parts. Records any other result of the partition.
+    /// Ends a set that has arrived, and returns the valid entries that `part` has not returned, usually all of them.
+    ///
+    /// Without such entries, records the reason as the partition's result.
     pub(crate) fn rest(&mut self, partition: ArrivingPartition, set: ArrivingSet) -> Option<Chunk> {
         let (of, header) = (partition.topic_partition, partition.header);
         self.current = None;
         let mut partitions = self.partitions.lock();
         let end = self.end_without_messages(&header, &set);
+        // A partition that was *idle* at the end of its log, and still is, needs no work.
         if end.is_some_and(|end| partitions.confirm_idle(&of, end)) {
             return None;
         }
@@ -152,6 +179,7 @@ impl<'a> ResponseValidator<'a> {
         None
     }
 
+    /// Makes a chunk of the entries before the first incomplete or damaged one.
     fn valid_entries(
         &mut self,
         mut requested: RequestedPartition,
@@ -189,7 +217,7 @@ impl<'a> ResponseValidator<'a> {
         self.with_room(Chunk { aborted, ..chunk })
     }
 
-    /// Converts the reservation of `chunk` into the room that it needs.
+    /// Converts the reservation of `chunk` into the room that it needs. Drops the chunk if it does not fit.
     fn with_room(&mut self, mut chunk: Chunk) -> Option<Chunk> {
         self.record_pace(chunk.info.queue());
         if let Some(meter) = self.meter {
@@ -198,7 +226,7 @@ impl<'a> ResponseValidator<'a> {
         if self.parts.has_room {
             chunk.charge.force_set_used(chunk.bytes());
         } else if !chunk.charge.try_set_used(chunk.bytes()) {
-            // There is no room for more than expected. The next request reserves enough.
+            // The fetch offset has not moved, so the set is fetched again, with a reservation of its real size.
             return None;
         }
         Some(chunk)
@@ -226,7 +254,7 @@ impl<'a> ResponseValidator<'a> {
         }
     }
 
-    /// Begins before the request that `partitions` has just planned.
+    /// Starts the clock for the request that `partitions` has just planned. Call it before the request is sent.
     pub(crate) fn new(
         partitions: &'a Mutex<FetcherPartitions>,
         context: &'a FetchContext,
@@ -250,7 +278,10 @@ impl<'a> ResponseValidator<'a> {
         }
     }
 
-    /// Ends the response. `absence` explains missing partitions, and is `None` if the request failed.
+    /// Ends the response: handles the partitions that it lacks, and frees their room.
+    ///
+    /// `absence` is the meaning of a missing partition: a fault of the broker (`Failed`), nothing new within a fetch
+    /// session (`Unchanged`), or a quota (`Throttled`). It is `None` if the request itself has failed.
     pub(crate) fn finish(mut self, absence: Option<Absence>) -> ResponseSummary {
         let took = sync::now() - self.sent;
         self.context.stats().fetch_micros.add_micros(took);
@@ -259,6 +290,7 @@ impl<'a> ResponseValidator<'a> {
             partitions.require_idle();
         }
         let mut missing = partitions.take_open_requests();
+        // The partition at which a response broke off may be the cause. `Broken` puts it last in the next request.
         let first_missing = missing.first().map(|(info, _)| info);
         if let Some(info) = self
             .current
@@ -283,6 +315,8 @@ impl<'a> ResponseValidator<'a> {
                     .for_each(|(info, _)| self.record_size(info, SetSize::Failed));
             }
         }
+        // `Crowded` means that an empty set is no sign of a gap: a quota, a failure, or the messages of other
+        // partitions may have kept the broker from sending more.
         let gap_steps = self.apply_empty(match absence {
             Some(Absence::Throttled) | None => EmptyResponse::Crowded,
             _ if self.has_data => EmptyResponse::Crowded,
@@ -312,6 +346,7 @@ impl<'a> ResponseValidator<'a> {
         }
     }
 
+    /// Records the response for each partition without messages. Returns the checks for a gap that have become due.
     fn apply_empty(&self, response: EmptyResponse) -> Wanted<(Ticket, GapStep)> {
         let numbered = self.empty.iter().enumerate();
         let steps = numbered.filter_map(|(index, (info, ticket))| {
@@ -321,7 +356,8 @@ impl<'a> ResponseValidator<'a> {
                 response
             };
             let step = info.update(|state| {
-                // Before the end of the log, other partitions have used up the response.
+                // Adapt the size only at the end of the log. Before it, an empty set can just mean that other
+                // partitions have used up the response.
                 if state.gap.is_caught_up(ticket.offset) {
                     state
                         .size
@@ -334,7 +370,10 @@ impl<'a> ResponseValidator<'a> {
         steps.collect()
     }
 
-    /// Records the end of the log. Returns the ticket and the first byte for the part of `set` after known damage.
+    /// Records the end of the log. Returns the ticket and the first byte of the usable entries, if `set` has any.
+    ///
+    /// Usually these are the request's ticket and 0. They differ after a skip of a damaged entry, whose end we must
+    /// search for in the responses.
     fn usable_start(
         &mut self,
         requested: &RequestedPartition,
@@ -381,6 +420,7 @@ impl<'a> ResponseValidator<'a> {
         }
     }
 
+    /// As in Kafka, an offset out of range leads to a reset. Any other error sends the partition to the leader finder.
     fn on_error_code(&self, requested: &RequestedPartition, code: ErrorCode) {
         let RequestedPartition { info, ticket, .. } = requested;
         if code == ErrorCode::OffsetOutOfRange {
@@ -403,7 +443,8 @@ impl<'a> ResponseValidator<'a> {
             // After a part, the damage is not at the requested offset. The next fetch begins there.
             _ if self.parts.is_split() => return,
             SetEnd::Whole | SetEnd::Filler => {
-                // Otherwise a partition that gets only a filler would keep its rank forever.
+                // A filler is padding, which a broker adds after converting messages to an older format. It counts as a
+                // delivery, or a partition that gets only fillers would stay first in each request forever.
                 if !set.is_empty() {
                     self.set_result(&info, PartitionResult::Delivered);
                 }
@@ -412,7 +453,8 @@ impl<'a> ResponseValidator<'a> {
             SetEnd::TooShort { size, least, .. } => CorruptReason::EntrySize { size, least },
             SetEnd::Corrupt(reason) => reason,
             SetEnd::Cut { needed, .. } => match needs(needed).filter(|it| *it <= fetch_size) {
-                // Brokers cut a first entry only at the fetch size. At `fetch.max.bytes`, they send an empty set.
+                // The entry would have fitted, so its size is wrong: brokers cut a first entry only at the fetch size.
+                // At `fetch.max.bytes`, they send an empty set.
                 Some(length) => CorruptReason::Length {
                     field: "header",
                     length,
@@ -430,10 +472,11 @@ impl<'a> ResponseValidator<'a> {
                 }
             },
         };
+        // A race on the broker can look like damage, so only a second such response at this offset stops the partition.
         if info.update(|state| bad_messages::on_corrupt_response(state, ticket)) {
             stop_at_damage(&info, ticket, set, reason.to_string());
         } else {
-            // The partition is fetched again after a pause.
+            // The leader finder returns the partition after a backoff, and we fetch it again.
             self.fail(&info, reason.to_string().into());
         }
     }
@@ -459,6 +502,8 @@ impl<'a> ResponseValidator<'a> {
         } else {
             self.record_size(info, SetSize::Short);
         }
+        // The set continues with an entry whose offset is too small. Remember that damage, because a fetch from `next`
+        // may leave the entry out.
         if let SetEnd::Corrupt(reason @ CorruptReason::Offset { last, expected }) = end
             && last < expected
         {
@@ -476,7 +521,7 @@ impl<'a> ResponseValidator<'a> {
         }
     }
 
-    /// Records that `bytes` of an incomplete message set have arrived, for the timer of a job.
+    /// Records that `bytes` of an incomplete set have arrived, so that a batch job does not time out on a slow link.
     fn record_arrival(&self, partition: &TopicPartition, bytes: usize) {
         if let Some(requested) = self.partitions.lock().request(partition) {
             let (position, time) = ((requested.ticket.offset, bytes), sync::now());
@@ -489,10 +534,11 @@ impl<'a> ResponseValidator<'a> {
         info.update(|state| state.size.on_response(size, self.context.config()));
     }
 
-    /// Records the pace of a stream, before a chunk is added to its queue.
+    /// Records whether a stream waits for messages or is lagging, before a chunk is added to its queue.
     fn record_pace(&mut self, queue: &ChunkQueue) {
         let pace = queue.stream_pace();
-        // Later chunks often find the stream busy with the first ones, which is no reason to shrink.
+        // Only the first chunk of a response can show a lag. Later ones often find the stream busy with the first,
+        // which is no reason to shrink the fetch size.
         let first = StreamProgress {
             is_lagging: pace == StreamPace::Lagging,
             waits: 0,
