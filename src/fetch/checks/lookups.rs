@@ -1,4 +1,16 @@
-//! Requests the offsets that a partition needs before it can be fetched.
+//! Lookups: the requests that a fetcher sends between two fetches, to find out where a partition continues.
+//!
+//! The classic case is `handleOffsetOutOfRange` of Kafka's `ConsumerFetcherThread`. A partition has no offset, or one
+//! outside its log. So the fetcher requests the start or the end of the log, as `auto.offset.reset` demands, and
+//! continues there. That path is `send`, `find_starts`, `reset`. Unlike Kafka 0.8, we look up many partitions in one
+//! request, and check the leader and the topic before we give up an offset.
+//!
+//! The application can seek during a lookup. So each partition comes with a *ticket*, a copy of its position before the
+//! request, and a result applies only while `state.awaits(ticket)`. If a lookup fails for a partition, the fetcher
+//! hands that partition back to the leader finder, which retries after a backoff.
+//!
+//! At a first reading, skip `verify`, `compare`, and the cases for a *job*: a consumer that reads each partition up to
+//! a fixed offset, its *limit*, and must not succeed if it has missed messages.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -21,13 +33,13 @@ use crate::thread::StopSignal;
 /// Partitions, each with the position for which it needs an offset.
 pub(crate) type Wanted<T> = Vec<(Arc<PartitionTopicInfo>, T)>;
 
-/// A request for offsets.
+/// A kind of lookup, with the partitions that need it.
 pub(crate) enum Lookup {
     /// Where partitions without a usable offset continue, by `auto.offset.reset`.
     Starts(Wanted<LookupTicket>),
-    /// As `Starts`, for offsets that are out of range. First excludes that the log or its leader is the wrong one.
+    /// As `Starts`, after a fetch has failed with `OffsetOutOfRange`.
     Resets(Wanted<LookupTicket>),
-    /// Whether topics were created again.
+    /// Whether topics were deleted and created again, which changes their ids.
     Ids(Wanted<LookupTicket>),
     /// Whether a new leader has lost messages that were fetched from an earlier one (KIP-320).
     Verify(Wanted<UnverifiedPosition>),
@@ -43,7 +55,7 @@ pub(crate) struct Lookups<'a> {
 }
 
 impl Lookups<'_> {
-    /// Returns the partitions that have failed.
+    /// Sends the requests of `lookup`, and applies the responses. Returns the partitions that have failed.
     pub(crate) fn send(&self, lookup: &Lookup) -> Failures {
         let mut failed = match lookup {
             Lookup::Starts(wanted) => self.find_starts(wanted),
@@ -56,6 +68,10 @@ impl Lookups<'_> {
         failed
     }
 
+    /// Resets offsets that are out of range, after excluding two causes for which a reset would be wrong.
+    ///
+    /// A leader that is cut off from its cluster has a short log, and rejects valid offsets. And a topic that was
+    /// created again must be read from its first message, even with `largest`.
     fn find_resets(&self, mut wanted: Wanted<LookupTicket>) -> Failures {
         let mut failed = Failures::new();
         for check in [check_leaders, check_topic_ids] {
@@ -67,7 +83,7 @@ impl Lookups<'_> {
         failed
     }
 
-    /// Passes each result of a response to `apply`, with its partition. Returns the partitions that have failed.
+    /// Passes each result to `apply`, with the partition at the same index of `wanted`. Returns the failed partitions.
     pub(super) fn apply<T: Copy, R>(
         &self,
         wanted: &Wanted<T>,
@@ -91,6 +107,7 @@ impl Lookups<'_> {
         failed.collect()
     }
 
+    /// Applies `auto.offset.reset`. A partition can override the configured rule, so each rule has its own requests.
     fn find_starts(&self, wanted: &Wanted<LookupTicket>) -> Failures {
         let configured = self.context.config().auto_offset_reset();
         let mut by_rule: BTreeMap<AutoOffsetReset, Wanted<LookupTicket>> = BTreeMap::new();
@@ -114,13 +131,18 @@ impl Lookups<'_> {
         failed.collect()
     }
 
-    /// Continues at the ends of the logs. A job does not pass its limit, and skips no message after an expired offset.
+    /// Continues at the ends of the logs.
+    ///
+    /// A job continues at its limit at most. If retention has deleted its offset, it is treated as with `smallest`,
+    /// because a jump to the end would also skip the messages that still exist.
     fn find_largest(&self, wanted: &Wanted<LookupTicket>) -> Failures {
         let limit_of = |info: &Arc<PartitionTopicInfo>| info.update(|state| state.end.offset());
         let needs_start =
             |(info, ticket): &(Arc<PartitionTopicInfo>, LookupTicket)| match limit_of(info) {
-                // The offset may have expired. Without one, the job knows the start.
+                // In a job, the start of the log shows whether retention has deleted the offset. Without an offset, the
+                // start that the job has noted is enough.
                 Some(_) => ticket.offset.is_some(),
+                // Otherwise the start serves only to report how many messages a first start at the end skips.
                 None => info.update(|state| state.first_start.is_some_and(|it| it.needs_count())),
             };
         let time = self.largest_time();
@@ -141,6 +163,7 @@ impl Lookups<'_> {
             }
             let to = end?.min(limit.unwrap_or(i64::MAX));
             let now = sync::now();
+            // Count the skipped messages for that report.
             info.update(|state| {
                 let start = state.end.span().map(|it| it.start).or(start);
                 if state.awaits(ticket)
@@ -153,7 +176,7 @@ impl Lookups<'_> {
         })
     }
 
-    /// Returns the end of the log, or the time of `by_duration`.
+    /// Returns what `largest` requests: the end of the log, or a past time if `auto.offset.reset` is `by_duration`.
     fn largest_time(&self) -> OffsetTime {
         let Some(duration) = self.context.config().reset_duration() else {
             return OffsetTime::Latest;
@@ -170,6 +193,7 @@ impl Lookups<'_> {
         start: i64,
     ) -> Result<(), FetchFailure> {
         let Some(to) = info.update(|state| jobs::limit_reset(state, ticket, start)) else {
+            // The partition stays where it is. Wake its stream, which may be waiting for it.
             info.queue().nudge();
             return Ok(());
         };
@@ -192,7 +216,8 @@ impl Lookups<'_> {
             log::debug!("{} starts at {to}", info.topic_partition());
             self.context.on_jumps([info]);
         }
-        // The pause after a failure prevents a busy loop of resets.
+        // A reset is futile if the broker has rejected the very offset that this or the last reset chose. Fail the
+        // partition then, so that the leader finder's backoff prevents a busy loop of fetches and resets.
         match ticket.offset.filter(|_| is_futile) {
             Some(from) => Err(format!("offset {from} is out of range").into()),
             None => Ok(()),
@@ -216,6 +241,7 @@ impl Lookups<'_> {
             let (of, offset) = (info.topic_partition(), ticket.offset);
             let within = log.as_ref().zip(offset);
             let is_within = within.is_some_and(|(log, it)| log.start <= it && it <= log.end);
+            // The broker has rejected an offset that its log contains by now, so retry instead of stopping.
             if is_within && info.update(|state| state.awaits(ticket)) {
                 return Err("out of range within the log".into());
             }
@@ -280,7 +306,11 @@ impl Lookups<'_> {
         self.leader.list_offsets(&partitions, time, isolation)
     }
 
-    /// Requests where the leader epochs of the last batches end in this broker's logs.
+    /// Checks that this broker has the messages that we fetched from an earlier leader.
+    ///
+    /// Each batch carries a *leader epoch*, a number that rises with each election. We request where the epoch of our
+    /// last batch ends in this broker's log. If we have fetched up to 10 and it ends at 8, the offsets 8 and 9 were
+    /// lost, and can belong to other messages here. So the partition must return to 8.
     fn verify(&self, wanted: &Wanted<UnverifiedPosition>) -> Failures {
         let partitions = wanted.iter().map(|(info, position)| EpochOfPartition {
             topic_partition: info.topic_partition().clone(),
@@ -293,7 +323,7 @@ impl Lookups<'_> {
             partitions,
         });
         if let Err(Error::UnsupportedVersion { .. }) = response {
-            // The broker is older than 0.11.
+            // A broker before 0.11 has no epochs, so we must trust the positions.
             for (info, position) in wanted {
                 info.update(|state| state.on_verified(position.ticket));
             }
@@ -320,7 +350,7 @@ impl Lookups<'_> {
         )
     }
 
-    /// Continues at the end of the log that the two leaders have in common.
+    /// Applies one result of `verify`: keeps the position, or moves it back to where the two logs diverge.
     fn compare(
         &self,
         info: &Arc<PartitionTopicInfo>,
@@ -329,7 +359,7 @@ impl Lookups<'_> {
     ) -> Result<(), FetchFailure> {
         let divergence = match end.error {
             None => position.divergence(end.leader_epoch, end.end_offset),
-            // With ACLs, brokers up to 2.0 allow the request to other brokers only.
+            // With ACLs, brokers up to 2.0 allow the request to other brokers only, so we must trust the position.
             Some(ErrorCode::ClusterAuthorizationFailed | ErrorCode::TopicAuthorizationFailed) => {
                 None
             }
@@ -345,6 +375,8 @@ impl Lookups<'_> {
                     state.on_verified(ticket);
                     state.awaits(ticket)
                 });
+                // This log lacks the epoch that was committed with the offset. It may diverge at an earlier offset, but
+                // we cannot know where, so we only report that.
                 if applies && end.error.is_none() && position.lacks_stored_epoch(end.leader_epoch) {
                     self.context.report(Event::StoredEpochMissing {
                         topic_partition: info.topic_partition().clone(),
