@@ -1,4 +1,18 @@
-//! Caches the metadata of the cluster and refreshes it.
+//! Caches which broker leads each partition, and refreshes that metadata on demand.
+//!
+//! The cache is one immutable snapshot, the *view*. The leader finder calls `view_of`, which returns the view if it is
+//! fresh. Otherwise a *refresh* takes the list of brokers from the *directory* (ZooKeeper, or the bootstrap servers),
+//! requests metadata from one of them, and replaces the view. A fetcher that loses its leader calls `request_refresh`,
+//! which only marks the view as stale. There is no thread here.
+//!
+//! Kafka 0.8 has no such cache: its leader finder calls `ClientUtils.fetchTopicMetadata` each time, and believes the
+//! first response. But a broker that is cut off from its cluster keeps responding with old metadata. So we let a second
+//! broker *confirm* a response that is *doubtful*, because it contradicts what we know. For example, it has a lower
+//! *leader epoch*, the number that rises with each election of a partition's leader.
+//!
+//! The classic path is `view_of`, `refresh`, `confirm`, `run`, `request`. At a first reading, skip `check_security` and
+//! the methods from `is_confirmed_since` to `or_denied`, which serve batch jobs, the search for topics, the producer
+//! and error messages.
 
 mod elected_leaders;
 
@@ -32,6 +46,7 @@ use crate::topics::{Sighting, Sightings};
 
 /// How long the first request to each broker may take.
 pub(super) const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
+// A reused connection that is silent for `PATIENCE` is replaced, which must happen within that time.
 const _: () = assert!(PATIENCE.as_millis() < FIRST_TIMEOUT.as_millis());
 
 /// The options of [`ClusterMetadata`].
@@ -60,10 +75,12 @@ impl ClusterMetadataOptions {
 pub(crate) struct ClusterMetadata {
     directory: Arc<dyn BrokerDirectory>,
     options: ClusterMetadataOptions,
+    /// The order in which to try the brokers.
     order: Arc<BrokerOrder>,
+    /// Corrects a response with the leaders in ZooKeeper, because old brokers can be slow to report an election.
     elected: ElectedLeaders,
     state: Mutex<RefreshState>,
-    /// The topics that were reported as possibly hidden.
+    /// The topics for which we have warned that an ACL may hide them.
     hidden: Mutex<ReportedReasons>,
     /// Whether the brokers report a denied topic as unknown.
     hides_topics: AtomicBool,
@@ -74,9 +91,9 @@ struct RefreshState {
     view: Arc<ClusterView>,
     /// The topics of the last successful refresh, including missing ones.
     refreshed: BTreeSet<String>,
-    /// The topics that a view keeps when a refresh is for others. `None` keeps all.
+    /// The topics that stay in the view when a refresh does not request them. `None` keeps all.
     kept: Option<BTreeSet<String>>,
-    /// Leader epochs that the next refresh expects, beside those of the view.
+    /// Leader epochs that partitions have seen, but the view has not. A response with a lower one is doubtful.
     least_epochs: BTreeMap<TopicPartition, i32>,
     /// Whether the view is known to be out of date.
     is_stale: bool,
@@ -86,7 +103,7 @@ struct RefreshState {
     first_confirmed: Option<Instant>,
     /// Whether a refresh is running.
     in_flight: bool,
-    /// Stopped, and replaced by a new one, at the end of every refresh.
+    /// Wakes the threads that wait for a refresh: it is stopped, and replaced, at the end of each one.
     finished: Stopper,
 }
 
@@ -155,7 +172,8 @@ impl ClusterMetadata {
         let mut result = Ok(());
         let registered = self.directory.brokers(stop)?;
         for broker in &registered.brokers {
-            // An old broker must respond to something, because TLS 1.3 reports a rejection only then.
+            // TLS 1.3 reports a rejected client only at the first read. Without a login, a connection to an old broker
+            // would read nothing, so `Probe` makes it send a request.
             let version = match registered.versions.get(&broker.id) {
                 Some(_) if !options.security.protocol().has_login() => ProtocolVersion::Probe,
                 registration => ProtocolVersion::of_registration(registration.copied()),
@@ -170,12 +188,12 @@ impl ClusterMetadata {
         result
     }
 
-    /// See [`BrokerDirectory::report_if_empty`].
+    /// Reports once if no broker is registered. With a wrong ZooKeeper chroot, all topics would just seem missing.
     pub(crate) fn report_if_empty(&self, stop: &StopSignal) {
         self.directory.report_if_empty(stop);
     }
 
-    /// The cluster, for the connections to its brokers.
+    /// The identity of the cluster, by which a new connection checks that it has not reached another one.
     pub(crate) fn identity(&self) -> ClusterIdentity {
         self.directory.identity()
     }
@@ -211,7 +229,9 @@ impl ClusterMetadata {
         self.state.lock().is_stale = true;
     }
 
-    /// Makes the view reach these leader epochs, unless the brokers agree on lower ones.
+    /// Records leader epochs that partitions have seen. A view with a lower one becomes stale.
+    ///
+    /// The next refresh accepts lower epochs only if the brokers agree on them.
     pub(crate) fn expect_epochs(&self, mut epochs: BTreeMap<TopicPartition, i32>) {
         let mut state = self.state.lock();
         epochs.retain(|of, epoch| state.view.leader_epoch(of) < Some(*epoch));
@@ -273,10 +293,11 @@ impl ClusterMetadata {
         self.confirm(topics, Confirmation::IfDoubtful, stop)
     }
 
-    /// As [`refresh`](Self::refresh), at once, and with metadata that a second broker has confirmed.
+    /// Refreshes the view. `confirmation` decides when a second broker must confirm the response.
     ///
-    /// Call it before a decision that skips, rewinds or ends. A leader that is cut off from its cluster still names
-    /// itself, and its log lacks the newest messages.
+    /// `IfDoubtful` is the ordinary [`refresh`](Self::refresh). The other levels ignore the backoff, and always send
+    /// their own request. Use them before skipping messages, moving an offset back or ending a job: a leader that is
+    /// cut off from its cluster still names itself, and its log lacks the newest messages.
     pub(crate) fn confirm(
         &self,
         topics: &[String],
@@ -300,13 +321,15 @@ impl ClusterMetadata {
     }
 
     /// Returns whether the view is still the first one, has `topics`, and was confirmed after `time`.
+    ///
+    /// A batch job that has just started then needs no second confirmation.
     pub(crate) fn is_confirmed_since(&self, topics: &[String], time: Instant) -> bool {
         let state = self.state.lock();
         let has_all = topics.iter().all(|it| state.refreshed.contains(it));
         has_all && !state.is_stale && state.first_confirmed >= Some(time)
     }
 
-    /// Requests `topics`, or all topics. The response can become the first view.
+    /// Requests whether `topics`, or all topics, are present, missing or denied. The result can become the first view.
     pub(crate) fn sightings(
         &self,
         topics: Option<&[String]>,
@@ -426,7 +449,7 @@ impl ClusterMetadata {
 
     /// Warns once if the brokers have reported a topic of ZooKeeper as unknown.
     ///
-    /// Call it only if the topic is missed, because a new one has the same `error` for a moment.
+    /// Call it only once the topic is needed and not found, because a new topic has the same `error` for a moment.
     pub(super) fn warn_if_hidden(&self, topic: &str, error: Option<ErrorCode>) {
         if error == Some(ErrorCode::UnknownTopicOrPartition)
             && self.directory.is_authoritative()
@@ -468,7 +491,10 @@ impl ClusterMetadata {
         is_fresh.then(|| Arc::clone(&state.view))
     }
 
-    /// With a `known` version, keeps the backoff, and accepts a later view from another thread.
+    /// Decides whether the calling thread runs a refresh or waits. With `Step::Run`, marks the refresh as running.
+    ///
+    /// `known` is the version of the view that the caller wants to replace, so a later view from another thread will
+    /// do. With `None`, the caller needs its own request, without the backoff.
     fn next_step(&self, topics: &[String], known: Option<u64>) -> Step<'_> {
         let now = sync::now();
         let mut state = self.state.lock();
@@ -485,7 +511,8 @@ impl ClusterMetadata {
         }
         state.in_flight = true;
         state.last_try = Some(now);
-        // A refresh requested from here on needs another request after this one.
+        // Clear the flag before the request. If another thread sets it from here on, our response may be too old for
+        // that thread, so the view must stay stale.
         state.is_stale = false;
         Step::Run(Refresh {
             metadata: self,
@@ -493,6 +520,7 @@ impl ClusterMetadata {
         })
     }
 
+    /// Performs a refresh: requests the metadata without the lock, and then replaces the view.
     fn run(
         &self,
         topics: &[String],
@@ -500,6 +528,8 @@ impl ClusterMetadata {
         confirmation: Confirmation,
         stop: &StopSignal,
     ) -> Result<Arc<ClusterView>, Error> {
+        // A broker before 0.11 can create a missing topic that a request names. So we name only existing ones, and
+        // request all topics instead (`finds_all`) if one of ours is about to be deleted.
         let is_deleting = self.directory.is_deleting(topics, stop)?;
         let existing = self.directory.existing_topics(topics, stop)?;
         let (registered, response) = if existing.is_empty() {
@@ -511,14 +541,14 @@ impl ClusterMetadata {
                 ..MetadataQuery::new(&existing, confirmation)
             };
             let (mut registered, mut response, _) = self.request(query, &CallEnd::at(stop))?;
-            // Other topics would stay in the view forever.
+            // A response for all topics also has unwanted ones, which would stay in the view forever.
             let wanted: BTreeSet<&String> = existing.iter().collect();
             response
                 .basic
                 .topics
                 .retain(|topic| wanted.contains(&topic.topic));
             if has_unregistered_leader(&response.basic, &registered) {
-                // The leader has registered since, and its registration contains its version.
+                // The leader may have registered after we read the list. Its registration shows its protocol version.
                 registered = self.directory.brokers(stop)?;
             }
             self.elected
@@ -547,8 +577,8 @@ impl ClusterMetadata {
 
     /// Requests metadata from the registered brokers, in rounds with increasing timeouts.
     ///
-    /// A silent broker must not delay the request to one that has just started.
-    /// Also returns whether the response would pass [`Confirmation::Required`].
+    /// A round tries one broker after the other. The first timeout is short, so that a silent broker does not delay the
+    /// request to one that has just started. Also returns whether the response would pass [`Confirmation::Required`].
     fn request(
         &self,
         query: MetadataQuery<'_>,
@@ -574,6 +604,7 @@ impl ClusterMetadata {
                 Err(_) if round.has_timed_out && timeout < longest => {
                     timeout = (timeout * 4).min(longest);
                 }
+                // If brokers of another cluster have responded, and that cluster has replaced ours, try it once.
                 Err(_)
                     if !has_followed && self.directory.follow_successor(&round.foreign, stop) =>
                 {
@@ -602,7 +633,9 @@ enum Step<'a> {
     Run(Refresh<'a>),
     /// Another thread has finished one.
     Done(Arc<ClusterView>),
+    /// The backoff lasts until then.
     Pause(Instant),
+    /// Another thread is running a refresh, at whose end this signal stops.
     Await(StopSignal),
 }
 
