@@ -9,7 +9,7 @@ use crate::queue::PartitionTopicInfo;
 /// How long an election or a new topic may prevent fetching before it is reported.
 pub(super) const ELECTION_TIME: Duration = Duration::from_secs(2);
 
-/// Partitions that a fetcher releases, with the reasons.
+/// Partitions that a fetcher hands back to the leader finder, with the reasons.
 pub(crate) type Failures = Vec<(Arc<PartitionTopicInfo>, FetchFailure)>;
 
 /// Why a partition could not be fetched.

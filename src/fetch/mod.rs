@@ -9,8 +9,8 @@
 //! ```
 //!
 //! A fetcher omits partitions that have messages and no room, and pushing never blocks. So a stream that is not read
-//! delays its own partitions only. If a set has no room, because it exceeds its reservation or another fetcher has taken
-//! that after a second, the fetcher drops it and fetches it again.
+//! delays its own partitions only. If a set has no room, because it exceeds its reservation or another fetcher has
+//! taken that after a second, the fetcher drops it and fetches it again.
 //!
 //! - `fetcher_manager`: starts and stops the leader finder
 //! - `leaders`: the leader finder, which gives each partition to the fetcher of its leader
@@ -22,19 +22,16 @@
 //! - `fetch_context`: the handles that all fetchers share
 //! - `fetch_failure`: why a partition returns to the leader finder
 //!
-//! The layer `queue` defines *room* and *turn*. The other terms are:
+//! The layer `queue` defines *room* and *turn*, and `request::fetcher_partitions` the states of a partition. The other
+//! terms are:
 //!
 //! - *backlog*: the unfetched messages of a partition, or a partition that has some
 //! - *round*: one request of a fetcher, from its plan to its response
-//! - *slot*: the entry of a partition in a fetcher
 //! - *line*: the partitions of a fetcher that wait for room in one queue
 //! - *rank*: the number that orders a line and a request. A partition gets the highest one after its turn
-//! - *due*: the next round must find the partition's next step
 //! - *idle*: at the end of its log. The fetch session repeats its *standing* request
-//! - *parked*: paused, stopped or finished, until another thread changes it
 //! - *omitted*: not in a request, for lack of room
 //! - *passed over*: requested with a backlog, but only other partitions got messages
-//! - *crowded*: an empty set after the data of other partitions, which is no sign of a gap
 //! - *proof*: the separate fetches which show that a log ends with a gap
 //! - *full request*: names all partitions, and so begins a new fetch session
 //! - *lookup*: a request for offsets, epochs or topic ids, between two fetches

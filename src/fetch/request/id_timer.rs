@@ -15,7 +15,7 @@ const UNSEEN_PER_CHECK: u32 = 100;
 /// A check that has waited for a connection, a quota or a busy machine must not suspend the next ones for long.
 const LONGEST_CHECK: Duration = Duration::from_millis(10);
 
-/// Measures the pauses between the requests of a fetcher.
+/// Measures the time between the requests of a fetcher.
 pub(super) struct IdTimer {
     /// The time of the last request or check. It applies to all idle partitions, which are part of each request.
     last_request: Instant,

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!  FetcherPartitions ---> Slots ---> Lines, one per queue ---> RequestBuilder ---> FetchRequest
-//!                    |
-//!                    +------> IdlePartitions ---> FetchSession
+//!                           |
+//!                           +------> IdlePartitions ---> FetchSession
 //! ```
 //!
 //! - `fetcher_partitions`: chooses the partitions of a request, and records their results
@@ -28,7 +28,7 @@
 //!   and a late set that finds the queue full is fetched again.
 //! - A failed lookup waits for a fetch. The fetches get as much time as the failure took, as long as they return
 //!   messages.
-//! - A request keeps its room while the fetcher checks the topic ids after a pause.
+//! - A request keeps its room while the fetcher checks the topic ids after a long time without a request.
 //! - After a failed request, the partitions without messages come first, and the one at which it broke comes last.
 //!
 //! Three costs remain. The first fetch of a partition reserves a whole fetch size. A set that exceeds its reservation

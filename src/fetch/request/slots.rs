@@ -231,7 +231,7 @@ impl Slot {
         }
     }
 
-    /// Records that the response to request `number` ends the log at `end`. Returns whether the partition is idle there.
+    /// Records that response `number` ends the log at `end`. Returns whether the partition is idle there.
     pub(super) fn confirm_idle(&mut self, number: u64, end: i64) -> bool {
         match &mut self.state {
             SlotState::Idle {
