@@ -1,4 +1,19 @@
 //! The bounded queue between the fetchers and one stream.
+//!
+//! ```text
+//!  fetcher: reserve_in_turn ---> fetch ---> push ---> stream: take ---> read ---> drop the chunk
+//!                 |<----------------- the Charge counts against the limit on bytes ---------->|
+//! ```
+//!
+//! A *chunk* is a fetched message set of one partition, or a part of a large one. The *room* of the queue has two
+//! limits: message sets and bytes. A [`Charge`] is one chunk's share of the bytes. It begins as a *reservation* of the
+//! expected size, and gets the real size with the response.
+//!
+//! Kafka 0.8 has a `LinkedBlockingQueue` of `FetchedDataChunk`, which limits only their number, and blocks the fetcher
+//! when it is full. Our fetcher reserves room before it sends a request, and omits partitions whose queue is full. So a
+//! slow stream delays only its own partitions.
+//!
+//! At a first reading, skip `nudge`, `interrupt`, the async task, and the entries without messages.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,18 +33,17 @@ use crate::queue::partition_topic_info::PartitionTopicInfo;
 use crate::queue::room::{Full, Room, StreamPace, UsedBytes};
 use crate::sync::{self, AtomicU64, Condvar, Mutex, MutexGuard};
 
-/// A bounded first-in, first-out queue of fetched message sets ("chunks"), from any number of fetchers to one stream.
+/// A bounded first-in, first-out queue of chunks, from any number of fetchers to one stream.
 ///
-/// A fetcher reserves room before it sends a request, and omits partitions whose queue is full. So a slow stream
-/// delays only its own partitions. The chunk limit can be exceeded by one chunk for each partition.
-///
-/// A reservation keeps other fetchers waiting for one second at most. So a slow broker, too, delays only its own.
+/// A message set counts only once it is pushed, so the limit on their number can be exceeded by one for each partition.
+/// A reservation keeps other fetchers waiting for one second at most, so a slow broker does not stall the others.
 #[derive(Debug)]
 pub(crate) struct ChunkQueue {
     state: Mutex<QueueState>,
     /// Signalled after each change of `state` for which a stream may wait.
     arrived: Condvar,
     max_bytes: usize,
+    /// The messages that the stream has returned and the application has not finished. A rebalance waits for them.
     in_flight: InFlight,
     interruptions: AtomicU64,
 }
@@ -47,8 +61,9 @@ struct QueueState {
     /// The task of an async stream, while it waits.
     task: Option<Waker>,
     closed: bool,
+    /// Whether the stream has yet to notice a [`ChunkQueue::nudge`].
     nudged: bool,
-    /// When the drop of the stream was last reported.
+    /// When we last warned that the application has dropped the stream. The warning is repeated.
     dropped: Option<Instant>,
 }
 
@@ -57,7 +72,7 @@ impl ChunkQueue {
     pub(crate) fn push(&self, entry: QueueEntry) {
         let mut state = self.state.lock();
         if state.closed {
-            // Dropping the entry needs the lock.
+            // Unlock first, because dropping the entry takes the lock to release its charge.
             return drop(state);
         }
         // A large message set arrives in several entries, and counts once.
@@ -68,7 +83,7 @@ impl ChunkQueue {
         self.wake_stream(state);
     }
 
-    /// Removes the first entry, and wakes fetchers that wait for room. Waits for one until `deadline`, or forever.
+    /// Removes the first entry, and wakes fetchers that wait for room. Waits for an entry until `deadline`, or forever.
     ///
     /// The stream calls this in the application's thread. It gets `None` after a [`nudge`](Self::nudge).
     pub(crate) fn take(&self, deadline: Option<Instant>) -> Result<Option<QueueEntry>, NoEntry> {
@@ -104,7 +119,10 @@ impl ChunkQueue {
         Self::new(max_chunks, max_bytes, None)
     }
 
-    /// Reserves room for a message set of at most `bytes`. If there is none, `waiter` receives a token once there is.
+    /// Reserves room for a message set of at most `bytes`. After a failure, `waiter` wakes the fetcher to try again.
+    ///
+    /// Partitions take *turns*: while a partition that `has_backlog` on its broker waits for room, each other partition
+    /// gets room at most once. So the call can fail although the queue is not full.
     pub(crate) fn reserve_in_turn(
         self: &Arc<Self>,
         partition: &TopicPartition,
@@ -118,7 +136,7 @@ impl ChunkQueue {
         })
     }
 
-    /// See [`Room::return_turn`].
+    /// Gives `partition` its turn back, because its last reservation has brought no messages.
     pub(crate) fn return_turn(&self, partition: &TopicPartition) {
         self.state.lock().room.return_turn(partition);
     }
@@ -147,7 +165,7 @@ impl ChunkQueue {
         Ok(self.reservation(bytes, now))
     }
 
-    /// Returns the charge for a message set that was requested without room.
+    /// Returns a reservation of 0 bytes, for an idle partition. If messages arrive for it, they must find room then.
     pub(crate) fn empty_reservation(self: &Arc<Self>) -> Charge {
         self.reservation(0, sync::now())
     }
@@ -205,7 +223,7 @@ impl ChunkQueue {
 
     /// Wakes `task` when a wait of the stream would end. That may be at once.
     ///
-    /// At `ack.max.pending`, the stream waits for a nudge and not for the queued entries.
+    /// With `ack.max.pending` unacknowledged messages, the stream can take no entry, so it waits only for a nudge.
     #[cfg(feature = "async")]
     pub(crate) fn wake_when_ready(&self, task: &Waker) {
         let (task, takes_entries) = (task.clone(), !self.in_flight.is_full());
@@ -229,13 +247,13 @@ impl ChunkQueue {
         }
     }
 
-    /// Ends the batch that the stream collects, because queued messages have become invalid.
+    /// Ends the batch that the stream collects for the application, because messages have become invalid, as at a seek.
     pub(super) fn interrupt(&self) {
         self.interruptions.fetch_add(1, Ordering::AcqRel);
         self.nudge();
     }
 
-    /// Returns the number of calls of [`interrupt`](Self::interrupt).
+    /// Counts the calls of `interrupt` and of `clear`. The stream ends its batch when this number changes.
     pub(crate) fn interruptions(&self) -> u64 {
         self.interruptions.load(Ordering::Acquire)
     }
@@ -280,6 +298,7 @@ impl ChunkQueue {
         self.max_bytes
     }
 
+    /// Returns whether the stream waits for messages or lags, to adapt the fetch sizes and the number of fetchers.
     pub(crate) fn stream_pace(&self) -> StreamPace {
         self.state.lock().room.stream_pace()
     }
@@ -319,7 +338,7 @@ impl QueueState {
 
     fn wake_waiting(&mut self) {
         for waiter in self.waiting.drain(..) {
-            // A token that is already there wakes the fetcher, too.
+            // If the channel is full, an earlier signal is still there, and wakes the fetcher.
             let _ = waiter.try_send(());
         }
     }
@@ -337,9 +356,10 @@ pub(crate) enum NoEntry {
 #[expect(clippy::large_enum_variant, reason = "most entries are chunks")]
 pub(crate) enum QueueEntry {
     Messages(Chunk),
-    /// The following messages of `info` begin at the later `offset`.
+    /// The partition skips forward to `offset`, as after a reset. Queued, so that earlier messages are consumed first.
     Reposition {
         info: Arc<PartitionTopicInfo>,
+        /// Rises when the partition's fetched messages become invalid. The stream ignores entries of older versions.
         position_version: u64,
         offset: i64,
     },
@@ -357,14 +377,14 @@ impl QueueEntry {
 #[derive(Debug)]
 pub(crate) struct Chunk {
     pub(crate) info: Arc<PartitionTopicInfo>,
-    /// The requested position. The set may begin before its offset.
+    /// The fetch offset, position version and leader at the time of the request. The set may begin before that offset.
     pub(crate) ticket: Ticket,
     pub(crate) message_set: PooledBuffer,
     /// The offset after the set.
     pub(crate) next: i64,
     /// The room in the queue, until the stream has processed the set.
     pub(crate) charge: Charge,
-    /// Whether an entry is known to begin at the requested offset. If not, the first messages may be before it.
+    /// Whether a record batch is known to begin at the requested offset. If so, earlier messages mean a damaged log.
     pub(crate) is_at_batch_start: bool,
     /// Whether more of the same message set follows. Only the last part counts for `queued.max.message.chunks`.
     pub(crate) is_continued: bool,
@@ -393,7 +413,7 @@ impl Chunk {
         }
     }
 
-    /// Returns the size before decompression.
+    /// Returns the memory before decompression. It includes the *hints*: the fetcher's index of the verified messages.
     pub(crate) fn bytes(&self) -> usize {
         let bytes = self.message_set.bytes_with_hints();
         bytes.saturating_add(self.aborted.bytes())
@@ -442,7 +462,7 @@ impl Charge {
         self.replace(UsedBytes { bytes, reserved_at }, true)
     }
 
-    /// Sets the charge to the bytes in use: fewer than reserved, or more after decompression.
+    /// Sets the charge to the bytes in use, even above the limit, as after decompression.
     pub(crate) fn force_set_used(&mut self, bytes: usize) {
         let reserved_at = None;
         self.replace(UsedBytes { bytes, reserved_at }, false);
