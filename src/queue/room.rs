@@ -1,4 +1,15 @@
 //! Counts the room in a stream's queue, and decides which partition gets it next.
+//!
+//! Kafka 0.8 limits only the number of message sets in a queue, and blocks the fetcher at that limit. We also limit the
+//! bytes, and a fetcher *reserves* the expected bytes of a partition before it sends a request. A partition that gets
+//! no room is *omitted* from that request. [`Room`] only keeps the accounts; the queue locks it and wakes the fetchers.
+//!
+//! The main path is `reserve`, then `admit` and `replace` for the real size of the response, `add_chunk` and
+//! `remove_entry`. Two rules keep the fetchers from starving each other, and can be skipped at a first reading:
+//!
+//! - A reservation is *overdue* after [`TURN_TIMEOUT`], and another request may then take the same room. The queue is
+//!   then *overbooked*, so a response can be refused despite its reservation, and is fetched again.
+//! - Partitions get room in *turns*, which [`Turns`] explains.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -8,12 +19,12 @@ use crossbeam_channel::Sender;
 
 use crate::cluster::TopicPartition;
 
-/// How long a reservation, or a turn without a new request for room, keeps other partitions waiting.
+/// How long a partition keeps others waiting, with a reservation or with a turn that its fetcher does not use.
 ///
-/// Its fetcher may wait for a silent broker, or for a response that arrives slowly.
+/// Without this limit, a fetcher that waits for a silent or slow broker would stall the other fetchers.
 const TURN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Longest pause between two requests for room. Keeps the turn from expiring while the application is slow.
+/// The longest time before a fetcher retries an omitted partition, so that its turn outlasts a slow stream.
 pub(crate) const TURN_RENEWAL: Duration = Duration::from_millis(250);
 
 /// The limits of a queue, and how much of them is in use.
@@ -29,6 +40,7 @@ pub(super) struct Room {
     reserved: BTreeMap<Instant, usize>,
     /// Whether `bytes` is above the limit because another request has taken the room of an overdue one.
     is_overbooked: bool,
+    /// Since when the stream has left the queue full. See [`Full::Since`].
     full_since: Option<Instant>,
     turns: Turns,
     /// Whether an omitted partition may get room now.
@@ -39,25 +51,25 @@ pub(super) struct Room {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct UsedBytes {
     pub(super) bytes: usize,
-    /// When the bytes were reserved. `None` unless they are an estimate for a response.
+    /// When the bytes were reserved. `None` once the response has arrived, and `bytes` is the real size.
     pub(super) reserved_at: Option<Instant>,
 }
 
 /// Why the queue has no room for a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Full {
-    /// The stream is too slow. The queue has been full since then.
+    /// The stream is too slow, and the queue has been full since then. After a short time, the fetcher retries soon.
     Since(Instant),
-    /// Other partitions have reserved the room of the queue or of the response, or another partition is next.
+    /// The stream is not the cause: other partitions have reserved the room of the queue or the response, or are next.
     Reserved,
 }
 
 /// How well a stream keeps up with its fetchers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StreamPace {
-    /// It has read all message sets.
+    /// The stream has read all message sets.
     Waiting,
-    /// It reads the last one, which may still be arriving.
+    /// The stream reads the last message set, which may still be arriving.
     Reading,
     /// Message sets wait in the queue.
     Lagging,
@@ -74,7 +86,8 @@ impl Room {
 
     /// Reserves room for a message set of at most `bytes`. An empty queue always has room.
     ///
-    /// The limit on message sets does not apply if the partition `is_overtaken`.
+    /// The queue must also be *open*, that is below its limit on message sets, unless the partition `is_overtaken` (see
+    /// [`Turns`]).
     pub(super) fn reserve(
         &mut self,
         bytes: usize,
@@ -104,7 +117,9 @@ impl Room {
         }
     }
 
-    /// As [`reserve`](Self::reserve). While a partition with a backlog waits, no other one gets room twice.
+    /// As [`reserve`](Self::reserve), but fails if it is the turn of another partition.
+    ///
+    /// `has_backlog` is whether the broker may have more messages. `fetcher` serves only to identify the caller.
     pub(super) fn reserve_in_turn(
         &mut self,
         partition: &TopicPartition,
@@ -121,28 +136,30 @@ impl Room {
                 now,
             )
         } else {
-            // With `Reserved` for a full queue, the fetcher would poll its broker until the stream continues.
+            // A full queue must not be reported as `Reserved`, or the fetcher would poll its broker at short intervals
+            // until the stream continues.
             Err(self.record_full(is_open, bytes, now))
         };
         match reserved {
-            // Fetchers may have omitted other partitions because of this one.
+            // If other partitions have waited for this one, their fetchers must try again.
             Ok(()) => self.has_changed |= self.turns.serve(partition, is_open.then_some(fetcher)),
             Err(_) => self.turns.omit(partition, has_backlog, now),
         }
         reserved
     }
 
-    /// Records that the last reservation of `partition` has brought no messages, and so was no turn.
+    /// Gives `partition` its turn back, because its last reservation has brought no messages.
     pub(super) fn return_turn(&mut self, partition: &TopicPartition) {
         if let Some(turn) = self.turns.partitions.get_mut(partition) {
             turn.served = 0;
         }
     }
 
-    /// Admits `bytes` in place of `used`. Returns `false` if they have no room; an otherwise empty queue always has.
+    /// Decides whether a response of `bytes` may replace its reservation `used`. An otherwise empty queue admits any.
     ///
-    /// A reservation is void if the room is overbooked and the queue is full. A single message set does not count as
-    /// full, or a broker whose sets each fill the queue would starve a slow one.
+    /// A response within its reservation is refused only if the queue is overbooked, and the received bytes already
+    /// exceed the limit. Even then it is admitted next to a single message set. Otherwise a fast broker whose sets each
+    /// fill the queue would starve a slow broker.
     pub(super) fn admit(&mut self, used: UsedBytes, bytes: usize, now: Instant) -> bool {
         if bytes > used.bytes {
             return self.admit_more(used, bytes, now);
@@ -176,7 +193,7 @@ impl Room {
         }
     }
 
-    /// Replaces the bytes of a message set.
+    /// Changes the bytes that a message set takes from `used` to `by`, without checking the limit.
     pub(super) fn replace(&mut self, used: &mut UsedBytes, by: UsedBytes) {
         debug_assert!(used.bytes <= self.bytes, "bytes are released twice");
         let others = self.bytes.saturating_sub(used.bytes);
@@ -196,7 +213,7 @@ impl Room {
                     rest => _ = reserved.insert(rest),
                 }
             }
-            // The stream has taken nothing, so a full queue stays full.
+            // The end of a reservation can free room. But the stream has taken nothing, so `full_since` stays.
             self.has_changed |= by.reserved_at.is_none();
         } else if by.bytes < used.bytes {
             self.made_room();
@@ -211,7 +228,7 @@ impl Room {
         }
     }
 
-    /// Records that the stream has taken an entry, which `ends_set` or not.
+    /// Records that the stream has taken an entry. Only the last part of a message set, which `ends_set`, was counted.
     pub(super) fn remove_entry(&mut self, ends_set: bool) {
         debug_assert!(self.chunks > 0 || !ends_set, "a chunk was not counted");
         self.chunks = self.chunks.saturating_sub(usize::from(ends_set));
@@ -224,7 +241,7 @@ impl Room {
         self.made_room();
     }
 
-    /// Returns whether an omitted partition may get room since the last call.
+    /// Returns whether to wake the fetchers of omitted partitions, and clears that flag.
     pub(super) fn take_change(&mut self) -> bool {
         std::mem::take(&mut self.has_changed)
     }
@@ -265,38 +282,39 @@ impl Room {
 
 /// The order in which partitions get room in a queue.
 ///
-/// While a partition waits, every other one gets room at most once more. Without this rule, short message sets always
-/// take the room that a long one needs. This orders the fetchers and requests of one queue; the order within
-/// one request is that of its `FetcherPartitions`.
+/// While an omitted partition waits, every other partition gets room at most once more. Without this rule, small
+/// message sets would always take the room that a large one needs. The rule holds across all fetchers of the queue;
+/// each fetcher chooses the order within its own requests.
 ///
-/// The others do not wait for a partition without a known backlog, or whose fetcher is busy. Such a partition can miss
-/// each moment at which the queue is below its limit on message sets. So once another fetcher has overtaken it, it may
-/// exceed that limit.
+/// The others do not wait for a partition without a backlog, or whose fetcher has not retried for [`TURN_TIMEOUT`].
+/// Such a partition can miss each moment at which the queue is open. It is *overtaken* if another fetcher has used such
+/// a moment since the omission, and may then exceed the limit on message sets once.
 #[derive(Debug, Default)]
 struct Turns {
-    /// Numbers the events below.
+    /// A logical clock, which ticks whenever a partition gets room or is omitted.
     clock: u64,
-    /// When a partition last got room within the limit on message sets, and the channel that wakes its fetcher.
+    /// The last tick at which a partition got room in an open queue, and the fetcher of that partition.
     opened: Option<(u64, Sender<()>)>,
     partitions: HashMap<TopicPartition, Turn>,
-    /// The partitions for which others wait, by the number of the first omission. With the time of the last one.
+    /// The partitions for which others wait, by the tick of their first omission, with the time of their last omission.
     waiting: BTreeMap<u64, (TopicPartition, Instant)>,
 }
 
 #[derive(Debug, Default)]
 struct Turn {
-    /// When it last got room. 0 means never, or that it has got no messages for that room.
+    /// The tick at which the partition last got room. 0 means never, or that the room has brought no messages.
     served: u64,
-    /// When it was first omitted after that.
+    /// The tick of its first omission since then.
     omitted: Option<u64>,
 }
 
 impl Turns {
-    /// Whether no other partition must get room first.
+    /// Whether no other partition must get room first. Removes waiting partitions whose turn has expired.
     fn is_next(&mut self, partition: &TopicPartition, now: Instant) -> bool {
         let served = self.partitions.get(partition).map_or(0, |turn| turn.served);
         while let Some(first) = self.waiting.first_entry() {
             let (waiting, last_omitted) = first.get();
+            // The partition has waited longest itself, or has had no room since the longest wait began.
             if waiting == partition || served < *first.key() {
                 return true;
             }
@@ -311,11 +329,14 @@ impl Turns {
     fn is_overtaken(&self, partition: &TopicPartition, fetcher: &Sender<()>) -> bool {
         let omitted = self.partitions.get(partition).and_then(|it| it.omitted);
         let overtaking = omitted.zip(self.opened.as_ref());
-        // Otherwise the partitions that did not fit into a request would add a second response to a full queue.
+        // A fetcher does not overtake itself. Otherwise the partitions that did not fit into one of its requests would
+        // add a second response to a full queue.
         overtaking.is_some_and(|(since, (at, by))| since < *at && !by.same_channel(fetcher))
     }
 
     /// Records that the partition got room. Returns whether others have waited for it.
+    ///
+    /// `within_limit` is its fetcher if the queue was open.
     fn serve(&mut self, partition: &TopicPartition, within_limit: Option<&Sender<()>>) -> bool {
         let tick = self.tick();
         if let Some(fetcher) = within_limit {
