@@ -1,4 +1,15 @@
-//! The messages that a stream has returned and the application has not consumed.
+//! Tracks the messages *in flight*, which a stream has returned and the application has not finished.
+//!
+//! Kafka 0.8 has no such class, because it counts a message as consumed when it returns it. Here a rebalance or a
+//! shutdown stops the delivery, and then waits for these messages, so that the next owner need not repeat them.
+//!
+//! - By default, no message is counted. The stream acquires a *permit* before it returns messages, which records its
+//!   thread as the *reader*, and releases the permit when they are consumed.
+//! - With `consumed.on=ack`, each message counts until it is acknowledged. If the application drops it instead, it is
+//!   *abandoned*, and commits are stuck before it until the application seeks back. The stream waits a limited time for
+//!   that seek when it cannot continue.
+//!
+//! At a first reading, `acquire_permit`, `release_permit` and `is_any` are enough.
 
 use std::sync::atomic::Ordering;
 
@@ -12,17 +23,17 @@ use crate::thread::StopSignal;
 /// The messages of one stream for which a rebalance or a shutdown waits.
 #[derive(Debug)]
 pub(crate) struct InFlight {
-    /// `ack.max.pending`. `None` unless `consumed.on` is `ack`.
+    /// `ack.max.pending`, the limit at which the stream stops returning messages. `None` unless `consumed.on` is `ack`.
     max_unacknowledged: Option<usize>,
-    /// Whether the stream must call [`acquire_permit`](Self::acquire_permit) before it returns a message. Read for each message.
+    /// Whether the stream must call `acquire_permit` before it returns a message. Read for each message.
     needs_permit: AtomicBool,
     /// Messages that the application can still acknowledge.
     unacknowledged: AtomicUsize,
-    /// Messages that it has dropped instead. They count towards the limit, but no thread waits for them.
+    /// Abandoned messages. They count towards the limit, but a rebalance does not wait for them.
     abandoned: AtomicUsize,
-    /// Counts the resumes of partitions with such messages. The stream may not have seen their pauses.
+    /// Counts the resumes of partitions with abandoned messages, because the stream can miss a short pause.
     resumes: AtomicUsize,
-    /// Whether a thread may wait for the last acknowledgement. Waking one for each message would be slow.
+    /// Whether a thread may wait for `unacknowledged` to reach 0. Signalling that each time would be slow.
     is_awaited: AtomicBool,
     state: Mutex<InFlightState>,
 }
@@ -31,22 +42,22 @@ pub(crate) struct InFlight {
 struct InFlightState {
     /// The thread that has a message, or may be about to receive one. `None` once all of them are consumed.
     reader: Option<ThreadId>,
-    /// Whether that thread runs the handler of `process_batch`.
+    /// Whether that thread runs the handler of `process_batch`, for which a shutdown waits longer.
     is_handling: bool,
-    /// Receives a token when less is in flight.
+    /// Wakes the rebalance or the shutdown that waits.
     waiter: Option<Sender<()>>,
     /// The application acknowledged a message, but `consumed.on` is not `ack`.
     is_misused: bool,
     /// The stream has waited in vain for a seek to its abandoned messages.
     has_given_up: bool,
-    /// Receives the reports of abandoned messages, until the signal is stopped.
+    /// Receives the reports of abandoned messages, until the signal shows that the shutdown has begun.
     reports: Option<(EventSender, StopSignal)>,
 }
 
 impl InFlightState {
     fn notify(&self) {
         if let Some(waiter) = &self.waiter {
-            // A token that is already there wakes the waiter, too.
+            // If the channel is full, an earlier signal is still there, and wakes the waiter.
             let _ = waiter.try_send(());
         }
     }
@@ -56,9 +67,9 @@ impl InFlightState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PermitResult {
     Granted,
-    /// Wait for an acknowledgement first.
+    /// The stream is at `ack.max.pending`, and must wait for an acknowledgement.
     Full,
-    /// Report the misuse first. Returned once.
+    /// The stream must first report that the application has called `ack` without `consumed.on=ack`. Returned once.
     AckDisabled,
 }
 
@@ -80,10 +91,10 @@ impl InFlight {
         self.needs_permit.load(Ordering::Relaxed)
     }
 
-    /// Acquires the permit if nothing prevents that. From then on, `reader` can have messages.
+    /// Acquires the permit for the thread `reader`. With `None`, as for `consumed.on=return`, no rebalance waits.
     ///
-    /// The stream looks for revoked partitions only afterwards. So it returns nothing more once a member that has
-    /// revoked them finds no reader.
+    /// The stream acquires the permit and then checks that the partition is delivered. A rebalance stops the delivery
+    /// and then checks for a reader. So either the stream returns nothing, or the rebalance waits for it.
     pub(crate) fn acquire_permit(&self, reader: Option<ThreadId>) -> PermitResult {
         let mut state = self.state.lock();
         if std::mem::take(&mut state.is_misused) {
@@ -118,17 +129,17 @@ impl InFlight {
         state.is_handling && state.reader.is_some_and(|it| !ignored.contains(&it))
     }
 
-    /// Sends `waiter` a token whenever less is in flight.
+    /// Registers `waiter`, which is signalled at the release of the permit and at the last acknowledgement.
     pub(crate) fn notify(&self, waiter: Sender<()>) {
         self.state.lock().waiter = Some(waiter);
     }
 
-    /// Whether anything is in flight, except for messages of `ignored` readers.
+    /// Whether anything is in flight. If so, the last acknowledgement wakes the stream and the waiter.
     ///
-    /// If so, the last acknowledgement wakes the stream and the waiter.
+    /// The permit of an `ignored` thread does not count: it has called the shutdown, and would wait for itself.
     pub(crate) fn is_any(&self, ignored: &[ThreadId]) -> bool {
         let state = self.state.lock();
-        // Before the count is read: either this thread sees the last acknowledgement, or `remove` sees the flag.
+        // Set the flag first, so that either this thread sees the last acknowledgement, or `remove` sees the flag.
         self.is_awaited.store(true, Ordering::SeqCst);
         let is_read = state
             .reader
@@ -136,18 +147,20 @@ impl InFlight {
         is_read || self.unacknowledged.load(Ordering::SeqCst) > 0
     }
 
-    /// Whether the stream of a job must not end: a message is in flight, or a seek may repeat an abandoned one.
+    /// Whether the stream of a *job*, a consumer that stops at fixed offsets, must wait before it ends.
+    ///
+    /// It waits for messages in flight, and for a seek back to abandoned ones.
     pub(crate) fn delays_end(&self) -> bool {
-        // In this order, because a message counts as abandoned before it stops being in flight.
+        // A dropped message joins `abandoned` before it leaves `unacknowledged`, so this order cannot miss it.
         self.is_any(&[]) || (self.abandoned() > 0 && !self.state.lock().has_given_up)
     }
 
-    /// Sets whether abandoned messages end the job.
+    /// Sets whether the time for that seek is over, so that abandoned messages do not delay the end.
     pub(crate) fn set_given_up(&self, has_given_up: bool) {
         self.state.lock().has_given_up = has_given_up;
     }
 
-    /// Returns the numbers of unacknowledged messages. One that is being dropped can be in both.
+    /// Returns both counts. A message that is just being dropped can be in both.
     pub(crate) fn counts(&self) -> AckCounts {
         if self.max_unacknowledged.is_none() {
             return AckCounts::default();
@@ -180,7 +193,7 @@ impl InFlight {
 
     /// Records that a partition has `after` abandoned messages instead of `before`.
     pub(super) fn change_abandoned(&self, before: usize, after: usize) {
-        // The addition wraps too.
+        // A decrease wraps around, and so does `fetch_add`, which then subtracts.
         let difference = after.wrapping_sub(before);
         self.abandoned.fetch_add(difference, Ordering::SeqCst);
     }
@@ -221,8 +234,9 @@ impl InFlight {
         self.unacknowledged.fetch_add(messages, Ordering::SeqCst);
     }
 
-    /// Removes acknowledged or forgotten messages. Returns whether the stream may wait for that, at its limit or its
-    /// end.
+    /// Removes messages that were acknowledged, abandoned, or forgotten at a seek or a rebalance.
+    ///
+    /// Returns whether to wake the stream, which may wait at `ack.max.pending` or at the end of its job.
     #[inline]
     pub(super) fn remove(&self, messages: usize) -> bool {
         let before = self.unacknowledged.fetch_sub(messages, Ordering::SeqCst);
