@@ -1,4 +1,14 @@
-//! Reads the messages of a chunk, and unpacks compressed ones.
+//! Reads the messages of one *chunk*, a fetched message set, and unpacks (decompresses) compressed ones.
+//!
+//! An *entry* of the set is a message or a record batch. A compressed entry is a *wrapper*: unpacked, it is another
+//! buffer of messages. So the reader keeps a stack of *levels*, with the chunk at the bottom and the open wrapper on
+//! top, and always reads the top level.
+//!
+//! This is the deep iterator of Kafka 0.8's `ByteBufferMessageSet`. Unlike that iterator, it passes the messages to a
+//! closure, the *visitor*, and checks before each one whether a seek, a pause or a rebalance has *barred* its delivery.
+//!
+//! The classic path is `visit`, `enter_or_leave`, `open`, `leave_level`. At a first reading, skip peeking,
+//! acknowledgements, damaged logs, and *jobs*: consumers that stop at a fixed offset, or read chosen ranges of offsets.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
@@ -27,30 +37,35 @@ pub(super) struct CorruptEntry {
 /// Checks and unpacks the messages of a chunk, in the application's thread. A fetcher may unpack some ahead.
 pub(super) struct ChunkReader {
     info: Arc<PartitionTopicInfo>,
+    /// The partition's version at the fetch. A seek raises that version, which makes this chunk outdated.
     position_version: u64,
     /// The next offset to deliver. The message set may begin before it.
     position: i64,
     /// The offset of the fetch.
     start: i64,
-    /// Whether an entry is known to begin at `start`. Otherwise, messages before it are skipped.
+    /// Whether an entry is known to begin at `start`. If so, messages before `start` mean a damaged log.
     is_at_batch_start: bool,
     /// The end of the job, or of its present range. `i64::MAX` if there is no end.
     end: i64,
+    /// The job's further ranges within this chunk.
     later: LaterRanges,
+    /// The chunk itself.
     outer: Level,
-    /// Open compressed messages, the innermost last. There are at most two.
+    /// The open wrappers, the innermost last. There are at most two: a wrapper, and another one nested in it.
     inner: Vec<Level>,
-    /// The buffers of finished compressed messages.
+    /// The buffers of finished wrappers whose messages the application still holds, for the warning about that.
     held: HeldBuffers,
     /// Whether the last visit only peeked at the lent message of the innermost level. The position is still before it.
     is_peeked: bool,
     /// Maximum unpacked size of a compressed message, including nested ones.
     limit: usize,
-    /// Reserves room in the queue for the bytes in use here.
+    /// Counts the fetched and the unpacked bytes against the limit of the queue, until the reader is dropped.
     charge: Charge,
     fetched_bytes: usize,
     pool: Arc<BufferPool>,
+    /// Where streams offer their wrappers to idle fetchers, which unpack them ahead.
     offers: Arc<Offers>,
+    /// This chunk's entry in `offers`, with the results.
     offer: Option<Arc<Offer>>,
 }
 
@@ -71,7 +86,7 @@ pub(super) enum Rest {
 /// A buffer and the position in it.
 struct Level {
     buffer: Arc<MessageBuffer>,
-    /// Moves along the buffer, so that lending a message needs no new reference.
+    /// The one `Message` that visitors borrow for all messages of the buffer, which saves a reference count for each.
     lent: Message,
     cursor: EntryCursor,
     /// The offset that all messages share, in a compressed message within another one.
@@ -89,7 +104,7 @@ impl Level {
         }
     }
 
-    /// The distance from a message to the position after it. Messages with a shared offset are passed together.
+    /// The distance from a message's offset to the position after it: 1, or 0 while more messages may share the offset.
     #[inline]
     fn step(&self) -> i64 {
         i64::from(self.shared_offset.is_none())
@@ -98,9 +113,10 @@ impl Level {
 
 impl ChunkReader {
     pub(super) fn new(mut chunk: Chunk, limit: usize, offers: Arc<Offers>) -> Self {
-        // The consumed position would be wrong, because it is older than the returned messages.
+        // Start at the requested offset. The consumed offset can still be before messages that were returned.
         let position = chunk.ticket.offset;
         let fetched_bytes = chunk.bytes();
+        // The fetcher has verified these checksums already. It has also left *hints*, an index of the messages.
         let checked = chunk.message_set.take_checked();
         let pool = Arc::clone(chunk.message_set.pool());
         let cursor = EntryCursor::without(chunk.aborted).trusting(checked);
@@ -153,7 +169,7 @@ impl ChunkReader {
         self.held.count() + open.map(|it| held_in(&it.buffer)).sum::<usize>()
     }
 
-    /// Moves the buffers of these messages to `held`, before the chunk is dropped.
+    /// Moves the buffers of the messages that the application holds to `held`, before the chunk is dropped.
     pub(super) fn move_held(&mut self, held: &mut HeldBuffers) {
         held.append(&mut self.held);
         let open = self.inner.iter().chain([&self.outer]);
@@ -173,11 +189,9 @@ impl ChunkReader {
 
     /// Passes messages to `visit`, starting at the position. Returns how many it took.
     ///
-    /// `visit` can lend a message without a new reference, by moving the first argument to the second.
+    /// `visit` gets the level's `lent` message and the location of the next message, to which it can move `lent`.
     ///
-    /// Returns after each compressed message, because unpacking takes time and the caller may have a deadline.
-    ///
-    /// Checks for a rebalance, seek or pause before each message.
+    /// Returns after each wrapper, because unpacking takes time and the caller may have a deadline.
     #[inline]
     pub(super) fn visit(
         &mut self,
@@ -196,6 +210,8 @@ impl ChunkReader {
                 Some(level) => level,
                 None => &mut self.outer,
             };
+            // The lender is the inner loop. It visits plain messages until it must stop, or meets something `other`: a
+            // wrapper, damage, or the end of the level.
             let mut lender = Lender {
                 info: &self.info,
                 position_version: self.position_version,
@@ -211,11 +227,13 @@ impl ChunkReader {
             (self.position, self.end, count) = (lender.position, lender.end, lender.count);
             let other = match flow {
                 Continue(other) => other,
+                // The broker sends whole entries, so the first one can have messages before the requested offset.
                 Break(Stop::Before(_))
                     if !self.is_at_batch_start && self.position == self.start =>
                 {
                     continue;
                 }
+                // The message is between two ranges of a job.
                 Break(Stop::Before(_)) if self.later.is_skipping(self.position) => continue,
                 Break(Stop::Before(offset)) => Some(Err(out_of_order(offset, self.position))),
                 Break(Stop::End) => return (count, Rest::End),
@@ -242,7 +260,7 @@ impl ChunkReader {
     ) -> (usize, Rest) {
         self.visit(&mut |lent, raw| {
             let id = lent.id_at(&raw);
-            // Before the visit, because the visitor may acknowledge the message.
+            // Record the message before the visit, because the visitor may acknowledge it.
             if !lent
                 .info_and_version()
                 .0
@@ -251,10 +269,12 @@ impl ChunkReader {
                 return Break(Stop::Barred);
             }
             let is_full = lent.info_and_version().0.queue().in_flight().is_full();
+            // The partition counts the *ack handles* of a message, the values that can acknowledge it, to notice when
+            // the last one is dropped. `lent` is the first handle, until the visitor takes or acknowledges the message.
             lent.replace_ack_handle(true);
             let visited = visit(lent, raw);
             if matches!(visited, Break(Stop::Peeked)) {
-                // The flag stays set, so that the partition counts the clones.
+                // `lent` stays a handle, so that the partition counts its clones.
                 lent.info_and_version().0.set_peeked(id);
             } else if lent.replace_ack_handle(false) {
                 // The visitor has neither taken the message nor acknowledged it.
@@ -267,7 +287,7 @@ impl ChunkReader {
         })
     }
 
-    /// Passes the message that the last visit has only peeked at. Separate from [`visit`](Self::visit), to keep that loop fast.
+    /// Passes the message that the last visit has only peeked at. Separate from `visit`, to keep that loop fast.
     #[cold]
     fn visit_peeked(
         &mut self,
@@ -298,7 +318,9 @@ impl ChunkReader {
         self.inner.last().unwrap_or(&self.outer)
     }
 
-    /// Returns why a message is not delivered: the chunk is outdated, or a pause barred it, which may be over.
+    /// Decides about the rest of a barred chunk: it is dropped if it is outdated, and otherwise fetched again.
+    ///
+    /// The other cause is a pause. We do not check for that, because a resume may have ended it already.
     #[cold]
     fn why_barred(&self) -> Rest {
         if self.info.is_outdated(self.position_version) {
@@ -329,6 +351,7 @@ impl ChunkReader {
 
     /// Unpacks a compressed message as the next level, unless all its messages are before the position.
     fn enter_wrapper(&mut self, wrapper: &RawWrapper) -> ControlFlow<Rest> {
+        // A wrapper has the offset of its last message.
         if wrapper.offset < self.position {
             return Continue(());
         }
@@ -344,7 +367,8 @@ impl ChunkReader {
     /// Ends the visit at a damaged entry, unless that entry is before the position.
     fn on_corrupt_entry(&mut self, corrupt: &CorruptMessage) -> ControlFlow<Rest> {
         if self.later.is_skipping(self.position) {
-            // The offsets of a damaged entry are unreliable. The broker knows whether the next range needs it.
+            // We are between two ranges, and the offsets of a damaged entry are unreliable. A new fetch at the start of
+            // the next range shows whether that range needs the entry.
             Break(Rest::Again)
         } else if corrupt.concerns(self.position) {
             Break(Rest::Corrupt(self.corrupt(corrupt)))
@@ -356,7 +380,7 @@ impl ChunkReader {
     /// Leaves the level that was read to its end: a compressed message, or the whole chunk.
     fn leave_level(&mut self) -> Rest {
         let Some(finished) = self.inner.pop() else {
-            // After control records, and after records that were compacted or aborted.
+            // Pass the offsets at the end that deliver nothing: control records, and compacted or aborted records.
             let after = self.outer.cursor.after_batches();
             self.position = self.position.max(after.min(self.end));
             return Rest::End;
@@ -372,7 +396,10 @@ impl ChunkReader {
         }
     }
 
-    /// Handles a wrapper that claims an offset after its last message. The fetcher would continue after that offset.
+    /// Handles a damaged wrapper of format 0, which claims an offset after that of its last message.
+    ///
+    /// The fetcher continues after the claimed offset, and could skip messages. So we fetch again from the position if
+    /// that has advanced. Otherwise we read the next entry, or report the damage if there is none.
     #[cold]
     fn after_high_offset(&mut self, claimed: i64) -> Rest {
         if self.position > self.start {
@@ -385,7 +412,8 @@ impl ChunkReader {
         }
         // The broker searches by the claimed offset, so another fetch would return the same.
         let mut at = StoppedAt::before_damaged(self.position, set);
-        // A skip passes only the first entry of a response. For a later one, it must advance, or it would loop.
+        // Skipping a bad message passes only the first entry of the next response. If the wrapper is that entry, the
+        // position can stay. Otherwise the skip must advance the position, or it would meet the wrapper forever.
         if OuterEntries::new(set).count() == 1 {
             at.resume = self.position;
         }
@@ -393,6 +421,7 @@ impl ChunkReader {
         Rest::Corrupt(CorruptEntry { at, ..corrupt })
     }
 
+    /// Pushes `wrapper` as a new level. Unpacks it, unless a fetcher has done so.
     fn open(&mut self, wrapper: &RawWrapper) -> Result<(), CorruptMessage> {
         let is_nested = !self.inner.is_empty();
         if self.offer.is_none() {
@@ -432,6 +461,7 @@ impl ChunkReader {
         levels.map(|level| level.buffer.bytes.len()).sum()
     }
 
+    /// Builds the error for a bad message, and the offset at which the partition resumes if the message is skipped.
     fn corrupt(&mut self, corrupt: &CorruptMessage) -> CorruptEntry {
         let damaged = self.before_damaged();
         let offset = corrupt.offset().max(self.position);
@@ -475,7 +505,7 @@ impl ChunkReader {
             OuterEntries::new(set).find(|entry| entry.end() >= self.outer.cursor.position())?;
         entry.check().err()?;
         let from_there = set.get(entry.position..)?;
-        // The response to a fetch at this position then begins with the damaged entry.
+        // Pass the valid batches, so that the response to a fetch at the position begins with the damaged entry.
         let passed = self.outer.cursor.after_batches();
         self.position = self.position.max(passed);
         Some(StoppedAt::before_damaged(self.position, from_there))
