@@ -1,4 +1,10 @@
-//! Tracks returned messages that are not consumed yet.
+//! Remembers how far a stream has returned messages, until they count as consumed and a commit may cover them.
+//!
+//! Kafka 0.8 needs no such class, because it consumes a message as it returns it. Here, by default, the next call of
+//! the stream does that. A batch can span several *chunks* (fetched message sets), so we keep one offset for each.
+//!
+//! The main path is `note`, `leave` and `mark_consumed`; the rest can be skipped at a first reading. A parameter
+//! `present` is the chunk that the stream has open.
 
 use std::mem;
 use std::sync::Arc;
@@ -10,29 +16,31 @@ use crate::stream::message::Message;
 /// The next offsets after returned messages that are not consumed yet.
 #[derive(Debug, Default)]
 pub(crate) struct HandedOut {
-    /// The offset in the current chunk.
+    /// The offset after the last returned message of the open chunk.
     present: Option<i64>,
-    /// Earlier chunks and repositions with their position versions and offsets, in order.
+    /// The partition, *position version* and offset of each earlier chunk or reposition, oldest first. A seek or a
+    /// rewind begins a new version, and the partition then ignores offsets of the old one.
     before: Vec<(Arc<PartitionTopicInfo>, u64, i64)>,
     /// The batch of `process_batch`, until its handler succeeds. Its offsets are in `before`.
     ///
-    /// Any other call fetches it again instead of consuming it, so not even a forgotten future can lose it.
+    /// Unless `process_batch` retries the batch, the next call fetches it again instead of consuming it. That needs no
+    /// destructor, so not even a leaked future can lose the batch.
     pub(super) unprocessed: Vec<Message>,
 }
 
 impl HandedOut {
-    /// Records that all messages of the current chunk before `next` were returned.
+    /// Records that all messages of the open chunk before `next` were returned.
     #[inline]
     pub(crate) fn note(&mut self, next: i64) {
         self.present = Some(next);
     }
 
-    /// Records that the partition continues at `offset`.
+    /// Records that the partition skips forward to `offset`, once the messages returned so far are consumed.
     pub(crate) fn reposition(&mut self, info: Arc<PartitionTopicInfo>, version: u64, offset: i64) {
         self.before.push((info, version, offset));
     }
 
-    /// Records the end of the current chunk.
+    /// Moves the offset of the open chunk to `before`, as when the stream closes that chunk.
     pub(crate) fn leave(&mut self, chunk: &ChunkReader) {
         if let Some(next) = self.present.take() {
             let info = Arc::clone(chunk.info());
@@ -43,19 +51,19 @@ impl HandedOut {
     /// Keeps the last `batch` from being consumed.
     pub(crate) fn withhold(&mut self, batch: Vec<Message>, present: Option<&ChunkReader>) {
         present.into_iter().for_each(|chunk| self.leave(chunk));
-        // `mark_consumed` checks only this list, because it runs for each message.
+        // To stay fast, `mark_consumed` looks for an unprocessed batch only if `before` has entries.
         debug_assert!(!self.before.is_empty(), "a batch has no offsets");
         self.unprocessed = batch;
     }
 
-    /// Fetches each unprocessed message and each of `rest` again, with the later messages of its partition.
+    /// Moves each partition back to its first message in `unprocessed` or `rest`, to fetch it again from there.
     ///
-    /// Consumes the earlier ones there.
+    /// Consumes the earlier messages of those partitions.
     pub(crate) fn rewind(&mut self, rest: &[Message], present: Option<&ChunkReader>) {
         present.into_iter().for_each(|chunk| self.leave(chunk));
         let unprocessed = mem::take(&mut self.unprocessed);
         let mut all = Vec::from_iter(unprocessed.iter().chain(rest));
-        // The first message of a partition decides, and threads report their failures in any order.
+        // `rest` can have any order. `forget` succeeds once per partition, so its lowest offset must come first.
         all.sort_by_key(|it| it.offset());
         for message in all {
             let (info, version) = message.info_and_version();
@@ -69,7 +77,7 @@ impl HandedOut {
         }
     }
 
-    /// Forgets the offsets of a partition and position version, except in the current chunk. Returns whether there were any.
+    /// Removes the offsets of a partition and position version from `before`. Returns whether there were any.
     fn forget(&mut self, info: &Arc<PartitionTopicInfo>, version: u64) -> bool {
         let count = self.before.len();
         self.before
@@ -77,7 +85,7 @@ impl HandedOut {
         self.before.len() < count
     }
 
-    /// Moves the position of each partition to its last offset here.
+    /// Passes the offsets to their partitions as returned, for an async batch, which is returned after it is collected.
     pub(crate) fn mark_returned(&self, present: Option<&ChunkReader>) {
         for (info, version, next) in &self.before {
             info.mark_returned(*next, *version);
@@ -101,6 +109,7 @@ impl HandedOut {
 
     #[cold]
     fn mark_earlier_chunks(&mut self) {
+        // Take out an unprocessed batch first, so that it is not consumed.
         self.rewind(&[], None);
         for (info, version, next) in self.before.drain(..) {
             info.mark_consumed(next, version);
