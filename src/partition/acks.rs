@@ -83,7 +83,7 @@ impl Unacknowledged {
 
     /// Adds a message out of order, or after a peek.
     ///
-    /// Takes the parts of the id, so that they stay in registers. A copy of fields that were just written stalls the CPU.
+    /// Takes the parts of the id, so that they stay in registers. Copying fields that were just written stalls the CPU.
     #[cold]
     fn insert(&mut self, version: u64, offset: i64, place: usize, at: Option<Instant>) {
         let id = MessageId::new(version, offset, place);

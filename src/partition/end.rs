@@ -25,7 +25,8 @@ pub(crate) struct ReadingEnd {
     cut_short: Option<Shortfall>,
     /// Whether the log has lost offsets of the job at its end. Newer messages can have their offsets.
     pub(super) is_cut_back: bool,
-    /// The fetch offset and position version at which the topic was last that of the job. `None` if topics are not checked.
+    /// The fetch offset and position version at the last check that the topic is still that of the job. `None` if
+    /// topics are not checked.
     pub(super) confirmed: Option<(Option<i64>, u64)>,
 }
 

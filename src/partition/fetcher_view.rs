@@ -11,7 +11,8 @@ use crate::partition::ticket::Ticket;
 #[derive(Clone, Copy)]
 pub(crate) struct FetchNeeds {
     pub(crate) ticket: Ticket,
-    /// Whether the last response was empty because the readable log ends at the fetch offset. Another one changes nothing.
+    /// Whether the last response was empty because the readable log ends at the fetch offset. Another such response
+    /// changes nothing.
     pub(crate) is_idle: bool,
     pub(crate) size: FetchSize,
     /// Whether the log may have readable messages from the fetch offset on.

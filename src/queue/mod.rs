@@ -23,18 +23,12 @@
 //! The layer `partition` defines *position version*, *jump* and *abandoned*. The other terms are:
 //!
 //! - *chunk*: a queued message set, or a part of a large one
-//! - *room*: the bytes and message sets that a queue can take. It is *open* below the limit on message sets
+//! - *room*: the bytes and message sets that a queue can take
 //! - *charge*: the room of one chunk. It begins as a *reservation*, until the size is known
-//! - *overdue*: reserved for a second or more. If another request takes that room, the queue is *overbooked*
 //! - *turn*: one message set of a partition, in the order of fetches
-//! - *overtaken*: without room, while another fetcher has got some
-//! - *notice*: an entry without messages. It moves the consumed offset, or is a *halt*, the error that ends fetching
-//! - *mark*: an offset that the stream writes without a lock
-//! - *read permit*: a stream acquires it before it returns messages, so that a rebalance knows for which thread to wait
-//! - *pending*: unacknowledged, but not abandoned
-//! - *nudge*: wakes a stream without an entry. A *token* in a channel wakes a fetcher or a rebalance
 //! - *offer*: compressed batches that a fetcher may decompress for a stream
 //! - *hints*: the results of the fetcher's check of a message set, which save the stream that work
+//! - *nudge*: wakes a stream without an entry. A *token* in a channel wakes a fetcher or a rebalance
 
 mod buffer_pool;
 mod changes;
