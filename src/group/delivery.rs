@@ -1,4 +1,4 @@
-//! Starts and stops the delivery of partitions, however they were assigned.
+//! Starts and stops the *delivery*: the flow of messages from the assigned partitions to the application's streams.
 //!
 //! A *partition* is a log of messages on a server, the *broker*. An *offset* is the position of a message in it. The
 //! *members* of a group share the partitions, and a *rebalance* assigns them again when a member joins or leaves. A
@@ -53,7 +53,8 @@ pub(crate) type ThreadPartition = (TopicPartition, ConsumerThreadId);
 
 /// Fetches the partitions of this member into the queues of its streams, and commits their offsets at the end.
 ///
-/// A connector has one. Only one thread at a time may start, revoke, lose or shut down.
+/// Each connector (the application's handle to the consumer) has one, whether or not it uses ZooKeeper. Only one thread
+/// at a time may start, revoke, lose or shut down.
 pub(crate) struct Delivery {
     pub(crate) context: Context,
     /// The session with ZooKeeper, or with the broker that coordinates the group.
@@ -62,9 +63,9 @@ pub(crate) struct Delivery {
     pub(crate) committer: Arc<Committer>,
     pub(crate) listener: ListenerCalls,
     pub(crate) state: Arc<StateCell>,
-    /// Stopped when a shutdown begins. Ends the waits of a rebalance.
+    /// Fires when a shutdown begins, and interrupts the waits of a rebalance.
     pub(crate) shutdown_begun: StopSignal,
-    /// Keeps the partitions that the application has paused in that state across rebalances.
+    /// Remembers across rebalances which partitions the application has paused.
     pub(super) pauses: Pauses,
     /// Notices new members, which give up if our shutdown keeps the partitions for too long.
     pub(super) newcomers: Newcomers,
@@ -77,9 +78,9 @@ pub(crate) struct Delivery {
     queues: Mutex<Arc<StreamQueues>>,
     job: Mutex<Option<Arc<Job>>>,
     drain: Drain,
-    /// Stops `shutdown_begun`.
+    /// Fires `shutdown_begun`.
     begin_shutdown: Stopper,
-    /// Stopped when the shutdown has waited for messages in flight. Ends calls of the application.
+    /// Fires later in a shutdown, after its drain, and interrupts calls of the application, such as a commit.
     calls_ended: Stopper,
 }
 
@@ -87,8 +88,8 @@ impl Delivery {
     /// Starts to fetch the partitions that a rebalance has assigned to this member.
     ///
     /// Reads the offset that the group has stored for each partition, and creates a [`PartitionTopicInfo`] that
-    /// starts there. Without one, `auto.offset.reset` chooses the start or the end of the log. The fetchers then fill
-    /// the queue of the partition's stream.
+    /// starts there. If no offset is stored, `auto.offset.reset` chooses the start or the end of the log. The fetchers
+    /// then fill the queue of the partition's stream.
     ///
     /// The member owns the partitions as long as `session` lasts; `None` is for partitions outside a group.
     /// The member owns nothing before the call, and nothing after an error.
@@ -111,8 +112,9 @@ impl Delivery {
 
     /// Continues a [recoverable](Self::recoverable) assignment. Requires that no other member has owned it since.
     pub(super) fn recover(&self, lost: &OwnedPartitions) -> Result<(), Error> {
-        // A job with manual commits needs no drain, because it continues where it was at the release. Its application
-        // can also be in a commit that waits for this assignment, so each would wait for the other until a timeout.
+        // `lose` did not drain, so we do it here. A job with manual commits needs no drain, because it continues where
+        // it was at the release. A drain could even block until its timeout: it waits for the application, whose commit
+        // may be waiting for this assignment.
         if !self.job().is_some_and(|job| job.keeps_uncommitted()) {
             self.drain_for_rebalance(lost)?;
         }
@@ -227,7 +229,7 @@ impl Delivery {
 
     /// Returns whether the member commits by itself.
     ///
-    /// A job with explicit ranges of offsets never does: it usually repeats old messages, and must not move the group.
+    /// A job with explicit ranges of offsets never does: it usually rereads old messages, and would rewind the group.
     pub(crate) fn commits_automatically(&self) -> bool {
         self.context.config.auto_commit_enable() && !self.has_ranges()
     }
@@ -274,12 +276,12 @@ impl Delivery {
         stop.ok_or(Error::Closed)
     }
 
-    /// Excludes the messages of this thread from the drain: it waits for the shutdown, and so cannot finish them.
+    /// Excludes the calling thread's messages from the drain: it waits for the shutdown, and so cannot finish them.
     pub(crate) fn ignore_caller(&self) {
         self.drain.ignore_caller();
     }
 
-    /// Returns whether no other member can own the partitions. A dead thread ends the lease, also outside a group.
+    /// Returns whether no other member can own the partitions. Always `false` once a thread of the connector has died.
     pub(super) fn is_leased(&self, owned: &OwnedPartitions) -> bool {
         !self.context.failure.has_occurred()
             && owned.session.is_none_or(|it| self.session.is_leased(it))
@@ -330,7 +332,7 @@ impl Delivery {
         Ok(())
     }
 
-    /// Whether a shutdown would wait for a running handler of `process_batch`.
+    /// Returns whether a shutdown would wait for a closure that the application has passed to `process_batch`.
     pub(crate) fn has_handler(&self) -> bool {
         self.drain.has_handler(self.queues().all())
     }
@@ -351,10 +353,10 @@ impl Delivery {
             let kind = ReleaseKind::Lost;
             return Release { owned, kind };
         }
-        // Seeks must fail from here on, because the last commit could miss them.
+        // The application could still seek during the drain. That must fail from here on, or the commit could miss it.
         owned.infos().for_each(|info| info.revoke());
-        // A shutdown that begins during this rebalance finds the partitions released, and cannot commit them. So the
-        // listener's commits must not end with `shutdown_begun`, but only at the time limit of that shutdown.
+        // The listener may commit in `on_revoke`. A shutdown must not interrupt that at once: it would then find the
+        // partitions released, and could not commit them. So we pass the signal that fires at its time limit.
         let stop = self.session.requests_cancelled();
         let kind = if !self.listener.revoke(&owned, &stop) {
             ReleaseKind::Discard
@@ -371,7 +373,7 @@ impl Delivery {
         match kind {
             ReleaseKind::Commit => {
                 let attempts = self.context.config.commit_attempts();
-                // As in `on_revoke`, only the time limit of a shutdown ends this commit.
+                // As in `call_on_revoke`, a shutdown interrupts this commit only at its time limit.
                 let stop = self.session.requests_cancelled();
                 let cause = || self.cancel_reason();
                 let failure = self.committer.commit_and_withdraw(attempts, &stop, cause);
@@ -396,11 +398,13 @@ impl Delivery {
     /// Releases all partitions without a commit, and calls `on_lost`.
     fn lose_partitions(&self) {
         let lost = self.owned();
-        // A pause fails if one of its partitions is revoked, and the application then expects the messages of all of
-        // them again. Only a stopped partition records that failure, so we stop all before we revoke the first.
+        // Two passes, because the application may be pausing several partitions right now. That call fails if one is
+        // revoked, and all of them must then repeat their uncommitted messages. A partition does so only if its
+        // delivery has stopped, so we stop all before we revoke the first.
         lost.infos().for_each(PartitionTopicInfo::stop_delivery);
         self.stop_fetching(PartitionTopicInfo::revoke);
-        // If a commit of the application fails before or after this loss, its messages must be delivered again.
+        // Record the loss, also in partitions that we released earlier. If the application's last commit has failed, or
+        // its next one fails, it may discard its results, so the uncommitted messages must then come again.
         lost.with_released()
             .for_each(|info| info.update(|state| state.commits.on_loss()));
         self.withdraw(&lost);
@@ -410,7 +414,7 @@ impl Delivery {
 
     /// Removes the assignment from the committer, without a commit.
     fn withdraw(&self, owned: &Arc<OwnedPartitions>) {
-        // The job comes first, so that a commit of the application that finds no partitions can report their loss.
+        // Notify the job first. Otherwise a concurrent commit could find no partitions, and not report their loss.
         self.with_job(|job| job.on_release(owned));
         self.committer.withdraw();
     }

@@ -92,12 +92,12 @@ impl Member {
 
         // Register, and set the watches.
         self.register()?;
-        // `watch` reads the brokers again, and returns whether there is still none.
+        // Watch the brokers only if there is none. `watch` reads them again, and returns whether that still holds.
         if self.brokers.is_empty()? && self.brokers.watch()? {
             return Ok(Rebalanced::NoBrokers);
         }
 
-        // Assign. All members get the same result from the same nodes.
+        // Assign: compute our share of the partitions.
         let mine = self.assign()?;
         self.recover(&mine, session)?;
         if !self.owns_already(&mine, session)? {
@@ -111,27 +111,29 @@ impl Member {
             // Start: read the stored offsets, call the listener, and start the fetchers.
             self.start_visible(mine, session)?;
         }
-        // Records that recreated topics are handled, or the next rebalance would restart them at their first message.
+        // A topic that was deleted and created again restarts at its first message. Record that this has happened, or
+        // the next rebalance would restart it again.
         self.delivery.topics.with(TopicHistory::on_assignment);
         Ok(Rebalanced::Done)
     }
 
     /// Ensures that the member is registered, and reads and watches the list of members.
     fn register(&mut self) -> Result<(), Error> {
+        // Only jobs and the reports of skipped messages need the first three calls.
         self.drop_finished_topics()?;
         self.record_formerly_owned_topics()?;
         self.record_topics_with_offsets();
         self.ensure_registered()?;
         self.members = self.group.watch_members()?;
         self.release.on_join(&self.delivery, self.members.len() > 1);
-        // A new member gives up after a few attempts, so our shutdown must know for how long one has been waiting.
+        // A new member gives up after a few failed claims. Note when it came, so that our shutdown releases in time.
         self.delivery.newcomers.on_members(&self.members);
         Ok(())
     }
 
     /// Returns the partitions of this member, each with the consumer thread (the stream) that reads it.
     fn assign(&mut self) -> Result<Vec<ThreadPartition>, Error> {
-        // Records which topics exist. A topic without a node is certainly deleted, so we allow it no time to reappear.
+        // The view reports which topics exist. One without a node is certainly deleted, so it gets no grace period.
         let report = |it: &_| self.delivery.report_topics(it, Duration::ZERO);
         let assignment = self.view.assign(&self.group, &self.members, report)?;
         // Partitions that appear after the first assignment count as new, so they never start at the end of their log.
@@ -141,8 +143,8 @@ impl Member {
 
     /// Deletes all old owner nodes, before the member claims `mine`.
     ///
-    /// A partition that the application has paused stays paused only while this member keeps it. Other members can take
-    /// the rest even if this attempt fails, so we forget those pauses here.
+    /// Also forgets the application's pauses of partitions outside `mine`. A pause lasts only while this member keeps
+    /// the partition, and another member can take it from here on, even if this attempt fails.
     fn release_claimed_for(&mut self, mine: &[ThreadPartition]) -> Result<(), Error> {
         self.delivery
             .pauses
@@ -152,8 +154,8 @@ impl Member {
 
     /// Continues the partitions that the end of the lease has stopped, if the session still holds all their nodes.
     ///
-    /// No other member has owned them then, so they need not return to the stored offsets. This includes partitions
-    /// that are not `mine` any more, so that the member can commit them before it releases them.
+    /// The nodes prove that no other member has read them since, so we continue at the consumed offsets. We also
+    /// recover partitions that are no longer in `mine`, so that the following `revoke` can commit them.
     fn recover(&self, mine: &[ThreadPartition], session: i64) -> Result<(), Error> {
         let Some(lost) = self.delivery.recoverable(session) else {
             return Ok(());
@@ -173,7 +175,7 @@ impl Member {
 
     /// Starts the delivery, without the denied topics.
     ///
-    /// One denied topic fails the whole request for the offsets in Kafka. So we remove it, and try again with the rest.
+    /// If the brokers store the offsets, one denied topic fails the request for all. So we retry without that topic.
     fn start_visible(&self, mut mine: Vec<ThreadPartition>, session: i64) -> Result<(), Error> {
         let delivery = &self.delivery;
         let reported = delivery.topics.with(TopicHistory::take_denied);
@@ -198,7 +200,7 @@ impl Member {
         }
     }
 
-    /// Returns whether the last assignment lacks a topic because of an ACL.
+    /// Returns whether a topic is denied, and so is missing from the last assignment.
     pub(super) fn lacks_right(&self) -> bool {
         self.delivery.topics.with(|it| !it.denied().is_empty())
     }
@@ -221,7 +223,7 @@ impl Member {
         member.is_some_and(|(id, _)| self.members.iter().any(|it| it == id))
     }
 
-    /// Returns whether a job has finished topics that other members may need.
+    /// Returns whether a job must rebalance for other members, such as to release the topics that it has finished.
     pub(super) fn must_release(&self) -> bool {
         self.release.is_due(&self.delivery, &self.view.topic_count)
     }
@@ -245,7 +247,7 @@ impl Member {
         if is_in_kafka && self.delivery.owned().generation == 0 {
             let topics = self.view.topic_names()?;
             let old = match self.group.topics_of_former_members(topics.clone()) {
-                // Without the nodes, any of the topics may be old.
+                // We may not read the nodes, so assume that the group has owned all topics.
                 Err(Error::NoAuth { .. }) => topics,
                 old => old?,
             };
@@ -258,11 +260,13 @@ impl Member {
 
     /// Records the topics in which the group had offsets before this member joined.
     ///
-    /// A start at the end of a log is normal in a new group, but in such a topic the skipped messages are reported.
+    /// With `auto.offset.reset=largest`, a partition without an offset starts at the end of its log. That is normal if
+    /// the group is new to the topic, but otherwise we report the skipped messages.
     fn record_topics_with_offsets(&self) {
         let is_in_kafka = self.delivery.context.config.stores_offsets_in_kafka();
         find_begun_topics(&self.delivery, self.view.has_filter(), || {
-            // The search for the broker that has the offsets would delay the report that there is no broker.
+            // Without brokers, the request for the offsets would only delay `NoBrokers`. This error does not fail the
+            // rebalance: it leaves the check to the next attempt.
             if is_in_kafka && self.brokers.is_empty()? {
                 return Err(Error::GroupChanged);
             }
@@ -287,8 +291,8 @@ impl Member {
     /// Returns whether the member owns exactly these partitions in this session, including the owner nodes.
     fn owns_already(&self, mine: &[ThreadPartition], session: i64) -> Result<bool, Error> {
         let owned = self.delivery.owned();
-        // Even the same partitions need a new start: to try a denied topic again, to apply limits that a job has raised
-        // since their start, or to read a topic that was deleted and created again.
+        // Even the same partitions need a new start: to try a denied topic again, to apply a job's raised limits, or to
+        // read a topic that was deleted and created again.
         if owned.generation == 0
             || owned.session != Some(session)
             || owned.threads() != mine

@@ -6,8 +6,9 @@
 //! *call* is a blocking operation of another thread, which waits in `link` for a connection to send its requests.
 //!
 //! Sessions are expired by the *leader* of the ZooKeeper servers, and a client learns of that only when it reconnects.
-//! So Kafka 0.8, which waits for that event in `ZKSessionExpireListener`, continues to read beside the next owner. We
-//! deliver messages only during a *lease*: the time for which the last contact proves that the session is alive.
+//! Kafka 0.8 waits for that event in `ZKSessionExpireListener`, so it can still read a partition that has a new owner.
+//! We deliver messages only during a *lease*, the time for which the session is certainly alive. Each *contact*, a
+//! request that has reached the leader, renews the lease. The supervisor sends such requests as a heartbeat.
 //!
 //! Read `lease_ends`, `contact` and `link` first, and skip the options of `Caller`.
 
@@ -40,11 +41,11 @@ pub(super) struct ZkSession {
     pub(super) executor: Arc<Executor<'static>>,
     pub(super) events: Arc<EventQueue>,
     pub(super) watches: Arc<Watches>,
-    /// Rung by [`ZkClient::close`](crate::zk::ZkClient::close). Then the supervisor closes the session and ends.
+    /// The signal from [`ZkClient::close`](crate::zk::ZkClient::close) for the supervisor to close the session and end.
     pub(super) closing: Bell,
     /// The time limit of a shutdown, at which the supervisor calls `cancel`.
     pub(super) shutdown_limit: ShutdownLimit,
-    /// Whether a server could not respond to `whoAmI`, the request that lists the logins of the client.
+    /// Whether `whoAmI`, a request that verifies our login, has failed, as before ZooKeeper 3.7. Later links skip it.
     #[cfg(feature = "security")]
     pub(super) lacks_who_am_i: std::sync::atomic::AtomicBool,
     /// Passes `cancel` on to waits outside this client, such as for a commit to a broker.
@@ -61,9 +62,9 @@ struct LinkState {
     session: Option<i64>,
     /// The timeout that the server has granted, or the configured one before the first link.
     session_timeout: Duration,
-    /// When the last request that reached the leader was sent. The leader's timeout cannot have restarted earlier.
+    /// When the request of the last contact was sent. The leader received it later, so it is safe to count from here.
     last_contact: Instant,
-    /// When the response to such a request last arrived.
+    /// When the last response to a contact arrived. The supervisor replaces a link that is silent for too long.
     last_response: Instant,
     cancelled: bool,
 }
@@ -71,8 +72,8 @@ struct LinkState {
 impl LinkState {
     /// Returns the time until which the session is certainly alive.
     ///
-    /// The other servers, the followers, report their active sessions to the leader only every half `tickTime`. So the
-    /// leader may end a session before its timeout, and we leave the last quarter as a reserve.
+    /// The other servers, the followers, report their clients' activity to the leader only twice per `tickTime` (a
+    /// server setting). So the leader may count from an earlier request, and we keep a quarter in reserve.
     fn lease_ends(&self) -> Instant {
         self.last_contact + self.session_timeout * 3 / 4
     }
@@ -82,9 +83,9 @@ impl LinkState {
 #[derive(Clone, Debug)]
 pub(super) struct Caller {
     pub(super) stop: StopSignal,
-    /// Whether calls without a connection end with the lease.
+    /// Whether a call stops waiting for a link when the lease ends.
     pub(super) within_lease: bool,
-    /// Whether calls without a connection end at once.
+    /// Whether a call fails at once if there is no link.
     pub(super) needs_link: bool,
     /// Whether responses extend the time limit of a shutdown, so that a long commit can finish.
     pub(super) is_progress: bool,
@@ -216,11 +217,11 @@ impl ZkSession {
         self.state.lock().last_response
     }
 
-    /// Renews the lease after a successful write or `sync` request, which was sent at `sent`.
+    /// Renews the lease after a successful request that was sent at `sent`.
     ///
-    /// Both pass through the leader. Reads do not count, because a follower without a leader serves them too. A leader
-    /// that is cut off responds to a `sync` until it steps down. That is safe, because the next leader waits a whole
-    /// timeout before it ends a session.
+    /// Only writes and `sync`, ZooKeeper's request to catch up with the leader, count. A read proves nothing, because a
+    /// follower serves it without the leader. A leader that is cut off from its followers still responds to `sync`
+    /// until it steps down. The lease holds even then, because the next leader gives each session a whole new timeout.
     pub(super) fn contact(&self, session: i64, sent: Instant) {
         let mut state = self.state.lock();
         if state.session == Some(session) {
