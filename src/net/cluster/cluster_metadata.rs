@@ -6,13 +6,13 @@
 //! which only marks the view as stale. There is no thread here.
 //!
 //! Kafka 0.8 has no such cache: its leader finder calls `ClientUtils.fetchTopicMetadata` each time, and believes the
-//! first response. But a broker that is cut off from its cluster keeps responding with old metadata. So we let a second
-//! broker *confirm* a response that is *doubtful*, because it contradicts what we know. For example, it has a lower
-//! *leader epoch*, the number that rises with each election of a partition's leader.
+//! first response. But a broker that is cut off from its cluster keeps responding with old metadata. So if a response
+//! contradicts what we know, it is *doubtful*, and we try other brokers, which *confirm* or correct it. One such sign
+//! is a lower *leader epoch*, the number that rises with each election of a partition's leader.
 //!
-//! The classic path is `view_of`, `refresh`, `confirm`, `run`, `request`. At a first reading, skip `check_security` and
-//! the methods from `is_confirmed_since` to `or_denied`, which serve batch jobs, the search for topics, the producer
-//! and error messages.
+//! The classic path is `view_of`, `refresh`, `confirm` (which every refresh passes through), `run`, `request`. At a
+//! first reading, skip `check_security` and the methods from `is_confirmed_since` to `or_denied`, which serve batch
+//! jobs, the search for topics, the producer and error messages.
 
 mod elected_leaders;
 
@@ -46,7 +46,7 @@ use crate::topics::{Sighting, Sightings};
 
 /// How long the first request to each broker may take.
 pub(super) const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
-// A reused connection that is silent for `PATIENCE` is replaced, which must happen within that time.
+// We replace a reused connection that is silent for `PATIENCE`. The request must not time out before that.
 const _: () = assert!(PATIENCE.as_millis() < FIRST_TIMEOUT.as_millis());
 
 /// The options of [`ClusterMetadata`].
@@ -82,7 +82,7 @@ pub(crate) struct ClusterMetadata {
     state: Mutex<RefreshState>,
     /// The topics for which we have warned that an ACL may hide them.
     hidden: Mutex<ReportedReasons>,
-    /// Whether the brokers report a denied topic as unknown.
+    /// Whether the brokers report a topic that an ACL denies as unknown, as Kafka 0.10.1 to 0.11 do.
     hides_topics: AtomicBool,
 }
 
@@ -93,17 +93,17 @@ struct RefreshState {
     refreshed: BTreeSet<String>,
     /// The topics that stay in the view when a refresh does not request them. `None` keeps all.
     kept: Option<BTreeSet<String>>,
-    /// Leader epochs that partitions have seen, but the view has not. A response with a lower one is doubtful.
+    /// The leader epochs from `expect_epochs` that the view has not reached. A response with a lower one is doubtful.
     least_epochs: BTreeMap<TopicPartition, i32>,
     /// Whether the view is known to be out of date.
     is_stale: bool,
     last_try: Option<Instant>,
     last_success: Option<Instant>,
-    /// The time before the request for the first view, if a second broker has confirmed it. `None` for later views.
+    /// When we requested the view, if it came from `adopt`. `None` after a successful refresh.
     first_confirmed: Option<Instant>,
     /// Whether a refresh is running.
     in_flight: bool,
-    /// Wakes the threads that wait for a refresh: it is stopped, and replaced, at the end of each one.
+    /// Wakes the threads that wait for a refresh. Each refresh ends by calling its `stop`, and installs a new one.
     finished: Stopper,
 }
 
@@ -113,7 +113,7 @@ impl RefreshState {
         self.view.contradicts(response) || self.least_epochs.iter().any(is_lower)
     }
 
-    /// Makes a confirmed response the view if there is none, which saves the first refresh.
+    /// Uses a confirmed response of `sightings` as the first view, which saves the first refresh.
     fn adopt(&mut self, response: FullMetadata, registered: &RegisteredBrokers, began: Instant) {
         if self.last_try.is_none() && self.view.version() == 0 && self.least_epochs.is_empty() {
             self.view = Arc::new(self.view.updated(response, registered, |_| false));
@@ -207,7 +207,7 @@ impl ClusterMetadata {
         Arc::clone(&self.state.lock().view)
     }
 
-    /// Returns a signal that stops at the end of the next refresh.
+    /// Returns a signal that fires when the next refresh ends, with or without success.
     pub(crate) fn next_refresh(&self) -> StopSignal {
         self.state.lock().finished.signal()
     }
@@ -229,7 +229,7 @@ impl ClusterMetadata {
         self.state.lock().is_stale = true;
     }
 
-    /// Records leader epochs that partitions have seen. A view with a lower one becomes stale.
+    /// Records the highest leader epochs that the caller has seen. A view with a lower one becomes stale.
     ///
     /// The next refresh accepts lower epochs only if the brokers agree on them.
     pub(crate) fn expect_epochs(&self, mut epochs: BTreeMap<TopicPartition, i32>) {
@@ -244,7 +244,7 @@ impl ClusterMetadata {
         }
     }
 
-    /// Sends requests to broker `id` only if no other broker responds.
+    /// Makes requests try broker `id` last, until it responds again.
     pub(crate) fn put_last(&self, id: i32) {
         self.order.put_last(id);
     }
@@ -295,9 +295,10 @@ impl ClusterMetadata {
 
     /// Refreshes the view. `confirmation` decides when a second broker must confirm the response.
     ///
-    /// `IfDoubtful` is the ordinary [`refresh`](Self::refresh). The other levels ignore the backoff, and always send
-    /// their own request. Use them before skipping messages, moving an offset back or ending a job: a leader that is
-    /// cut off from its cluster still names itself, and its log lacks the newest messages.
+    /// `IfDoubtful` is the ordinary [`refresh`](Self::refresh). `IfReachable` and `Required` try a second broker for
+    /// any response, ignore the backoff, and never use another thread's result. Use them before skipping messages,
+    /// moving an offset back or ending a batch job: a leader that is cut off from its cluster still names itself, and
+    /// its log lacks the newest messages.
     pub(crate) fn confirm(
         &self,
         topics: &[String],
@@ -329,7 +330,7 @@ impl ClusterMetadata {
         has_all && !state.is_stale && state.first_confirmed >= Some(time)
     }
 
-    /// Requests whether `topics`, or all topics, are present, missing or denied. The result can become the first view.
+    /// Finds out whether `topics` (`None`: all) are present, missing or denied. The response can become the first view.
     pub(crate) fn sightings(
         &self,
         topics: Option<&[String]>,
@@ -397,10 +398,10 @@ impl ClusterMetadata {
         Ok(full.basic)
     }
 
-    /// Requests the metadata of `topic` from two brokers, which may create it. Does not change the view.
+    /// Requests the metadata of `topic`, from two brokers if possible, which may create it. Does not change the view.
     ///
-    /// A response with fewer than `known_partitions` needs a second broker. `first_timeout` can shorten the wait for
-    /// a silent broker.
+    /// A response with fewer than `known_partitions` is doubtful. `first_timeout` can shorten the wait for a silent
+    /// broker.
     pub(crate) fn find_or_create(
         &self,
         topic: &str,
@@ -447,7 +448,7 @@ impl ClusterMetadata {
         Ok(denied)
     }
 
-    /// Warns once if the brokers have reported a topic of ZooKeeper as unknown.
+    /// Warns once if the brokers report a topic as unknown although ZooKeeper lists it.
     ///
     /// Call it only once the topic is needed and not found, because a new topic has the same `error` for a moment.
     pub(super) fn warn_if_hidden(&self, topic: &str, error: Option<ErrorCode>) {
@@ -460,7 +461,7 @@ impl ClusterMetadata {
         }
     }
 
-    /// Returns the cure to append to the report of an unknown topic. Empty unless an ACL can be the cause.
+    /// Returns the advice to append to the report of an unknown topic. Empty unless an ACL can be the cause.
     pub(crate) fn unknown_topic_hint(&self) -> String {
         if !self.hides_topics.load(Ordering::Relaxed) {
             return String::new();
@@ -548,7 +549,7 @@ impl ClusterMetadata {
                 .topics
                 .retain(|topic| wanted.contains(&topic.topic));
             if has_unregistered_leader(&response.basic, &registered) {
-                // The leader may have registered after we read the list. Its registration shows its protocol version.
+                // The leader may have started after we read the directory, from which we need its protocol version.
                 registered = self.directory.brokers(stop)?;
             }
             self.elected
@@ -575,10 +576,11 @@ impl ClusterMetadata {
         Ok(view)
     }
 
-    /// Requests metadata from the registered brokers, in rounds with increasing timeouts.
+    /// Requests metadata from the brokers of the directory, in rounds with increasing timeouts.
     ///
-    /// A round tries one broker after the other. The first timeout is short, so that a silent broker does not delay the
-    /// request to one that has just started. Also returns whether the response would pass [`Confirmation::Required`].
+    /// A round reads the directory again, and tries one broker after the other. The first timeout is short, so that we
+    /// soon get past a silent broker, and find one that has just started. The returned flag is whether the response
+    /// would pass [`Confirmation::Required`].
     fn request(
         &self,
         query: MetadataQuery<'_>,
@@ -604,7 +606,7 @@ impl ClusterMetadata {
                 Err(_) if round.has_timed_out && timeout < longest => {
                     timeout = (timeout * 4).min(longest);
                 }
-                // If brokers of another cluster have responded, and that cluster has replaced ours, try it once.
+                // Our addresses may now lead to another cluster. If the directory switches to that cluster, retry.
                 Err(_)
                     if !has_followed && self.directory.follow_successor(&round.foreign, stop) =>
                 {
@@ -620,7 +622,7 @@ impl ClusterMetadata {
     }
 }
 
-/// Whether a leader in the response was not registered when the registrations were read.
+/// Whether the response names a leader whose protocol version is missing from `registered`.
 fn has_unregistered_leader(response: &MetadataResponse, registered: &RegisteredBrokers) -> bool {
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
     let mut leaders = partitions.filter_map(|partition| partition.leader);
@@ -635,7 +637,7 @@ enum Step<'a> {
     Done(Arc<ClusterView>),
     /// The backoff lasts until then.
     Pause(Instant),
-    /// Another thread is running a refresh, at whose end this signal stops.
+    /// Another thread is running a refresh. The signal fires when it ends.
     Await(StopSignal),
 }
 
