@@ -30,7 +30,7 @@ use crate::queue::PartitionTopicInfo;
 use crate::sync;
 use crate::thread::StopSignal;
 
-/// Partitions, each with the position for which it needs an offset.
+/// The partitions of a request, each with its own data, usually a ticket.
 pub(crate) type Wanted<T> = Vec<(Arc<PartitionTopicInfo>, T)>;
 
 /// A kind of lookup, with the partitions that need it.
@@ -139,10 +139,10 @@ impl Lookups<'_> {
         let limit_of = |info: &Arc<PartitionTopicInfo>| info.update(|state| state.end.offset());
         let needs_start =
             |(info, ticket): &(Arc<PartitionTopicInfo>, LookupTicket)| match limit_of(info) {
-                // In a job, the start of the log shows whether retention has deleted the offset. Without an offset, the
-                // start that the job has noted is enough.
+                // A job needs the start of the log to see whether retention has deleted its offset. A partition without
+                // an offset uses the start that the job has already recorded (`span`).
                 Some(_) => ticket.offset.is_some(),
-                // Otherwise the start serves only to report how many messages a first start at the end skips.
+                // Other consumers need it only to report how many messages a partition without an offset skips.
                 None => info.update(|state| state.first_start.is_some_and(|it| it.needs_count())),
             };
         let time = self.largest_time();
@@ -163,7 +163,7 @@ impl Lookups<'_> {
             }
             let to = end?.min(limit.unwrap_or(i64::MAX));
             let now = sync::now();
-            // Count the skipped messages for that report.
+            // A partition that had no offset skips its log up to `to`. Count those messages for the report.
             info.update(|state| {
                 let start = state.end.span().map(|it| it.start).or(start);
                 if state.awaits(ticket)
@@ -216,8 +216,8 @@ impl Lookups<'_> {
             log::debug!("{} starts at {to}", info.topic_partition());
             self.context.on_jumps([info]);
         }
-        // A reset is futile if the broker has rejected the very offset that this or the last reset chose. Fail the
-        // partition then, so that the leader finder's backoff prevents a busy loop of fetches and resets.
+        // A reset is futile if it chooses the offset that the broker has just rejected, or if the last reset chose that
+        // offset. We then fail the partition, so that the leader finder's backoff prevents a busy loop.
         match ticket.offset.filter(|_| is_futile) {
             Some(from) => Err(format!("offset {from} is out of range").into()),
             None => Ok(()),

@@ -7,12 +7,13 @@
 //! A *round* is one request: `plan` builds it, `take_request` and `set_result` record the response for each partition,
 //! and `end_round` orders the next request. Each partition has a *slot* here, in one of these states:
 //!
-//! - `Due`: the next round must find out what the partition needs.
+//! - `Due`: the next round must decide whether the partition can be fetched.
 //! - `InLine`: it waits for room. Each queue has one *line* of waiting partitions, sorted by a number, their *rank*. A
 //!   partition that has had its *turn*, one message set, gets the highest rank, and so goes to the back.
 //! - `Requested`: it is in the current request. The next round treats it as due.
 //! - `Idle`: it is at the end of its log, and reserves no room. The `FetchSession` keeps it in each request (KIP-227).
-//! - `Parked`: it is paused, stopped by an error, or at the end of a batch job, until another thread changes it.
+//! - `Parked`: it is paused, stopped by an error, or has reached the fixed offset at which a batch *job* ends. It stays
+//!   so until another thread changes it.
 //! - `Failed`: the fetcher must hand it back to the leader finder.
 //!
 //! A round visits only the due partitions and the front of each line. So its cost depends on the partitions that have
@@ -46,7 +47,8 @@ use crate::sync;
 
 /// The number of partitions without room after which a round skips the rest of a line.
 ///
-/// More than one, because a later partition can need less room, or be next in the queue's own order of turns.
+/// More than one, because a later partition can still get room. It may need less, or the queue may prefer it: a queue
+/// keeps its own order of turns, among the partitions of all fetchers.
 const MOST_OMITTED: usize = 64;
 
 /// The partitions of a fetcher, with their parts of the current request and its result.
@@ -55,7 +57,7 @@ const MOST_OMITTED: usize = 64;
 /// until the request times out.
 pub(crate) struct FetcherPartitions {
     slots: Slots,
-    /// Puts a line after the others if one of its messages has just taken a whole response.
+    /// Overrides the ranks: a line comes last after one of its messages has exceeded `fetch.max.bytes`.
     line_order: LineOrder,
     /// The idle and parked partitions that another thread has changed, for example by a seek.
     changes: Arc<Changes>,
@@ -63,7 +65,7 @@ pub(crate) struct FetcherPartitions {
     id_timer: IdTimer,
     /// Postpones a kind of lookup that has failed, so that its retries leave time for fetches.
     failed_lookups: FailedLookups,
-    /// The number of the current request.
+    /// The number of the current round. An idle slot stores it as `confirmed` if the response names its partition.
     number: u64,
 }
 
@@ -138,8 +140,8 @@ impl FetcherPartitions {
             return Plan::LookUp(lookup);
         }
         let full_queues = self.serve_lines(&mut draft);
-        // Idle partitions alone are worth a request, unless their queue is full. Then the fetcher should wait for room
-        // instead, because it would not notice new room while the broker holds a request.
+        // We send a request even for idle partitions alone, but those of a full queue do not count. The fetcher should
+        // wait for room in that queue instead, because it would not notice new room while the broker holds a request.
         let idle = self.slots.idle().count_except(&full_queues);
         let now = draft.request.now;
         let Some((request, idle_delay)) = draft.request.build(idle) else {
@@ -150,12 +152,12 @@ impl FetcherPartitions {
                 .next_lookup(&mut draft)
                 .map_or(Plan::Wait, Plan::LookUp);
         };
-        // Idle partitions are in every request, so they are unobserved only if the fetcher sends none for a while.
+        // Idle partitions are in every request, so they can miss a deletion only in a long pause between requests.
         if self.id_timer.on_request(now) {
             draft.may_have_missed_deletion |= self.slots.all_idle().any(|slot| slot.seen.has_id());
         }
-        // Unless the fetch itself names the topic ids, we check them first, and keep the reserved room during the
-        // check. Otherwise other fetchers would take the room, and the long wait for it would require the next check.
+        // A fetch that names the topic ids needs no check. The check is no `Plan::LookUp`, because it must keep the
+        // reserved room. Otherwise other fetchers would take that, and the long wait for it would cause another check.
         let needs_check = draft.may_have_missed_deletion && !draft.session.checks_ids();
         Plan::Fetch {
             request,
@@ -236,6 +238,7 @@ impl FetcherPartitions {
             return true;
         };
         let state = if needs.is_idle && !slot.is_new {
+            // No messages are expected, so we reserve no room. The session repeats this entry in each request.
             let standing = draft.request.partition(partition, needs);
             let fetch_size = standing.max_bytes;
             draft.session.keep(standing);
@@ -428,8 +431,8 @@ impl FetcherPartitions {
 
     /// Orders the next request, after a response. Returns the lookup for offsets that are outside their logs.
     ///
-    /// Partitions that got none of their waiting messages come first, then partitions without room, and partitions with
-    /// messages last. The order matters because the room of a queue and of the response goes to the first ones.
+    /// The room of a queue and of the response goes to the first partitions. So partitions that did not fit into
+    /// this response come first, then partitions that wait for room, and partitions that have got messages last.
     pub(crate) fn end_round(&mut self, response: ResponseKind) -> Option<Lookup> {
         debug_assert!(!self.slots.due().any(|it| it.state().has_request()));
         self.slots.rank_requested(response);
@@ -472,7 +475,7 @@ impl FetcherPartitions {
 
     // At any time.
 
-    /// Adds a partition from another fetcher, whose responses then become invalid. The next request includes it.
+    /// Adds a partition, and invalidates any response that its previous fetcher still awaits.
     pub(crate) fn add(&mut self, info: Arc<PartitionTopicInfo>) {
         info.update(|state| state.on_new_leader());
         self.insert(info);

@@ -43,7 +43,7 @@ pub(super) struct RequestBuilder<'a> {
     max_wait: Duration,
     /// The wait that the broker needs to read from tiered (remote) storage. Overrides a shorter `max_wait`.
     least_wait: Duration,
-    /// Number of partitions omitted because others have the room (`Full::Reserved`), not because a stream is slow.
+    /// Number of partitions omitted in favor of other partitions (`Full::Reserved`), not because a stream is slow.
     omitted: usize,
     /// Why the last partition was omitted.
     last_omission: Option<Full>,
@@ -83,6 +83,7 @@ impl<'a> RequestBuilder<'a> {
         info: &Arc<PartitionTopicInfo>,
         needs: FetchNeeds,
     ) -> Option<RequestedPartition> {
+        // `is_behind` means a known backlog, whereas `has_backlog` includes a possible one.
         let bytes = if needs.is_behind {
             needs.size.last_bytes()
         } else {
@@ -91,6 +92,7 @@ impl<'a> RequestBuilder<'a> {
         let most = usize::try_from(self.config.fetch_max_bytes()).unwrap_or(0);
         let is_only_backlog = self.expected == 0;
         // The broker ends the response at `fetch.max.bytes`, so a partition beyond that would reserve room in vain.
+        // The first backlog is exempt, or a message set above that size would keep its partition out of every request.
         let charge = if bytes == 0 || is_only_backlog || self.expected + bytes <= most {
             self.reserve(info, needs)
         } else {
@@ -137,17 +139,18 @@ impl<'a> RequestBuilder<'a> {
         }
     }
 
-    /// Returns the request, to which the fetch session adds `idle` partitions that are at the ends of their logs.
+    /// Returns the request, and the fetcher's delay after an empty response if the configuration allows no wait.
     ///
-    /// `None` if there is no partition at all. Also returns the delay after an empty response, if the configuration
-    /// makes the broker respond at once.
+    /// `idle` counts partitions at the ends of their logs, which the fetch session (KIP-227) adds to the request.
+    /// Returns `None` if it is 0 and no partition was added.
     pub(super) fn build(&mut self, idle: usize) -> Option<(FetchRequest, Option<Duration>)> {
         let requested = match self.partitions.len() {
             0 if idle == 0 => return None,
             0 => idle,
             named => named,
         };
-        // It takes this many requests to include every partition once. Each gets a part of `fetch.wait.max.ms`.
+        // It takes this many requests to include every partition once: 4 for 10 requested and 30 omitted partitions.
+        // They share the wait, so that a new message in the last partition is not delayed by several full waits.
         let requests = u32::try_from(self.omitted.div_ceil(requested) + 1).unwrap_or(u32::MAX);
         let wait = (self.max_wait / requests).max(SHORTEST_WAIT.min(self.max_wait));
         // The other half of the timeout is for the transfer.
@@ -185,9 +188,9 @@ impl<'a> RequestBuilder<'a> {
     /// Records that a partition is omitted, and shortens the wait so that it soon gets another chance.
     fn omit(&mut self, full: Full, needs: FetchNeeds) {
         let longest_wait = match full {
-            // The stream is slow. Wait only as long as its queue has been full, so a stream that continues soon is
-            // served soon, and one that never reads causes no busy loop. But retry within `TURN_RENEWAL`, or the
-            // partition could lose its turn at the queue.
+            // The stream is slow. The wait grows with the time for which its queue has been full, like a backoff: a
+            // short stall causes little delay, and a long one no busy loop. But we retry within `TURN_RENEWAL`, or the
+            // partition could lose its place in the order in which the queue grants room.
             Full::Since(since) => self.now.duration_since(since).min(TURN_RENEWAL),
             Full::Reserved if needs.has_backlog => WAIT_BEFORE_BACKLOG,
             Full::Reserved => Duration::MAX,

@@ -48,7 +48,7 @@ pub(crate) struct ResponseValidator<'a> {
     context: &'a FetchContext,
     /// Measures whether the broker needs more fetchers.
     meter: Option<&'a LoadMeter>,
-    /// The current message set.
+    /// The size of the current message set, and the state of its split into parts.
     parts: SetParts,
     /// The partition whose message set is arriving.
     current: Option<Arc<PartitionTopicInfo>>,
@@ -60,7 +60,7 @@ pub(crate) struct ResponseValidator<'a> {
     empty: Vec<(Arc<PartitionTopicInfo>, Ticket)>,
     /// The number of them that came before the first data. 0 without any data.
     empty_before_data: usize,
-    /// Partitions whose message set has about the requested size.
+    /// Partitions whose message set has more than half of the requested size, for `adapt_sizes`.
     full: Vec<Arc<PartitionTopicInfo>>,
     /// How well the streams have kept up.
     streams: HashMap<QueueId, StreamProgress>,
@@ -125,7 +125,9 @@ impl<'a> ResponseValidator<'a> {
         }
     }
 
-    /// Splits off the checked front of `set`. If that is not queued, neither are the later parts of the set.
+    /// Splits the entries that have arrived and are checked off `set`, and returns them as a chunk.
+    ///
+    /// The ticket of the next part begins where this one ends. So if this part is not queued, no later one is.
     pub(crate) fn part(
         &mut self,
         partition: &ArrivingPartition,
@@ -223,6 +225,7 @@ impl<'a> ResponseValidator<'a> {
         if let Some(meter) = self.meter {
             meter.on_chunk(&chunk);
         }
+        // `has_room` means that `part` has already reserved room for the whole set.
         if self.parts.has_room {
             chunk.charge.force_set_used(chunk.bytes());
         } else if !chunk.charge.try_set_used(chunk.bytes()) {
@@ -372,8 +375,8 @@ impl<'a> ResponseValidator<'a> {
 
     /// Records the end of the log. Returns the ticket and the first byte of the usable entries, if `set` has any.
     ///
-    /// Usually these are the request's ticket and 0. They differ after a skip of a damaged entry, whose end we must
-    /// search for in the responses.
+    /// Usually these are the request's ticket and 0. They differ if the application has skipped a damaged entry: the
+    /// broker still sends that entry, so we must search for its end.
     fn usable_start(
         &mut self,
         requested: &RequestedPartition,
@@ -440,7 +443,7 @@ impl<'a> ResponseValidator<'a> {
         let fetch_size = self.context.config().fetch_message_max_bytes();
         let needs = |bytes: Option<usize>| bytes.and_then(|it| i32::try_from(it).ok());
         let reason = match end {
-            // After a part, the damage is not at the requested offset. The next fetch begins there.
+            // Earlier parts had valid entries. The next fetch begins after them, and meets any damage again.
             _ if self.parts.is_split() => return,
             SetEnd::Whole | SetEnd::Filler => {
                 // A filler is padding, which a broker adds after converting messages to an older format. It counts as a
@@ -453,8 +456,8 @@ impl<'a> ResponseValidator<'a> {
             SetEnd::TooShort { size, least, .. } => CorruptReason::EntrySize { size, least },
             SetEnd::Corrupt(reason) => reason,
             SetEnd::Cut { needed, .. } => match needs(needed).filter(|it| *it <= fetch_size) {
-                // The entry would have fitted, so its size is wrong: brokers cut a first entry only at the fetch size.
-                // At `fetch.max.bytes`, they send an empty set.
+                // A broker cuts a first entry only at the fetch size; at `fetch.max.bytes`, it sends an empty set. This
+                // entry is incomplete although it claims to fit, so its size field must be damaged.
                 Some(length) => CorruptReason::Length {
                     field: "header",
                     length,
@@ -493,7 +496,7 @@ impl<'a> ResponseValidator<'a> {
             .fail_requested(info.topic_partition(), failure);
     }
 
-    /// Records what a set with messages before offset `next` shows about the next fetch.
+    /// Records whether a set was full, and whether a misplaced entry follows its valid ones, which end before `next`.
     fn record_set(&mut self, requested: &RequestedPartition, end: &SetEnd, next: i64) {
         let RequestedPartition { info, ticket, .. } = requested;
         // Some brokers send only complete entries, so a full set can be smaller than requested.
