@@ -37,7 +37,7 @@ pub(super) struct CorruptEntry {
 /// Checks and unpacks the messages of a chunk, in the application's thread. A fetcher may unpack some ahead.
 pub(super) struct ChunkReader {
     info: Arc<PartitionTopicInfo>,
-    /// The partition's version at the fetch. A seek raises that version, which makes this chunk outdated.
+    /// The version of the partition's position at the fetch. A later seek, rewind or revocation *outdates* the chunk.
     position_version: u64,
     /// The next offset to deliver. The message set may begin before it.
     position: i64,
@@ -53,7 +53,7 @@ pub(super) struct ChunkReader {
     outer: Level,
     /// The open wrappers, the innermost last. There are at most two: a wrapper, and another one nested in it.
     inner: Vec<Level>,
-    /// The buffers of finished wrappers whose messages the application still holds, for the warning about that.
+    /// The finished wrappers whose messages the application still holds. The stream warns if it holds consumed ones.
     held: HeldBuffers,
     /// Whether the last visit only peeked at the lent message of the innermost level. The position is still before it.
     is_peeked: bool,
@@ -65,16 +65,16 @@ pub(super) struct ChunkReader {
     pool: Arc<BufferPool>,
     /// Where streams offer their wrappers to idle fetchers, which unpack them ahead.
     offers: Arc<Offers>,
-    /// This chunk's entry in `offers`, with the results.
+    /// This chunk's offer, from which we take the wrappers that a fetcher has unpacked.
     offer: Option<Arc<Offer>>,
 }
 
-/// The reason for the end of a visit.
+/// Why a visit has ended, which decides what happens to the rest of the chunk.
 #[derive(Debug)]
 pub(super) enum Rest {
     /// The visitor ended it.
     Stopped,
-    /// A compressed message was read to its end. More may follow.
+    /// A wrapper was read to its end. More may follow.
     More,
     /// The chunk has no more messages to deliver.
     End,
@@ -89,7 +89,7 @@ struct Level {
     /// The one `Message` that visitors borrow for all messages of the buffer, which saves a reference count for each.
     lent: Message,
     cursor: EntryCursor,
-    /// The offset that all messages share, in a compressed message within another one.
+    /// Set for a nested wrapper, whose messages all have that wrapper's offset.
     shared_offset: Option<i64>,
 }
 
@@ -113,12 +113,13 @@ impl Level {
 
 impl ChunkReader {
     pub(super) fn new(mut chunk: Chunk, limit: usize, offers: Arc<Offers>) -> Self {
-        // Start at the requested offset. The consumed offset can still be before messages that were returned.
+        // Start at the offset of the fetch. The consumed offset can be lower, before messages that were returned.
         let position = chunk.ticket.offset;
         let fetched_bytes = chunk.bytes();
-        // The fetcher has verified these checksums already. It has also left *hints*, an index of the messages.
+        // The checksums that the fetcher has verified already, and its *hints*, an index of the messages.
         let checked = chunk.message_set.take_checked();
         let pool = Arc::clone(chunk.message_set.pool());
+        // The cursor skips the records of aborted transactions.
         let cursor = EntryCursor::without(chunk.aborted).trusting(checked);
         let buffer = MessageBuffer {
             info: Arc::clone(&chunk.info),
@@ -181,7 +182,7 @@ impl ChunkReader {
         self.is_peeked.then(|| self.lent())
     }
 
-    /// Returns the message to which the last visitor has moved.
+    /// Returns the top level's lent message, which is where the last visitor has moved it.
     #[inline]
     pub(super) fn lent(&self) -> &Message {
         &self.level().lent
@@ -235,6 +236,7 @@ impl ChunkReader {
                 }
                 // The message is between two ranges of a job.
                 Break(Stop::Before(_)) if self.later.is_skipping(self.position) => continue,
+                // Any other message before the position means a damaged log.
                 Break(Stop::Before(offset)) => Some(Err(out_of_order(offset, self.position))),
                 Break(Stop::End) => return (count, Rest::End),
                 Break(Stop::Barred) => return (count, self.why_barred()),
@@ -270,14 +272,14 @@ impl ChunkReader {
             }
             let is_full = lent.info_and_version().0.queue().in_flight().is_full();
             // The partition counts the *ack handles* of a message, the values that can acknowledge it, to notice when
-            // the last one is dropped. `lent` is the first handle, until the visitor takes or acknowledges the message.
+            // the last one is dropped. `lent` is the first handle, until the visitor keeps or acknowledges the message.
             lent.replace_ack_handle(true);
             let visited = visit(lent, raw);
             if matches!(visited, Break(Stop::Peeked)) {
                 // `lent` stays a handle, so that the partition counts its clones.
                 lent.info_and_version().0.set_peeked(id);
             } else if lent.replace_ack_handle(false) {
-                // The visitor has neither taken the message nor acknowledged it.
+                // The visitor has neither moved the handle to another `Message` nor acknowledged the message.
                 lent.info_and_version().0.remove_ack_handle(id);
             }
             match visited {
@@ -318,9 +320,9 @@ impl ChunkReader {
         self.inner.last().unwrap_or(&self.outer)
     }
 
-    /// Decides about the rest of a barred chunk: it is dropped if it is outdated, and otherwise fetched again.
+    /// Drops the rest of a barred chunk if it is outdated. Otherwise a pause has barred it, and it is fetched again.
     ///
-    /// The other cause is a pause. We do not check for that, because a resume may have ended it already.
+    /// We do not check for the pause itself, because a resume may have ended it already.
     #[cold]
     fn why_barred(&self) -> Rest {
         if self.info.is_outdated(self.position_version) {
@@ -412,8 +414,8 @@ impl ChunkReader {
         }
         // The broker searches by the claimed offset, so another fetch would return the same.
         let mut at = StoppedAt::before_damaged(self.position, set);
-        // Skipping a bad message passes only the first entry of the next response. If the wrapper is that entry, the
-        // position can stay. Otherwise the skip must advance the position, or it would meet the wrapper forever.
+        // If the application skips this error, the partition fetches at `resume` and passes the first entry. If the
+        // wrapper is that entry, `resume` can be the position. Otherwise it must be later, or the error would recur.
         if OuterEntries::new(set).count() == 1 {
             at.resume = self.position;
         }
@@ -495,7 +497,7 @@ impl ChunkReader {
         }
     }
 
-    /// Returns where to stop if the last outer entry has a wrong checksum. Its offset may be wrong, too.
+    /// Returns where to stop if the chunk's entry that was just read has a wrong checksum, and so an unreliable offset.
     fn before_damaged(&mut self) -> Option<StoppedAt> {
         if !self.inner.is_empty() {
             return None;

@@ -3,8 +3,8 @@
 //! Kafka 0.8 needs no such class, because it consumes a message as it returns it. Here, by default, the next call of
 //! the stream does that. A batch can span several *chunks* (fetched message sets), so we keep one offset for each.
 //!
-//! The main path is `note`, `leave` and `mark_consumed`; the rest can be skipped at a first reading. A parameter
-//! `present` is the chunk that the stream has open.
+//! The stream calls `note` when it returns messages, `leave` when it closes a chunk, and `mark_consumed` at its next
+//! call. Skip the rest at a first reading. As a parameter, `present` is the open chunk; the field is an offset in it.
 
 use std::mem;
 use std::sync::Arc;
@@ -13,18 +13,18 @@ use crate::queue::PartitionTopicInfo;
 use crate::stream::chunk_reader::ChunkReader;
 use crate::stream::message::Message;
 
-/// The next offsets after returned messages that are not consumed yet.
+/// The offsets to which `mark_consumed` will move the partitions' consumed offsets.
 #[derive(Debug, Default)]
 pub(crate) struct HandedOut {
     /// The offset after the last returned message of the open chunk.
     present: Option<i64>,
-    /// The partition, *position version* and offset of each earlier chunk or reposition, oldest first. A seek or a
-    /// rewind begins a new version, and the partition then ignores offsets of the old one.
+    /// The partition, *position version* and offset from each `leave` or `reposition`, oldest first. A seek or a rewind
+    /// begins a new version, and the partition then ignores offsets of the old one.
     before: Vec<(Arc<PartitionTopicInfo>, u64, i64)>,
     /// The batch of `process_batch`, until its handler succeeds. Its offsets are in `before`.
     ///
-    /// Unless `process_batch` retries the batch, the next call fetches it again instead of consuming it. That needs no
-    /// destructor, so not even a leaked future can lose the batch.
+    /// If the handler fails, `process_batch` retries the batch, or `mark_consumed` rewinds to it. Neither relies on a
+    /// destructor, so the batch is safe even if the future of an async call is leaked.
     pub(super) unprocessed: Vec<Message>,
 }
 
@@ -68,7 +68,7 @@ impl HandedOut {
         for message in all {
             let (info, version) = message.info_and_version();
             if self.forget(info, version) {
-                // A message of an earlier batch must not move the consumed offset back.
+                // The application can put back a message that is consumed already. Do not move the offset back to it.
                 let consumed = info.update(|state| state.stream_view().consumed);
                 let offset = message.offset().max(consumed.unwrap_or(0));
                 info.mark_consumed(offset, version);
@@ -85,7 +85,7 @@ impl HandedOut {
         self.before.len() < count
     }
 
-    /// Passes the offsets to their partitions as returned, for an async batch, which is returned after it is collected.
+    /// Moves the partitions' returned offsets, once an async batch is complete. Other calls move them as they read.
     pub(crate) fn mark_returned(&self, present: Option<&ChunkReader>) {
         for (info, version, next) in &self.before {
             info.mark_returned(*next, *version);
@@ -98,7 +98,7 @@ impl HandedOut {
     /// Marks all returned messages as consumed, except for unprocessed ones.
     #[inline]
     pub(crate) fn mark_consumed(&mut self, present: Option<&ChunkReader>) {
-        // This runs for each message, but the list is filled only once per chunk.
+        // This runs for each message, but `before` has entries only about once per chunk, so that case is cold.
         if !self.before.is_empty() {
             self.mark_earlier_chunks();
         }
