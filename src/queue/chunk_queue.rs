@@ -35,8 +35,8 @@ use crate::sync::{self, AtomicU64, Condvar, Mutex, MutexGuard};
 
 /// A bounded first-in, first-out queue of chunks, from any number of fetchers to one stream.
 ///
-/// A message set counts only once it is pushed, so the limit on their number can be exceeded by one for each partition.
-/// A reservation keeps other fetchers waiting for one second at most, so a slow broker does not stall the others.
+/// A message set counts only once it is pushed. Several partitions can therefore reserve room while one place is free,
+/// and the queue can exceed its limit on message sets by one for each partition.
 #[derive(Debug)]
 pub(crate) struct ChunkQueue {
     state: Mutex<QueueState>,
@@ -119,7 +119,7 @@ impl ChunkQueue {
         Self::new(max_chunks, max_bytes, None)
     }
 
-    /// Reserves room for a message set of at most `bytes`. After a failure, `waiter` wakes the fetcher to try again.
+    /// Reserves room for a message set of at most `bytes`. If that fails, a later signal on `waiter` prompts a retry.
     ///
     /// Partitions take *turns*: while a partition that `has_backlog` on its broker waits for room, each other partition
     /// gets room at most once. So the call can fail although the queue is not full.
@@ -234,7 +234,7 @@ impl ChunkQueue {
         } else {
             drop(state);
         }
-        // Outside the lock, because the last waker can drop its task.
+        // Outside the lock, because dropping a task's last waker can drop the task, and run any of its destructors.
         drop(former);
     }
 
@@ -267,7 +267,7 @@ impl ChunkQueue {
         state.change_room(Room::clear);
         let entries = std::mem::take(&mut state.entries);
         drop(state);
-        // Outside the lock, because dropping a chunk takes it to release the charge.
+        // Outside the lock, because dropping a chunk takes the lock to release its charge.
         drop(entries);
         self.nudge();
     }
@@ -279,7 +279,7 @@ impl ChunkQueue {
         self.clear();
     }
 
-    /// Records that the drop of the stream was reported at `at`.
+    /// Records when we warned that the application has dropped the stream.
     pub(crate) fn set_dropped(&self, at: Instant) {
         self.state.lock().dropped = Some(at);
     }
@@ -382,7 +382,7 @@ pub(crate) struct Chunk {
     pub(crate) message_set: PooledBuffer,
     /// The offset after the set.
     pub(crate) next: i64,
-    /// The room in the queue, until the stream has processed the set.
+    /// The chunk's share of the queue's bytes. Held until the stream has read the chunk and drops it.
     pub(crate) charge: Charge,
     /// Whether a record batch is known to begin at the requested offset. If so, earlier messages mean a damaged log.
     pub(crate) is_at_batch_start: bool,

@@ -3,11 +3,11 @@
 //! Kafka 0.8 has no such class, because it counts a message as consumed when it returns it. Here a rebalance or a
 //! shutdown stops the delivery, and then waits for these messages, so that the next owner need not repeat them.
 //!
-//! - By default, no message is counted. The stream acquires a *permit* before it returns messages, which records its
-//!   thread as the *reader*, and releases the permit when they are consumed.
+//! - By default, we track a thread instead of counting messages. The stream acquires a *permit* before it returns
+//!   messages, which records its thread as the *reader*, and releases the permit when they are consumed.
 //! - With `consumed.on=ack`, each message counts until it is acknowledged. If the application drops it instead, it is
-//!   *abandoned*, and commits are stuck before it until the application seeks back. The stream waits a limited time for
-//!   that seek when it cannot continue.
+//!   *abandoned*, and commits are stuck before it until the application seeks back. If abandoned messages keep the
+//!   stream from continuing or ending, it waits a limited time for that seek.
 //!
 //! At a first reading, `acquire_permit`, `release_permit` and `is_any` are enough.
 
@@ -33,7 +33,7 @@ pub(crate) struct InFlight {
     abandoned: AtomicUsize,
     /// Counts the resumes of partitions with abandoned messages, because the stream can miss a short pause.
     resumes: AtomicUsize,
-    /// Whether a thread may wait for `unacknowledged` to reach 0. Signalling that each time would be slow.
+    /// Whether a thread may be waiting for `unacknowledged` to reach 0. If not, `remove` saves the lock and the signal.
     is_awaited: AtomicBool,
     state: Mutex<InFlightState>,
 }
@@ -93,8 +93,8 @@ impl InFlight {
 
     /// Acquires the permit for the thread `reader`. With `None`, as for `consumed.on=return`, no rebalance waits.
     ///
-    /// The stream acquires the permit and then checks that the partition is delivered. A rebalance stops the delivery
-    /// and then checks for a reader. So either the stream returns nothing, or the rebalance waits for it.
+    /// The stream acquires the permit and then checks that delivery has not stopped. A rebalance stops the delivery and
+    /// then checks for a reader. So either the stream returns nothing, or the rebalance waits for it.
     pub(crate) fn acquire_permit(&self, reader: Option<ThreadId>) -> PermitResult {
         let mut state = self.state.lock();
         if std::mem::take(&mut state.is_misused) {
@@ -155,12 +155,12 @@ impl InFlight {
         self.is_any(&[]) || (self.abandoned() > 0 && !self.state.lock().has_given_up)
     }
 
-    /// Sets whether the time for that seek is over, so that abandoned messages do not delay the end.
+    /// Sets whether the wait for a seek has timed out. If so, abandoned messages no longer delay the end of a job.
     pub(crate) fn set_given_up(&self, has_given_up: bool) {
         self.state.lock().has_given_up = has_given_up;
     }
 
-    /// Returns both counts. A message that is just being dropped can be in both.
+    /// Returns the numbers of unacknowledged and of abandoned messages. A message that is being dropped can be in both.
     pub(crate) fn counts(&self) -> AckCounts {
         if self.max_unacknowledged.is_none() {
             return AckCounts::default();

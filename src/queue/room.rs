@@ -4,8 +4,11 @@
 //! bytes, and a fetcher *reserves* the expected bytes of a partition before it sends a request. A partition that gets
 //! no room is *omitted* from that request. [`Room`] only keeps the accounts; the queue locks it and wakes the fetchers.
 //!
-//! The main path is `reserve`, then `admit` and `replace` for the real size of the response, `add_chunk` and
-//! `remove_entry`. Two rules keep the fetchers from starving each other, and can be skipped at a first reading:
+//! A message set passes through `reserve` before the request, `admit` and `replace` when its real size is known,
+//! `add_chunk` when it is queued, and `remove_entry` when the stream takes it. The queue is *open* while it is below
+//! its limit on message sets.
+//!
+//! Two rules keep the fetchers from starving each other, and can be skipped at a first reading:
 //!
 //! - A reservation is *overdue* after [`TURN_TIMEOUT`], and another request may then take the same room. The queue is
 //!   then *overbooked*, so a response can be refused despite its reservation, and is fetched again.
@@ -24,7 +27,7 @@ use crate::cluster::TopicPartition;
 /// Without this limit, a fetcher that waits for a silent or slow broker would stall the other fetchers.
 const TURN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The longest time before a fetcher retries an omitted partition, so that its turn outlasts a slow stream.
+/// The longest time before a fetcher retries an omitted partition. Below `TURN_TIMEOUT`, so the turn does not expire.
 pub(crate) const TURN_RENEWAL: Duration = Duration::from_millis(250);
 
 /// The limits of a queue, and how much of them is in use.
@@ -58,9 +61,9 @@ pub(super) struct UsedBytes {
 /// Why the queue has no room for a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Full {
-    /// The stream is too slow, and the queue has been full since then. After a short time, the fetcher retries soon.
+    /// The stream is too slow, and the queue has been full since then. The more recent that is, the sooner we retry.
     Since(Instant),
-    /// The stream is not the cause: other partitions have reserved the room of the queue or the response, or are next.
+    /// The stream is not the cause: other partitions have reserved the room, have their turn, or fill the request.
     Reserved,
 }
 
@@ -86,8 +89,7 @@ impl Room {
 
     /// Reserves room for a message set of at most `bytes`. An empty queue always has room.
     ///
-    /// The queue must also be *open*, that is below its limit on message sets, unless the partition `is_overtaken` (see
-    /// [`Turns`]).
+    /// The queue must be open, unless the partition `is_overtaken` (see [`Turns`]).
     pub(super) fn reserve(
         &mut self,
         bytes: usize,
@@ -157,8 +159,8 @@ impl Room {
 
     /// Decides whether a response of `bytes` may replace its reservation `used`. An otherwise empty queue admits any.
     ///
-    /// A response within its reservation is refused only if the queue is overbooked, and the received bytes already
-    /// exceed the limit. Even then it is admitted next to a single message set. Otherwise a fast broker whose sets each
+    /// A response within its reservation is refused only if the queue is overbooked, the received bytes already exceed
+    /// the limit, and at least two message sets are queued. Without the last condition, a fast broker whose sets each
     /// fill the queue would starve a slow broker.
     pub(super) fn admit(&mut self, used: UsedBytes, bytes: usize, now: Instant) -> bool {
         if bytes > used.bytes {
@@ -228,7 +230,7 @@ impl Room {
         }
     }
 
-    /// Records that the stream has taken an entry. Only the last part of a message set, which `ends_set`, was counted.
+    /// Records that the stream has taken an entry. A message set counts until its last part, which `ends_set`.
     pub(super) fn remove_entry(&mut self, ends_set: bool) {
         debug_assert!(self.chunks > 0 || !ends_set, "a chunk was not counted");
         self.chunks = self.chunks.saturating_sub(usize::from(ends_set));
@@ -287,8 +289,9 @@ impl Room {
 /// each fetcher chooses the order within its own requests.
 ///
 /// The others do not wait for a partition without a backlog, or whose fetcher has not retried for [`TURN_TIMEOUT`].
-/// Such a partition can miss each moment at which the queue is open. It is *overtaken* if another fetcher has used such
-/// a moment since the omission, and may then exceed the limit on message sets once.
+/// Such a partition could starve if another fetcher always refilled the queue first. So it counts as *overtaken* if
+/// another fetcher was the last to get room in the open queue, and did so after the omission. An overtaken partition
+/// may exceed the limit on message sets once.
 #[derive(Debug, Default)]
 struct Turns {
     /// A logical clock, which ticks whenever a partition gets room or is omitted.
@@ -296,7 +299,7 @@ struct Turns {
     /// The last tick at which a partition got room in an open queue, and the fetcher of that partition.
     opened: Option<(u64, Sender<()>)>,
     partitions: HashMap<TopicPartition, Turn>,
-    /// The partitions for which others wait, by the tick of their first omission, with the time of their last omission.
+    /// The partitions for which others wait. The key is `Turn::omitted`, and the time is that of the last attempt.
     waiting: BTreeMap<u64, (TopicPartition, Instant)>,
 }
 
