@@ -3,8 +3,8 @@
 //! One broker, the group's *coordinator*, keeps them in the topic `__consumer_offsets`. `fetch` sends it an OffsetFetch
 //! request at the start of an assignment, and `commit` sends an OffsetCommit request.
 //!
-//! Kafka 0.8.2 does this in `fetchOffsets` and `commitOffsets` of `ZookeeperConsumerConnector`, and takes some errors
-//! for "no offset". Then `auto.offset.reset` would skip or repeat messages, so we retry or fail instead.
+//! Kafka 0.8.2 does this in `fetchOffsets` and `commitOffsets` of `ZookeeperConsumerConnector`, and treats some errors
+//! as "no offset". Then `auto.offset.reset` would skip or repeat messages, so we retry or fail instead.
 //!
 //! We also store an *origin* with each offset: the topic's id, its number of partitions, and the leader epoch. With
 //! these, the next owner recognizes a topic that was deleted and created again, an added partition, and a truncated
@@ -29,10 +29,11 @@ use crate::topics::{Sighting, Sightings, TopicStamp, partitions_of};
 ///
 /// Writes all offsets each time, because brokers delete offsets that are not renewed (KAFKA-1510).
 ///
-/// If the members are in ZooKeeper, the coordinator does not know the owners, and accepts a commit of a former one. So
-/// a member commits only during its *lease*, the time for which its session is certainly alive. Two risks remain: a
-/// delayed commit may follow the first one of the next owner, and another process may have deleted our claim to the
-/// partition in ZooKeeper.
+/// If ZooKeeper manages the group, the coordinator does not know who owns a partition, and accepts the commit of a
+/// former owner. So a member commits only during its *lease*, the time for which its session is certainly alive.
+///
+/// Two risks remain: a delayed commit may arrive after the first commit of the next owner, and another process may have
+/// deleted our owner node in ZooKeeper.
 pub(crate) struct KafkaOffsets {
     /// Finds the coordinator, and sends it the requests.
     channel: OffsetChannel,
@@ -41,7 +42,8 @@ pub(crate) struct KafkaOffsets {
     /// The identity and the partitions of each topic, as of the last request for them.
     topics: Mutex<Sightings>,
     stats: Arc<Stats>,
-    /// `offsets.commit.max.retries`. Unlike in Kafka 0.9 to 1.1, it also applies to the last commit of a shutdown.
+    /// `offsets.commit.max.retries`, used here only by `fetch`. The committer retries commits, and unlike Kafka 0.9 to
+    /// 1.1 also the last commit of a shutdown.
     retries: u32,
     /// `offsets.channel.backoff.ms`.
     backoff: Duration,
@@ -66,13 +68,13 @@ impl KafkaOffsets {
         let options = CoordinatorOptions {
             // Commits and heartbeats share any sign that another broker has become the coordinator.
             doubts: session.coordinator_doubts(),
-            // The pool keeps the connection for us, because the last commit has no time to wait for a new one.
+            // The connection pool keeps ours open, because the last commit of a shutdown cannot wait for a new one.
             tenure: Tenure::Reserved,
             ..CoordinatorOptions::of(&context.config)
         };
         let (mut channel, of_channel) =
             (OffsetChannel::new(directory, options), Arc::clone(&session));
-        // A commit of several requests extends the time limit of a shutdown while it makes progress.
+        // A commit can take several requests. While they make progress, a shutdown extends its time limit.
         channel.on_progress = Box::new(move || of_channel.on_progress());
         Self {
             channel,
@@ -92,7 +94,7 @@ impl KafkaOffsets {
         })
     }
 
-    /// Names the cause of a cancelled request: [`Error::Closed`] becomes `SessionExpired` if the lease has ended it.
+    /// Turns [`Error::Closed`] into `SessionExpired` if the end of the lease has cancelled the request.
     fn explain(error: Error, call: &OffsetCall) -> Error {
         match error {
             Error::Closed if !call.stop.is_stopped() => Error::SessionExpired,
@@ -154,7 +156,7 @@ impl KafkaOffsets {
         call: &OffsetCall,
     ) -> Result<Fetched, Error> {
         let mut fetched = Fetched::default();
-        // An owner requires stable offsets, which no open transaction is about to change.
+        // With a session we own the partitions, and require *stable* offsets, which no open transaction will change.
         let results =
             self.channel
                 .fetch_with_origins(partitions, call.session.is_some(), &self.end(call));
@@ -178,8 +180,8 @@ impl KafkaOffsets {
 
     /// Requests the offsets of partitions that the coordinator does not know, once more.
     ///
-    /// A broker of 0.8.2 reports all partitions as unknown just after its start, and new partitions at any time. If
-    /// the partition exists and the coordinator was looked up again, this means that no offset is stored.
+    /// A broker of 0.8.2 reports all partitions as unknown just after its start, and new partitions at any time. So we
+    /// check that the partitions exist, and look up the coordinator again. Only then does "unknown" mean "no offset".
     fn fetch_unknown_again(
         &self,
         unresolved: Vec<(TopicPartition, Error)>,
@@ -249,7 +251,7 @@ impl KafkaOffsets {
         }))
     }
 
-    /// Returns the topics of `partitions`. With `may_be_old`, requests them only if one is unknown.
+    /// Returns the topics of `partitions`. With `may_be_old`, uses the cache `self.topics` if that has them all.
     fn topics(
         &self,
         partitions: &[TopicPartition],
@@ -326,7 +328,8 @@ pub(crate) fn start_offsets(
 /// Returns the number of partitions for which the group has chosen a start. Any further ones were added later.
 ///
 /// A partition without an offset need not be new just because others have one: in a new group, one member commits
-/// before another starts. So commits store this number, and the smallest counts until all partitions have an offset.
+/// before another starts. So each commit stores this number in its origin, and we return the smallest that we find.
+/// Once all partitions have an offset, we return the topic's current number of partitions.
 fn started_partitions(name: &str, topic: &Sighting, found: &FoundOffsets) -> Option<i32> {
     let name: Arc<str> = name.into();
     let origin = |number: &i32| {
@@ -383,7 +386,7 @@ impl OffsetStore for KafkaOffsets {
             offsets,
             unresolved,
         } = self.fetch_once(partitions, call)?;
-        // A coordinator that loads its log must not look like a group without offsets.
+        // Fail while the coordinator is still loading `__consumer_offsets`, or the group would seem to have no offsets.
         match unresolved
             .into_iter()
             .find(|(_, error)| !error.is_unknown_partition())

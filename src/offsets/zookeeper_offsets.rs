@@ -5,11 +5,11 @@
 //! Kafka 0.8's `commitOffsetToZooKeeper` writes unconditionally, so a member that has lost a partition without noticing
 //! can overwrite the offset of the next owner. We *fence* such a member: each write names the version of the node that
 //! we last saw. If the node has changed, we write again only if our session still owns the partition, and otherwise
-//! fail with `OffsetFenced`. So an offset from a tool is overwritten as in Kafka, but we report that.
+//! fail with `OffsetFenced`. So the owner still overwrites an offset that an admin tool has set, but reports that.
 //!
-//! At a first reading, skip all about topics that are deleted and created again. An offset of the old topic would skip
-//! messages of the new one. `fetch` recognizes such an offset because it was written before the topic's node was
-//! created, so we must not write one later. A commit therefore checks the topic before and after its write.
+//! At a first reading, skip the handling of a topic that is deleted and created again. An offset of the old topic would
+//! skip messages of the new one. `fetch` recognizes such an offset only if it was written before the new topic's node
+//! was created. So a commit checks the topic before its write (`are_due`) and after it (`check_writes`).
 
 use std::collections::HashMap;
 
@@ -34,7 +34,7 @@ pub(crate) struct ZooKeeperOffsets {
     context: Context,
     /// The nodes of the assigned partitions, as we have last read or written them.
     known: Mutex<HashMap<TopicPartition, KnownNode>>,
-    /// The writes after which `check_writes` could not check the topic yet.
+    /// The writes whose topic `check_writes` has yet to check. The next commit tries again.
     unchecked: Mutex<UncheckedWrites>,
 }
 
@@ -47,7 +47,8 @@ struct KnownNode {
     offset: Option<i64>,
     /// The offset of a failed write, which may have been stored although its response was lost.
     attempted: Option<i64>,
-    /// When the topic's node was created, which identifies the topic. `None` if commits ignore its deletion.
+    /// The creation of the topic's node, which distinguishes topics of the same name. With `None`, commits skip the
+    /// checks of the topic.
     topic: Option<TopicStamp>,
 }
 
@@ -114,7 +115,7 @@ impl ZooKeeperOffsets {
         // Commits run one at a time, so we can take the list out instead of holding its lock during the requests.
         let mut unchecked = std::mem::take(&mut *self.unchecked.lock());
         for ((partition, offset), result) in sent.iter().zip(results) {
-            // Includes failed writes, which may have been stored, unless they were fenced.
+            // Could this offset skip messages of a new topic? Even a failed write may be stored, unless it was fenced.
             let may_skip = *offset > 0 && !matches!(result, Err(Error::OffsetFenced { .. }));
             if let Some(stamp) = self.known(partition).topic
                 && may_skip
@@ -151,7 +152,7 @@ impl ZooKeeperOffsets {
         versions.into_iter().map(|it| it.map(drop)).collect()
     }
 
-    /// Returns the new version of each node, and reports the offsets of other processes that it replaces.
+    /// Writes with fencing, and returns the new version of each node. Reports overwritten offsets of other processes.
     fn write_owned(
         &self,
         offsets: &[(TopicPartition, i64)],
@@ -197,8 +198,8 @@ impl OffsetStore for ZooKeeperOffsets {
         partitions: &[TopicPartition],
         call: &OffsetCall,
     ) -> Result<StoredOffsets, Error> {
-        // A member of a group or a batch job stops reading a deleted topic. Any other consumer continues in the next
-        // topic of that name without calling `fetch` again, so its commits must ignore the deletion.
+        // A member of a group, or a consumer with `stop_at_end`, stops reading a deleted topic. Any other consumer
+        // continues in the next topic of that name without another `fetch`, so its commits must ignore the deletion.
         let ends_with_topic = call.session.is_some() || self.context.config.stop_at_end();
         let mut stored = StoredOffsets::default();
         let mut all_known = HashMap::new();
