@@ -3,10 +3,10 @@
 //! The classic case is `handleOffsetOutOfRange` of Kafka's `ConsumerFetcherThread`. A partition has no offset, or one
 //! outside its log. So the fetcher requests the start or the end of the log, as `auto.offset.reset` demands, and
 //! continues there. That path is `send`, `find_starts`, `reset`. Unlike Kafka 0.8, we look up many partitions in one
-//! request, and check the leader and the topic before we give up an offset.
+//! request, and check the leader and the topic, where possible, before we give up an offset.
 //!
 //! The application can seek during a lookup. So each partition comes with a *ticket*, a copy of its position before the
-//! request, and a result applies only while `state.awaits(ticket)`. If a lookup fails for a partition, the fetcher
+//! request, and an offset applies only while `state.awaits(ticket)`. If a lookup fails for a partition, the fetcher
 //! hands that partition back to the leader finder, which retries after a backoff.
 //!
 //! At a first reading, skip `verify`, `compare`, and the cases for a *job*: a consumer that reads each partition up to
@@ -216,8 +216,8 @@ impl Lookups<'_> {
             log::debug!("{} starts at {to}", info.topic_partition());
             self.context.on_jumps([info]);
         }
-        // A reset is futile if it chooses the offset that the broker has just rejected, or if the last reset chose that
-        // offset. We then fail the partition, so that the leader finder's backoff prevents a busy loop.
+        // A reset is futile if the offset that the broker has just rejected is the choice of this reset or of the last
+        // one. We then fail the partition, so that the leader finder's backoff prevents a busy loop.
         match ticket.offset.filter(|_| is_futile) {
             Some(from) => Err(format!("offset {from} is out of range").into()),
             None => Ok(()),

@@ -47,7 +47,7 @@ impl LeaderEvents {
         let is_denial = error == Some(ErrorCode::TopicAuthorizationFailed);
         let reason = why_leaderless(context, view, partition);
         record_cause(info, &reason, is_denial);
-        // A missing leader is normal during an election, so we report it only if it lasts, and only once.
+        // A missing leader is normal during an election, so we report it only if it lasts, and each reason once.
         if leaderless.record_failure(partition, &reason, ELECTION_TIME) {
             let partitions = self.missing.entry(reason).or_default();
             partitions.push(partition.clone());

@@ -65,7 +65,7 @@ pub(crate) struct FetcherPartitions {
     id_timer: IdTimer,
     /// Postpones a kind of lookup that has failed, so that its retries leave time for fetches.
     failed_lookups: FailedLookups,
-    /// The number of the current round. An idle slot stores it as `confirmed` if the response names its partition.
+    /// The number of the current round. An idle slot stores it as `confirmed` if the response shows it unchanged.
     number: u64,
 }
 

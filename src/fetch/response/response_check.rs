@@ -229,7 +229,7 @@ impl<'a> ResponseValidator<'a> {
         if self.parts.has_room {
             chunk.charge.force_set_used(chunk.bytes());
         } else if !chunk.charge.try_set_used(chunk.bytes()) {
-            // The fetch offset has not moved, so the set is fetched again, with a reservation of its real size.
+            // The fetch offset has not moved, so the set is fetched again, and that request reserves enough.
             return None;
         }
         Some(chunk)
@@ -375,8 +375,8 @@ impl<'a> ResponseValidator<'a> {
 
     /// Records the end of the log. Returns the ticket and the first byte of the usable entries, if `set` has any.
     ///
-    /// Usually these are the request's ticket and 0. They differ if the application has skipped a damaged entry: the
-    /// broker still sends that entry, so we must search for its end.
+    /// Usually these are the request's ticket and 0. They differ if a damaged entry was skipped: the broker can
+    /// still send that entry, so we must search for its end.
     fn usable_start(
         &mut self,
         requested: &RequestedPartition,
