@@ -60,7 +60,7 @@ pub(crate) struct OffsetCall {
     /// When it has ended, other members may own them. `None` outside the group: for a connector without
     /// streams, and for partitions that the application has chosen.
     pub(crate) session: Option<i64>,
-    /// Whether the application has chosen the offsets. They are written even if they are stored already.
+    /// Whether the application has chosen the offsets. Outside a group, ZooKeeper then gets even unchanged ones.
     pub(crate) is_explicit: bool,
     /// The data that a commit stores beside the offsets, if the store can.
     pub(crate) origins: HashMap<TopicPartition, LogOrigin>,

@@ -2,7 +2,7 @@
 //!
 //! `fetch` reads the nodes at the start of an assignment, and `commit` writes the offsets that have changed.
 //!
-//! Kafka 0.8's `commitOffsetToZooKeeper` writes unconditionally, so a member that has lost a partition without noticing
+//! Kafka 0.8's `commitOffsetToZooKeeper` checks no owner, so a member that has lost a partition without noticing
 //! can overwrite the offset of the next owner. We *fence* such a member: each write names the version of the node that
 //! we last saw. If the node has changed, we write again only if our session still owns the partition, and otherwise
 //! fail with `OffsetFenced`. So the owner still overwrites an offset that an admin tool has set, but reports that.
