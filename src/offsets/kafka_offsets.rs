@@ -306,7 +306,7 @@ pub(crate) fn start_offsets(
             }
             Some((offset, old)) => {
                 stored.offsets.insert(of.clone(), StartOffset::At(*offset));
-                // The offset counts as one of this topic if the ids match, or if MirrorMaker has translated it.
+                // The offset is valid in this topic if the ids match, or if MirrorMaker has translated it.
                 if old.is_mirrored || old.topic_id.and(origin.topic_id).is_some() {
                     stored.current.insert(of.clone());
                 }
