@@ -10,6 +10,7 @@ mod dev_cluster;
 #[cfg(target_os = "linux")]
 mod drill;
 mod ending;
+mod group_of_file;
 mod jobs;
 #[cfg(target_os = "linux")]
 mod live_view;

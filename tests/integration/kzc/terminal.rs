@@ -11,7 +11,7 @@ use crate::members::{KilledOnDrop, Operator};
 use crate::support::{LIMIT, wait_until};
 
 /// Returns the output of a shell command on a terminal of this type.
-fn on_terminal(kind: &str, command: &str) -> String {
+pub(super) fn on_terminal(kind: &str, command: &str) -> String {
     watch_terminal(kind, command, |_| {})
 }
 

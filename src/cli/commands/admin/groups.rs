@@ -1,13 +1,14 @@
 //! `kzc groups`: lists, describes, exports and deletes groups.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, IsTerminal};
 
 use kafka_zk_consumer::admin::{
     GroupAdmin, GroupDescription, GroupMember, GroupPartition, GroupType, TopicSelection,
 };
 use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
-use kafka_zk_consumer::{Error, GroupCoordination, TopicPartition};
+use kafka_zk_consumer::{ConsumerConfig, Error, GroupCoordination, TopicPartition};
 
 use crate::cli::commands::admin::arguments::{Format, GroupArguments, GroupsCommand};
 use crate::cli::commands::admin::changes::{print_changes, print_note, print_notes, result};
@@ -31,46 +32,29 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
     match command {
         GroupsCommand::List {
             groups,
-            names: true,
-            ..
-        } => list_names(groups),
-        GroupsCommand::List { groups, format, .. } => describe(groups, &[], |groups| {
-            // Scripts count the columns of consumer groups.
-            let is_usual = |it: &GroupDescription| {
-                matches!(
-                    it.group_type,
-                    GroupType::ZooKeeper | GroupType::Classic | GroupType::Consumer
-                )
-            };
-            let last = if groups.iter().all(is_usual) {
-                ""
-            } else {
-                " type"
-            };
-            groups.iter().for_each(note_omitted_lag);
-            print_table(
-                &format!("{LIST}{last}"),
-                &Vec::from_iter(groups.iter().map(summary)),
-                *format,
-            )
-        }),
+            names,
+            format,
+        } => list(groups, *names, *format),
         GroupsCommand::Describe {
             groups,
             topic,
             offset_checker,
             members,
             format,
-        } => describe(groups, topic, |groups| {
-            if *offset_checker {
-                return print_lines(as_offset_checker(groups));
-            }
-            if *members {
-                let rows = Vec::from_iter(groups.iter().flat_map(member_rows));
-                return print_table(MEMBERS, &rows, *format);
-            }
-            let rows = groups.iter().flat_map(|it| rows(it, topic.is_empty()));
-            print_table(DESCRIBE, &Vec::from_iter(rows), *format)
-        }),
+        } => {
+            let (config, names) = groups.resolve()?;
+            describe(&config, &names, topic, |groups| {
+                if *offset_checker {
+                    return print_lines(as_offset_checker(groups));
+                }
+                if *members {
+                    let rows = Vec::from_iter(groups.iter().flat_map(member_rows));
+                    return print_table(MEMBERS, &rows, *format);
+                }
+                let rows = groups.iter().flat_map(|it| rows(it, topic.is_empty()));
+                print_table(DESCRIBE, &Vec::from_iter(rows), *format)
+            })
+        }
         GroupsCommand::ExportOffsets { groups, csv } => export(groups, *csv),
         GroupsCommand::ResetOffsets(arguments) => reset_offsets(arguments),
         GroupsCommand::Check(arguments) => check(arguments, ending),
@@ -86,13 +70,13 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
 
 /// Prints the groups that can be described, and then fails with the others.
 fn describe(
-    arguments: &GroupArguments,
+    config: &ConsumerConfig,
+    names: &[String],
     topics: &[TopicSelection],
     print: impl FnOnce(&[GroupDescription]) -> Result<(), ExitError>,
 ) -> Result<(), ExitError> {
-    let (config, names) = arguments.resolve()?;
-    let (admin, mut skipped) = (GroupAdmin::connect(&config)?, SkippedGroups::default());
-    let mut groups = skipped.describe(&admin, &names)?;
+    let (admin, mut skipped) = (GroupAdmin::connect(config)?, SkippedGroups::default());
+    let mut groups = skipped.describe(&admin, names)?;
     let mut unseen = Vec::from_iter(topics.iter().map(|it| it.topic.clone()));
     for group in &mut groups {
         unseen.retain(|topic| group.partitions.keys().all(|it| it.topic() != topic));
@@ -112,15 +96,54 @@ pub(super) fn check_visible(admin: &GroupAdmin, topics: Vec<String>) -> Result<(
     ExitError::all(denials.map(ExitError::from))
 }
 
-fn list_names(arguments: &GroupArguments) -> Result<(), ExitError> {
+fn list(arguments: &GroupArguments, only_names: bool, format: Format) -> Result<(), ExitError> {
     let (config, names) = arguments.resolve()?;
-    let (admin, mut skipped) = (GroupAdmin::connect(&config)?, SkippedGroups::default());
+    let is_limited_by_file = !names.is_empty() && !arguments.is_explicit();
+    // A person, or a script that requests names, expects all groups. A monitor wants the lag of the file's group,
+    // and cron would mail it the note after each run.
+    let expects_all = only_names || (!format.json && io::stderr().is_terminal());
+    if is_limited_by_file && expects_all {
+        let note = "only this group is listed, because --config sets group.id; to list all, pass --all-groups";
+        print_note(config.group_id(), note);
+    }
+    if only_names {
+        list_names(&config, &names)
+    } else {
+        describe(&config, &names, &[], |groups| {
+            print_summaries(groups, format)
+        })
+    }
+}
+
+fn print_summaries(groups: &[GroupDescription], format: Format) -> Result<(), ExitError> {
+    // Scripts count the columns of consumer groups.
+    let is_usual = |it: &GroupDescription| {
+        matches!(
+            it.group_type,
+            GroupType::ZooKeeper | GroupType::Classic | GroupType::Consumer
+        )
+    };
+    let last = if groups.iter().all(is_usual) {
+        ""
+    } else {
+        " type"
+    };
+    groups.iter().for_each(note_omitted_lag);
+    print_table(
+        &format!("{LIST}{last}"),
+        &Vec::from_iter(groups.iter().map(summary)),
+        format,
+    )
+}
+
+fn list_names(config: &ConsumerConfig, names: &[String]) -> Result<(), ExitError> {
+    let (admin, mut skipped) = (GroupAdmin::connect(config)?, SkippedGroups::default());
     let found = if names.is_empty() {
         skipped.list(&admin)?
     } else {
         Vec::from_iter(
             skipped
-                .describe(&admin, &names)?
+                .describe(&admin, names)?
                 .into_iter()
                 .map(|it| it.name),
         )
