@@ -8,12 +8,18 @@ use std::time::Duration;
 
 use jiff::civil::{Date, DateTime, Time, date};
 use jiff::tz::TimeZone;
-use jiff::{Span, Timestamp};
+use jiff::{SignedDuration, Span, Timestamp};
 
 use crate::cli::warnings;
 
 /// The least milliseconds that are likely to mean a time, in 1973.
 const LIKELY_MILLIS: i64 = 100_000_000_000;
+
+/// How far a recent local time is ahead when it is read as UTC.
+///
+/// Less can be a difference between clocks, and no zone is more than 14 hours ahead.
+const LOCAL_TIME_AHEAD: RangeInclusive<SignedDuration> =
+    SignedDuration::from_mins(10)..=SignedDuration::from_hours(14);
 
 const TIME_FORMS: &str =
     "a time such as 2026-12-17, 2026-12-17T08:30:00Z, yesterday or 6h, or milliseconds since 1970";
@@ -48,7 +54,13 @@ impl FromStr for OffsetArgument {
     }
 }
 
-/// Parses the value of `--from-time` and `--until-time`. Warns of a small number.
+/// Parses `--from-time` of `kzc consume`. As [`time`], and warns of a local time.
+pub(crate) fn start_time(text: &str) -> Result<i64, String> {
+    warn_of_local_time("--from-time", text);
+    time(text)
+}
+
+/// Parses `--until-time`, or the start of an archive. Warns of a small number; the run reports a future time.
 pub(crate) fn time(text: &str) -> Result<i64, String> {
     let millis = any_time(text)?;
     if let Ok(1..LIKELY_MILLIS) = text.trim().parse() {
@@ -63,6 +75,7 @@ pub(crate) fn time(text: &str) -> Result<i64, String> {
 /// Parses the value of `--to-datetime`. Rejects a small number, which would rewind a group to its start.
 pub(crate) fn reset_time(text: &str) -> Result<i64, String> {
     let millis = any_time(text)?;
+    warn_of_local_time("--to-datetime", text);
     match text.trim().parse() {
         Ok(0..LIKELY_MILLIS) => Err(String::from(
             "not a time such as 2026-12-17T08:30:00Z or 6h; for the start of the log, pass --to-earliest",
@@ -76,6 +89,23 @@ pub(crate) fn duration_ago(text: &str) -> Result<i64, String> {
     time_ago(text.trim(), *START)
         .map(|it| it.as_millisecond().max(0))
         .ok_or_else(|| "not a duration such as PT6H, 6h or 2 days".into())
+}
+
+/// A future time selects the end of the log, so the command would succeed, but read or rewind nothing.
+fn warn_of_local_time(option: &str, text: &str) {
+    let text = text.trim();
+    if looks_local(text, *START) {
+        warnings::record(&format!(
+            "{option} {text} is in the future, because the default zone is UTC; \
+             for a local time, add your zone, as in 2026-12-17T08:30:00+01:00"
+        ));
+    }
+}
+
+/// Returns whether `text` has no zone, and is in the future in UTC, but in the past in a zone further east.
+fn looks_local(text: &str, now: Timestamp) -> bool {
+    calendar_time(text)
+        .is_some_and(|it| !it.has_zone && LOCAL_TIME_AHEAD.contains(&it.time.duration_since(now)))
 }
 
 /// Parses a time, a day, a duration ago or a number into milliseconds since 1970.
@@ -93,7 +123,7 @@ fn any_time(text: &str) -> Result<i64, String> {
             .ok()
             .filter(|_| !text.contains([':', '+']))
     };
-    let time = named_day(text, *START).or_else(|| calendar_time(text));
+    let time = named_day(text, *START).or_else(|| calendar_time(text).map(|it| it.time));
     let time = time.map(|it| it.as_millisecond().max(0));
     time.or_else(ago).ok_or_else(|| format!("not {TIME_FORMS}"))
 }
@@ -162,29 +192,38 @@ fn other_meaning(number: i64) -> Option<String> {
     }
 }
 
+struct CalendarTime {
+    time: Timestamp,
+    /// `false` if UTC applies only by default.
+    has_zone: bool,
+}
+
 /// Parses a date with an optional time and zone, which blanks can separate.
-fn calendar_time(text: &str) -> Option<Timestamp> {
-    if let Ok(time) = text.parse() {
+fn calendar_time(text: &str) -> Option<CalendarTime> {
+    // A `Timestamp` parses only a text with a zone.
+    let parse = |text: &str, has_zone| {
+        let time = text.parse().ok()?;
+        Some(CalendarTime { time, has_zone })
+    };
+    if let Some(time) = parse(text, true) {
         return Some(time);
     }
     let text = text.to_ascii_uppercase();
+    let names_utc = text.contains("UTC") || text.contains("GMT");
     let text = text.replace("UTC", " ").replace("GMT", " ");
     let text = text.replace('+', " +").replace('Z', " Z");
     let mut words = Vec::from_iter(text.split_whitespace());
     let zone = words.pop_if(|it| it.starts_with(['+', '-', 'Z']));
+    let has_zone = names_utc || zone.is_some();
     let (mut time, zone) = (words.join("T"), zone.unwrap_or("Z"));
     if let Some((date, clock)) = time.split_once('T')
         && clock.find(':') == Some(1)
     {
         time = format!("{date}T0{clock}");
     }
-    [
-        time.clone(),
-        format!("{time}{zone}"),
-        format!("{time}T00:00{zone}"),
-    ]
-    .iter()
-    .find_map(|it| it.parse().ok())
+    parse(&time, true)
+        .or_else(|| parse(&format!("{time}{zone}"), has_zone))
+        .or_else(|| parse(&format!("{time}T00:00{zone}"), has_zone))
 }
 
 fn time_ago(text: &str, now: Timestamp) -> Option<Timestamp> {
@@ -347,6 +386,36 @@ mod tests {
             "01/02/2025",
         ] {
             assert_eq!(time(text), Err(format!("not {TIME_FORMS}")), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_a_near_future_without_a_zone_looks_local() {
+        let now = "2025-12-17T19:00:00Z".parse().unwrap();
+        for (text, is_local) in [
+            ("2025-12-17T17:00:00", false),
+            ("2025-12-17T19:09:59", false),
+            ("2025-12-17T19:10:00", true),
+            ("2025-12-17T21:00:00.000", true),
+            ("20251217T210000", true),
+            ("2025-12-18", true),
+            ("2025-12-18 9:00", true),
+            ("2025-12-18 9:01", false),
+            ("2099-01-01", false),
+            ("2025-12-17T21:00:00Z", false),
+            ("2025-12-17T21:00:00+01:00", false),
+            ("2025-12-17 21:00 -0100", false),
+            ("2025-12-18 1:00-01:00", false),
+            ("2025-12-17 21:00 utc", false),
+            ("2025-12-18 GMT", false),
+            ("2025-12-18+0100", false),
+            ("1766000000000", false),
+            ("now", false),
+            ("today", false),
+            ("6h", false),
+        ] {
+            assert!(any_time(text).is_ok(), "{text}");
+            assert_eq!(looks_local(text, now), is_local, "{text}");
         }
     }
 

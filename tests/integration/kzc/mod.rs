@@ -14,6 +14,7 @@ mod group_of_file;
 mod jobs;
 #[cfg(target_os = "linux")]
 mod live_view;
+mod local_times;
 mod old_logs;
 mod omissions;
 mod output;

@@ -71,7 +71,8 @@ fn chosen_offsets(
         _ if partitions.is_empty() => Ok(BTreeMap::new()),
         (Some(time), _) if time > Timestamp::now().as_millisecond() => {
             Err(ExitError::Usage(String::from(
-                "--from-time is in the future, so the archive would omit all present messages; pass an earlier time",
+                "--from-time is in the future, so the archive would omit all present messages; \
+                 pass an earlier time, or add your zone, because the default zone is UTC",
             )))
         }
         (Some(time), _) => {
