@@ -86,6 +86,13 @@ impl Trial {
         fs::write(self.folder.path().join("consumer.properties"), properties).unwrap();
     }
 
+    /// Appends a line to the property file, which overrides an earlier one.
+    pub(super) fn set(&self, line: &str) {
+        let file = self.folder.path().join("consumer.properties");
+        let properties = fs::read_to_string(&file).unwrap();
+        fs::write(file, format!("{properties}{line}\n")).unwrap();
+    }
+
     /// Runs the block to its end, and returns its standard error.
     #[track_caller]
     pub(super) fn run(&mut self, disk: Disk, succeeds: bool) -> String {
