@@ -19,7 +19,7 @@ fn readme_program_shuts_down_and_lists_its_crates() {
     // A signal during the join must end it too.
     let (before_join, after_join) = program.split_once("create_message_stream").unwrap();
     assert!(before_join.contains(".shutdown()"), "{program}");
-    // With musl, nothing else waits for the last commit.
+    // With musl, nothing else waits for the last commit after a `break`.
     assert!(after_join.contains(".shutdown()"), "{program}");
     // The doc test cannot find a missing crate, because it has all development dependencies.
     let words = program.split(|it: char| !it.is_alphanumeric() && !"_:".contains(it));

@@ -14,7 +14,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let message = message?;
         println!("{}", String::from_utf8_lossy(message.value().unwrap_or_default()));
     }
-    // With musl, as on Alpine, and on Windows, the process could exit before its last commit.
+    // After a `break`, this waits until a signal's shutdown has committed. A `?` above skips it.
     connector.shutdown();
     Ok(())
 }

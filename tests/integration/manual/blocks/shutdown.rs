@@ -8,10 +8,15 @@ fn run(config: ConsumerConfig) -> Result<(), Box<dyn std::error::Error>> {
     let mut signals = Signals::new([SIGINT, SIGTERM])?;
     let handle = connector.clone();
     std::thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    let result = read(&connector);
+    // After a `break` or an error, this waits until a signal's shutdown has committed.
+    connector.shutdown();
+    result
+}
+
+fn read(connector: &ConsumerConnector) -> Result<(), Box<dyn std::error::Error>> {
     for message in connector.create_message_stream("orders")? {
         println!("{}", message?.offset());
     }
-    // With musl, as on Alpine, and on Windows, the process could exit before its last commit.
-    connector.shutdown();
     Ok(())
 }
