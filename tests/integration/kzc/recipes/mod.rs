@@ -9,12 +9,13 @@ use crate::source_tree::assert_none;
 use old_topic::{ALICE, ALL, DAY, FROM_DAY};
 use recipe::{Recipe, blocks, check};
 
-const PAGES: [&str; 6] = [README, KZC, JOBS, ARCHIVE, MIGRATION, TROUBLESHOOTING];
+const PAGES: [&str; 7] = [README, KZC, JOBS, ARCHIVE, MIGRATION, TOUR, TROUBLESHOOTING];
 const README: &str = "README.md";
 const KZC: &str = "docs/kzc.md";
 const JOBS: &str = "docs/jobs.md";
 const ARCHIVE: &str = "docs/archive.md";
 const MIGRATION: &str = "docs/migration.md";
+const TOUR: &str = "docs/tour.md";
 const TROUBLESHOOTING: &str = "docs/troubleshooting.md";
 
 /// The blocks that cannot run here: the page, a part of the block, and the reason.
@@ -70,6 +71,7 @@ fn each_block_is_run_or_listed() {
         jobs(),
         archive(),
         migration(),
+        tour(),
     ];
     let run = all.iter().flatten().map(|it| (it.page, it.part));
     let listed = NOT_RUN.iter().map(|it| (it.0, it.1));
@@ -111,6 +113,11 @@ fn archives_hold_the_right_messages() {
 #[test]
 fn migrated_groups_continue_at_the_right_messages() {
     check(migration());
+}
+
+#[test]
+fn the_tour_resets_to_both_ends_of_the_log() {
+    check(tour());
 }
 
 fn readme() -> Vec<Recipe> {
@@ -270,5 +277,18 @@ fn migration() -> Vec<Recipe> {
             .before(&STOPPED.replace("readers", "billing audit"))
             .after("CLUSTER=\"--bootstrap-server $NEW_BROKERS\"; read_all orders --group billing")
             .prints(REST),
+    ]
+}
+
+fn tour() -> Vec<Recipe> {
+    vec![
+        // The block starts its own cluster.
+        Recipe::new(TOUR, "--data-dir")
+            .on(&[V0_8_2])
+            .warns("offset 20 of orders/0 is outside the log")
+            .after(
+                "tail -n +20 out; grep -o 'continuing at [0-9]*' log | cut -d' ' -f3 | paste -sd,",
+            )
+            .prints("20 new-1 new-2 new-3 0,3"),
     ]
 }
