@@ -1,4 +1,4 @@
-//! Runs the programs in the pages and examples of 07693a1, changed only by the steps of `docs/upgrading.md`.
+//! Runs the programs in the pages and examples of 07693a1, changed only by the steps of `docs/upgrading_old.md`.
 //!
 //! Most never end, and some read the working folder or the standard input. So each test starts a copy of this process.
 
