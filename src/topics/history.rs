@@ -59,6 +59,11 @@ impl TopicHistory {
         self.lives.get(topic)?.change_since(known)
     }
 
+    /// Whether the last sighting has shown the topic with partitions. `false` if it is missing, denied or never seen.
+    pub(crate) fn is_present(&self, topic: &str) -> bool {
+        self.lives.get(topic).is_some_and(TopicLife::is_present)
+    }
+
     /// Returns the stamp of the latest topic of that name.
     pub(crate) fn stamp(&self, topic: &str) -> TopicStamp {
         self.lives

@@ -105,6 +105,13 @@ impl TopicLife {
         self.stamp
     }
 
+    pub(super) fn is_present(&self) -> bool {
+        match self.presence {
+            Presence::Present | Presence::Shrinking(_) | Presence::Shrunk(_) => self.partitions > 0,
+            Presence::Missing(_) | Presence::Deleted | Presence::Denied => false,
+        }
+    }
+
     pub(super) fn is_denied(&self) -> bool {
         self.presence == Presence::Denied
     }

@@ -13,6 +13,7 @@ use crate::coordination::{
 };
 use crate::error::Error;
 use crate::events::Event;
+use crate::group::broker_group::awaited_topics::AwaitedTopics;
 use crate::group::broker_group::broker_session::BrokerSession;
 use crate::group::broker_group::membership::MemberStatus;
 use crate::group::broker_group::subscriptions::{Partitions, Subscriptions};
@@ -49,6 +50,7 @@ pub(super) struct BrokerMember {
     subscribed: TopicCount,
     /// The topics of the whole group if this member is the leader, and otherwise its denied ones.
     assigned: Sightings,
+    awaited: AwaitedTopics,
     pub(super) release: JobRelease,
     problems: ReportedProblems,
     /// The session and the partitions of an assignment that waits for an offset in an open transaction.
@@ -80,6 +82,7 @@ impl BrokerMember {
             joined_as: String::new(),
             subscribed: TopicCount::empty(),
             assigned: Sightings::new(),
+            awaited: AwaitedTopics::default(),
             release: JobRelease::default(),
             problems: ReportedProblems::default(),
             unstarted: None,
@@ -146,8 +149,9 @@ impl BrokerMember {
             membership.heartbeat(session_id, &end.stop)?;
         }
         let assignment = self.assign_to_streams(&partitions)?;
-        self.note_hidden(&partitions);
-        self.report_problems(&assignment);
+        let unread = self.look_up_unread(&partitions, &end);
+        self.record_unread(&unread);
+        self.report_problems(&assignment, unread);
         Ok((session_id, assignment.of_member(&self.id)))
     }
 
@@ -182,7 +186,7 @@ impl BrokerMember {
     }
 
     /// Checks whether other topics pass the filter, or the leader finds other partitions.
-    pub(super) fn check_topics(&self) -> Result<TopicCheck, Error> {
+    pub(super) fn check_topics(&mut self) -> Result<TopicCheck, Error> {
         // A silent broker must not delay a rebalance or the end of the lease.
         let membership = Arc::clone(&self.session.membership);
         let end = CallEnd::unless(&self.delivery.shutdown_begun, move || {
@@ -191,6 +195,7 @@ impl BrokerMember {
         if self.check_surplus(&end)? {
             return Ok(TopicCheck::Changed("topics or partitions were added"));
         }
+        self.check_awaited(&end)?;
         let subscribed = self.resolve_filter(&end)?;
         let unlisted = self
             .subscribed
@@ -223,6 +228,17 @@ impl BrokerMember {
         } else {
             TopicCheck::Unchanged
         })
+    }
+
+    /// Records the awaited topics that exist, although the leader has started no rebalance for them.
+    fn check_awaited(&mut self, end: &CallEnd) -> Result<(), Error> {
+        let config = &self.delivery.context.config;
+        // The leader notices a new topic with its next metadata, and a heartbeat then announces the rebalance.
+        let delay = config.metadata_max_age() + config.session_timeout();
+        let found = self.sightings(&self.awaited.names(), end)?;
+        let accepted = self.awaited.accept(found, delay, sync::now());
+        self.report(&accepted);
+        Ok(())
     }
 
     /// Ends the own partitions that a recreated topic lacks. Returns whether the topic has got one of them back.
@@ -345,33 +361,51 @@ impl BrokerMember {
             .assign(&AssignmentContext::new(by_topic, member))
     }
 
-    /// Finds the named topics that an ACL hides from a follower, which has got no `partitions` of them.
-    fn note_hidden(&mut self, partitions: &[TopicPartition]) {
+    /// Returns the named topics of which this member has got no `partitions`: missing, denied, or read by others.
+    ///
+    /// The leader knows them from its assignment, and a follower requests them.
+    fn look_up_unread(&mut self, partitions: &[TopicPartition], end: &CallEnd) -> Sightings {
         let read = BTreeSet::from_iter(partitions.iter().map(TopicPartition::topic));
-        let mut unread = Vec::from_iter(self.topic_count.topics().map(str::to_owned));
-        unread.retain(|it| !read.contains(it.as_str()) && !self.assigned.contains_key(it));
-        let hidden = self
-            .session
-            .metadata
-            .denied(&unread, &self.delivery.shutdown_begun);
-        self.assigned.extend(
-            hidden
-                .into_iter()
-                .flatten()
-                .map(|it| (it, Sighting::Denied)),
-        );
+        let (mut unread, mut unknown) = (Sightings::new(), Vec::new());
+        for topic in self.topic_count.topics().filter(|it| !read.contains(it)) {
+            match self.assigned.get(topic) {
+                Some(sighting) => _ = unread.insert(topic.to_owned(), sighting.clone()),
+                None => unknown.push(topic.to_owned()),
+            }
+        }
+        // A failed request must not fail the join. Its topics are awaited like missing ones.
+        unread.extend(self.sightings(&unknown, end).unwrap_or_default());
+        let mut awaited = Vec::new();
+        for topic in unknown {
+            match unread.get(&topic) {
+                None | Some(Sighting::Missing) => awaited.push(topic),
+                // The leader can have other rights, so the follower must notice a grant itself.
+                Some(Sighting::Denied) => _ = self.assigned.insert(topic, Sighting::Denied),
+                Some(_) => {}
+            }
+        }
+        self.awaited = AwaitedTopics::new(awaited);
+        unread
     }
 
-    fn report_problems(&mut self, assignment: &Assignment) {
-        let exists = |topic: &str| !is_missing(&self.assigned, topic);
+    /// Records in the history which of the `unread` topics are missing or denied, and which have appeared.
+    fn record_unread(&self, unread: &Sightings) {
+        let delivery = &self.delivery;
+        delivery.topics.with(TopicHistory::take_denied);
+        let (mut appeared, absent): (Sightings, Sightings) =
+            unread.clone().into_iter().partition(|(_, it)| it.exists());
+        // A lagging broker must not replace the id of a known topic by an old one.
+        appeared.retain(|topic, _| !delivery.topics.with(|it| it.is_present(topic)));
+        self.report(&appeared);
+        delivery.report_topics(&absent, delivery.context.config.rebalance_backoff());
+    }
+
+    fn report_problems(&mut self, assignment: &Assignment, unread: Sightings) {
+        let exists = |topic: &str| !is_missing(&unread, topic);
         let mut found = idle_threads(assignment, &self.id, &self.topic_count, exists);
-        let mut missing = self.assigned.clone();
-        missing
-            .retain(|topic, it| !it.exists() && self.topic_count.topics().any(|own| own == topic));
-        self.delivery.topics.with(TopicHistory::take_denied);
+        let mut missing = unread;
+        missing.retain(|_, it| !it.exists());
         if !missing.is_empty() {
-            let patience = self.delivery.context.config.rebalance_backoff();
-            self.delivery.report_topics(&missing, patience);
             let existing = self
                 .session
                 .topics(&self.delivery.shutdown_begun)

@@ -20,6 +20,7 @@
 //!
 //! - `broker_rebalancer`: waits until the group has no members in ZooKeeper, decides when to rebalance, and retries
 //! - `broker_member`: the steps of one attempt, and the checks for changed topics
+//! - `awaited_topics`: the named topics that a follower has not found
 //! - `subscriptions`: the leader's assignment for all members
 //! - `membership`: member id, generation and lease, and how responses change them
 //! - `lease`: combines heartbeats and confirmations of the coordinator
@@ -43,6 +44,7 @@
 //! | `GroupSession` knows whether it still owns it | `ZkClient` | `BrokerSession` |
 //! | `BrokerDirectory` lists the brokers | `ZooKeeperDirectory` | `BootstrapDirectory` |
 
+mod awaited_topics;
 mod broker_member;
 mod broker_rebalancer;
 mod broker_session;

@@ -2,6 +2,7 @@
 //!
 //! - `coordinator_faults`: failures of the coordinator and of the network
 //! - `denied_members`: members that lack a right on a topic or on their group
+//! - `missing_topics`: followers that get no partition of a topic that they name
 //! - `pauses`: paused partitions that leave their member and return
 //! - `pending_offsets`: an open transaction holds an offset of the group
 //! - `rebalances`: rebalances that wait for a member or a timer
@@ -10,6 +11,7 @@
 
 mod coordinator_faults;
 mod denied_members;
+mod missing_topics;
 mod pauses;
 mod pending_offsets;
 mod rebalances;
