@@ -35,7 +35,7 @@ impl Rebalancer for BrokerRebalancer {
     fn first(&mut self) -> Result<(), Error> {
         await_zookeeper_members(&self.context, &self.delivery.shutdown_begun)?;
         self.begin("streams were created");
-        let Err(error) = self.retry() else {
+        let Err(error) = self.retry(self.first_coordinator_wait()) else {
             return Ok(());
         };
         self.leave();
@@ -48,7 +48,8 @@ impl Rebalancer for BrokerRebalancer {
                 return self.leave();
             }
             self.begin(trigger);
-            while self.retry().is_err() && !self.delivery.shutdown_begun.is_stopped() {
+            while self.retry(Duration::ZERO).is_err() && !self.delivery.shutdown_begun.is_stopped()
+            {
                 if self.delivery.release_after_job() {
                     return self.leave();
                 }
@@ -132,8 +133,21 @@ impl BrokerRebalancer {
         self.attempts.trigger(trigger, Duration::ZERO);
     }
 
+    /// Returns how long the first join waits for its coordinator, if that is longer than the usual retries.
+    ///
+    /// The brokers name a crashed coordinator until its session has expired. A job waits for it as for any other
+    /// broker, unless the application has limited its waits with `consumer.timeout.ms`.
+    fn first_coordinator_wait(&self) -> Duration {
+        let config = &self.context.config;
+        if self.delivery.job().is_some() && config.consumer_timeout().is_none() {
+            config.stop_wait()
+        } else {
+            Duration::ZERO
+        }
+    }
+
     /// Repeats attempts until one succeeds, or the application needs to know of the failure.
-    fn retry(&mut self) -> Result<(), Error> {
+    fn retry(&mut self, coordinator_wait: Duration) -> Result<(), Error> {
         while let Some(due) = self.attempts.schedule.next_attempt()
             && self.delivery.shutdown_begun.pause_until(due)
         {
@@ -152,7 +166,7 @@ impl BrokerRebalancer {
                     let is_connected = self.membership.is_connected();
                     self.attempts
                         .failed(&error, retry_after(&error), is_connected);
-                    if !error.is_retriable() || self.is_exhausted(&error) {
+                    if !error.is_retriable() || self.is_exhausted(&error, coordinator_wait) {
                         return Err(error);
                     }
                 }
@@ -161,12 +175,15 @@ impl BrokerRebalancer {
         Err(Error::Closed)
     }
 
-    fn is_exhausted(&self, error: &Error) -> bool {
+    fn is_exhausted(&self, error: &Error, coordinator_wait: Duration) -> bool {
         // Brokers that respond with a code are creating or loading the offsets topic, which can take longer.
-        let at_least = match code_of(error) {
+        let mut at_least = match code_of(error) {
             Some(_) => self.context.config.session_timeout(),
             None => Duration::ZERO,
         };
+        if lacks_coordinator(error) {
+            at_least = at_least.max(coordinator_wait);
+        }
         self.attempts.is_exhausted(error, at_least)
     }
 
@@ -219,6 +236,21 @@ fn retry_after(error: &Error) -> Retry {
         Retry::Early
     } else {
         Retry::AfterBackoff
+    }
+}
+
+/// Returns whether a retriable `error` means that the coordinator is unreachable, or moves to another broker.
+fn lacks_coordinator(error: &Error) -> bool {
+    use ErrorCode::{CoordinatorLoadInProgress, CoordinatorNotAvailable, NotCoordinator};
+    match error {
+        Error::Broker { .. } | Error::Coordinator { .. } => true,
+        // A join also requests metadata, which can fail first if the crashed broker is one of few.
+        Error::Bootstrap { .. } | Error::Metadata { .. } => true,
+        Error::Refused { code, .. } | Error::Partition { code, .. } => matches!(
+            code,
+            CoordinatorLoadInProgress | CoordinatorNotAvailable | NotCoordinator
+        ),
+        _ => false,
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! - `coordinator_faults`: failures of the coordinator and of the network
 //! - `denied_members`: members that lack a right on a topic or on their group
+//! - `first_joins`: how long a first join waits for its coordinator
 //! - `missing_topics`: followers that get no partition of a topic that they name
 //! - `pauses`: paused partitions that leave their member and return
 //! - `pending_offsets`: an open transaction holds an offset of the group
@@ -11,6 +12,7 @@
 
 mod coordinator_faults;
 mod denied_members;
+mod first_joins;
 mod missing_topics;
 mod pauses;
 mod pending_offsets;
