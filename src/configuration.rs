@@ -112,7 +112,7 @@
 //! | `sasl.oauthbearer.client.credentials.client.id` (`sasl.oauthbearer.client.id`), `sasl.oauthbearer.client.credentials.client.secret` (`sasl.oauthbearer.client.secret`), `sasl.oauthbearer.scope` | override the options `clientId`, `clientSecret` and `scope` |
 //! | `sasl.oauthbearer.header.urlencode` | `true` escapes the id and the secret, which some providers require |
 //! | `sasl.login.connect.timeout.ms`, `sasl.login.read.timeout.ms` | limits for a request to the endpoint; 10 s each by default |
-//! | `sasl.login.retry.backoff.ms`, `sasl.login.retry.backoff.max.ms` | pause after a failed request; doubles from 100 ms to 10 s by default |
+//! | `sasl.login.retry.backoff.ms`, `sasl.login.retry.backoff.max.ms` | pause after a failed request; doubles from 100 ms to 10 s by default. The maximum is also the time for which a login retries the statuses 408, 429 and 5xx |
 //! | `sasl.login.callback.handler.class`, `sasl.oauthbearer.jwt.retriever.class` | optional; Kafka's classes for secrets and files are accepted, and other classes need a callback; with another mechanism they cause a warning |
 //! | options `ssl.*`, such as `ssl.truststore.location` | TLS to the endpoint, which ignores the keys for brokers; by default the system's CAs; the host name is always verified |
 //! | options `extension_NAME` (`sasl.oauthbearer.extensions`, as `a=1,b=2`) | SASL extensions |

@@ -72,7 +72,9 @@ async fn log_in(
             .await
         {
             Ok(ticket) => Some(ticket).unzip(),
-            Err(TokenFailure::Temporary(reason)) => return Err(OpenError::NoTicket(reason)),
+            Err(TokenFailure::Temporary(reason) | TokenFailure::Busy(reason)) => {
+                return Err(OpenError::NoTicket(reason));
+            }
             Err(TokenFailure::Permanent(reason)) => return Err(OpenError::Rejected(reason)),
         },
         None => (None, None),

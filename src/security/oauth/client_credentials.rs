@@ -134,7 +134,7 @@ pub(super) fn token_of(
             }
             return Ok(token);
         }
-        (408 | 429 | 500.., ..) => return Err(TokenFailure::Temporary(responded)),
+        (408 | 429 | 500.., ..) => return Err(TokenFailure::Busy(responded)),
         (_, _, Some((code, cure))) => format!("{responded} ({code}); {cure}"),
         (200..300, ..) => format!("{responded}, but without an access_token; {CHECK_URL}"),
         (300..400, ..) => format!("{responded}; redirects are not followed, so {CHECK_URL}"),

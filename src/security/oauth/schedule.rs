@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::security::oauth::failure::TokenFailure;
 use crate::security::oauth::token::OauthToken;
 
-/// The number of requests in a row for which a login without a token waits.
+/// The number of requests in a row for which a login without a token waits. A busy endpoint can get more.
 const ATTEMPTS: u32 = 3;
 
 /// The longest wait for a new token while the old one is valid. A longer one could delay a heartbeat too much.
@@ -22,9 +22,18 @@ pub(super) struct TokenSchedule {
     current: Option<CachedToken>,
     /// The start of the running request.
     requested: Option<Instant>,
-    /// The last failure, and the pause after it.
-    failure: Option<(TokenFailure, Range<Instant>)>,
+    last_failure: Option<FailedRequest>,
+    /// The number of failures since the last token, and the time of the first.
     failures: u32,
+    failing_since: Option<Instant>,
+}
+
+struct FailedRequest {
+    failure: TokenFailure,
+    /// From the failure to the next request.
+    pause: Range<Instant>,
+    /// Whether a login without a token waits for the next request.
+    can_retry: bool,
 }
 
 struct CachedToken {
@@ -55,12 +64,9 @@ impl TokenSchedule {
         {
             return TokenStep::Use(Arc::clone(&cached.token));
         }
-        let can_retry = |failure: &TokenFailure| {
-            matches!(failure, TokenFailure::Temporary(_)) && self.failures < ATTEMPTS
-        };
         // A login that wakes after a short pause must still see its failure.
-        let pausing = self.failure.as_ref().filter(|(failure, pause)| {
-            now < pause.end || (pause.start >= start && !can_retry(failure))
+        let pausing = self.last_failure.as_ref().filter(|failed| {
+            now < failed.pause.end || (failed.pause.start >= start && !failed.can_retry)
         });
         if self.requested.is_none() && pausing.is_none() {
             self.requested = Some(now);
@@ -81,8 +87,8 @@ impl TokenSchedule {
             }
         }
         match pausing {
-            Some((failure, pause)) if can_retry(failure) && pause.end < deadline => TokenStep::Wait,
-            Some((failure, _)) => TokenStep::Fail(failure.clone()),
+            Some(failed) if failed.can_retry && failed.pause.end < deadline => TokenStep::Wait,
+            Some(failed) => TokenStep::Fail(failed.failure.clone()),
             None => TokenStep::Wait,
         }
     }
@@ -110,6 +116,9 @@ impl TokenSchedule {
     }
 
     /// Starts a pause, which doubles within `backoff` with each failure.
+    ///
+    /// As in Java, the end of `backoff` is also the time for which logins retry a busy endpoint. It counts from the
+    /// first failure in a row, so that a long outage does not delay each login.
     pub(super) fn on_failure(
         &mut self,
         failure: TokenFailure,
@@ -117,9 +126,23 @@ impl TokenSchedule {
         now: Instant,
     ) {
         let factor = 2_u32.saturating_pow(self.failures);
-        let pause = backoff.start().saturating_mul(factor).min(*backoff.end());
-        self.failure = Some((failure, now..now + pause));
+        let mut pause = backoff.start().saturating_mul(factor).min(*backoff.end());
         self.failures = self.failures.saturating_add(1);
+        let since = *self.failing_since.get_or_insert(now);
+        let time_left = backoff.end().saturating_sub(now - since);
+        // Without a pause, the retries would flood an endpoint that is already overloaded.
+        let awaits_endpoint =
+            matches!(failure, TokenFailure::Busy(_)) && !time_left.is_zero() && !pause.is_zero();
+        if awaits_endpoint {
+            pause = pause.min(time_left);
+        }
+        let has_attempts =
+            !matches!(failure, TokenFailure::Permanent(_)) && self.failures < ATTEMPTS;
+        self.last_failure = Some(FailedRequest {
+            failure,
+            pause: now..now + pause,
+            can_retry: awaits_endpoint || has_attempts,
+        });
         self.requested = None;
     }
 

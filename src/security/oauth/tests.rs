@@ -17,13 +17,13 @@ use super::client_credentials::token_of;
 use super::http_response::HttpResponse;
 use super::{OauthToken, TokenFailure};
 use crate::config::{ConsumerConfig, ConsumerConfigBuilder};
+use crate::net::fake_broker::closed_port;
 use crate::security::keys::{LOGIN_HANDLER, TOKEN_URL};
 use crate::security::{Login, Security};
 use crate::support::{CLIENT_SECRET, LIMIT, OAUTH_PACKAGE, TokenEndpoint, security_fixture};
 
 const JAAS: &str = "sasl.jaas.config";
 const HOUR: Duration = Duration::from_secs(3600);
-const UNAVAILABLE: &str = "HTTP/1.1 503 -\r\n\r\n";
 
 #[test]
 fn connections_share_one_token_of_the_endpoint() {
@@ -203,7 +203,9 @@ fn failures_of_the_endpoint_quote_no_secret() {
     ];
     for (response, expected) in rows {
         endpoint.respond_with(&[format!("HTTP/1.1 {response}").as_str(); 3]);
-        let config = client(&endpoint, "").set(TOKEN_URL, endpoint.url() + "?key=hunter2");
+        let config = client(&endpoint, "")
+            .set(TOKEN_URL, endpoint.url() + "?key=hunter2")
+            .set("sasl.login.retry.backoff.max.ms", "1");
         let failure = format!("{:?}", token(&security(config)).unwrap_err());
         let has_secret = failure.contains("hunter2") || failure.contains(CLIENT_SECRET);
         assert!(
@@ -214,11 +216,27 @@ fn failures_of_the_endpoint_quote_no_secret() {
 }
 
 #[test]
-fn a_login_outlasts_two_temporary_failures() {
+fn a_login_outlasts_a_busy_endpoint() {
     let endpoint = TokenEndpoint::start(HOUR);
-    endpoint.respond_with(&[UNAVAILABLE; 2]);
+    // The first two failures would be retried for any temporary cause.
+    let responses = [503, 503, 408, 429, 500].map(|it| format!("HTTP/1.1 {it} -\r\n\r\n"));
+    endpoint.respond_with(&responses.each_ref().map(String::as_str));
     token(&security(client(&endpoint, ""))).unwrap();
-    assert_eq!(endpoint.requests().len(), 3);
+    assert_eq!(endpoint.requests().len(), 6);
+}
+
+#[test]
+fn a_refused_connection_or_failed_callback_is_not_busy() {
+    let refused = base()
+        .set(TOKEN_URL, format!("http://{}", closed_port()))
+        .set(
+            JAAS,
+            "OAuthBearerLoginModule required clientId=a clientSecret=b;",
+        );
+    for config in [refused, base().oauth_token(|| Err("status 503".into()))] {
+        let failure = token(&security(config)).unwrap_err();
+        assert!(matches!(failure, TokenFailure::Temporary(_)), "{failure:?}");
+    }
 }
 
 #[test]

@@ -276,7 +276,9 @@ impl<'a> SaslLogin<'a> {
 
     fn lacks_token(&self, failure: TokenFailure) -> Error {
         match failure {
-            TokenFailure::Temporary(reason) => self.lost(io::Error::other(reason)),
+            TokenFailure::Temporary(reason) | TokenFailure::Busy(reason) => {
+                self.lost(io::Error::other(reason))
+            }
             TokenFailure::Permanent(reason) => self.rejected(reason),
         }
     }

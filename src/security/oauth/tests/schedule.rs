@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use crate::security::oauth::TokenFailure::{Permanent, Temporary};
+use crate::security::oauth::TokenFailure::{Busy, Permanent, Temporary};
 use crate::security::oauth::schedule::TokenStep::{Fail, Request, Use, Wait};
 use crate::security::oauth::schedule::{TokenSchedule, TokenStep};
 use crate::security::oauth::{OauthToken, TokenFailure};
@@ -60,6 +60,57 @@ fn a_login_that_wakes_after_the_pause_sees_its_failure() {
     fail(&mut schedule, Permanent(String::new()), 1);
     assert!(matches!(schedule.next(&(at(0)..=at(30)), at(9)), Fail(_)));
     assert!(matches!(login(&mut schedule, 9), Request));
+}
+
+#[test]
+fn only_a_busy_endpoint_is_retried_for_the_longest_backoff() {
+    let busy = || Busy(String::new());
+    for (label, failure, backoff, deadline, expected) in [
+        ("busy", busy(), 1..=20, 30, &[0, 1, 3, 7, 15, 20][..]),
+        ("early deadline", busy(), 1..=20, 10, &[0, 1, 3, 7]),
+        ("short backoff", busy(), 1..=1, 30, &[0, 1, 2]),
+        ("no pause", busy(), 0..=20, 30, &[0, 0, 0]),
+        ("refused", Temporary(String::new()), 1..=20, 30, &[0, 1, 3]),
+        ("wrong secret", Permanent(String::new()), 1..=20, 30, &[0]),
+    ] {
+        let backoff = Duration::from_secs(*backoff.start())..=Duration::from_secs(*backoff.end());
+        let (mut schedule, mut time, mut requests) = (TokenSchedule::default(), 0, Vec::new());
+        while requests.len() <= expected.len() {
+            match schedule.next(&(at(0)..=at(deadline)), at(time)) {
+                Request => {
+                    requests.push(time);
+                    schedule.on_failure(failure.clone(), &backoff, at(time));
+                }
+                Wait => time += 1,
+                Use(_) | Fail(_) => break,
+            }
+        }
+        assert_eq!(requests, expected, "{label}");
+        assert_eq!(Some(&time), expected.last(), "{label}");
+    }
+}
+
+#[test]
+fn only_a_token_restarts_the_wait_for_a_busy_endpoint() {
+    let mut schedule = TokenSchedule::default();
+    for start in [0, 100] {
+        for (time, waits) in [(0, true), (2, true), (6, true), (8, false), (16, false)] {
+            assert!(matches!(login(&mut schedule, start + time), Request));
+            fail(&mut schedule, Busy(String::new()), start + time);
+            let step = login(&mut schedule, start + time);
+            assert_eq!(matches!(step, Wait), waits, "at {start} + {time} s");
+        }
+        let life = Some(Duration::from_secs(10));
+        schedule.on_token(OauthToken::new("a"), life, true, at(start + 30));
+    }
+}
+
+#[test]
+fn a_login_with_a_valid_token_ignores_a_busy_endpoint() {
+    let mut schedule = holding(Some(100));
+    assert!(matches!(login(&mut schedule, 80), Request));
+    fail(&mut schedule, Busy(String::new()), 80);
+    assert!(matches!(login(&mut schedule, 80), Use(_)));
 }
 
 fn at(seconds: u64) -> Instant {
