@@ -42,7 +42,7 @@ const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(3);
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
 
 const AT_LIMIT: &str =
-    "a broker also closes new connections at max.connections.per.ip or connection_creation_rate";
+    "also check the broker's max.connections.per.ip and connection_creation_rate";
 
 /// A broker's address, with everything that a new connection to it needs.
 pub(super) struct Dialer {

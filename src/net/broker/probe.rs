@@ -5,7 +5,7 @@ use std::io;
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
 use crate::net::broker::protocol_version::ProtocolVersion;
-use crate::net::broker::request_stream::{RECEIVING, RequestStream, encode};
+use crate::net::broker::request_stream::{MAY_REQUIRE_LOGIN, RECEIVING, RequestStream, encode};
 use crate::net::broker::transport::is_closed;
 use crate::protocol::{MetadataRequest, MetadataResponse, Reader, Request, Response};
 
@@ -17,6 +17,9 @@ const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 
 /// The usual reason for a port that does not respond like a Kafka broker.
 const NOT_KAFKA: &str = "the port belongs to another service; use the port of a Kafka broker";
+
+/// ZooKeeper closes the connection at the probe, and so does a listener that requires a login.
+const MAY_BE_ZOOKEEPER: &str = "if ZooKeeper or another service has this port, use a broker's";
 
 /// Sends Metadata v1 for an illegal topic.
 ///
@@ -60,7 +63,8 @@ fn has_layout(response: &[u8], version: i16) -> bool {
 fn with_hint(mut error: Error) -> Error {
     match &mut error {
         Error::Broker { doing, source, .. } if *doing == RECEIVING && is_closed(source) => {
-            *source = io::Error::new(source.kind(), format!("{source}; otherwise {NOT_KAFKA}"));
+            let reason = format!("connection closed; {MAY_BE_ZOOKEEPER}; {MAY_REQUIRE_LOGIN}");
+            *source = io::Error::new(source.kind(), reason);
         }
         Error::Response { source, .. } => *source = format!("{source}: {NOT_KAFKA}").into(),
         _ => {}

@@ -29,8 +29,8 @@ const WARN_AFTER: Duration = Duration::from_secs(3);
 /// The operation in the error for a lost response.
 pub(super) const RECEIVING: &str = "waiting for the response";
 
-const MAY_REQUIRE_LOGIN: &str = "connection closed without a response; if this listener requires a login, \
-                                 set security.protocol to SASL_PLAINTEXT or SASL_SSL";
+pub(super) const MAY_REQUIRE_LOGIN: &str =
+    "if this listener requires a login, set security.protocol to SASL_PLAINTEXT or SASL_SSL";
 
 /// The requests of one socket. After a failure it is unusable, because the start of the next response is unknown.
 pub(super) struct RequestStream {
@@ -176,7 +176,8 @@ impl RequestStream {
 
     fn lost(&self, doing: &'static str, mut source: io::Error) -> Error {
         if doing == RECEIVING && is_closed(&source) && !self.is_admitted {
-            source = io::Error::new(source.kind(), MAY_REQUIRE_LOGIN);
+            let reason = format!("connection closed without a response; {MAY_REQUIRE_LOGIN}");
+            source = io::Error::new(source.kind(), reason);
         }
         Error::Broker {
             address: self.address.clone(),

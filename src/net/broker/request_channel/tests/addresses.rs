@@ -65,6 +65,25 @@ fn a_refused_address_does_not_hide_the_failure_of_another() {
     }
 }
 
+#[test]
+fn a_closed_probe_names_zookeeper_before_the_login() {
+    let server = closing();
+    let text = |version| fetch(&server.address(), version, LONG).unwrap_err().chain();
+    let probed = text(ProtocolVersion::Probe);
+    let causes = [
+        "ZooKeeper",
+        "SASL_PLAINTEXT or SASL_SSL",
+        "max.connections.per.ip",
+    ];
+    assert!(
+        causes.map(|it| probed.find(it).unwrap()).is_sorted(),
+        "{probed}"
+    );
+    assert!(probed.split(' ').count() <= 40, "{probed}");
+    // A server whose version is known is a broker.
+    assert!(!text(ProtocolVersion::V0_10).contains("ZooKeeper"));
+}
+
 /// Sends one fetch, without a retry.
 fn fetch(name: &BrokerAddress, version: ProtocolVersion, timeout: Duration) -> Result<(), Error> {
     let mut channel = channel_to(name, version, timeout);
