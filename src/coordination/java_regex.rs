@@ -1,6 +1,7 @@
 //! Java regular expressions for topic names.
 
 mod character_class;
+mod counts;
 mod escape;
 mod scanner;
 mod translation;
@@ -11,6 +12,11 @@ use crate::coordination::java_regex::translation::Translation;
 ///
 /// A name has at most 255 characters, so an expression that reads it twice stays below the limit.
 const MOST_BACKTRACKS: usize = 100_000;
+
+/// The most bytes of each automaton in an expression that backtracks.
+///
+/// The crate `regex` has this limit by default, but `fancy-regex` has none for a look-behind.
+const MAX_COMPILED_BYTES: usize = 10 << 20;
 
 /// A regular expression in the syntax of `java.util.regex.Pattern`. It matches whole names.
 ///
@@ -40,6 +46,7 @@ impl JavaRegex {
         let matcher = if translation.backtracks {
             fancy_regex::RegexBuilder::new(&whole)
                 .backtrack_limit(MOST_BACKTRACKS)
+                .delegate_size_limit(MAX_COMPILED_BYTES)
                 .build()
                 .map(Matcher::Backtracking)
                 .map_err(|error| format!("regex `{pattern}`: {error}"))?
@@ -111,13 +118,52 @@ mod tests {
         let list: Vec<String> = (0..5_000)
             .map(|n| format!("orders-of-customer-{n}"))
             .collect();
-        let regex = JavaRegex::new(&list.join("|")).unwrap();
-        assert!(regex.matches("orders-of-customer-4711").unwrap());
-        assert!(!regex.matches("orders-of-customer-5000").unwrap());
+        for look_ahead in ["", "(?!test)"] {
+            let regex = JavaRegex::new(&format!("{look_ahead}(?:{})", list.join("|"))).unwrap();
+            assert!(regex.matches("orders-of-customer-4711").unwrap());
+            assert!(!regex.matches("orders-of-customer-5000").unwrap());
+        }
         let nested = format!("{}a{}", "(".repeat(1_000), ")".repeat(1_000));
         for pattern in [&"a".repeat(300_000), &nested, "((a{999}){999}){999}"] {
             assert!(JavaRegex::new(pattern).is_err());
         }
+    }
+
+    #[test]
+    fn huge_counts_are_refused_if_the_expression_backtracks() {
+        for pattern in [
+            r"()\1{2147483647}a",
+            r"(?<!b|a{20000000})a",
+            r"()\1{100001}",
+            r"()\1{100001,}",
+            r"()\1{99999999999999999999}",
+            r"()(?:(?:(?:\1{250}){250}){250}){250}a",
+            r"()((\1{400}+a{2})*+b){400}",
+            r"(a{100001}){0}(?!b)",
+        ] {
+            let reason = JavaRegex::new(pattern).unwrap_err();
+            assert!(reason.contains("nested counts above 100000"), "{reason}");
+        }
+    }
+
+    #[test]
+    fn counts_up_to_the_limit_work_and_only_nested_ones_multiply() {
+        for pattern in [
+            r"(?!test)[a-z]{6}(-\d{4}-\d{2}-[0-9a-f]{32})?",
+            r"(?!.{200})(\w{3}){2}(?<!-dlq|-retry-\d{2})",
+            r"()(?:\1{1000}){100}orders",
+            r"()\1{400}+(\1{400}\1{400}){2}\1{400}orders",
+            r"orders|a{100001}",
+        ] {
+            let regex = JavaRegex::new(pattern).unwrap();
+            assert!(regex.matches("orders").unwrap(), "{pattern}");
+        }
+    }
+
+    #[test]
+    fn a_look_behind_that_compiles_to_a_huge_size_is_refused() {
+        let reason = JavaRegex::new("(?<!b|(?:abcdefghij){100000})a").unwrap_err();
+        assert!(reason.contains("DFA"), "{reason}");
     }
 
     #[test]

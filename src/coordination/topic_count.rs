@@ -425,6 +425,16 @@ mod tests {
     }
 
     #[test]
+    fn a_huge_count_in_the_filter_of_another_member_is_refused() {
+        for filter in [r"()\\1{2147483647}a", "(?<!b|a{20000000})a"] {
+            let node = format!(r#"{{"pattern":"white_list","subscription":{{"{filter}":1}}}}"#);
+            let resolved = parsed(&node).resolve_filter(&[], true, &|| false);
+            let reason = resolved.unwrap_err().chain();
+            assert!(reason.contains("use smaller counts"), "{reason}");
+        }
+    }
+
+    #[test]
     fn the_error_for_an_unusable_filter_names_the_reason() {
         let topics = [format!("{}x", "a".repeat(200)), String::from("b")];
         for (text, part) in [

@@ -40,7 +40,9 @@ pub(crate) enum WildcardPattern {
 /// - classes within negated classes, and scripts and blocks in `\p`
 /// - `\G`, `\N`, `\R`, `\X` and `\b{g}`
 /// - quantifiers after `^`, `$` and look-around
-/// - more than 256 KiB
+/// - more than 256 KiB, or a part that compiles to more than 10 MiB
+/// - a count or a product of nested counts above 100,000, if the filter has look-around, a back reference, an atomic
+///   group or a possessive quantifier
 ///
 /// The call that creates the streams also refuses a filter that backtracks more than 100,000 times for a topic. If
 /// such a topic is created later, rebalances fail until it is deleted, and the member keeps its partitions. If another

@@ -1,11 +1,17 @@
 //! Translates Java syntax to that of the crates `regex` and `fancy-regex`.
 
 use crate::coordination::java_regex::character_class::translate_class;
+use crate::coordination::java_regex::counts::NestedCounts;
 use crate::coordination::java_regex::escape::Escape;
 use crate::coordination::java_regex::scanner::{Scanner, Token};
 
 /// The longest pattern in bytes, enough for thousands of topics.
 const MAX_LENGTH: usize = 256 * 1024;
+
+/// The largest count, or product of nested counts, in a pattern that backtracks.
+///
+/// A repetition of an empty match needs no backtrack, so the limit on backtracks would not end it.
+const MAX_COUNT: u64 = 100_000;
 
 /// An expression in the syntax that `regex` and `fancy-regex` share.
 pub(crate) struct Translation {
@@ -18,6 +24,7 @@ pub(crate) struct Translation {
     atom: Option<usize>,
     /// Start in `regex` of each open group.
     groups: Vec<usize>,
+    counts: NestedCounts,
     /// Whether the flag `i` is used.
     folds_case: bool,
 }
@@ -36,11 +43,17 @@ impl Translation {
             input: Scanner::new(pattern),
             atom: None,
             groups: Vec::new(),
+            counts: NestedCounts::default(),
             folds_case: false,
         };
         if let Err(reason) = translation.run() {
             let position = translation.input.position();
             return Err(format!("{reason} before character {position}"));
+        }
+        if translation.backtracks && translation.counts.largest_product() > MAX_COUNT {
+            return Err(format!(
+                "a count or a product of nested counts above {MAX_COUNT} is unsupported; use smaller counts"
+            ));
         }
         Ok(translation)
     }
@@ -175,11 +188,15 @@ impl Translation {
             count.push_str(&self.input.take_while(|c| c.is_ascii_digit()));
         }
         is_legal &= self.input.next_if('}');
-        if is_legal {
-            self.repeat(&format!("{{{count}}}"))
-        } else {
-            Err(String::from("illegal repetition"))
+        if !is_legal {
+            return Err(String::from("illegal repetition"));
         }
+        if let Some(start) = self.atom {
+            let bounds = count.split_terminator(',');
+            let largest = bounds.map(|it| it.parse().unwrap_or(u64::MAX)).max();
+            self.counts.add(start, largest.unwrap_or(1));
+        }
+        self.repeat(&format!("{{{count}}}"))
     }
 
     /// Adds a quantifier. Unlike the crates, Java allows no second one.
