@@ -18,6 +18,21 @@ const LEAST_MEMORY: usize = 4 << 20;
 /// Further bytes that it may allocate for each byte of input.
 const MEMORY_PER_BYTE: usize = 64;
 
+/// The limits of 32 and 64 bits and their neighbours, for numbers in text.
+const DECIMAL_EXTREMES: [&str; 11] = [
+    "-9223372036854775808",
+    "-2147483648",
+    "-1",
+    "0",
+    "2147483647",
+    "2147483648",
+    "4294967295",
+    "9223372036854775807",
+    "9223372036854775808",
+    "18446744073709551615",
+    "18446744073709551616",
+];
+
 type Decode = dyn Fn(&[u8]);
 
 /// Valid bytes and their decoder.
@@ -115,24 +130,27 @@ fn mutated(bytes: &[u8], random: &mut Random) -> Vec<u8> {
             break;
         }
         let at = random.below(bytes.len());
-        match random.below(6) {
+        match random.below(8) {
             0 => bytes[at] ^= 1 << random.below(8),
             1 => bytes[at] = random.number().to_be_bytes()[0],
             2 => {
                 // Possible claims of a hostile length or count.
                 let claims = [i32::MIN, -1, 0, 1, 1 << 16, 1 << 24, i32::MAX];
                 let claim = random.choice(&claims).unwrap().to_be_bytes();
-                bytes
-                    .iter_mut()
-                    .skip(at)
-                    .zip(claim)
-                    .for_each(|(byte, new)| *byte = new);
+                overwrite(&mut bytes[at..], &claim);
             }
             3 => bytes.truncate(at),
             4 => {
                 let end = at + random.below(bytes.len() - at);
                 bytes.drain(at..end);
             }
+            5 => {
+                // Offsets and times whose sums or differences overflow.
+                let extremes = [i64::MIN, i64::MIN + 1, -1, 1 << 32, i64::MAX - 1, i64::MAX];
+                let extreme = random.choice(&extremes).unwrap().to_be_bytes();
+                overwrite(&mut bytes[at..], &extreme);
+            }
+            6 => replace_number(&mut bytes, at, random.choice(&DECIMAL_EXTREMES).unwrap()),
             _ => {
                 let end = at + random.below(bytes.len() - at);
                 let repeated = bytes[at..end].repeat(1 + random.below(3));
@@ -141,4 +159,17 @@ fn mutated(bytes: &[u8], random: &mut Random) -> Vec<u8> {
         }
     }
     bytes
+}
+
+fn overwrite(bytes: &mut [u8], new: &[u8]) {
+    let length = new.len().min(bytes.len());
+    bytes[..length].copy_from_slice(&new[..length]);
+}
+
+/// Replaces the next digits from `at` on. If there are none, inserts `number` there.
+fn replace_number(bytes: &mut Vec<u8>, at: usize, number: &str) {
+    let start = at + bytes[at..].iter().position(u8::is_ascii_digit).unwrap_or(0);
+    let digits = bytes[start..].iter().take_while(|it| it.is_ascii_digit());
+    let end = start + digits.count();
+    bytes.splice(start..end, number.bytes());
 }
