@@ -171,7 +171,8 @@ impl FetchHarness {
 
     pub(super) fn fetcher_count(&self) -> usize {
         // The harness and the manager each have a context too, and the leader finder has two.
-        Arc::strong_count(&self.context.metadata) - 4
+        // `EndRequests` holds the metadata without a context.
+        Arc::strong_count(&self.context.metadata) - 5
     }
 
     pub(super) fn await_event(&self, is_it: impl Fn(&Event) -> bool) -> Event {

@@ -89,6 +89,8 @@ struct IdleConnection {
 pub(crate) enum Tenure {
     /// Until the end of its call.
     Borrowed,
+    /// As `Borrowed`, but never the reserved connection, which a timeout or a stop would close before the last commit.
+    Spare,
     /// Until the end of its call, and then the pool reserves it for the heartbeats and commits of the member.
     ///
     /// The last commit has no time to wait for a new one, which a broker can refuse (`connection_creation_rate`).
@@ -205,7 +207,9 @@ impl PoolUser {
         self.begin_loan();
         match dialer.connect(timeout) {
             Err(error) if !(is_timeout(&error) || is_kept && error.is_rejection()) => {
-                self.await_return(dialer, deadline, !is_kept)?.ok_or(error)
+                let takes_reserved = is_reserved || self.tenure == Tenure::Borrowed;
+                self.await_return(dialer, deadline, takes_reserved)?
+                    .ok_or(error)
             }
             result => result,
         }

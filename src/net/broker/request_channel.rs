@@ -99,6 +99,16 @@ impl RequestChannel {
         }
     }
 
+    /// Makes a lent channel fail at a limit on connections, instead of taking one that the member needs.
+    ///
+    /// It then neither borrows the reserved connection, nor closes those of further fetchers to make room.
+    pub(crate) fn use_only_spare_connections(&mut self) {
+        self.dialer.all_optional = OptionalConnections::default();
+        if let Some(pool_user) = &mut self.pool_user {
+            pool_user.tenure = Tenure::Spare;
+        }
+    }
+
     /// Returns whether the next request needs no new connection. Closes one that is stale or has expired.
     pub(crate) fn reuse(&mut self) -> bool {
         if self.is_stale() || self.has_expired() {

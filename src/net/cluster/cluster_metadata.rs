@@ -84,6 +84,8 @@ pub(crate) struct ClusterMetadata {
     hidden: Mutex<ReportedReasons>,
     /// Whether the brokers report a topic that an ACL denies as unknown, as Kafka 0.10.1 to 0.11 do.
     hides_topics: AtomicBool,
+    /// See [`for_statistics`](Self::for_statistics).
+    is_for_statistics: bool,
 }
 
 #[derive(Default)]
@@ -159,6 +161,18 @@ impl ClusterMetadata {
             state: Mutex::default(),
             hidden: Mutex::default(),
             hides_topics: AtomicBool::new(false),
+            is_for_statistics: false,
+        }
+    }
+
+    /// Creates a second cache for the same cluster, whose refreshes do not affect this one.
+    ///
+    /// It uses only spare connections, and changes neither the brokers nor the cluster of the shared directory.
+    pub(super) fn for_statistics(&self, options: ClusterMetadataOptions) -> Self {
+        Self {
+            order: Arc::default(),
+            is_for_statistics: true,
+            ..Self::new(Arc::clone(&self.directory), options)
         }
     }
 
@@ -598,11 +612,15 @@ impl ClusterMetadata {
                 order: &self.order,
                 query,
                 hides_topics: &self.hides_topics,
+                is_for_statistics: self.is_for_statistics,
                 has_timed_out: false,
                 is_confirmed: false,
                 foreign: Vec::new(),
             };
             match round.run(&registered) {
+                result if self.is_for_statistics => {
+                    return Ok((registered, result?, round.is_confirmed));
+                }
                 Err(_) if round.has_timed_out && timeout < longest => {
                     timeout = (timeout * 4).min(longest);
                 }

@@ -77,6 +77,8 @@ pub(super) struct MetadataRound<'a> {
     pub(super) query: MetadataQuery<'a>,
     /// Receives whether the last responding broker reports a denied topic as unknown.
     pub(super) hides_topics: &'a AtomicBool,
+    /// Whether the requests may use only spare connections.
+    pub(super) is_for_statistics: bool,
     /// Whether a broker did not respond in time.
     pub(super) has_timed_out: bool,
     /// Whether the result would also have passed [`Confirmation::Required`].
@@ -227,6 +229,9 @@ impl MetadataRound<'_> {
         let options = self.options.with_version(version);
         let (query, pool) = (self.query, self.directory.connections());
         pool.call(broker, options, self.end, |channel| {
+            if self.is_for_statistics {
+                channel.use_only_spare_connections();
+            }
             let ours = FullMetadataRequest::VERSIONS;
             let version = match channel.common_version::<FullMetadataRequest>(ours)? {
                 common @ FIRST_WITHOUT_CREATION.. => common,

@@ -7,6 +7,7 @@
 //! - `cluster_metadata`, `cluster_view`: the refresh of the leaders, and its result
 //! - `metadata_round`: requests metadata from several brokers, and chooses between their responses
 //! - `leader_requests`, `partition_results`: a request about many partitions, with a result for each
+//! - `end_requests`: the ends of logs for the lag, whose failure must change nothing
 //! - `broker_directory`, `broker_order`: the registered brokers, and in which order to try them
 //! - `bootstrap_directory`: the brokers of a cluster without ZooKeeper
 //!
@@ -20,6 +21,7 @@ pub(crate) mod broker_directory;
 pub(crate) mod broker_order;
 pub(crate) mod cluster_metadata;
 pub(crate) mod cluster_view;
+pub(crate) mod end_requests;
 pub(crate) mod leader_requests;
 pub(crate) mod metadata_round;
 pub(crate) mod partition_results;

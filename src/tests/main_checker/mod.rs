@@ -25,6 +25,7 @@
 //! | expiry | a job that runs every four days keeps its offsets on a broker |
 //! | time | on logs with a past, a job or a reset by time is exact and warns of nothing, except as the manual's section on times describes |
 //! | epoch | a member with offsets in ZooKeeper reports exactly the unclean elections, and reads each new message once, also after rebalances |
+//! | lag | 15 seconds after a write, a service knows the lag of each partition whose leader responds, also if it hangs or pauses; its shutdown waits for no lookup |
 //! | alarm | no worker counts a possible skip, or warns that it has missed a new topic |
 //! | end | every stream and every shutdown ends |
 //!
@@ -74,6 +75,7 @@
 //! - `servers`, `requests`: the changes of topics and brokers, and the faults of single requests
 //! - `old_logs`: the search for the rule `time`, which has its own histories
 //! - `elections`: the same for the rule `epoch`
+//! - `lags`: the same for the rule `lag`
 //! - `examples`: histories with a name
 
 mod buffering;
@@ -82,6 +84,7 @@ mod costs;
 mod elections;
 mod examples;
 mod history;
+mod lags;
 mod layout;
 mod load;
 mod old_logs;

@@ -2,9 +2,11 @@
 //!
 //! - `alerts`: the rules for Prometheus, on the samples of a `scraped_group`
 //! - `group_admins`: denied, missing and unreachable groups, seen from outside
+//! - `lags`: the lag of members that do not fetch
 
 #[cfg(feature = "real-brokers")]
 mod alerts;
 mod group_admins;
+mod lags;
 #[cfg(feature = "real-brokers")]
 mod scraped_group;
