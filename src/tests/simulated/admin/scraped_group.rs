@@ -13,6 +13,11 @@ use crate::{BatchLimits, StreamError};
 
 const INTERVAL: Duration = seconds(30);
 
+const RULES: &str = "docs/examples/alerts.yml";
+
+/// The rules of 1.5.0, which users have copied. They were written for a `kzc_lag` as of the last fetch.
+const RELEASED_RULES: &str = "tests/released/86b1feeb/alerts.yml";
+
 /// Members that read two partitions. Both are on the brokers 1 and 2, and broker 0 is the coordinator.
 pub(super) struct ScrapedGroup {
     /// The targets of Prometheus by instance. `None` for a dead process.
@@ -29,6 +34,8 @@ pub(super) struct Target {
 }
 
 /// Runs the scenario, and asserts the names of all alerts that have fired at any time.
+///
+/// If none is expected, the released rules must cause none either.
 #[track_caller]
 pub(super) fn assert_alerts(expected: &[&str], scenario: fn(&mut ScrapedGroup)) {
     let (series, scrapes) = simulate_seed(0, move || {
@@ -36,9 +43,18 @@ pub(super) fn assert_alerts(expected: &[&str], scenario: fn(&mut ScrapedGroup)) 
         scenario(&mut group);
         (group.input_series(), group.scrapes)
     });
+    evaluate(RULES, &series, scrapes, expected);
+    if expected.is_empty() {
+        evaluate(RELEASED_RULES, &series, scrapes, expected);
+    }
+}
+
+#[track_caller]
+fn evaluate(rules: &str, series: &[Value], scrapes: usize, expected: &[&str]) {
+    println!("evaluating {rules}");
     let sample = |name| json!({"labels": format!("{{alertname='Kzc{name}'}}"), "value": 1});
     let test = json!({
-        "rule_files": [concat!(env!("CARGO_MANIFEST_DIR"), "/docs/examples/alerts.yml")],
+        "rule_files": [format!("{}/{rules}", env!("CARGO_MANIFEST_DIR"))],
         "tests": [{
             "interval": format!("{}s", INTERVAL.as_secs()),
             "input_series": series,
