@@ -17,6 +17,22 @@ fn a_topic_created_between_two_runs_counts_once() {
 }
 
 #[test]
+fn a_member_that_joins_between_two_first_starts_counts() {
+    // The second member finds an offset for only one partition, as in an old group that has lost the other one.
+    simulate(|| {
+        let cluster = start(modern().brokers(2), 2);
+        let config = largest(&config(&cluster));
+        cluster.disturb(1, ConnectionFault::Refuse).unwrap();
+        let (first, _first_stream) = join(named(config.clone(), "a"));
+        sleep(seconds(2));
+        let (second, _second_stream) = join(named(config, "b"));
+        cluster.heal(1).unwrap();
+        sleep(seconds(5));
+        assert_eq!([first, second].map(|it| it.stats().possible_skips), [0, 1]);
+    });
+}
+
+#[test]
 fn offsets_in_the_other_storage_count_only_with_largest() {
     for (reset, expected) in [
         (AutoOffsetReset::Largest, 1),
