@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::coordination::TopicCount;
 use crate::error::Error;
 use crate::events::Event;
 use crate::group::connector_state::ConnectorState;
@@ -37,6 +38,7 @@ impl Attempts {
 
     /// Requests a rebalance after `pause`, or an early retry of a failed one.
     pub(super) fn trigger(&mut self, reason: &str, pause: Duration) {
+        self.delivery.settled.clear();
         if self.schedule.trigger(sync::now(), pause) {
             let trigger = reason.to_owned();
             self.send(Some(Event::RebalanceStarted { trigger }));
@@ -51,11 +53,12 @@ impl Attempts {
         }
     }
 
-    /// Ends the rebalance, after the caller has set the state.
-    pub(super) fn succeeded(&mut self) {
+    /// Ends the rebalance of a member with these `topics`, after the caller has set the state.
+    pub(super) fn succeeded(&mut self, topics: &TopicCount) {
         self.pending_since = None;
         let took = self.schedule.on_success(sync::now());
         let (owned, stats) = (self.delivery.owned(), &self.delivery.context.stats);
+        self.delivery.settled.set(&owned, topics.topics());
         stats.rebalance_micros.add_micros(took);
         stats.rebalances.increment();
         self.send(Some(Event::RebalanceFinished {

@@ -38,6 +38,7 @@ use crate::group::delivery::release::{Release, ReleaseKind};
 use crate::group::listener_calls::ListenerCalls;
 use crate::group::newcomers::Newcomers;
 use crate::group::pauses::Pauses;
+use crate::group::settled_assignment::SettledAssignment;
 use crate::group::topic_tracker::TopicTracker;
 use crate::job::Job;
 use crate::offsets::offset_store::OffsetStore;
@@ -63,6 +64,8 @@ pub(crate) struct Delivery {
     pub(crate) committer: Arc<Committer>,
     pub(crate) listener: ListenerCalls,
     pub(crate) state: Arc<StateCell>,
+    /// The result of the last rebalance, unless the next one is due. Only the statistics read it.
+    pub(super) settled: SettledAssignment,
     /// Fires when a shutdown begins, and interrupts the waits of a rebalance.
     pub(crate) shutdown_begun: StopSignal,
     /// Remembers across rebalances which partitions the application has paused.
@@ -186,6 +189,7 @@ impl Delivery {
             committer,
             listener: ListenerCalls::new(Arc::clone(&state), context.events.clone()),
             state,
+            settled: SettledAssignment::default(),
             shutdown_begun: begin_shutdown.signal(),
             pauses: Pauses::default(),
             newcomers: Newcomers::default(),

@@ -21,6 +21,7 @@ pub(crate) struct FixedAssignment {
 impl Rebalancer for FixedAssignment {
     fn first(&mut self) -> Result<(), Error> {
         self.delivery.start(&self.partitions, None)?;
+        self.delivery.settled.set(&self.delivery.owned(), []);
         self.delivery.state.set(self.delivery.consuming_state());
         Ok(())
     }

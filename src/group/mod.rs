@@ -24,6 +24,7 @@
 //! - `pauses`: keeps partitions paused across rebalances
 //! - `listener_calls`: calls the application's listener
 //! - `connector_state`: the state that the application sees
+//! - `caught_up`: whether the member has caught up; `settled_assignment` shows that no rebalance is due
 //! - `job_release`: when a worker of a job releases its topics
 //! - `reported_problems`: reports each problem of an assignment once
 //! - `broker_group`: replaces the first two steps on clusters without ZooKeeper
@@ -63,6 +64,7 @@
 
 mod attempts;
 mod broker_group;
+mod caught_up;
 mod connector_state;
 mod delivery;
 mod fixed_assignment;
@@ -74,6 +76,7 @@ mod pauses;
 mod rebalance_schedule;
 mod rebalancer;
 mod reported_problems;
+mod settled_assignment;
 mod topic_checks;
 mod topic_tracker;
 mod zookeeper_rebalancer;
@@ -82,6 +85,7 @@ mod zookeeper_rebalancer;
 mod tests;
 
 pub(crate) use broker_group::{BrokerRebalancer, BrokerSession};
+pub(crate) use caught_up::has_caught_up;
 pub use connector_state::ConnectorState;
 pub(crate) use delivery::shutdown::MemberShutdown;
 pub(crate) use delivery::{Delivery, ThreadPartition};

@@ -382,7 +382,7 @@ impl ZooKeeperRebalancer {
                 let newcomers = &self.delivery.newcomers;
                 newcomers.on_rebalanced(&self.member.members, &self.zk, &self.zk_events);
                 self.delivery.state.set(self.delivery.consuming_state());
-                self.attempts.succeeded();
+                self.attempts.succeeded(&self.member.view.topic_count);
                 // Sets the watches that spare the checks their requests. The next check reports a lost node.
                 let _ = self.member.first_missing_node();
             }

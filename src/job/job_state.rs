@@ -320,8 +320,7 @@ impl JobState {
     ///
     /// Reports each short partition once. The last stream of a topic also reports losses and hidden topics.
     pub(super) fn end(&mut self, stream: usize, cause: EndCause) -> Vec<StreamError> {
-        self.has_worse_error |=
-            !self.unlisted.is_empty() || self.partitions.values().any(JobPartition::fails_job);
+        self.has_worse_error = self.has_omission();
         let is_last = self.is_last(stream);
         let standing = match (self.phase, cause) {
             (JobPhase::Joining, _) => Standing::Joining,
@@ -357,6 +356,13 @@ impl JobState {
         }
         self.close(stream);
         errors
+    }
+
+    /// Whether the job fails for a loss, a hidden topic or an unreadable partition, even if no offset remains.
+    pub(super) fn has_omission(&self) -> bool {
+        self.has_worse_error
+            || !self.unlisted.is_empty()
+            || self.partitions.values().any(JobPartition::fails_job)
     }
 
     /// Returns an error for each known loss, also beside another error, because the next run may not find it.

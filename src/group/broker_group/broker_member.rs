@@ -40,7 +40,7 @@ const REJOIN_TIME: Duration = Duration::from_secs(4);
 pub(super) struct BrokerMember {
     /// The id in the names of its threads. The coordinator assigns another one.
     pub(super) id: String,
-    topic_count: TopicCount,
+    pub(super) topic_count: TopicCount,
     session: Arc<BrokerSession>,
     delivery: Arc<Delivery>,
     assignor: Box<dyn PartitionAssignor>,

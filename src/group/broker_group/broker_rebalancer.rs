@@ -154,7 +154,7 @@ impl BrokerRebalancer {
             match self.member.rebalance() {
                 Ok(()) => {
                     self.show_consuming();
-                    self.attempts.succeeded();
+                    self.attempts.succeeded(&self.member.topic_count);
                     return Ok(());
                 }
                 Err(_) if self.delivery.shutdown_begun.is_stopped() => break,

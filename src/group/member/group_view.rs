@@ -17,7 +17,7 @@ use crate::topics::{Sighting, Sightings, partition_lists};
 /// Reads members and topics, and remembers what the last assignment was based on.
 pub(crate) struct GroupView {
     id: String,
-    pub(super) topic_count: TopicCount,
+    pub(in crate::group) topic_count: TopicCount,
     topics: TopicRegistry,
     assignor: Box<dyn PartitionAssignor>,
     context: Context,

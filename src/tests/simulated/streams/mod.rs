@@ -4,6 +4,7 @@
 //! - `bad_messages`: damaged and oversized messages, after which a partition stays silent
 //! - `batches`: batches that wait for their timeout
 //! - `calls`: the calls that read a stream, behind one interface
+//! - `caught_up`: when a member has caught up
 //! - `chosen`: streams of chosen partitions
 //! - `debug_output`: programs that log their streams and messages
 //! - `filled_batches`: batches of a job that cannot become full
@@ -11,12 +12,14 @@
 //! - `outages`: programs that pause a partition, drop its messages, and seek later
 //! - `positions`: partitions that must stay silent until a seek or a resume
 //! - `possible_skips`: the counter of possible skips
+//! - `random_fills`: members that catch up with random logs, under faults
 //! - `timeouts`: streams that wait for `consumer.timeout.ms`
 
 mod ack_waits;
 mod bad_messages;
 mod batches;
 mod calls;
+mod caught_up;
 mod chosen;
 mod debug_output;
 mod filled_batches;
@@ -24,4 +27,5 @@ mod losses;
 mod outages;
 mod positions;
 mod possible_skips;
+mod random_fills;
 mod timeouts;

@@ -1,0 +1,208 @@
+//! When a member has caught up, and when it must not seem to.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::embedded::AccessRight::{DescribeTopic, ReadTopic};
+use crate::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
+use crate::tests::simulated::harness::*;
+use crate::{ConsumedOn, ListenerResult, RebalanceListener, StreamError};
+
+#[test]
+fn holds_from_the_last_message_until_a_seek_or_a_shutdown() {
+    in_each_kind_of_group(|cluster, config| {
+        let connector = connect(config);
+        assert!(!has_caught_up(&connector), "without an assignment");
+        let mut stream = connector.create_message_stream(TOPIC).unwrap();
+        assert_eq!(take(&mut stream, 2), ["0", "1"]);
+        assert!(!has_caught_up(&connector), "with a message in flight");
+        assert_eq!(read_all(&mut stream), 0);
+        cluster.produce(TOPIC, 0, ["2"]).unwrap();
+        sleep(seconds(1));
+        assert!(has_caught_up(&connector), "with a later message");
+        connector.seek(&orders(0), 1).unwrap();
+        assert!(!has_caught_up(&connector), "after a seek");
+        assert_eq!(read_all(&mut stream), 2);
+        assert!(has_caught_up(&connector));
+        connector.shutdown();
+        assert!(!has_caught_up(&connector), "after the shutdown");
+    });
+}
+
+#[test]
+fn waits_for_each_acknowledgement() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (connector, mut stream) = join(config(&cluster).consumed_on(ConsumedOn::Ack));
+        let first = stream.next().unwrap().unwrap();
+        stream.next().unwrap().unwrap().ack();
+        assert!(!has_caught_up(&connector));
+        first.ack();
+        assert!(has_caught_up(&connector));
+    });
+}
+
+#[test]
+fn holds_for_a_spare_member_but_in_no_rebalance() {
+    in_each_kind_of_group(|cluster, config| {
+        let (first, probe) = (
+            connect(named(config.clone(), "b")),
+            CaughtUpProbe::default(),
+        );
+        first.set_rebalance_listener(probe.clone()).unwrap();
+        let mut stream = first.create_message_stream(TOPIC).unwrap();
+        assert_eq!(read_all(&mut stream), 2);
+        cluster.produce(TOPIC, 0, ["2"]).unwrap();
+        let (second, _stream) = join(named(config, "a"));
+        sleep(seconds(5));
+        assert_eq!(first.owned_partitions(), []);
+        assert_eq!([&first, &second].map(has_caught_up), [true, false]);
+        let seen = probe.0.lock().clone();
+        assert!(seen.len() >= 2 && !seen.contains(&true), "{seen:?}");
+        during_outage(cluster, || {
+            assert!(!has_caught_up(&first), "without a session")
+        });
+        first.shutdown();
+    });
+}
+
+#[test]
+fn no_member_catches_up_while_a_named_topic_is_missing() {
+    in_each_kind_of_group(|cluster, config| {
+        let mut members = ["a", "b"].map(|name| {
+            let connector = connect(named(config.clone(), name));
+            let stream = connector.create_message_stream([TOPIC, "late"]).unwrap();
+            (connector, stream)
+        });
+        let mut assert_all = |expected| {
+            sleep(seconds(15));
+            for (connector, stream) in &mut members {
+                read_all(stream);
+                assert_eq!(has_caught_up(connector), expected);
+            }
+        };
+        assert_all(false);
+        cluster.create_topic("late", 1, 1).unwrap();
+        assert_all(true);
+        cluster.delete_topic("late").unwrap();
+        assert_all(false);
+    });
+}
+
+#[test]
+fn a_denied_topic_prevents_it_until_the_grant() {
+    for right in [ReadTopic, DescribeTopic] {
+        simulate(move || {
+            let cluster = start(modern().topic("secret", 1, 1), 1);
+            cluster.set_denied(right, "secret", true);
+            let connector = connect(config(&cluster));
+            let mut stream = connector.create_message_stream([TOPIC, "secret"]).unwrap();
+            for is_denied in [true, false, true] {
+                cluster.set_denied(right, "secret", is_denied);
+                sleep(seconds(10));
+                read_all(&mut stream);
+                assert_eq!(has_caught_up(&connector), !is_denied, "{right:?}");
+            }
+        });
+    }
+}
+
+#[test]
+fn without_a_group_it_outlasts_an_outage_but_no_deletion() {
+    for version in [V0_8_2, V2_3, V4_4] {
+        simulate(move || {
+            let cluster = start(modern().version(version), 1);
+            let config = config(&cluster).build().unwrap();
+            let connector = ConsumerConnector::connect_without_group(config).unwrap();
+            let mut streams = connector
+                .create_message_streams_for([orders(0)], 1)
+                .unwrap();
+            assert_eq!(read_all(&mut streams[0]), 2);
+            cluster.disturb(0, ConnectionFault::Refuse).unwrap();
+            sleep(seconds(5));
+            assert!(has_caught_up(&connector), "{version:?}");
+            cluster.heal(0).unwrap();
+            cluster.delete_topic(TOPIC).unwrap();
+            sleep(seconds(5));
+            assert!(!has_caught_up(&connector), "{version:?}");
+        });
+    }
+}
+
+#[test]
+fn empty_responses_of_tiered_storage_are_no_end() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        cluster
+            .slow_remote_reads(TOPIC, 0, 2, seconds(600))
+            .unwrap();
+        let (connector, mut stream) = join(config(&cluster));
+        sleep(seconds(20));
+        assert_eq!(read_all(&mut stream), 0);
+        assert!(!has_caught_up(&connector));
+    });
+}
+
+#[test]
+fn a_job_has_caught_up_when_nothing_remains() {
+    in_each_kind_of_group(|_, config| {
+        // The second run has nothing to do, and does not join.
+        for messages in [2, 0] {
+            let (connector, mut stream) = join(config.clone().stop_at_end(true));
+            assert_eq!(has_caught_up(&connector), messages == 0);
+            assert_eq!(stream.by_ref().map(Result::unwrap).count(), messages);
+            assert!(has_caught_up(&connector));
+            connector.shutdown();
+            assert!(!has_caught_up(&connector));
+        }
+    });
+}
+
+#[test]
+fn a_job_with_a_hidden_topic_never_catches_up() {
+    simulate(|| {
+        let cluster = start(modern().topic("secret", 1, 1), 1);
+        cluster.set_denied(DescribeTopic, "secret", true);
+        let connector = connect(config(&cluster).stop_at_end(true).stop_wait(seconds(5)));
+        let mut stream = connector.create_message_stream([TOPIC, "secret"]).unwrap();
+        assert_eq!(stream.by_ref().filter(Result::is_err).count(), 1);
+        assert!(!has_caught_up(&connector));
+    });
+}
+
+fn has_caught_up(connector: &ConsumerConnector) -> bool {
+    connector.stats().has_caught_up()
+}
+
+/// Consumes messages until none comes for a second, and returns their number.
+fn read_all(stream: &mut MessageStream) -> usize {
+    let mut total = 0;
+    while let Some(count @ 1..) = stream
+        .process_batch(seconds(1), |_| Ok::<_, StreamError>(()))
+        .unwrap()
+    {
+        total += count;
+    }
+    total
+}
+
+/// Records in each callback whether the member has caught up.
+#[derive(Clone, Default)]
+struct CaughtUpProbe(Arc<Mutex<Vec<bool>>>);
+
+impl RebalanceListener for CaughtUpProbe {
+    fn on_assign(&mut self, connector: &ConsumerConnector, _: &[TopicPartition]) -> ListenerResult {
+        let seen = has_caught_up(connector);
+        self.0.lock().push(seen);
+        Ok(())
+    }
+
+    fn on_revoke(
+        &mut self,
+        connector: &ConsumerConnector,
+        partitions: &[TopicPartition],
+    ) -> ListenerResult {
+        self.on_assign(connector, partitions)
+    }
+}
