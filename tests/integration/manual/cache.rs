@@ -1,4 +1,4 @@
-//! A cache of a whole topic. Its program prints each value, and `full` between its two phases.
+//! A cache of a whole topic. Its program prints each value, and `full` after its fill.
 
 use std::ops::Range;
 
@@ -13,9 +13,6 @@ use crate::support::{LIMIT, wait_for, wait_until};
 /// The values with which each trial begins.
 const FIRST: Range<i64> = STARTS[0]..STARTS[0] + MESSAGES;
 
-/// The last of them in each partition, which the second phase repeats.
-const LAST: [i64; 2] = [STARTS[1] - 1, FIRST.end - 1];
-
 #[test]
 fn a_cache_is_full_only_after_a_large_backlog() {
     // The backlog takes hundreds of fetches, and the other partition only a few.
@@ -26,7 +23,7 @@ fn a_cache_is_full_only_after_a_large_backlog() {
     }
     let _cache = trial.start(Disk::Free);
     assert_full_with(&trial, FIRST.chain(backlog));
-    assert_follows(&trial, 2, [LAST[0], 39_999]);
+    assert_follows(&trial, 2, []);
 }
 
 #[test]
@@ -55,22 +52,20 @@ fn a_cache_fills_from_logs_that_end_without_a_message() {
         let gap = FIRST.end - BATCH..FIRST.end;
         let mut values = Vec::from_iter(FIRST.start..gap.start);
         cluster.compact(TOPIC, 1, gap).unwrap();
-        let mut last = vec![LAST[0], FIRST.end - BATCH - 1];
         for (partition, past) in (3..).zip(Past::ALL) {
             let value = |offset| i64::from(partition) * 1000 + offset;
             let log = cluster.fill(&orders(partition), past, |it| value(it).to_string());
             values.extend(log.messages.iter().map(|it| value(it.0)));
-            last.extend(log.messages.last().map(|it| value(it.0)));
         }
 
         let _cache = trial.start(Disk::Free);
         assert_full_with(&trial, values);
-        assert_follows(&trial, 10, last);
+        assert_follows(&trial, 10, []);
     }
 }
 
 #[test]
-fn writes_between_the_phases_arrive_once() {
+fn writes_during_the_fill_arrive_once() {
     // The cache can share its file with a service or a job.
     for keys in [
         "auto.offset.reset=largest",
@@ -79,13 +74,12 @@ fn writes_between_the_phases_arrive_once() {
     ] {
         let mut trial = Trial::on(V2_3, "cache", keys);
         trial.cluster.add_partitions(TOPIC, 3).unwrap();
-        // The job has noted its ends, and the service has not started. Partition 1 stays quiet.
+        // Partition 1 stays quiet.
         let _cache = trial.start_held();
         write(&trial, 0, 10..20);
         write(&trial, 2, 20..30);
         trial.release();
-        assert_full_with(&trial, FIRST);
-        assert_follows(&trial, 3, (10..30).chain(LAST));
+        assert_gets_once(&trial, 3, FIRST, 10..30);
     }
 }
 
@@ -93,13 +87,12 @@ fn writes_between_the_phases_arrive_once() {
 fn a_quiet_cache_notices_an_unclean_election() {
     let mut trial = Trial::on(V2_3, "cache", "");
     let _cache = trial.start(Disk::Free);
-    let is_following = || phases(&trial).is_some_and(|[_, followed]| followed == LAST);
-    wait_until(LIMIT, "the first fetch of the service", is_following);
+    assert_full_with(&trial, FIRST);
     trial.cluster.disturb(0, ConnectionFault::Refuse).unwrap();
     trial.cluster.truncate(TOPIC, 1, FIRST.end - BATCH).unwrap();
     write(&trial, 1, 100..200);
     trial.cluster.heal(0).unwrap();
-    assert_follows(&trial, 2, (100..200).chain(LAST));
+    assert_follows(&trial, 2, 100..200);
 }
 
 #[test]
@@ -112,8 +105,10 @@ fn an_unclean_election_during_the_fill_skips_nothing() {
         trial.cluster.truncate(TOPIC, 1, cut).unwrap();
         write(&trial, 1, written.clone());
         trial.release();
-        assert_full_with(&trial, STARTS[1]..FIRST.end);
-        assert_follows(&trial, 2, written.chain(STARTS[1]..cut));
+        let mut all = follow_after_fill(&trial, 2, STARTS[1]..cut);
+        // After an election, the reader returns to an earlier offset, so the first messages can come twice.
+        all.retain(|it| !FIRST.contains(it));
+        assert_eq!(all, Vec::from_iter((0..2).chain(written)));
     }
 }
 
@@ -130,8 +125,7 @@ fn a_cache_outlasts_the_deletion_of_its_last_message() {
             cluster.set_log_start(TOPIC, 1, FIRST.end).unwrap();
         }
         trial.release();
-        assert_full_with(&trial, STARTS[1]..FIRST.end);
-        assert_follows(&trial, 2, 100..110);
+        assert_gets_once(&trial, 2, STARTS[1]..FIRST.end, 100..110);
     }
 }
 
@@ -150,7 +144,7 @@ fn each_start_of_a_cache_gets_the_whole_topic() {
     let member = connect(steady_config(&trial.cluster, GROUP).stop_at_end(true));
     member.create_message_stream(TOPIC).unwrap().for_each(drop);
     let await_copies = |trial: &Trial, copies| {
-        let all = FIRST.chain(LAST).flat_map(|it| vec![it; copies]);
+        let all = FIRST.flat_map(|it| vec![it; copies]);
         let mut all = Vec::from_iter(all);
         all.sort_unstable();
         wait_until(LIMIT, "full caches", || trial.numbers() == all);
@@ -165,7 +159,47 @@ fn each_start_of_a_cache_gets_the_whole_topic() {
     await_copies(&trial, 3);
 }
 
-/// Empties partition 0, so that the first line proves that the job has fetched the other one.
+#[test]
+fn a_cache_is_full_at_an_open_transaction_and_gets_it_later() {
+    let mut trial = Trial::on(V4_4, "cache", "isolation.level=read_committed");
+    let id = trial.cluster.begin_transaction().unwrap();
+    trial
+        .cluster
+        .produce_in_transaction(id, TOPIC, 0, [timed_message("10", 0)])
+        .unwrap();
+    let _cache = trial.start(Disk::Free);
+    assert_full_with(&trial, FIRST);
+    trial.cluster.commit_transaction(id).unwrap();
+    assert_follows(&trial, 2, [10]);
+}
+
+#[test]
+fn a_cache_of_a_busy_topic_becomes_full() {
+    let mut trial = Trial::on(V4_4, "cache", "");
+    // The busy partition must not hide that the quiet one ends with a gap.
+    let gap = FIRST.end - BATCH..FIRST.end;
+    trial.cluster.compact(TOPIC, 1, gap.clone()).unwrap();
+    let _cache = trial.start(Disk::Free);
+    let mut written = 10_000..10_000;
+    wait_until(LIMIT, "a full cache", || {
+        write(&trial, 0, written.end..written.end + BATCH);
+        written.end += BATCH;
+        phases(&trial).is_some()
+    });
+    assert_gets_once(&trial, 2, FIRST.start..gap.start, written);
+}
+
+#[test]
+fn the_cache_of_1_5_fills_and_repeats_its_last_messages() {
+    for version in [V0_8_2, V4_4] {
+        let mut trial = Trial::on(version, "released_cache", "");
+        let _cache = trial.start(Disk::Free);
+        assert_full_with(&trial, FIRST);
+        assert_follows(&trial, 2, [STARTS[1] - 1, FIRST.end - 1]);
+    }
+}
+
+/// Empties partition 0, so that the first line proves that the cache has fetched the other one.
 fn start_held_in_partition_1(trial: &mut Trial) -> KilledOnDrop {
     trial.cluster.set_log_start(TOPIC, 0, STARTS[1]).unwrap();
     trial.start_held()
@@ -193,17 +227,41 @@ fn assert_full_with(trial: &Trial, values: impl IntoIterator<Item = i64>) {
     assert_eq!(filled, Vec::from_iter(values));
 }
 
-/// Writes its number to each partition, and asserts that the second phase gets only those and `others`.
+/// Asserts that the full cache gets only `others` and the messages of [`follow`].
 #[track_caller]
 fn assert_follows(trial: &Trial, partitions: i32, others: impl IntoIterator<Item = i64>) {
+    let expected = (0..i64::from(partitions)).chain(others);
+    assert_eq!(follow(trial, partitions), Vec::from_iter(expected));
+}
+
+/// Asserts that the fill has `first`, and that the messages that were written `during` it come once, then or later.
+#[track_caller]
+fn assert_gets_once(trial: &Trial, partitions: i32, first: Range<i64>, during: Range<i64>) {
+    let all = follow_after_fill(trial, partitions, first.clone());
+    let mut expected = Vec::from_iter((0..i64::from(partitions)).chain(first).chain(during));
+    expected.sort_unstable();
+    assert_eq!(all, expected);
+}
+
+/// Asserts that the fill includes `first`, and calls [`follow`]. Returns all values of the cache, sorted.
+#[track_caller]
+fn follow_after_fill(trial: &Trial, partitions: i32, mut first: Range<i64>) -> Vec<i64> {
+    let [filled, _] = wait_for(LIMIT, "a full cache", || phases(trial));
+    assert_eq!(first.find(|it| !filled.contains(it)), None);
+    follow(trial, partitions);
+    trial.numbers()
+}
+
+/// Writes its number to each partition, and waits for those messages. Returns the values after the fill.
+#[track_caller]
+fn follow(trial: &Trial, partitions: i32) -> Vec<i64> {
     let numbers = 0..i64::from(partitions);
     for (partition, number) in (0..).zip(numbers.clone()) {
         write(trial, partition, number..number + 1);
     }
-    let followed = wait_for(LIMIT, "the last messages", || {
+    wait_for(LIMIT, "the last messages", || {
         let [_, followed] = phases(trial)?;
         let has_all = numbers.clone().all(|it| followed.contains(&it));
         has_all.then_some(followed)
-    });
-    assert_eq!(followed, Vec::from_iter(numbers.chain(others)));
+    })
 }

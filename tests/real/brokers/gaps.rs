@@ -77,7 +77,7 @@ pub(crate) fn job_without_zookeeper_ends_at_a_gap_or_a_marker(version: &'static 
 const GAP_END: i64 = 10;
 
 /// Adds an empty active segment, as after a cleaner has removed the last tombstones before it (KAFKA-17076).
-fn leave_gap(partition_folder: &Path) {
+pub(super) fn leave_gap(partition_folder: &Path) {
     fs::write(partition_folder.join(segment(GAP_END)), "").unwrap();
 }
 
@@ -107,7 +107,7 @@ fn assert_job(address: &str, settings: ConsumerConfigBuilder, offsets: &[i64], e
     assert_eq!(connector.stats().partitions[0].committed, Some(end));
 }
 
-fn append(node: &KRaftNode, values: &[&str]) {
+pub(super) fn append(node: &KRaftNode, values: &[&str]) {
     let batch = RecordBatch::of(values).encode(None);
     wait_until(LIMIT, "a leader", || {
         node.open().produce_batch("orders", 0, None, &batch).is_ok()

@@ -1,6 +1,7 @@
 //! Do we read and write what real brokers store?
 
 pub(crate) mod archives;
+mod cache;
 mod console_tools;
 pub(crate) mod damaged_logs;
 pub(crate) mod gaps;
