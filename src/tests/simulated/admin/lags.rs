@@ -199,6 +199,22 @@ fn the_lag_follows_a_leader_that_moves_in_a_pause() {
 }
 
 #[test]
+fn the_lag_follows_a_log_that_is_truncated_in_a_pause() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        cluster.produce(TOPIC, 0, ["lost"; 10]).unwrap();
+        let (connector, _stream) = join(config(&cluster));
+        sleep(seconds(1));
+        connector.pause(&[orders(0)]).unwrap();
+        sleep(seconds(1));
+        assert_eq!(lags(&connector), [12]);
+        cluster.truncate(TOPIC, 0, 2).unwrap();
+        sleep(FRESH);
+        assert_eq!(lags(&connector), [2]);
+    });
+}
+
+#[test]
 fn hung_leaders_cause_no_warning_and_delay_no_other_lag() {
     for &protocol in PROTOCOLS {
         simulate(move || {
