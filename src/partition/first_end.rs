@@ -1,34 +1,85 @@
 //! The offset that a service must consume to have caught up.
 
 use std::ops::Range;
+use std::time::{Duration, Instant};
 
-/// The offset after the messages that a log had at the first fetch of the assignment. `None` before that fetch.
+/// How long the high watermark of a new leader can lag: the brokers' default of `replica.lag.time.max.ms`.
+const LONGEST_LAG: Duration = Duration::from_secs(30);
+
+/// Where a log ended at the first fetch of the assignment. No rule of fetching or committing reads it.
 ///
-/// It never rises, so a member also reaches it on a busy topic. No rule of fetching or committing reads it.
+/// A later response can have a lower end. Usually a new leader only waits for its followers, and the rest still comes.
+/// But after an unclean election the rest is lost, and a quiet partition would never catch up. Both look the same, so
+/// a lower end counts only after a proof of the loss, or once it has lasted for [`LONGEST_LAG`].
 #[derive(Debug, Default)]
-pub(super) struct FirstEnd(Option<i64>);
+pub(super) struct FirstEnd {
+    /// `None` before the first response. It never rises, so a member also reaches it on a busy topic.
+    offset: Option<i64>,
+    lower: Option<LowerEnd>,
+    /// Whether the log has lost fetched messages since the last response.
+    is_truncated: bool,
+    /// The last offsets of the log, if they are proven to have no message.
+    gap: Range<i64>,
+    /// The highest end of all responses.
+    highest: Option<i64>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct LowerEnd {
+    /// From the last response.
+    offset: i64,
+    /// The first of the responses in a row that had a lower end.
+    since: Instant,
+}
 
 impl FirstEnd {
     /// Records the offset up to which consumers can read the log, from a response.
-    ///
-    /// A new leader can have a shorter log. Its end then counts, or a quiet partition would never catch up.
-    pub(super) fn on_readable_end(&mut self, end: Option<i64>) {
-        if let Some(end) = end {
-            self.0 = Some(self.0.map_or(end, |first| first.min(end)));
+    pub(super) fn on_readable_end(&mut self, offset: i64, now: Instant) {
+        let mut first = self.at(now).unwrap_or(offset);
+        if self.is_truncated {
+            first = first.min(offset);
+            self.is_truncated = false;
         }
+        let since = self.lower.map_or(now, |it| it.since);
+        self.lower = (offset < first).then_some(LowerEnd { offset, since });
+        self.offset = Some(first);
+        self.highest = self.highest.max(Some(offset));
+    }
+
+    pub(super) fn on_truncation(&mut self) {
+        self.is_truncated = true;
+        self.gap = 0..0;
     }
 
     /// Records the proof that the log has no message in `gap`.
-    ///
-    /// A service stays at the start of a gap until a message follows, so it could not reach an end within the gap.
     pub(super) fn on_gap(&mut self, gap: Range<i64>) {
-        if self.0.is_some_and(|end| gap.start < end && end <= gap.end) {
-            self.0 = Some(gap.start);
+        if Some(gap.start) < self.offset {
+            self.gap = gap;
         }
     }
 
-    pub(super) fn is_reached(&self, consumed: Option<i64>) -> bool {
-        self.0.is_some() && consumed >= self.0
+    /// Whether `consumed` has passed all messages before the first end.
+    pub(super) fn is_reached(
+        &self,
+        consumed: i64,
+        high_watermark: Option<i64>,
+        now: Instant,
+    ) -> bool {
+        let Some(end) = self.at(now) else {
+            return false;
+        };
+        // After a seek past the end of the log, a reset may still return to its first message.
+        let is_in_log = Some(consumed) <= self.highest.max(high_watermark);
+        // A service stays at the start of a gap until a message follows.
+        let has_only_gap_left = self.gap.contains(&consumed) && end <= self.gap.end;
+        is_in_log && (consumed >= end || has_only_gap_left)
+    }
+
+    fn at(&self, now: Instant) -> Option<i64> {
+        match self.lower {
+            Some(lower) if now - lower.since >= LONGEST_LAG => Some(lower.offset),
+            _ => self.offset,
+        }
     }
 }
 
@@ -37,28 +88,40 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_shorter_log_or_a_final_gap_lowers_the_end() {
+    fn only_a_lasting_lower_end_or_a_final_gap_lowers_the_end() {
+        // Each response is followed by half of the longest lag.
         for (label, ends, gap, expected) in [
-            ("no response", [None, None], 0..10, None),
-            ("an empty log", [Some(0), Some(20)], 0..0, Some(0)),
-            ("a growing log", [Some(10), Some(20)], 0..0, Some(10)),
-            (
-                "a response without an end",
-                [Some(10), None],
-                0..0,
-                Some(10),
-            ),
-            ("a truncated log", [Some(10), Some(7)], 0..0, Some(7)),
-            ("a gap up to the end", [Some(10), None], 4..10, Some(4)),
-            ("a gap before the end", [Some(10), None], 4..9, Some(10)),
-            ("a later gap", [Some(10), Some(20)], 15..20, Some(10)),
+            ("no response", &[][..], 0..10, None),
+            ("an empty log", &[0, 20], 0..0, Some(0)),
+            ("a growing log", &[10, 20], 0..0, Some(10)),
+            ("a lagging leader", &[10, 7], 0..0, Some(10)),
+            ("two lagging leaders", &[10, 7, 10, 7], 0..0, Some(10)),
+            ("a truncated log", &[10, 7, 7], 0..0, Some(7)),
+            ("which then grows", &[10, 6, 7, 8, 9], 0..0, Some(7)),
+            ("a gap up to the end", &[10], 4..10, Some(4)),
+            ("a gap before the end", &[10], 4..9, Some(10)),
+            ("a later gap", &[10, 20], 15..20, Some(10)),
         ] {
-            let mut first = FirstEnd::default();
-            ends.into_iter().for_each(|it| first.on_readable_end(it));
+            let (mut first, mut now) = (FirstEnd::default(), Instant::now());
+            for end in ends {
+                first.on_readable_end(*end, now);
+                now += LONGEST_LAG / 2;
+            }
             first.on_gap(gap);
-            let reached = (0..30).find(|it| first.is_reached(Some(*it)));
+            let reached = (0..30).find(|it| first.is_reached(*it, None, now));
             assert_eq!(reached, expected, "{label}");
-            assert!(!first.is_reached(None), "{label}");
         }
+    }
+
+    #[test]
+    fn the_end_after_a_proven_truncation_counts_at_once() {
+        let (mut first, now) = (FirstEnd::default(), Instant::now());
+        first.on_readable_end(10, now);
+        first.on_truncation();
+        first.on_readable_end(7, now);
+        assert_eq!(
+            [6, 7].map(|it| first.is_reached(it, None, now)),
+            [false, true]
+        );
     }
 }

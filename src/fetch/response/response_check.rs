@@ -384,8 +384,9 @@ impl<'a> ResponseValidator<'a> {
         set: &[u8],
     ) -> Option<(Ticket, usize)> {
         let readable = header.readable_end(self.context.config().isolation_level());
+        let now = sync::now();
         let start = requested.info.update(|state| {
-            state.on_log_end(requested.ticket, header.high_watermark, readable);
+            state.on_log_end(requested.ticket, header.high_watermark, readable, now);
             state.pass_damage(requested.ticket, set, readable)
         });
         if !self.has_data && self.parts.size() > 0 {

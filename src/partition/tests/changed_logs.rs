@@ -91,7 +91,7 @@ fn only_the_present_leader_ends_a_failure_and_sets_the_lag() {
         (late, Some(failure), None),
         (fetch(&mut state), None, Some(9)),
     ] {
-        state.on_log_end(ticket, Some(9), Some(9));
+        state.on_log_end(ticket, Some(9), Some(9), Instant::now());
         assert_eq!(Progress::of(&state).obstacle, obstacle);
         assert_eq!(state.gap.high_watermark(), end);
     }
@@ -101,7 +101,7 @@ fn only_the_present_leader_ends_a_failure_and_sets_the_lag() {
 fn late_empty_responses_start_no_search_for_a_gap() {
     let mut state = PartitionState::new(Some(5));
     let late = fetch(&mut state);
-    state.on_log_end(late, Some(9), Some(9));
+    state.on_log_end(late, Some(9), Some(9), Instant::now());
     state.seek(2);
     for (ticket, step) in [
         (late, None),

@@ -58,7 +58,7 @@ fn a_gap_that_ends_the_search_is_checked_again_without_delay() {
     let mut state = after_skip();
     assert_eq!(next_after_damage(&mut state, 8), 7);
     let ticket = fetch(&mut state);
-    state.on_log_end(ticket, Some(20), Some(20));
+    state.on_log_end(ticket, Some(20), Some(20), Instant::now());
     for next in [7, 20] {
         // Each check of the same gap would wait for twice as many responses.
         let steps = [(); 4].map(|()| state.on_empty(ticket, EmptyResponse::Complete));

@@ -131,6 +131,47 @@ fn without_a_group_it_outlasts_an_outage_but_no_deletion() {
 }
 
 #[test]
+fn a_lower_end_counts_only_once_it_has_lasted() {
+    for (version, is_truncated) in [(V0_8_2, false), (V0_8_2, true), (V4_4, false), (V4_4, true)] {
+        simulate(move || {
+            let cluster = start(modern().version(version), 1);
+            for _ in 2..40 {
+                cluster.produce(TOPIC, 0, [[b'x'; 100]]).unwrap();
+            }
+            let (connector, mut stream) = join(config(&cluster).fetch_message_max_bytes(200));
+            sleep(seconds(1));
+            if is_truncated {
+                cluster.truncate(TOPIC, 0, 30).unwrap();
+            } else {
+                cluster.lower_high_watermark(TOPIC, 0, 30).unwrap();
+            }
+            assert_eq!(read_all(&mut stream), 30);
+            assert!(!has_caught_up(&connector));
+            if !is_truncated {
+                cluster.produce(TOPIC, 0, ["40"]).unwrap();
+            }
+            sleep(seconds(40));
+            assert_eq!(has_caught_up(&connector), is_truncated);
+            read_all(&mut stream);
+            assert!(has_caught_up(&connector));
+        });
+    }
+}
+
+#[test]
+fn a_seek_past_the_end_counts_only_after_its_reset() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (connector, mut stream) = join(config(&cluster));
+        sleep(seconds(1));
+        connector.seek(&orders(0), 5000).unwrap();
+        assert!(!has_caught_up(&connector));
+        assert_eq!(read_all(&mut stream), 2);
+        assert!(has_caught_up(&connector));
+    });
+}
+
+#[test]
 fn empty_responses_of_tiered_storage_are_no_end() {
     simulate(|| {
         let cluster = start(modern(), 1);
