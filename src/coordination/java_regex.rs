@@ -161,9 +161,17 @@ mod tests {
     }
 
     #[test]
-    fn a_look_behind_that_compiles_to_a_huge_size_is_refused() {
-        let reason = JavaRegex::new("(?<!b|(?:abcdefghij){100000})a").unwrap_err();
-        assert!(reason.contains("DFA"), "{reason}");
+    fn a_huge_compiled_size_is_refused_also_as_a_sum() {
+        for pattern in [
+            "(?<!b|(?:abcdefghij){100000})a",
+            "(?!b)(?:abcdefghij){100000}a",
+            &"(?<!b|a{99999})".repeat(5),
+        ] {
+            let reason = JavaRegex::new(pattern).err().unwrap_or_default();
+            assert!(reason.contains("more than 10 MiB"), "{pattern}: {reason}");
+        }
+        // A large class exceeds the limit with fewer repetitions.
+        assert!(JavaRegex::new(r"(?<!b|\p{L}{9999})a").is_err());
     }
 
     #[test]

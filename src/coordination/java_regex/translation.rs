@@ -13,6 +13,11 @@ const MAX_LENGTH: usize = 256 * 1024;
 /// A repetition of an empty match needs no backtrack, so the limit on backtracks would not end it.
 const MAX_COUNT: u64 = 100_000;
 
+/// The most characters and classes in such a pattern, with all their repetitions. Each compiles to about 24 bytes.
+///
+/// `fancy-regex` limits the size of each look-around alone, so many of them could still fill the memory.
+const MAX_ATOMS: u64 = (10 << 20) / 24;
+
 /// An expression in the syntax that `regex` and `fancy-regex` share.
 pub(crate) struct Translation {
     /// The translation. Special characters are written as numbers and classes as sets, which both crates read alike.
@@ -55,6 +60,11 @@ impl Translation {
                 "a count or a product of nested counts above {MAX_COUNT} is unsupported; use smaller counts"
             ));
         }
+        if translation.backtracks && translation.counts.atoms() > MAX_ATOMS {
+            return Err(String::from(
+                "compiles to more than 10 MiB; use smaller counts",
+            ));
+        }
         Ok(translation)
     }
 
@@ -79,7 +89,7 @@ impl Translation {
         match c {
             '\\' => self.escape()?,
             '[' => {
-                self.atom = Some(self.regex.len());
+                self.begin_atom();
                 translate_class(&mut self.input, &mut self.regex)?;
             }
             '(' => self.group()?,
@@ -95,13 +105,18 @@ impl Translation {
         Ok(())
     }
 
-    fn literal(&mut self, c: char) {
+    fn begin_atom(&mut self) {
         self.atom = Some(self.regex.len());
+        self.counts.add_atom(self.regex.len());
+    }
+
+    fn literal(&mut self, c: char) {
+        self.begin_atom();
         self.input.write_literal(c, &mut self.regex);
     }
 
     fn repeatable(&mut self, text: &str) {
-        self.atom = Some(self.regex.len());
+        self.begin_atom();
         self.regex.push_str(text);
     }
 
