@@ -94,9 +94,13 @@ impl BrokerMember {
         // A JoinGroup for each request of a pending offset would stop the whole group.
         let is_stable = matches!(self.session.membership.status(), MemberStatus::Stable(_));
         let unstarted = self.unstarted.take().filter(|_| is_stable);
+        // A member without partitions has never checked its cached leaders. A former leader that is cut off would
+        // accept its fetches, and return no messages.
+        let owned = self.delivery.owned();
+        let was_spare = owned.generation > 0 && owned.partitions.is_empty();
         let began = sync::now();
         let joined = unstarted.map_or_else(|| self.join(), Ok);
-        if sync::now() - began > LONG_JOIN {
+        if was_spare || sync::now() - began > LONG_JOIN {
             self.session.metadata.request_refresh();
         }
         let (session_id, mine) = joined?;

@@ -55,3 +55,30 @@ fn a_spare_follower_is_idle_only_while_its_topic_exists() {
         assert_eq!(spare.stats().rebalances, 3);
     });
 }
+
+#[test]
+fn a_spare_follower_takes_over_with_the_present_leader() {
+    for reset in ["smallest", "largest"] {
+        simulate(move || {
+            let cluster = start(modern().brokers(3), 1);
+            cluster.create_assigned_topic("t", &[vec![2, 1]]).unwrap();
+            // After a slow join, each member would request the leaders again.
+            let config = config(&cluster)
+                .heartbeat_interval(millis(200))
+                .properties([("auto.offset.reset", reset)]);
+            let [mut owner, mut spare] = ["a", "b"].map(|name| {
+                let connector = connect(named(config.clone(), name));
+                connector.create_message_stream("t").unwrap()
+            });
+            sleep(seconds(5));
+            cluster.produce("t", 0, ["old"]).unwrap();
+            assert_eq!(take(&mut owner, 1), ["old"]);
+            owner.commit().unwrap();
+            cluster.set_isolated(2, true).unwrap();
+            cluster.move_leader("t", 0, 1).unwrap();
+            drop(owner);
+            cluster.produce("t", 0, ["new"]).unwrap();
+            assert_eq!(take(&mut spare, 1), ["new"]);
+        });
+    }
+}
