@@ -1,11 +1,12 @@
 //! Requests the ends of logs for the statistics, without an effect on the rest of the member.
 //!
-//! Unlike `LeaderRequests`, these requests report no failure and await no leader, because the caller repeats them soon.
+//! Unlike `LeaderRequests`, they warn only of a rejected login and await no leader, because the caller repeats them soon.
 //! They also never refresh the member's metadata: a denied or missing topic in that view can start a rebalance. But
 //! no fetch notices that the leader of a paused partition has moved, so they search for it in a separate view.
 
 use std::mem;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
@@ -22,7 +23,13 @@ use crate::net::cluster::cluster_metadata::{
 use crate::net::cluster::cluster_view::ClusterView;
 use crate::net::cluster::metadata_round::Confirmation;
 use crate::protocol::{ListOffsetsRequest, ListOffsetsResponse, OffsetTime};
+use crate::sync;
 use crate::thread::{StopSignal, guarded_log};
+
+/// The time without requests after a rejected login or TLS handshake.
+///
+/// More attempts could lock the account, and each lengthens the pause that the fetchers must await before a login.
+const REST_AFTER_REJECTION: Duration = Duration::from_secs(300);
 
 /// Sends the requests, and knows their leaders. Several threads can use it at once.
 pub(crate) struct EndRequests {
@@ -30,6 +37,7 @@ pub(crate) struct EndRequests {
     own_metadata: ClusterMetadata,
     options: SimpleConsumerOptions,
     leaders: Mutex<SearchedLeaders>,
+    last_rejection: Mutex<Option<Instant>>,
 }
 
 #[derive(Default)]
@@ -52,6 +60,7 @@ impl EndRequests {
             options: options.connection.clone(),
             own_metadata: metadata.for_statistics(options),
             leaders: Mutex::default(),
+            last_rejection: Mutex::default(),
         }
     }
 
@@ -81,7 +90,7 @@ impl EndRequests {
         let response = match self.send(leader, version, &latest_offsets(partitions), stop) {
             Ok(response) => response,
             Err(error) => {
-                guarded_log(|| log::debug!("no log ends for the lag: {}", error.chain()));
+                self.record_failure(&error);
                 self.own_metadata.put_last(leader.id);
                 self.doubt_leaders();
                 return ends;
@@ -120,8 +129,24 @@ impl EndRequests {
                 leaders.found = Some(found);
                 leaders.member_view = member_view;
             }
-            Err(error) => guarded_log(|| log::debug!("no leaders for the lag: {}", error.chain())),
+            Err(error) => self.record_failure(&error),
         }
+    }
+
+    /// Whether the caller must start no request, because a broker has rejected one recently.
+    pub(crate) fn must_rest(&self) -> bool {
+        let last = *self.last_rejection.lock();
+        last.is_some_and(|it| sync::now() - it < REST_AFTER_REJECTION)
+    }
+
+    fn record_failure(&self, error: &Error) {
+        let level = if error.is_rejection() {
+            *self.last_rejection.lock() = Some(sync::now());
+            log::Level::Warn
+        } else {
+            log::Level::Debug
+        };
+        guarded_log(|| log::log!(level, "the lag is not renewed: {}", error.chain()));
     }
 
     fn send(

@@ -215,6 +215,38 @@ fn the_lag_follows_a_log_that_is_truncated_in_a_pause() {
 }
 
 #[test]
+#[cfg(feature = "security")]
+fn a_rejected_lookup_rests_and_does_not_delay_the_resume() {
+    simulate(|| {
+        let cluster = start(
+            over(SecurityProtocol::SaslSsl).version(BrokerVersion::V2_3),
+            1,
+        );
+        let (connector, mut stream) = paused(config(&cluster));
+        cluster.set_password("alice", "changed");
+        cluster.cut_connections(0).unwrap();
+        cluster.take_requests();
+        sleep(seconds(56));
+        assert_eq!(
+            requests(&cluster, Api::SaslAuthenticate),
+            2,
+            "the two steps of one login"
+        );
+        cluster.set_password("alice", "secret");
+        cluster.produce(TOPIC, 0, ["2"]).unwrap();
+        connector.resume(&[orders(0)]).unwrap();
+        let (_, took) = timed(|| take(&mut stream, 1));
+        assert!(took < seconds(1), "{took:?}");
+
+        connector.pause(&[orders(0)]).unwrap();
+        drain(&mut stream);
+        cluster.produce(TOPIC, 0, ["3"]).unwrap();
+        sleep(seconds(300));
+        assert_eq!(lags(&connector), [1], "after the rest");
+    });
+}
+
+#[test]
 fn hung_leaders_cause_no_warning_and_delay_no_other_lag() {
     for &protocol in PROTOCOLS {
         simulate(move || {
