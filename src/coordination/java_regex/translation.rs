@@ -15,7 +15,7 @@ const MAX_COUNT: u64 = 100_000;
 
 /// The most characters and classes in such a pattern, with all their repetitions. Each compiles to about 24 bytes.
 ///
-/// `fancy-regex` limits the size of each look-around alone, so many of them could still fill the memory.
+/// `fancy-regex` limits the size of each look-around alone, and together they could still fill the memory.
 const MAX_ATOMS: u64 = (10 << 20) / 24;
 
 /// An expression in the syntax that `regex` and `fancy-regex` share.
