@@ -95,6 +95,8 @@ fn small_backlogs_fill_each_response() {
     simulate(|| {
         let cluster = cluster(modern(), &[0; 50]);
         (0..50).for_each(|it| _ = cluster.produce(TOPIC, it, [[1; 10]; 50]).unwrap());
+        // If requests took no time, the fetcher could send further ones before the stream has run at all.
+        network(|it| it.round_trip = millis(1));
         let config = config(&cluster).set("fetch.max.bytes", (10 * SIZE).to_string());
         let (_connector, mut stream) = read(config, (0..50).map(orders));
         take(&mut stream, 50 * 50);
