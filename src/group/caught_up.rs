@@ -7,7 +7,6 @@ use crate::group::topic_checks::has_denial;
 use crate::net::ClusterMetadata;
 use crate::offsets::OwnedPartitions;
 use crate::queue::PartitionTopicInfo;
-use crate::sync;
 
 /// Computes [`StatsSnapshot::has_caught_up`](crate::monitoring::StatsSnapshot::has_caught_up) for the assignment `owned`.
 ///
@@ -42,9 +41,8 @@ fn is_complete(delivery: &Delivery, owned: &Arc<OwnedPartitions>) -> bool {
 
 /// Whether a service has consumed what the log had at first, and that log still exists.
 fn has_read_log(info: &Arc<PartitionTopicInfo>, metadata: &ClusterMetadata) -> bool {
-    let now = sync::now();
     let (is_read, is_failing) =
-        info.update(|it| (it.has_reached_first_end(now), it.failure.is_some()));
+        info.update(|it| (it.has_reached_first_end(), it.failure.is_some()));
     if !is_read || !is_failing {
         return is_read;
     }

@@ -36,7 +36,8 @@ impl FetchNeeds {
             ticket,
             is_idle: state.gap.is_at_end(state.ticket())
                 && !state.gap.is_truncated(state.end.limit())
-                && !state.damage.is_known(),
+                && !state.damage.is_known()
+                && !state.first_end.needs_confirmation(),
             size: state.size,
             has_backlog: end.is_none_or(|end| end > ticket.offset),
             is_behind: state.gap.is_behind(ticket),

@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 /// How long the high watermark of a new leader can lag: the brokers' default of `replica.lag.time.max.ms`.
 const LONGEST_LAG: Duration = Duration::from_secs(30);
 
-/// Where a log ended at the first fetch of the assignment. No rule of fetching or committing reads it.
+/// Where a log ended at the first fetch of the assignment. It moves no position and no commit.
 ///
 /// A later response can have a lower end. Usually a new leader only waits for its followers, and the rest still comes.
 /// But after an unclean election the rest is lost, and a quiet partition would never catch up. Both look the same, so
-/// a lower end counts only after a proof of the loss, or once it has lasted for [`LONGEST_LAG`].
+/// a lower end counts only after a proof of the loss, or if a response confirms it after [`LONGEST_LAG`]. The time alone
+/// is not enough: during a pause, an outage or a full queue, the end can rise again unnoticed.
 #[derive(Debug, Default)]
 pub(super) struct FirstEnd {
     /// `None` before the first response. It never rises, so a member also reaches it on a busy topic.
@@ -35,7 +36,7 @@ struct LowerEnd {
 impl FirstEnd {
     /// Records the offset up to which consumers can read the log, from a response.
     pub(super) fn on_readable_end(&mut self, offset: i64, now: Instant) {
-        let mut first = self.at(now).unwrap_or(offset);
+        let mut first = self.offset.unwrap_or(offset);
         if self.is_truncated {
             first = first.min(offset);
             self.is_truncated = false;
@@ -44,6 +45,22 @@ impl FirstEnd {
         self.lower = (offset < first).then_some(LowerEnd { offset, since });
         self.offset = Some(first);
         self.highest = self.highest.max(Some(offset));
+        self.confirm(now);
+    }
+
+    /// Records that the last known end still applies.
+    pub(super) fn confirm(&mut self, now: Instant) {
+        if let Some(lower) = self.lower
+            && now - lower.since >= LONGEST_LAG
+        {
+            self.offset = Some(lower.offset);
+            self.lower = None;
+        }
+    }
+
+    /// Whether a lower end waits for a later response.
+    pub(super) fn needs_confirmation(&self) -> bool {
+        self.lower.is_some()
     }
 
     pub(super) fn on_truncation(&mut self) {
@@ -59,13 +76,8 @@ impl FirstEnd {
     }
 
     /// Whether `consumed` has passed all messages before the first end.
-    pub(super) fn is_reached(
-        &self,
-        consumed: i64,
-        high_watermark: Option<i64>,
-        now: Instant,
-    ) -> bool {
-        let Some(end) = self.at(now) else {
+    pub(super) fn is_reached(&self, consumed: i64, high_watermark: Option<i64>) -> bool {
+        let Some(end) = self.offset else {
             return false;
         };
         // After a seek past the end of the log, a reset may still return to its first message.
@@ -73,13 +85,6 @@ impl FirstEnd {
         // A service stays at the start of a gap until a message follows.
         let has_only_gap_left = self.gap.contains(&consumed) && end <= self.gap.end;
         is_in_log && (consumed >= end || has_only_gap_left)
-    }
-
-    fn at(&self, now: Instant) -> Option<i64> {
-        match self.lower {
-            Some(lower) if now - lower.since >= LONGEST_LAG => Some(lower.offset),
-            _ => self.offset,
-        }
     }
 }
 
@@ -96,8 +101,10 @@ mod tests {
             ("a growing log", &[10, 20], 0..0, Some(10)),
             ("a lagging leader", &[10, 7], 0..0, Some(10)),
             ("two lagging leaders", &[10, 7, 10, 7], 0..0, Some(10)),
-            ("a truncated log", &[10, 7, 7], 0..0, Some(7)),
-            ("which then grows", &[10, 6, 7, 8, 9], 0..0, Some(7)),
+            ("no confirmation", &[10, 7, 7], 0..0, Some(10)),
+            ("a late correction", &[10, 7, 7, 10], 0..0, Some(10)),
+            ("a truncated log", &[10, 7, 7, 7], 0..0, Some(7)),
+            ("which then grows", &[10, 5, 6, 7, 8, 9], 0..0, Some(7)),
             ("a gap up to the end", &[10], 4..10, Some(4)),
             ("a gap before the end", &[10], 4..9, Some(10)),
             ("a later gap", &[10, 20], 15..20, Some(10)),
@@ -108,7 +115,7 @@ mod tests {
                 now += LONGEST_LAG / 2;
             }
             first.on_gap(gap);
-            let reached = (0..30).find(|it| first.is_reached(*it, None, now));
+            let reached = (0..30).find(|it| first.is_reached(*it, None));
             assert_eq!(reached, expected, "{label}");
         }
     }
@@ -119,9 +126,6 @@ mod tests {
         first.on_readable_end(10, now);
         first.on_truncation();
         first.on_readable_end(7, now);
-        assert_eq!(
-            [6, 7].map(|it| first.is_reached(it, None, now)),
-            [false, true]
-        );
+        assert_eq!([6, 7].map(|it| first.is_reached(it, None)), [false, true]);
     }
 }

@@ -351,6 +351,7 @@ impl<'a> ResponseValidator<'a> {
 
     /// Records the response for each partition without messages. Returns the checks for a gap that have become due.
     fn apply_empty(&self, response: EmptyResponse) -> Wanted<(Ticket, GapStep)> {
+        let now = sync::now();
         let numbered = self.empty.iter().enumerate();
         let steps = numbered.filter_map(|(index, (info, ticket))| {
             let response = if index < self.empty_before_data {
@@ -366,6 +367,7 @@ impl<'a> ResponseValidator<'a> {
                         .size
                         .on_response(SetSize::Empty, self.context.config());
                 }
+                state.confirm_log_end(*ticket, now);
                 state.on_empty(*ticket, response)
             })?;
             Some((Arc::clone(info), (*ticket, step)))

@@ -159,6 +159,48 @@ fn a_lower_end_counts_only_once_it_has_lasted() {
 }
 
 #[test]
+fn a_lower_end_does_not_count_while_no_fetch_confirms_it() {
+    for version in [V0_8_2, V4_4] {
+        for cause in ["slow handler", "pause", "outage"] {
+            simulate(move || {
+                let cluster = start(modern().version(version), 1);
+                for _ in 2..40 {
+                    cluster.produce(TOPIC, 0, [[b'x'; 100]]).unwrap();
+                }
+                // A member without a group has no lease that the outage could end.
+                let config = config(&cluster)
+                    .fetch_message_max_bytes(200)
+                    .max_poll_records(1);
+                let connector =
+                    ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap();
+                let mut streams = connector
+                    .create_message_streams_for([orders(0)], 1)
+                    .unwrap();
+                sleep(seconds(1));
+                cluster.lower_high_watermark(TOPIC, 0, 30).unwrap();
+                let handled = if cause == "slow handler" { 10 } else { 30 };
+                consume(&mut streams[0], handled);
+                match cause {
+                    "pause" => connector.pause(&[orders(0)]).unwrap(),
+                    "outage" => cluster.disturb(0, ConnectionFault::Refuse).unwrap(),
+                    _ => {}
+                }
+                sleep(seconds(1));
+                cluster.produce(TOPIC, 0, ["40"]).unwrap();
+                sleep(seconds(40));
+
+                consume(&mut streams[0], 30 - handled);
+                assert!(!has_caught_up(&connector), "{version:?}, {cause}");
+                connector.resume(&[orders(0)]).unwrap();
+                cluster.heal(0).unwrap();
+                consume(&mut streams[0], 11);
+                assert!(has_caught_up(&connector), "{version:?}, {cause}");
+            });
+        }
+    }
+}
+
+#[test]
 fn a_seek_past_the_end_counts_only_after_its_reset() {
     simulate(|| {
         let cluster = start(modern(), 1);
@@ -214,6 +256,14 @@ fn a_job_with_a_hidden_topic_never_catches_up() {
 
 fn has_caught_up(connector: &ConsumerConnector) -> bool {
     connector.stats().has_caught_up()
+}
+
+/// Consumes `count` messages, in batches of one.
+fn consume(stream: &mut MessageStream, count: usize) {
+    for _ in 0..count {
+        let handled = stream.process_batch(seconds(30), |_| Ok::<_, StreamError>(()));
+        assert_eq!(handled.unwrap(), Some(1));
+    }
 }
 
 /// Consumes messages until none comes for a second, and returns their number.
