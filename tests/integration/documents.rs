@@ -6,8 +6,11 @@ use std::path::Path;
 
 use crate::source_tree::{Source, assert_none, files, sources, without_visibility};
 
+/// A program calls its loop in this way, so that an error cannot skip the shutdown.
+const LOOP_CALL: &str = "let result = read(";
+
 #[test]
-fn readme_program_shuts_down_and_lists_its_crates() {
+fn readme_program_handles_signals_and_lists_its_crates() {
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
     let block = |kind| {
         readme
@@ -16,11 +19,7 @@ fn readme_program_shuts_down_and_lists_its_crates() {
             .unwrap()
     };
     let program = block("rust,no_run");
-    // A signal during the join must end it too.
-    let (before_join, after_join) = program.split_once("create_message_stream").unwrap();
-    assert!(before_join.contains(".shutdown()"), "{program}");
-    // With musl, nothing else waits for the last commit after a `break`.
-    assert!(after_join.contains(".shutdown()"), "{program}");
+    assert_logs_and_handles_signals(program);
     // The doc test cannot find a missing crate, because it has all development dependencies.
     let words = program.split(|it: char| !it.is_alphanumeric() && !"_:".contains(it));
     let mut used = BTreeSet::from_iter(words.filter_map(|it| Some(it.split_once("::")?.0)));
@@ -36,11 +35,26 @@ fn readme_program_shuts_down_and_lists_its_crates() {
 fn first_page_of_the_api_has_a_logger_and_a_shutdown() {
     let page = fs::read_to_string(root().join("src/lib.rs")).unwrap();
     let program = page.split("```").nth(1).unwrap();
-    let (before_join, after_join) = program.split_once("create_message_stream").unwrap();
-    for call in ["env_logger::init", ".shutdown()"] {
-        assert!(before_join.contains(call), "{program}");
+    assert_logs_and_handles_signals(program);
+}
+
+#[test]
+fn first_programs_shut_down_after_an_error() {
+    // With musl, nothing else waits for the last commit.
+    for (page, start) in [
+        ("README.md", "## Use the library"),
+        ("docs/guide.md", "## Shutdown"),
+        ("docs/guide.md", "## Async"),
+        ("src/lib.rs", "//!"),
+        ("src/consumer/async_stream.rs", "//!"),
+    ] {
+        let text = fs::read_to_string(root().join(page)).unwrap();
+        let (_, section) = text.split_once(start).unwrap();
+        let program = section.split("```").nth(1).unwrap();
+        let (_, after_loop) = program.split_once(LOOP_CALL).expect(program);
+        let (before_shutdown, _) = after_loop.split_once(".shutdown()").expect(program);
+        assert!(!before_shutdown.contains('?'), "{page}: {program}");
     }
-    assert!(after_join.contains(".shutdown()"), "{program}");
 }
 
 #[test]
@@ -97,6 +111,16 @@ fn finds_missing_files_functions_and_keys() {
     ] {
         let missing = Vec::from_iter(missing);
         assert_eq!(missing_names(line, &sources), missing, "{line}");
+    }
+}
+
+/// Both must be set up before the join, which can take long.
+#[track_caller]
+fn assert_logs_and_handles_signals(program: &str) {
+    let (set_up, _) = program.split_once(LOOP_CALL).expect(program);
+    assert!(!set_up.contains("create_message_stream"), "{program}");
+    for call in ["env_logger::init", ".shutdown()"] {
+        assert!(set_up.contains(call), "{program}");
     }
 }
 

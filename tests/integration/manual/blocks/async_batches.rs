@@ -11,9 +11,14 @@ async fn run(config: ConsumerConfig) -> Result<(), Failure> {
     let mut signals = Signals::new([SIGINT, SIGTERM])?;
     let handle = stream.connector().clone();
     std::thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    let result = read(&mut stream).await;
+    stream.shutdown().await;
+    result
+}
+
+async fn read(stream: &mut AsyncMessageStream) -> Result<(), Failure> {
     let wait = Duration::from_secs(1);
     while stream.process_batch(wait, async |batch| store(batch).await).await?.is_some() {}
-    stream.shutdown().await;
     Ok(())
 }
 
