@@ -3,10 +3,12 @@
 //! - `alerts`: the rules for Prometheus, on the samples of a `scraped_group`
 //! - `group_admins`: denied, missing and unreachable groups, seen from outside
 //! - `lags`: the lag of members that do not fetch
+//! - `probes`: the guide's probes for readiness and liveness
 
 #[cfg(feature = "real-brokers")]
 mod alerts;
 mod group_admins;
 mod lags;
+mod probes;
 #[cfg(feature = "real-brokers")]
 mod scraped_group;
