@@ -4,6 +4,7 @@
 //! - `group_admins`: denied, missing and unreachable groups, seen from outside
 //! - `lags`: the lag of members that do not fetch
 //! - `probes`: the guide's probes for readiness and liveness
+//! - `total_lag`: the guide's sum of the lags
 
 #[cfg(feature = "real-brokers")]
 mod alerts;
@@ -12,3 +13,4 @@ mod lags;
 mod probes;
 #[cfg(feature = "real-brokers")]
 mod scraped_group;
+mod total_lag;
