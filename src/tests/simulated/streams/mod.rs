@@ -1,6 +1,7 @@
 //! Which messages does a stream return, and where does it start and end?
 //!
 //! - `ack_waits`: streams that wait for an acknowledgement or a seek
+//! - `adapters`: iterator adapters that lose messages, and their safe forms
 //! - `bad_messages`: damaged and oversized messages, after which a partition stays silent
 //! - `batches`: batches that wait for their timeout
 //! - `calls`: the calls that read a stream, behind one interface
@@ -16,6 +17,7 @@
 //! - `timeouts`: streams that wait for `consumer.timeout.ms`
 
 mod ack_waits;
+mod adapters;
 mod bad_messages;
 mod batches;
 mod calls;
