@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::config::AutoOffsetReset::{Largest, Smallest};
 use crate::embedded::AccessRight::{DescribeTopic, ReadTopic};
 use crate::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
+use crate::support::wait_until;
 use crate::tests::simulated::harness::*;
 use crate::{ConsumedOn, ListenerResult, RebalanceListener, StreamError};
 
@@ -28,6 +30,28 @@ fn holds_from_the_last_message_until_a_seek_or_a_shutdown() {
         connector.shutdown();
         assert!(!has_caught_up(&connector), "after the shutdown");
     });
+}
+
+#[test]
+fn a_new_group_gets_the_next_message_after_a_wait_for_it() {
+    for (label, reset, waits, count) in [
+        ("sends at once", Largest, false, 0),
+        ("waits", Largest, true, 1),
+        ("smallest", Smallest, false, 3),
+    ] {
+        for version in [V0_8_2, V4_4] {
+            simulate(move || {
+                let cluster = start(modern().version(version), 1);
+                network(|it| it.round_trip = millis(10));
+                let (connector, mut stream) = join(config(&cluster).auto_offset_reset(reset));
+                if waits {
+                    wait_until(seconds(5), label, || has_caught_up(&connector));
+                }
+                cluster.produce(TOPIC, 0, ["2"]).unwrap();
+                assert_eq!(read_all(&mut stream), count, "{label} on {version}");
+            });
+        }
+    }
 }
 
 #[test]
