@@ -155,6 +155,20 @@ fn without_a_group_it_outlasts_an_outage_but_no_deletion() {
 }
 
 #[test]
+fn messages_above_the_first_high_watermark_come_after_it() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        cluster.produce(TOPIC, 0, ["2", "3"]).unwrap();
+        cluster.lower_high_watermark(TOPIC, 0, 2).unwrap();
+        let (connector, mut stream) = join(config(&cluster));
+        assert_eq!(read_all(&mut stream), 2);
+        assert!(has_caught_up(&connector));
+        cluster.produce(TOPIC, 0, ["4"]).unwrap();
+        assert_eq!(take(&mut stream, 3), ["2", "3", "4"]);
+    });
+}
+
+#[test]
 fn a_lower_end_counts_only_once_it_has_lasted() {
     for (version, is_truncated) in [(V0_8_2, false), (V0_8_2, true), (V4_4, false), (V4_4, true)] {
         simulate(move || {
