@@ -13,6 +13,7 @@
 //! - `outages`: programs that pause a partition, drop its messages, and seek later
 //! - `positions`: partitions that must stay silent until a seek or a resume
 //! - `possible_skips`: the counter of possible skips
+//! - `queue_limit`: the message sets that an unread stream holds
 //! - `random_fills`: members that catch up with random logs, under faults
 //! - `timeouts`: streams that wait for `consumer.timeout.ms`
 
@@ -29,5 +30,6 @@ mod losses;
 mod outages;
 mod positions;
 mod possible_skips;
+mod queue_limit;
 mod random_fills;
 mod timeouts;
