@@ -15,6 +15,7 @@
 //! - `possible_skips`: the counter of possible skips
 //! - `queue_limit`: the message sets that an unread stream holds
 //! - `random_fills`: members that catch up with random logs, under faults
+//! - `retry_seeks`: programs that seek to a failed message
 //! - `timeouts`: streams that wait for `consumer.timeout.ms`
 
 mod ack_waits;
@@ -32,4 +33,5 @@ mod positions;
 mod possible_skips;
 mod queue_limit;
 mod random_fills;
+mod retry_seeks;
 mod timeouts;
