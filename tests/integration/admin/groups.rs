@@ -55,6 +55,22 @@ fn the_total_lag_omits_what_is_deleted_or_has_no_offset() {
 }
 
 #[test]
+fn a_monitor_finds_a_missing_leader_in_the_json_of_topics() {
+    let cluster = quick_cluster()
+        .brokers(2)
+        .topic(TOPIC, 2, 1)
+        .start()
+        .unwrap();
+    let count_offline = || {
+        let (json, _) = Operator::of(&cluster).run("topics --describe --json", "", 0);
+        json.matches(r#""leader":null"#).count()
+    };
+    assert_eq!(count_offline(), 0);
+    cluster.stop(1).unwrap();
+    assert_eq!(count_offline(), 1);
+}
+
+#[test]
 fn unknown_values_are_dashes() {
     let cluster = quick_cluster().brokers(2).start().unwrap();
     cluster
