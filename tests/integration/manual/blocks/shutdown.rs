@@ -9,7 +9,7 @@ fn run(config: ConsumerConfig) -> Result<(), Box<dyn std::error::Error>> {
     let handle = connector.clone();
     std::thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
     let result = read(&connector);
-    // After a `break` or an error, this waits until a signal's shutdown has committed.
+    // Waits for the last commit, also after an error.
     connector.shutdown();
     result
 }
