@@ -366,10 +366,7 @@ fn common(
     let group = configured_group(&builder, &groups)?.filter(|_| uses_group);
     let is_temporary = group.is_none();
     let builder = address(builder, arguments)?;
-    // Brokers keep the offsets of a killed run for days, so the name must not repeat.
-    let brokers = builder.get(BOOTSTRAP).or(builder.get(BROKER_LIST));
-    let limit = brokers.map_or(100_000, |_| u64::MAX);
-    let group = group.unwrap_or_else(|| format!("{group_prefix}-{}", random_below(limit)));
+    let group = group.unwrap_or_else(|| temporary_name(group_prefix));
     Ok((builder.group_id(group), is_temporary))
 }
 
@@ -482,8 +479,12 @@ fn reset(
     Ok(builder.auto_offset_reset(choice))
 }
 
-fn random_below(limit: u64) -> u64 {
-    RandomState::new().build_hasher().finish() % limit
+/// Returns the name of a temporary group, with 64 random bits.
+///
+/// Killed consumers leave their groups with offsets. A run that took such a name would skip messages, and then delete
+/// that group.
+fn temporary_name(prefix: &str) -> String {
+    format!("{prefix}-{}", RandomState::new().build_hasher().finish())
 }
 
 #[cfg(test)]
@@ -556,10 +557,14 @@ mod tests {
     #[test]
     fn creates_a_temporary_group_by_default() {
         for (command, prefix) in [("consume", "console-consumer-"), ("perf", "perf-consumer-")] {
-            let settings = settings(command, &[]).unwrap();
-            let number = settings.config.group_id().strip_prefix(prefix).unwrap();
-            assert!(number.parse::<u32>().unwrap() < 100_000);
-            assert!(settings.is_temporary);
+            let mut used_bits = 0;
+            for _ in 0..64 {
+                let settings = settings(command, &[]).unwrap();
+                let number = settings.config.group_id().strip_prefix(prefix).unwrap();
+                used_bits |= number.parse::<u64>().unwrap();
+                assert!(settings.is_temporary);
+            }
+            assert_eq!(used_bits, u64::MAX, "{command}");
         }
     }
 
