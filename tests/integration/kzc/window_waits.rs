@@ -18,6 +18,8 @@ fn a_window_waits_for_a_leader() {
     for (selection, expected) in [
         ("--topic orders", &["0", "1"][..]),
         ("--include o.*", &["0", "1"]),
+        ("--topic orders --max-messages -1", &["0", "1"]),
+        ("--topic orders --timeout-ms -1", &["0", "1"]),
         ("--topic orders --partition 1", &["1"]),
     ] {
         let cluster = with_dead_partition();
