@@ -69,7 +69,7 @@ pub(crate) fn warn_once_for_topic(partition: &TopicPartition, kind: WarningKind,
     }
 }
 
-/// Starts the log. `RUST_LOG` replaces the levels, and adds times and modules.
+/// Starts the log. `RUST_LOG` overrides `-v`, and adds times and modules.
 pub(crate) fn start_log(arguments: &Arguments) {
     let level = match arguments.verbose {
         0 => LevelFilter::Warn,
@@ -78,6 +78,9 @@ pub(crate) fn start_log(arguments: &Arguments) {
         _ => LevelFilter::Trace,
     };
     let mut builder = env_logger::Builder::new();
+    // RUST_LOG can be empty, or meant for another program, so the targets that it omits keep their warnings.
+    // A level for our own modules would be more specific than `RUST_LOG=off`, and override it.
+    builder.filter_level(LevelFilter::Warn);
     if env::var_os("RUST_LOG").is_none() {
         builder.format(|line, record| {
             let style = line.default_level_style(record.level());
@@ -89,7 +92,6 @@ pub(crate) fn start_log(arguments: &Arguments) {
         });
         // Dependencies log details at `info` that do not help the user.
         builder
-            .filter_level(LevelFilter::Warn)
             .filter_module("kafka_zk_consumer", level)
             .filter_module("kzc", level);
         #[cfg(feature = "embedded")]

@@ -15,6 +15,7 @@ mod jobs;
 #[cfg(target_os = "linux")]
 mod live_view;
 mod local_times;
+mod log_levels;
 mod old_logs;
 mod omissions;
 mod output;
