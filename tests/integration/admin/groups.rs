@@ -42,6 +42,25 @@ fn topics_needs_only_a_broker_of_any_version() {
 }
 
 #[test]
+fn a_misplaced_topic_option_deletes_no_offset() {
+    let cluster = cluster_with_orders(1, 3);
+    cluster.create_topic("a", 1, 1).unwrap();
+    let kzc = Operator::of(&cluster);
+    kzc.import("g", "a,0,0\norders,0,2\n");
+    for (words, error) in [
+        ("--delete-offsets --timeout --topic=a", "requires a value"),
+        ("--delete-offsets --timeout --topic a", "requires a value"),
+        ("--delete --timeout --topic=a", "requires a value"),
+        ("--delete-offsets -- --topic=a", "requires --topic"),
+    ] {
+        kzc.reports(&format!("--group g {words}"), 2, error);
+    }
+    assert_eq!(kzc.offsets("g"), ["0", "2"]);
+    kzc.groups("--group g --delete-offsets --timeout 5000 --topic=a");
+    assert_eq!(kzc.offsets("g"), ["2"]);
+}
+
+#[test]
 fn the_total_lag_omits_what_is_deleted_or_has_no_offset() {
     let cluster = cluster_with_orders(2, 9);
     let (kzc, shell) = (Operator::of(&cluster), cluster.shell());

@@ -57,7 +57,7 @@ pub(crate) fn with_subcommand(mut words: Vec<OsString>) -> Result<Vec<OsString>,
         _ => return Ok(words),
     };
     let options = words.split_off(start);
-    let has = |option: &str| options.iter().any(|it| name_of(it) == option);
+    let has = |option: &str| has_option(&options, option);
     if let Some((option, replacement)) = UNSUPPORTED.iter().find(|(it, _)| has(it)) {
         return fail(format!("{option} is not supported; {replacement}"));
     }
@@ -74,26 +74,40 @@ pub(crate) fn with_subcommand(mut words: Vec<OsString>) -> Result<Vec<OsString>,
     };
     words.extend(subcommand.iter().map(OsString::from));
     words.extend(
-        implied_option(action, has)
+        implied_option(action, &options)
             .map_err(invalid)?
             .map(OsString::from),
     );
-    let mut options = options.into_iter();
-    while let Some(word) = options.next() {
-        match IGNORED.iter().find(|(it, _)| *it == name_of(&word)) {
-            Some((option, true)) if word == *option => drop(options.next()),
-            None if word != action => words.push(word),
-            _ => {}
-        }
-    }
+    words.extend(remaining_options(action, options).map_err(invalid)?);
     Ok(words)
 }
 
+/// Removes the action, and the ignored options with their values.
+fn remaining_options(action: &str, options: Vec<OsString>) -> Result<Vec<OsString>, String> {
+    let mut remaining = Vec::new();
+    let mut options = options.into_iter();
+    while let Some(word) = options.next() {
+        match IGNORED.iter().find(|(it, _)| *it == name_of(&word)) {
+            Some((option, true)) if word == *option => {
+                // An empty shell variable leaves the next option in place of the value. If we removed that option, such
+                // as `--topic=a`, a deletion would apply to all topics.
+                let value = options.next().unwrap_or_default();
+                if value.as_encoded_bytes().starts_with(b"--") {
+                    return Err(format!("{option} requires a value"));
+                }
+            }
+            None if word != action => remaining.push(word),
+            _ => {}
+        }
+    }
+    Ok(remaining)
+}
+
 /// Returns the option with which a subcommand acts like Kafka's tool. Fails where that tool does.
-fn implied_option(
-    action: &str,
-    has: impl Fn(&str) -> bool,
-) -> Result<Option<&'static str>, String> {
+fn implied_option(action: &str, options: &[OsString]) -> Result<Option<&'static str>, String> {
+    let has = |option: &str| has_option(options, option);
+    // After `--`, clap takes `--topic=a` for the name of a group, so that word would not limit a deletion.
+    let has_topic = has_option(options.iter().take_while(|it| *it != "--"), "--topic");
     // Kafka's tool never uses the group of a property file.
     let has_groups = has("--group") || has("--all-groups");
     match action {
@@ -102,12 +116,16 @@ fn implied_option(
             "{action} cannot be used with --all-groups; name each group with --group"
         )),
         "--delete" | "--delete-offsets" if !has_groups => Err(format!("{action} requires --group")),
-        "--delete-offsets" if !has("--topic") => Err(format!("{action} requires --topic")),
+        "--delete-offsets" if !has_topic => Err(format!("{action} requires --topic")),
         "--delete" | "--delete-offsets" if !has("--execute") && !has("--dry-run") => {
             Ok(Some("--execute"))
         }
         _ => Ok(None),
     }
+}
+
+fn has_option<'a>(words: impl IntoIterator<Item = &'a OsString>, option: &str) -> bool {
+    words.into_iter().any(|it| name_of(it) == option)
 }
 
 fn invalid(text: String) -> Error {
@@ -146,6 +164,8 @@ mod tests {
                 "--group=g --timeout=5 --delete",
                 "delete --execute --group=g",
             ),
+            ("--describe --timeout -1 --group g", "describe --group g"),
+            ("--describe --group g --timeout", "describe --group g"),
             ("delete g --delete", "delete g --delete"),
             ("--help", "--help"),
         ] {
