@@ -1,7 +1,7 @@
 //! Replaces a file with the results of a run, in one step where that is possible.
 
 use std::fs::File;
-use std::io::Write;
+use std::io::{Seek, SeekFrom, Write};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -29,6 +29,8 @@ enum Destination {
     Regular(PathBuf),
     /// A pipe, a device or an inherited descriptor, which a rename would destroy.
     Open(File),
+    /// A duplicate of standard output or standard error, which is redirected to a regular file.
+    Redirected(File),
 }
 
 impl ResultFile {
@@ -68,6 +70,7 @@ impl ResultFile {
     pub(crate) fn write(&self, text: &str) -> Result<(), String> {
         let written = match &self.destination {
             Destination::Open(file) => (&*file).write_all(text.as_bytes()),
+            Destination::Redirected(file) => append(file, text),
             Destination::Regular(path) => {
                 replace(path, text).or_else(|error| overwrite(path, text, error))
             }
@@ -83,9 +86,8 @@ fn find_destination(path: &Path) -> io::Result<Destination> {
         return Err(taken("output"));
     }
     match File::options().append(true).open(path) {
-        Ok(file) if is_descriptor(path) || !file.metadata()?.is_file() => {
-            return Ok(Destination::Open(file));
-        }
+        Ok(file) if !file.metadata()?.is_file() => return Ok(Destination::Open(file)),
+        Ok(file) if is_descriptor(path) => return inherited_destination(file),
         // The rename would delete the committed messages, or the log.
         Ok(file) if is_same(&file, io::stdout())? => return Err(taken("output")),
         Ok(file) if is_same(&file, io::stderr())? => return Err(taken("error")),
@@ -104,6 +106,25 @@ fn find_destination(path: &Path) -> io::Result<Destination> {
     })?;
     fs::remove_file(temporary)?;
     Ok(Destination::Regular(path))
+}
+
+/// Returns the destination for a regular `file` that was opened by the name of a descriptor.
+///
+/// On Linux, that file has its own position, so the next line of a stream with `2>log` would overwrite the result.
+/// A duplicate of the stream shares its position.
+fn inherited_destination(file: File) -> io::Result<Destination> {
+    for stream in [io::stderr().as_fd(), io::stdout().as_fd()] {
+        if is_same(&file, stream)? {
+            return Ok(Destination::Redirected(stream.try_clone_to_owned()?.into()));
+        }
+    }
+    Ok(Destination::Open(file))
+}
+
+/// Writes at the end, because the other stream can have extended the same file, as with `>>log 2>log`.
+fn append(mut file: &File, text: &str) -> io::Result<()> {
+    file.seek(SeekFrom::End(0))?;
+    file.write_all(text.as_bytes())
 }
 
 fn replace(path: &Path, text: &str) -> io::Result<()> {

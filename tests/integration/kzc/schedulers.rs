@@ -256,6 +256,41 @@ fn a_job_that_is_cut_short_leaves_no_proof_in_the_summary() {
 }
 
 #[test]
+fn a_result_in_a_redirected_stream_outlasts_later_lines() {
+    let cluster = cluster(1);
+    cluster.produce(TOPIC, 0, ["message"]).unwrap();
+    let results = "topic,partition,start,end\norders,0,0,1\n";
+    for (path, redirection, next_line) in [
+        ("/dev/stderr", "2>log", "echo last >&2"),
+        ("/dev/stderr", "2>>log", "echo last >&2"),
+        ("/dev/stdout", ">log", "echo last"),
+        ("/dev/stdout", ">log 2>&1", "echo last"),
+        ("/dev/stdout", ">>log 2>log", "echo last"),
+        ("/dev/fd/3", "2>log 3>&2", "echo last >&2"),
+    ] {
+        let (_folder, file) = ranges_file("");
+        let script = format!(r#"exec {redirection}; "$0" "$@" && {next_line}"#);
+        let script = script.replace("log", &file);
+        let job =
+            format!("--from-beginning --exit-at-end --ranges-out {path} --summary-json {path}");
+        let job = words(&cluster, "consume", &Vec::from_iter(job.split(' ')));
+        let job = Vec::from_iter(job.iter().map(String::as_str));
+        assert_eq!(Running::start_within(&["sh", "-c", &script], &job).end(), 0);
+        let mut expected = String::from(results);
+        if path == "/dev/stdout" {
+            expected.insert_str(0, "message\n");
+        }
+        if redirection.contains("2>") {
+            expected += "Processed a total of 1 messages\n";
+        }
+        expected += r#"{"status":0,"#;
+        let log = fs::read_to_string(&file).unwrap();
+        assert!(log.starts_with(&expected), "{script}: {log}");
+        assert!(log.ends_with("}\nlast\n"), "{script}: {log}");
+    }
+}
+
+#[test]
 fn an_unusable_summary_file_fails_before_anything_is_read() {
     let cluster = cluster_with_orders(1, 3);
     let (folder, file) = ranges_file("earlier");
