@@ -85,6 +85,24 @@ fn paused_slow_and_unowned_partitions_get_their_status() {
 }
 
 #[test]
+fn a_group_of_unknown_progress_is_not_called_healthy() {
+    // The stopped group ends the check at the first sample, which cannot show whether an offset moves.
+    let cluster = cluster_with_orders(1, 2);
+    let kzc = Operator::of(&cluster);
+    kzc.import("stopped", "orders,0,0\n");
+    let settings = member_config(&cluster.connect_string(), "a", LIMIT / 4);
+    let _member = InProcess::join(settings.auto_commit_enable(false), TOPIC, 1);
+    for (offset, note) in [
+        ("1", "g: the progress is unknown"),
+        ("2", "g: all partitions are healthy"),
+    ] {
+        let path = offset_path(GROUP, TOPIC, 0);
+        cluster.shell().put(&path, offset).unwrap();
+        kzc.reports("check stopped g --progress", 3, note);
+    }
+}
+
+#[test]
 fn top_reports_members_and_owners_within_two_refreshes() {
     let cluster = cluster_with_orders(2, 0);
     let (kzc, shell) = (Operator::of(&cluster), cluster.shell());

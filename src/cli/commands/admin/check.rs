@@ -22,6 +22,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 const ONLY_OWNERS: &str =
     "each partition has a leader and a live owner; to detect a member that hangs, pass --progress";
 
+const UNKNOWN_PROGRESS: &str =
+    "the progress is unknown, because another group has failed first; check this group alone";
+
 /// A group with the partitions that are not known to pass.
 type CheckedGroup = (GroupDescription, Vec<PartitionHealth>);
 
@@ -60,10 +63,7 @@ pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), E
                 let groups: Vec<CheckedGroup> = groups.into_iter().map(&mut sample).collect();
                 let has_failed =
                     groups.is_empty() || groups.iter().any(|it| problem(it, arguments).is_some());
-                let is_certain = groups
-                    .iter()
-                    .flat_map(|(_, rows)| rows)
-                    .all(|it| it.status != PartitionStatus::Unknown);
+                let is_certain = groups.iter().all(is_known);
                 if (has_failed && !may_wait) || (!has_failed && is_certain) {
                     return skipped.after(&groups, || report(&groups, arguments));
                 }
@@ -71,6 +71,11 @@ pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), E
         }
         ending.pause(PAUSE);
     }
+}
+
+/// Returns whether the samples so far decide the status of each partition.
+fn is_known((_, rows): &CheckedGroup) -> bool {
+    rows.iter().all(|it| it.status != PartitionStatus::Unknown)
 }
 
 fn problem((group, rows): &CheckedGroup, arguments: &CheckArguments) -> Option<String> {
@@ -119,6 +124,7 @@ fn report(groups: &[CheckedGroup], arguments: &CheckArguments) -> Result<(), Exi
         }
         match problem(checked, arguments) {
             Some(problem) => problems.push(format!("{}: {problem}", encode_name(&group.name))),
+            None if !is_known(checked) => print_note(&group.name, UNKNOWN_PROGRESS),
             None if arguments.progress => print_note(&group.name, "all partitions are healthy"),
             None => print_note(&group.name, ONLY_OWNERS),
         }
