@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::admin::group_list::GroupList;
-use crate::cluster::{LogOrigin, TopicId, TopicPartition};
+use crate::cluster::{LogOrigin, TopicId, TopicPartition, topic_names};
 use crate::config::{ConsumerConfig, IsolationLevel};
-use crate::coordination::check_topic;
+use crate::coordination::{TopicRegistry, check_topic};
 use crate::error::Error;
 use crate::net::{
     BrokerDirectory, CallEnd, ClusterMetadata, ClusterMetadataOptions, Confirmation,
@@ -31,7 +31,7 @@ const OUTAGE_MEMORY: Duration = Duration::from_secs(30);
 pub struct PartitionLog {
     /// The id of the leader. `None` if there is none.
     pub leader: Option<i32>,
-    /// The ids of the replicas.
+    /// The ids of the replicas. Before Kafka 0.11, dead ones are missing unless ZooKeeper provides them.
     pub replicas: Vec<i32>,
     /// The ids of the in-sync replicas.
     pub isr: Vec<i32>,
@@ -53,6 +53,8 @@ pub(super) struct Brokers {
 #[derive(Default)]
 pub(super) struct Topology {
     pub(super) logs: BTreeMap<TopicPartition, PartitionLog>,
+    /// The partitions whose lists of replicas may lack dead brokers.
+    partly_listed: BTreeSet<TopicPartition>,
     pub(super) clients: BTreeMap<i32, Arc<SimpleConsumer>>,
     /// The groups of all coordinators, once the search for a group has needed them.
     pub(super) groups: OnceCell<GroupList>,
@@ -139,6 +141,9 @@ impl Brokers {
             let client = client.within(self.directory.identity());
             topology.clients.insert(broker.id, Arc::new(client));
         }
+        // Before Kafka 0.11 we request version 0, which has no cluster id. That version omits dead replicas, and
+        // reports an error for their partitions.
+        let omits_dead_replicas = response.cluster_id.is_none();
         for topic in response.topics {
             for it in topic.partitions {
                 let log = PartitionLog {
@@ -148,9 +153,11 @@ impl Brokers {
                     start: None,
                     end: None,
                 };
-                topology
-                    .logs
-                    .insert(TopicPartition::new(&*topic.topic, it.partition), log);
+                let partition = TopicPartition::new(&*topic.topic, it.partition);
+                if omits_dead_replicas && it.error.is_some() {
+                    topology.partly_listed.insert(partition.clone());
+                }
+                topology.logs.insert(partition, log);
             }
         }
         Ok(topology)
@@ -267,11 +274,29 @@ impl Topology {
             .collect()
     }
 
+    /// Adds the replicas that an old broker has omitted. Keeps its list if the node of a topic is unreadable.
+    pub(super) fn add_dead_replicas(&mut self, registry: &TopicRegistry) {
+        let selected = self
+            .logs
+            .keys()
+            .filter(|it| self.partly_listed.contains(it));
+        let topics = topic_names(selected);
+        if topics.is_empty() {
+            return;
+        }
+        for (partition, replicas) in registry.replicas(&topics) {
+            if let Some(log) = self.logs.get_mut(&partition) {
+                log.replicas = replicas;
+            }
+        }
+    }
+
     /// Returns a copy with only these partitions, which shares the connections.
     pub(super) fn only(&self, partitions: &BTreeSet<TopicPartition>) -> Self {
         let log = |name: &TopicPartition| Some((name.clone(), self.logs.get(name)?.clone()));
         Self {
             logs: partitions.iter().filter_map(log).collect(),
+            partly_listed: &self.partly_listed & partitions,
             clients: self.clients.clone(),
             groups: OnceCell::new(),
         }

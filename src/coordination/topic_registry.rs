@@ -119,6 +119,18 @@ impl TopicRegistry {
             .collect()
     }
 
+    /// Returns the assigned replicas of the partitions of `topics`, in one round trip. Omits unreadable nodes.
+    pub(crate) fn replicas(&self, topics: &[String]) -> BTreeMap<TopicPartition, Vec<i32>> {
+        let mut assigned = BTreeMap::new();
+        for (topic, node) in topics.iter().zip(self.zk.get_all(&paths(topics))) {
+            let Ok(Some(node)) = node else { continue };
+            for (number, replicas) in parse_replicas(&node.data).unwrap_or_default() {
+                assigned.insert(TopicPartition::new(topic.as_str(), number), replicas);
+            }
+        }
+        assigned
+    }
+
     /// Returns whether one of `topics` is marked for deletion, in one round trip.
     pub(crate) fn is_deleting(&self, topics: &[String]) -> Result<bool, Error> {
         Ok(!self.children_among(DELETIONS, topics)?.is_empty())
@@ -217,6 +229,11 @@ pub(super) fn parse(node: &[u8]) -> Result<Vec<i32>, String> {
     partitions.sort_unstable();
     partitions.dedup();
     Ok(partitions)
+}
+
+fn parse_replicas(node: &[u8]) -> Option<BTreeMap<i32, Vec<i32>>> {
+    let mut json: Value = serde_json::from_slice(node).ok()?;
+    serde_json::from_value(json.get_mut("partitions")?.take()).ok()
 }
 
 fn parse_id(node: &[u8]) -> Option<TopicId> {
