@@ -1,6 +1,6 @@
-//! Reports lookups by time whose results can lose messages.
+//! Reports lookups by time whose results can lose messages, or add older ones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 
@@ -8,7 +8,7 @@ use crate::cluster::TopicPartition;
 use crate::error::Truncated;
 use crate::events::{EventSender, OMITTED_MESSAGES};
 use crate::job::late_start::{LateStart, judge_late_starts};
-use crate::net::{FoundOffset, FoundOffsets, LeaderRequests, TimeBound};
+use crate::net::{FoundOffset, FoundOffsets, LeaderRequests, TimeBound, warn_of_file_times};
 use crate::protocol::OffsetTime;
 
 /// The warnings of a connector about both ends of its time windows.
@@ -18,6 +18,8 @@ pub(crate) struct TimeWarnings {
     ///
     /// Each has whether it was reported as an end.
     reported: Mutex<BTreeMap<(TopicPartition, i64), bool>>,
+    /// The logs that were reported because only their files have times. An application can repeat its lookups.
+    untimed_logs: Mutex<BTreeSet<TopicPartition>>,
     /// The last results for times before the logs. Only a seek shows that such a time is the start of a window.
     late_starts: Mutex<BTreeMap<TopicPartition, (FoundOffset, LateStart)>>,
 }
@@ -27,6 +29,7 @@ impl TimeWarnings {
         Self {
             events,
             reported: Mutex::default(),
+            untimed_logs: Mutex::default(),
             late_starts: Mutex::default(),
         }
     }
@@ -39,6 +42,7 @@ impl TimeWarnings {
         leaders: Option<&LeaderRequests<'_>>,
     ) {
         self.check(found.iter().map(|(of, it)| (of, *it)), TimeBound::Start);
+        self.report_untimed_logs(found);
         let verdicts = judge_late_starts(times, found, leaders);
         let mut late_starts = self.late_starts.lock();
         for (partition, found) in found {
@@ -92,6 +96,17 @@ impl TimeWarnings {
                 Truncated(&untimed)
             );
         }
+    }
+
+    /// Warns once of each log in which only the files have times.
+    fn report_untimed_logs(&self, found: &FoundOffsets) {
+        let mut unreported = Vec::new();
+        for (partition, found) in found {
+            if found.is_by_file_times && self.untimed_logs.lock().insert(partition.clone()) {
+                unreported.push(partition);
+            }
+        }
+        warn_of_file_times(&unreported);
     }
 
     /// Records a report. Returns whether an earlier one was that of an end, or `None` if this is the first.

@@ -84,6 +84,7 @@ pub(crate) use broker::request_channel::PATIENCE;
 pub use broker::simple_consumer::SimpleConsumer;
 pub(crate) use broker::simple_consumer::{
     FoundOffset, FoundOffsets, LeaderConnection, OffsetMap, TimeBound, TimeLookup,
+    warn_of_file_times,
 };
 pub use broker::simple_consumer_options::SimpleConsumerOptions;
 pub use broker::sync_producer::{SyncProducer, SyncProducerOptions};

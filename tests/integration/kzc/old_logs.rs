@@ -66,6 +66,29 @@ fn the_file_time_decides_for_a_partition_without_timestamps() {
 }
 
 #[test]
+fn a_start_by_the_times_of_files_warns_once() {
+    let count = |stderr: &str| stderr.matches("too early").count();
+    let cluster = with_numbers(
+        quick_cluster().version(BrokerVersion::V0_8_2).brokers(2),
+        2,
+        2,
+    );
+    let all = consume(&cluster, "--from-beginning --exit-at-end").1;
+    for (start, warnings) in [
+        ("--from-time 1h", 1),
+        ("--from-time 1h --quiet --fail-on-data-loss", 0),
+        ("--from-time 0", 0),
+        ("--offset -2", 0),
+    ] {
+        let (status, lines, stderr) = consume(&cluster, &format!("{start} --exit-at-end"));
+        assert_eq!((status, &lines), (0, &all), "{start}: {stderr}");
+        assert_eq!(count(&stderr), warnings, "{start}: {stderr}");
+    }
+    let reset = "groups reset-offsets g --topic orders --by-duration 1h";
+    assert_eq!(count(&Operator::of(&cluster).run(reset, "", 0).1), 1);
+}
+
+#[test]
 fn a_future_end_omits_no_message_without_a_timestamp() {
     let cluster = old_cluster(V4_4, &[Uneventful, QuietSinceUpgrade]);
     let found = read(&cluster, RECENT[2], Some(4_000_000_000_000), STRICT);

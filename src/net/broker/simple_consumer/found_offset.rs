@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::TopicPartition;
+use crate::error::Truncated;
 use crate::events::Event;
 use crate::sync::unix_millis;
 
@@ -19,6 +20,8 @@ pub(crate) struct FoundOffset {
     pub(crate) is_log_end: bool,
     /// Whether timestamps have decided. Otherwise the offset for a time is the start of a file or of the log.
     pub(crate) is_exact: bool,
+    /// Whether the offset can be too early, because the broker knows only the times of the files of this log.
+    pub(crate) is_by_file_times: bool,
     /// Whether the last messages of the log only count as older than the time, because their times are unknown.
     pub(crate) is_assumed: bool,
     /// Whether the log is known to reach back before the time.
@@ -38,6 +41,10 @@ pub(crate) struct FoundOffset {
 }
 
 impl FoundOffset {
+    /// The warning about offsets that the times of files have decided.
+    pub(crate) const TOO_EARLY: &str =
+        "the log has no timestamps, so offsets can be a whole segment too early";
+
     pub(super) fn at(offset: i64) -> Self {
         Self {
             offset,
@@ -80,5 +87,16 @@ impl FoundOffset {
             topic_partition: of.clone(),
             log_start: self.late_start?,
         })
+    }
+}
+
+/// Logs one warning for the `partitions` whose offsets the times of files have decided, if there are any.
+pub(crate) fn warn_of_file_times(partitions: &[&TopicPartition]) {
+    if !partitions.is_empty() {
+        log::warn!(
+            "searching {} by time: {}",
+            Truncated(partitions),
+            FoundOffset::TOO_EARLY
+        );
     }
 }

@@ -14,7 +14,9 @@ use crate::config::IsolationLevel;
 use crate::error::{Error, Truncated};
 use crate::events::POSSIBLE_LOSS;
 use crate::net::broker::simple_consumer::SimpleConsumer;
-use crate::net::broker::simple_consumer::found_offset::{FoundOffset, FoundOffsets};
+use crate::net::broker::simple_consumer::found_offset::{
+    FoundOffset, FoundOffsets, warn_of_file_times,
+};
 use crate::net::broker::simple_consumer::message_search::{MessageSearch, SearchedLogs};
 use crate::net::broker::simple_consumer::offset_lookup::{
     OffsetLookup, OffsetMap, Times, no_timestamps,
@@ -71,6 +73,8 @@ impl<'a> TimeLookup<'a> {
         }
         let times = names().map(|of| (of.clone(), time)).collect();
         let found = self.find(&lookup, &times, TimeBound::Start, &OffsetMap::new())?;
+        let early = found.iter().filter(|(_, it)| it.is_by_file_times);
+        warn_of_file_times(&Vec::from_iter(early.map(|(partition, _)| partition)));
         let offset = |of| {
             let offset = found.get(of).map(|it| it.offset);
             offset.ok_or_else(|| lookup.lacks(format!("an offset of {of}")))
@@ -133,7 +137,8 @@ impl<'a> TimeLookup<'a> {
         bound: TimeBound,
         searched: &OffsetMap,
     ) -> Result<FoundOffsets, Error> {
-        let listed = lookup.find(times.clone(), bound == TimeBound::End)?;
+        let mut listed = lookup.find(times.clone(), bound == TimeBound::End)?;
+        mark_file_times(times, &mut listed);
         let exact = times
             .iter()
             .filter_map(|(of, time)| match (*time, listed.get(of)) {
@@ -249,6 +254,15 @@ impl<'a> TimeLookup<'a> {
     fn read(&self, logs: &mut SearchedLogs, isolation: IsolationLevel) -> Result<(), Error> {
         let leader = self.leader;
         MessageSearch { leader, isolation }.run(logs)
+    }
+}
+
+/// Marks the results that the broker has found without timestamps. No offset is too early for the time 0.
+fn mark_file_times(times: &Times, listed: &mut FoundOffsets) {
+    for (partition, time) in times {
+        if let (OffsetTime::Timestamp(1..), Some(found)) = (time, listed.get_mut(partition)) {
+            found.is_by_file_times = !found.is_exact;
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 //! - `lost_seeks`: jobs in a new group whose session ends after their first seek
 //! - `overtaken`: retention deletes unread messages during a job
 //! - `stop_waits`: jobs that reach `stop.wait.ms`, or must not reach it
+//! - `time_warnings`: lookups by time whose results are inexact or unchecked
 //! - `transactions`: jobs that end at a healthy or a hanging transaction
 
 mod last_commit;
@@ -14,4 +15,5 @@ mod leaving;
 mod lost_seeks;
 mod overtaken;
 mod stop_waits;
+mod time_warnings;
 mod transactions;

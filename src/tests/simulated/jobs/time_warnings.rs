@@ -1,0 +1,50 @@
+//! Lookups by time whose results are inexact or unchecked.
+
+use crate::protocol::OffsetTime;
+use crate::support::observe_log;
+use crate::sync::unix_millis;
+use crate::tests::simulated::harness::*;
+
+#[test]
+fn repeated_lookups_warn_once_of_a_log_without_timestamps() {
+    for (version, expected) in [(BrokerVersion::V0_8_2, 1), (BrokerVersion::V4_4, 0)] {
+        simulate(move || {
+            let cluster = start(modern().version(version), 1);
+            let connector = connect(config(&cluster));
+            let time = OffsetTime::Timestamp(unix_millis());
+            let lines = warnings_with("a whole segment too early", || {
+                for _ in 0..2 {
+                    connector.offsets_for_times([(orders(0), time)]).unwrap();
+                }
+            });
+            assert_eq!(lines.len(), expected, "{version}: {lines:?}");
+        });
+    }
+}
+
+#[test]
+fn a_reset_by_duration_warns_of_a_log_without_timestamps() {
+    for (version, expected) in [(BrokerVersion::V0_8_2, 1), (BrokerVersion::V4_4, 0)] {
+        simulate(move || {
+            let cluster = start(modern().version(version), 1);
+            let lines = warnings_with("a whole segment too early", || {
+                let config = config(&cluster).set("auto.offset.reset", "by_duration:PT1H");
+                let (_connector, mut stream) = join(config);
+                assert_eq!(take(&mut stream, 2), ["0", "1"]);
+            });
+            assert_eq!(lines.len(), expected, "{version}: {lines:?}");
+        });
+    }
+}
+
+/// Returns the warnings that contain `part`, and are logged during `run`.
+fn warnings_with(part: &str, run: impl FnOnce()) -> Vec<String> {
+    let (sender, lines) = crossbeam_channel::unbounded();
+    let record_warning = move |record: &log::Record<'_>| {
+        if record.level() == log::Level::Warn {
+            sender.send(record.args().to_string()).unwrap();
+        }
+    };
+    observe_log(record_warning, run);
+    lines.try_iter().filter(|it| it.contains(part)).collect()
+}
