@@ -227,15 +227,11 @@ impl<'a> TimeLookup<'a> {
                 log.limit_to(mem::replace(&mut range.end, from));
                 logs.insert(of.clone(), log);
             }
-            let obstacles = match self.read(&mut logs, IsolationLevel::ReadUncommitted) {
+            match self.read(&mut logs, IsolationLevel::ReadUncommitted) {
                 // Damage outside a window must not make it unreadable.
-                Err(error @ Error::Incomplete { .. }) => BTreeSet::from([error.to_string()]),
+                Err(error @ Error::Incomplete { .. }) => warn_of_unchecked(&logs, Some(&error)),
                 Err(error) => return Err(error),
-                Ok(()) => logs.iter().filter_map(obstacle).collect(),
-            };
-            if !obstacles.is_empty() {
-                let all = Truncated(&Vec::from_iter(obstacles)).to_string();
-                log::warn!(target: POSSIBLE_LOSS, "cannot check for messages without timestamps: {all}");
+                Ok(()) => warn_of_unchecked(&logs, None),
             }
             unread.retain(|(of, range)| {
                 let is_empty =
@@ -288,6 +284,27 @@ fn results(all: Evidence) -> Result<FoundOffsets, Error> {
         );
     }
     Ok(found)
+}
+
+/// Warns of all logs in which the message before the result is unreadable.
+///
+/// A `failure` names one partition, but has ended the searches in the others too. The list is not truncated, because
+/// it is the only record of where messages can be missing.
+fn warn_of_unchecked(logs: &SearchedLogs, failure: Option<&Error>) {
+    let ended = logs.iter().filter(|(_, log)| log.is_over());
+    let mut obstacles = BTreeSet::from_iter(ended.filter_map(obstacle));
+    if let Some(error) = failure {
+        let open = logs.iter().filter(|(_, log)| !log.is_over());
+        let names = Vec::from_iter(open.map(|(partition, _)| partition.to_string()));
+        obstacles.insert(format!(
+            "{error}, which leaves {} unchecked",
+            names.join(", ")
+        ));
+    }
+    if !obstacles.is_empty() {
+        let all = Vec::from_iter(obstacles).join(", ");
+        log::warn!(target: POSSIBLE_LOSS, "cannot check for messages without timestamps: {all}");
+    }
 }
 
 /// Describes why a search has ended before its first message. `None` if it has read one, or there is none.

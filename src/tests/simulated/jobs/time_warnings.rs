@@ -37,6 +37,27 @@ fn a_reset_by_duration_warns_of_a_log_without_timestamps() {
     }
 }
 
+#[test]
+fn a_failed_check_names_each_unchecked_partition() {
+    // The broker returns no messages, so the check fails at the first partition. The last one is empty, and needs none.
+    simulate(|| {
+        let cluster = start(modern(), 7);
+        cluster.add_partitions(TOPIC, 8).unwrap();
+        let connector = connect(config(&cluster));
+        sleep(seconds(10));
+        cluster.set_emptied_fetches(0, &[Some(seconds(1))]);
+        let time = OffsetTime::Timestamp(unix_millis() - 1);
+        let lines = warnings_with("cannot check for messages without timestamps", || {
+            connector
+                .offsets_for_times((0..8).map(|it| (orders(it), time)))
+                .unwrap();
+        });
+        assert_eq!(lines.len(), 1, "{lines:?}");
+        let named = (0..8).filter(|it| lines[0].contains(&orders(*it).to_string()));
+        assert_eq!(Vec::from_iter(named), Vec::from_iter(0..7), "{lines:?}");
+    });
+}
+
 /// Returns the warnings that contain `part`, and are logged during `run`.
 fn warnings_with(part: &str, run: impl FnOnce()) -> Vec<String> {
     let (sender, lines) = crossbeam_channel::unbounded();
