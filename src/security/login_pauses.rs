@@ -20,7 +20,7 @@ pub(crate) enum Rejection {
     Login(Mechanism, String),
 }
 
-/// The pause before the next connection to each broker, which doubles with each rejection.
+/// The pause before the next connection to each broker, which doubles with each rejected retry.
 #[derive(Default)]
 pub(crate) struct LoginPauses(Mutex<HashMap<BrokerAddress, LoginPause>>);
 
@@ -28,6 +28,8 @@ struct LoginPause {
     rejection: Rejection,
     start: Instant,
     length: Duration,
+    /// The admitted retries that have not doubled the length yet.
+    retries: u32,
 }
 
 impl LoginPauses {
@@ -38,15 +40,22 @@ impl LoginPauses {
                 return Err(pause.rejection.error(address));
             }
             pause.start = sync::now();
+            pause.retries = pause.retries.saturating_add(1);
         }
         Ok(())
     }
 
+    /// Starts a pause after a rejection.
+    ///
+    /// During a change of the password, a broker can reject many connections at once. Only a retry doubles the pause,
+    /// because that one moment would otherwise delay the next login by a minute.
     pub(crate) fn start(&self, address: &BrokerAddress, rejection: Rejection) {
         let mut pauses = self.0.lock();
-        let length = pauses
-            .get(address)
-            .map_or(SHORTEST, |last| LONGEST.min(last.length * 2));
+        let (length, retries) = match pauses.get(address) {
+            None => (SHORTEST, 0),
+            Some(last) if last.retries == 0 => (last.length, 0),
+            Some(last) => (LONGEST.min(last.length * 2), last.retries - 1),
+        };
         let start = sync::now();
         pauses.insert(
             address.clone(),
@@ -54,6 +63,7 @@ impl LoginPauses {
                 rejection,
                 start,
                 length,
+                retries,
             },
         );
     }
@@ -90,16 +100,62 @@ impl Rejection {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::simulation::{simulate, sleep};
 
     #[test]
     fn the_pause_doubles_up_to_a_minute_until_a_reset() {
-        let (pauses, address) = (LoginPauses::default(), BrokerAddress::new("h", 1));
-        for seconds in [1, 2, 4, 8, 16, 32, 60, 60] {
-            pauses.start(&address, Rejection::Tls(String::new()));
-            assert_eq!(pauses.0.lock()[&address].length.as_secs(), seconds);
+        simulate(|| {
+            let pauses = LoginPauses::default();
+            for seconds in [1, 2, 4, 8, 16, 32, 60, 60] {
+                reject(&pauses, 1);
+                assert_eq!(seconds_until_admitted(&pauses), seconds);
+            }
+            pauses.admit(&address()).unwrap_err();
+            pauses.reset(&address());
+            pauses.admit(&address()).unwrap();
+        });
+    }
+
+    #[test]
+    fn simultaneous_rejections_count_once() {
+        simulate(|| {
+            let pauses = LoginPauses::default();
+            reject(&pauses, 8);
+            assert_eq!(seconds_until_admitted(&pauses), 1);
+            reject(&pauses, 1);
+            assert_eq!(seconds_until_admitted(&pauses), 2);
+        });
+    }
+
+    /// A broker can delay its rejections for longer than the pause.
+    #[test]
+    fn overlapping_retries_each_double_the_pause() {
+        simulate(|| {
+            let pauses = LoginPauses::default();
+            reject(&pauses, 1);
+            for _ in 0..3 {
+                assert_eq!(seconds_until_admitted(&pauses), 1);
+            }
+            reject(&pauses, 3);
+            assert_eq!(seconds_until_admitted(&pauses), 8);
+        });
+    }
+
+    fn address() -> BrokerAddress {
+        BrokerAddress::new("h", 1)
+    }
+
+    fn reject(pauses: &LoginPauses, connections: usize) {
+        for _ in 0..connections {
+            pauses.start(&address(), Rejection::Tls(String::new()));
         }
-        pauses.admit(&address).unwrap_err();
-        pauses.reset(&address);
-        pauses.admit(&address).unwrap();
+    }
+
+    fn seconds_until_admitted(pauses: &LoginPauses) -> u64 {
+        let began = sync::now();
+        while pauses.admit(&address()).is_err() {
+            sleep(SHORTEST / 4);
+        }
+        (sync::now() - began).as_secs()
     }
 }

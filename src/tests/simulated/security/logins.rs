@@ -46,6 +46,11 @@ fn logins_with_a_wrong_password_become_less_frequent() {
         sleep(seconds(25));
         let count = count + logins(&cluster);
         assert!(count <= 8, "{count}");
+        sleep(seconds(60));
+        cluster.take_requests();
+        sleep(seconds(180));
+        let count = logins(&cluster);
+        assert!((2..=3).contains(&count), "{count} in three minutes");
     });
 }
 
