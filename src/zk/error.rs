@@ -150,7 +150,7 @@ impl AttemptError {
             ClientError::BadVersion => ZkError::BadVersion { path },
             ClientError::NotEmpty => ZkError::NotEmpty { path },
             ClientError::NoAuth => return Self::NoAuth { path },
-            // All of these mean a broken connection. The supervisor checks whether the session has expired too.
+            // All but the last mean a broken connection. The supervisor checks whether the session has expired too.
             ClientError::ConnectionLoss
             | ClientError::Custom(_)
             | ClientError::UnexpectedError(_)

@@ -161,7 +161,7 @@ impl Link for SocketLink {
 type Sent<'a> = Pin<Box<dyn Future<Output = Result<ZkResponse, AttemptError>> + Send + 'a>>;
 
 impl SocketLink {
-    /// Restores the watches of the session, and reports changes since the last connection.
+    /// Restores the unset watches of the session, and reports the changes that they have missed.
     pub(super) async fn restore_watches(self: Arc<Self>) {
         self.watch_requests().restore().await;
     }

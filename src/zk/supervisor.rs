@@ -1,6 +1,7 @@
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use async_channel::Receiver;
 use async_io::Timer;
 use crossbeam_channel::Sender;
 use futures_lite::future;
@@ -24,6 +25,8 @@ const PACE: Duration = Duration::from_millis(100);
 const SLOW_PACE: Duration = Duration::from_secs(1);
 /// The longest pause after a rejected login.
 const SLOWEST_LOGIN_PACE: Duration = Duration::from_secs(60);
+/// The pause before another request for the watches that a server has not set.
+const WATCH_PACE: Duration = Duration::from_millis(500);
 /// The shortest time that a host gets to respond.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(500);
 /// The longest wait for the response when a session is closed.
@@ -390,8 +393,8 @@ impl Supervisor {
         // Without a sync, a lagging server could return older data than the session has read before.
         // Requests over one link stay in order, so nothing needs to wait for the response.
         drop(link.client.sync("/"));
-        self.session.watches.attach(link.generation());
-        let restore = Arc::clone(&link).restore_watches();
+        let postponed = self.session.watches.attach(link.generation());
+        let restore = keep_watches(Arc::downgrade(&link), postponed);
         self.session.executor.spawn(restore).detach();
         let timeout = link.client.session_timeout();
         let requested = self.session.config.session_timeout;
@@ -468,6 +471,21 @@ impl Supervisor {
 
     fn emit(&self, event: SessionEvent) {
         self.session.events.emit(ZkEvent::Session(event));
+    }
+}
+
+/// Restores the watches on a new link, and retries the `postponed` ones until the link is dropped.
+///
+/// A server under load can throttle a request and keep the connection, so no next link would set that watch.
+/// The task does not hold the link while it waits, because a session closes only when its link is dropped.
+async fn keep_watches(link: Weak<SocketLink>, postponed: Receiver<()>) {
+    while let Some(link) = link.upgrade() {
+        link.restore_watches().await;
+        if postponed.recv().await.is_err() {
+            return;
+        }
+        let detached = async { while postponed.recv().await.is_ok() {} };
+        future::or(detached, pause(WATCH_PACE)).await;
     }
 }
 

@@ -7,8 +7,11 @@ pub(crate) mod in_memory;
 pub(crate) mod servers;
 mod sessions;
 mod slow_server;
+mod throttling;
 mod watching;
 
+use std::io::{self, Read};
+use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -73,6 +76,17 @@ fn settle(client: &ZkClient) {
     for _ in 0..3 {
         client.exists("/").unwrap();
     }
+}
+
+/// Reads a request or a response, including its size.
+fn read_frame(socket: &mut TcpStream) -> io::Result<Vec<u8>> {
+    let mut size = [0; 4];
+    socket.read_exact(&mut size)?;
+    let mut frame = size.to_vec();
+    socket
+        .take(u32::from_be_bytes(size).into())
+        .read_to_end(&mut frame)?;
+    Ok(frame)
 }
 
 fn created(path: &str) -> ZkEvent {

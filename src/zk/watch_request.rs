@@ -87,7 +87,7 @@ impl<'a> WatchRequests<'a> {
         Err(AttemptError::Lost)
     }
 
-    /// Restores the watches of the session on a new link and reports changes in between.
+    /// Restores the unset watches of the session, and reports the changes that they have missed.
     ///
     /// Sends one request per path, because a single request would limit the number of watches.
     pub(super) async fn restore(self) {
@@ -119,7 +119,7 @@ impl<'a> WatchRequests<'a> {
             }
         }
         for (key, sent) in children {
-            // Errors are handled: the node is gone, or the next link tries again.
+            // Errors are handled: the node is gone, or the watch is postponed.
             let _ = self.settle_children_watch(key.clone(), sent.await);
         }
     }

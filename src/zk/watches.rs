@@ -2,6 +2,7 @@ use std::collections::HashMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
+use async_channel::{Receiver, Sender, bounded};
 use async_executor::{Executor, Task};
 use futures_lite::FutureExt;
 use parking_lot::Mutex;
@@ -64,6 +65,8 @@ struct Table {
     /// The number of the current link; 0 for none.
     generation: u64,
     watches: HashMap<WatchKey, Watch>,
+    /// Wakes the task that restores the watches on the current link.
+    postponed: Option<Sender<()>>,
 }
 
 #[derive(Default)]
@@ -71,15 +74,15 @@ struct Watch {
     /// `None` until the watch is set for the first time.
     seen: Option<Seen>,
     state: WatchState,
-    /// Setting it failed on an earlier link, so a change may have been missed.
+    /// A request to set it has failed, so a change may have been missed.
     ///
-    /// The next link then reports an event without a comparison.
+    /// Without a state to compare, the next successful request then reports an event.
     overdue: bool,
 }
 
 #[derive(Default)]
 enum WatchState {
-    /// The next link sets it.
+    /// A retry or the next link sets it.
     #[default]
     Unset,
     /// A request to set it is in flight.
@@ -137,7 +140,7 @@ impl Watches {
         }
     }
 
-    /// Leaves the watch to the next link after the request over the link `generation` failed.
+    /// Leaves the watch to a retry or to the next link, after the request over the link `generation` failed.
     pub(super) fn postpone(&self, generation: u64, key: &WatchKey) {
         let mut table = self.table.lock();
         if table.generation == generation
@@ -145,6 +148,12 @@ impl Watches {
         {
             watch.state = WatchState::Unset;
             watch.overdue = true;
+            let postponed = table.postponed.clone();
+            drop(table);
+            if let Some(postponed) = postponed {
+                // Fails if the last message is still unread.
+                let _ = postponed.try_send(());
+            }
         }
     }
 
@@ -164,14 +173,21 @@ impl Watches {
     }
 
     /// Sets watches on the link with this number from here on.
-    pub(super) fn attach(&self, generation: u64) {
-        self.table.lock().generation = generation;
+    ///
+    /// The returned channel reports [postponed](Self::postpone) watches, and closes when the link is detached.
+    pub(super) fn attach(&self, generation: u64) -> Receiver<()> {
+        let (sender, postponed) = bounded(1);
+        let mut table = self.table.lock();
+        table.generation = generation;
+        table.postponed = Some(sender);
+        postponed
     }
 
     /// Drops the watchers of a dead link. The watches wait for the next link.
     pub(super) fn detach(&self) {
         let mut table = self.table.lock();
         table.generation = 0;
+        table.postponed = None;
         let mut tasks = Vec::new();
         for watch in table.watches.values_mut() {
             watch.overdue |= watch.seen.is_none();

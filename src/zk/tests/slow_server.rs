@@ -1,6 +1,6 @@
 //! Many requests to a healthy server that handles few in a second.
 
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::thread;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::support::repeat_after_stall;
 use crate::zk::NodeLifetime::Ephemeral;
 use crate::zk::tests::servers::ServerKind;
-use crate::zk::tests::{LIMIT, await_session, connect, connect_to, created};
+use crate::zk::tests::{LIMIT, await_session, connect, connect_to, created, read_frame};
 use crate::zk::{CreateOutcome, SessionEvent};
 
 const SESSION_MS: u64 = 2_000;
@@ -32,11 +32,7 @@ fn slow_relay(port: u16) -> String {
 }
 
 fn relay_request(near: &mut TcpStream, far: &mut TcpStream) -> io::Result<()> {
-    let mut size = [0; 4];
-    near.read_exact(&mut size)?;
-    let mut frame = size.to_vec();
-    near.take(u32::from_be_bytes(size).into())
-        .read_to_end(&mut frame)?;
+    let frame = read_frame(near)?;
     thread::sleep(TIME_OF_A_REQUEST);
     far.write_all(&frame)
 }
