@@ -28,6 +28,9 @@ pub(super) fn cure(api: &str, code: ErrorCode) -> String {
              otherwise add `range` to their assignors, or stop them all before this member starts, \
              which keeps the offsets of the group"
         ),
+        ErrorCode::RebalanceInProgress if api == "SyncGroup" => String::from(
+            "; check the replicas of __consumer_offsets, and whether members keep restarting",
+        ),
         ErrorCode::InvalidSessionTimeout => String::from(
             "; set session.timeout.ms within the broker's limits, by default 6000 to 1800000",
         ),

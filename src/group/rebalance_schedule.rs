@@ -30,6 +30,8 @@ struct PendingRebalance {
     since: Instant,
     next_attempt: Instant,
     failed_attempts: u32,
+    /// `None` unless the coordinator has refused the last attempt.
+    refusals: Option<RefusedAttempts>,
     /// The owner node of another member that blocks the rebalance.
     obstacle: Option<String>,
     last_failure: Option<String>,
@@ -43,6 +45,12 @@ struct PendingRebalance {
     reported: ReportedReasons,
     /// The same for [`Event::RebalanceFailed`].
     reported_failed: ReportedReasons,
+}
+
+/// Attempts in a row that the coordinator has refused because of another generation of the group.
+struct RefusedAttempts {
+    since: Instant,
+    count: u32,
 }
 
 /// When to repeat a failed attempt.
@@ -104,6 +112,7 @@ impl RebalanceSchedule {
     ) -> Option<Event> {
         let pending = self.pending.as_mut()?;
         let reason = error.chain();
+        pending.refusals = None;
         pending.failed_attempts = pending.failed_attempts.saturating_add(1);
         if matches!(retry, Retry::AtOnce) {
             pending.conflicts.remove(&reason);
@@ -145,7 +154,27 @@ impl RebalanceSchedule {
     pub(super) fn postpone(&mut self, now: Instant, pause: Duration) {
         if let Some(pending) = &mut self.pending {
             pending.next_attempt = now + pause;
+            pending.refusals = None;
         }
+    }
+
+    /// Repeats an attempt that the coordinator has refused because of another generation. Counts no failure.
+    pub(super) fn on_refusal(&mut self, now: Instant) {
+        if let Some(pending) = &mut self.pending {
+            pending.next_attempt = now + SHORTEST_BACKOFF;
+            let refusals = pending.refusals.get_or_insert(RefusedAttempts {
+                since: now,
+                count: 0,
+            });
+            refusals.count = refusals.count.saturating_add(1);
+        }
+    }
+
+    /// Returns the number of refusals in a row, if they have used all retries and lasted `at_least`.
+    pub(super) fn lasting_refusals(&self, now: Instant, at_least: Duration) -> Option<u32> {
+        let refusals = self.pending.as_ref()?.refusals.as_ref()?;
+        let has_lasted = now.saturating_duration_since(refusals.since) >= at_least;
+        (has_lasted && refusals.count >= self.max_retries).then_some(refusals.count)
     }
 
     pub(super) fn failed_attempts(&self) -> u32 {
@@ -216,6 +245,7 @@ impl PendingRebalance {
             since: now,
             next_attempt: now + pause,
             failed_attempts: 0,
+            refusals: None,
             obstacle: None,
             last_failure: None,
             conflicts: BTreeMap::new(),

@@ -31,15 +31,26 @@ pub(crate) struct BrokerRebalancer {
     delivery: Arc<Delivery>,
 }
 
+/// The kind of a rebalance, which decides how long it is retried.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum JoinKind {
+    FirstOfJob,
+    Other,
+}
+
 impl Rebalancer for BrokerRebalancer {
     fn first(&mut self) -> Result<(), Error> {
         await_zookeeper_members(&self.context, &self.delivery.shutdown_begun)?;
         self.begin("streams were created");
-        let Err(error) = self.retry(self.first_coordinator_wait()) else {
-            return Ok(());
+        let kind = match self.delivery.job() {
+            Some(_) => JoinKind::FirstOfJob,
+            None => JoinKind::Other,
         };
-        self.leave();
-        Err(self.attempts.final_error(&self.member.id, error))
+        let result = self.retry(kind);
+        if result.is_err() {
+            self.leave();
+        }
+        result
     }
 
     fn run(mut self: Box<Self>) {
@@ -48,7 +59,7 @@ impl Rebalancer for BrokerRebalancer {
                 return self.leave();
             }
             self.begin(trigger);
-            while self.retry(Duration::ZERO).is_err() && !self.delivery.shutdown_begun.is_stopped()
+            while self.retry(JoinKind::Other).is_err() && !self.delivery.shutdown_begun.is_stopped()
             {
                 if self.delivery.release_after_job() {
                     return self.leave();
@@ -133,13 +144,13 @@ impl BrokerRebalancer {
         self.attempts.trigger(trigger, Duration::ZERO);
     }
 
-    /// Returns how long the first join waits for its coordinator, if that is longer than the usual retries.
+    /// Returns how long a join waits for its coordinator, if that is longer than the usual retries.
     ///
-    /// The brokers name a crashed coordinator until its session has expired. A job waits for it as for any other
-    /// broker, unless the application has limited its waits with `consumer.timeout.ms`.
-    fn first_coordinator_wait(&self) -> Duration {
+    /// The brokers name a crashed coordinator until its session has expired. A starting job waits for it as for any
+    /// other broker, unless the application has limited its waits with `consumer.timeout.ms`.
+    fn coordinator_wait(&self, kind: JoinKind) -> Duration {
         let config = &self.context.config;
-        if self.delivery.job().is_some() && config.consumer_timeout().is_none() {
+        if kind == JoinKind::FirstOfJob && config.consumer_timeout().is_none() {
             config.stop_wait()
         } else {
             Duration::ZERO
@@ -147,7 +158,7 @@ impl BrokerRebalancer {
     }
 
     /// Repeats attempts until one succeeds, or the application needs to know of the failure.
-    fn retry(&mut self, coordinator_wait: Duration) -> Result<(), Error> {
+    fn retry(&mut self, kind: JoinKind) -> Result<(), Error> {
         while let Some(due) = self.attempts.schedule.next_attempt()
             && self.delivery.shutdown_begun.pause_until(due)
         {
@@ -158,16 +169,18 @@ impl BrokerRebalancer {
                     return Ok(());
                 }
                 Err(_) if self.delivery.shutdown_begun.is_stopped() => break,
-                Err(error) if is_superseded(&error) => self
-                    .attempts
-                    .schedule
-                    .postpone(sync::now(), SHORTEST_BACKOFF),
+                Err(error) if is_superseded(&error) => {
+                    self.attempts.schedule.on_refusal(sync::now());
+                    if kind == JoinKind::FirstOfJob {
+                        self.check_refusals(error)?;
+                    }
+                }
                 Err(error) => {
                     let is_connected = self.membership.is_connected();
                     self.attempts
                         .failed(&error, retry_after(&error), is_connected);
-                    if !error.is_retriable() || self.is_exhausted(&error, coordinator_wait) {
-                        return Err(error);
+                    if !error.is_retriable() || self.is_exhausted(&error, kind) {
+                        return Err(self.attempts.final_error(&self.member.id, error));
                     }
                 }
             }
@@ -175,14 +188,31 @@ impl BrokerRebalancer {
         Err(Error::Closed)
     }
 
-    fn is_exhausted(&self, error: &Error, coordinator_wait: Duration) -> bool {
+    /// Fails the first join of a job if the coordinator has refused each attempt for too long.
+    ///
+    /// Refusals are usual while workers start together, and a crashed member can prolong them by its session. But a
+    /// coordinator that cannot replicate the assignment can respond in the same way, and the job would never end.
+    fn check_refusals(&self, last: Error) -> Result<(), Error> {
+        let config = &self.context.config;
+        let limit = config.stop_wait().max(config.session_timeout());
+        match self.attempts.schedule.lasting_refusals(sync::now(), limit) {
+            None => Ok(()),
+            Some(attempts) => Err(Error::RebalanceFailed {
+                member: self.member.id.clone(),
+                attempts,
+                source: Box::new(last),
+            }),
+        }
+    }
+
+    fn is_exhausted(&self, error: &Error, kind: JoinKind) -> bool {
         // Brokers that respond with a code are creating or loading the offsets topic, which can take longer.
         let mut at_least = match code_of(error) {
             Some(_) => self.context.config.session_timeout(),
             None => Duration::ZERO,
         };
         if lacks_coordinator(error) {
-            at_least = at_least.max(coordinator_wait);
+            at_least = at_least.max(self.coordinator_wait(kind));
         }
         self.attempts.is_exhausted(error, at_least)
     }

@@ -8,6 +8,7 @@
 //! - `pending_offsets`: an open transaction holds an offset of the group
 //! - `rebalances`: rebalances that wait for a member or a timer
 //! - `refused_joins`: members that cannot join their group
+//! - `refused_syncs`: a coordinator that refuses each SyncGroup
 //! - `replaced_coordinators`: coordinators that do not know of their replacement
 
 mod coordinator_faults;
@@ -18,4 +19,5 @@ mod pauses;
 mod pending_offsets;
 mod rebalances;
 mod refused_joins;
+mod refused_syncs;
 mod replaced_coordinators;
