@@ -9,6 +9,7 @@ use crate::config::consumer_config::ConsumerConfig;
 use crate::config::java_keys::{JavaKey, PRODUCER_KEYS, RenamedKey};
 use crate::config::key_table::trimmed;
 use crate::config::keys::{KEYS, Values};
+use crate::config::pipe_cache::PipeCache;
 use crate::config::providers::ConfigProviders;
 use crate::config::value::invalid;
 use crate::config::{java_keys, nearest_key, property_file, reset_duration};
@@ -34,6 +35,7 @@ const BROKER_LIST: &str = "metadata.broker.list";
 pub struct ConsumerConfigBuilder {
     properties: BTreeMap<String, String>,
     token_callback: Option<TokenCallback>,
+    pipes: PipeCache,
 }
 
 impl ConsumerConfigBuilder {
@@ -106,7 +108,7 @@ impl ConsumerConfigBuilder {
     ///
     /// [`Error::InvalidConfig`] if `config.providers` has no value for a variable.
     pub fn resolve(&self, key: &str) -> Result<Option<String>, Error> {
-        let providers = ConfigProviders::take(&mut self.properties.clone());
+        let providers = ConfigProviders::take(&mut self.properties.clone(), &self.pipes);
         let text = self.get(key).map(|text| providers.replace(text));
         text.transpose().map_err(|reason| invalid(key, reason))
     }
@@ -127,7 +129,7 @@ impl ConsumerConfigBuilder {
     ///
     /// [`Error::PropertyFile`] if the file cannot be read or parsed, or contains data such as CSV.
     pub fn load(self, path: impl AsRef<Path>) -> Result<Self, Error> {
-        let properties = property_file::read(path.as_ref())?;
+        let properties = property_file::read(path.as_ref(), &PipeCache::default())?;
         if property_file::is_data(&properties) && !properties.iter().any(|(key, _)| is_known(key)) {
             return Err(Error::PropertyFile {
                 path: path.as_ref().to_owned(),
@@ -142,11 +144,13 @@ impl ConsumerConfigBuilder {
 
     /// Checks all values, and reads the variables, key stores and JAAS files that they name.
     ///
+    /// On Unix, such a file can be a pipe, which a builder and its clones read only once.
+    ///
     /// # Errors
     ///
     /// [`Error::InvalidConfig`] for the first invalid value.
     pub fn build(mut self) -> Result<ConsumerConfig, Error> {
-        let providers = ConfigProviders::take(&mut self.properties);
+        let providers = ConfigProviders::take(&mut self.properties, &self.pipes);
         self.replace_variables(&providers)?;
         // Templates of property files leave the key empty for a group in ZooKeeper.
         self.properties
@@ -161,7 +165,11 @@ impl ConsumerConfigBuilder {
         let values = self.check()?;
         let unrecognised_keys = self.unrecognised_keys()?;
         // Before the log: the lines of a private key without their backslashes would appear as unknown keys.
-        let security = values.security(&self.properties, self.token_callback.clone())?;
+        let security = values.security(
+            &self.properties,
+            self.token_callback.clone(),
+            self.pipes.clone(),
+        )?;
         self.log();
         self.log_ignored(&unrecognised_keys);
         let config = ConsumerConfig {

@@ -13,6 +13,7 @@
 //! - `consumer_config`, `consumer_config_builder`: the checked configuration, and the properties before the checks
 //! - `property_file`: the format of Java's `.properties` files
 //! - `text_file`: the encodings and line ends of all text files
+//! - `pipe_cache`: the contents of files that can be read only once
 //! - `providers`: variables in values
 //! - `assignors`, `connect_string`, `broker_address_map`, `reset_duration`: values with a syntax of their own
 //! - `nearest_key`: suggestions for mistyped keys
@@ -28,6 +29,7 @@ mod key_table;
 mod keys;
 mod limits;
 mod nearest_key;
+mod pipe_cache;
 mod property_file;
 mod providers;
 mod reset_duration;
@@ -36,6 +38,7 @@ mod value;
 
 pub(crate) use connect_string::ConnectString;
 pub(crate) use nearest_key::find as nearest;
+pub(crate) use pipe_cache::PipeCache;
 #[cfg(test)]
 pub(crate) use property_file::tests::samples as property_samples;
 pub(crate) use value::invalid;

@@ -9,6 +9,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::str::Chars;
 
+use crate::config::pipe_cache::PipeCache;
 use crate::config::text_file::decode_text;
 use crate::error::Error;
 
@@ -19,13 +20,15 @@ const LARGEST_FILE: u64 = 1 << 20;
 const MOST_PLAIN_WORDS: usize = 100;
 
 /// Returns the properties of a file in the order of their lines. A key may be repeated.
-pub(super) fn read(path: &Path) -> Result<Vec<(String, String)>, Error> {
+pub(super) fn read(path: &Path, pipes: &PipeCache) -> Result<Vec<(String, String)>, Error> {
     let failed = |line, reason| Error::PropertyFile {
         path: path.to_owned(),
         line,
         reason,
     };
-    let bytes = read_start(path).map_err(|error| failed(None, error.to_string()))?;
+    let bytes = pipes
+        .read(path, read_start)
+        .map_err(|error| failed(None, error.to_string()))?;
     let last_line = || Some(decode_text(&bytes).lines().count());
     check_size(&bytes).map_err(|reason| failed(last_line(), reason))?;
     let properties =
@@ -286,7 +289,7 @@ pub(super) mod tests {
     #[cfg(unix)]
     #[test]
     fn an_endless_file_is_an_error() {
-        let error = read(Path::new("/dev/zero")).unwrap_err();
+        let error = read(Path::new("/dev/zero"), &PipeCache::default()).unwrap_err();
         assert!(error.to_string().contains("more than 1048576"), "{error}");
         assert!(matches!(error, Error::PropertyFile { line: Some(1), .. }));
     }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use regex::Regex;
 
 use crate::config::key_table::trimmed;
+use crate::config::pipe_cache::PipeCache;
 use crate::config::property_file;
 use crate::config::text_file::decode_text;
 use crate::config::value::invalid;
@@ -35,6 +36,7 @@ struct ConfigProvider {
     allowed_paths: Option<Vec<PathBuf>>,
     /// The parameter `allowlist.pattern`.
     allowed_names: Option<Regex>,
+    pipes: PipeCache,
 }
 
 #[derive(Clone, Copy)]
@@ -46,12 +48,15 @@ enum VariableSource {
 
 impl ConfigProviders {
     /// Removes the keys that define providers from `properties`.
-    pub(super) fn take(properties: &mut BTreeMap<String, String>) -> Self {
+    pub(super) fn take(properties: &mut BTreeMap<String, String>, pipes: &PipeCache) -> Self {
         let list = properties.remove(KEY).unwrap_or_default();
         let mut providers = BTreeMap::new();
         for name in list.split(',').map(trimmed).filter(|it| !it.is_empty()) {
             if !providers.contains_key(name) {
-                providers.insert(name.to_owned(), ConfigProvider::take(name, properties));
+                providers.insert(
+                    name.to_owned(),
+                    ConfigProvider::take(name, properties, pipes),
+                );
             }
         }
         Self(providers)
@@ -87,7 +92,11 @@ impl ConfigProviders {
 }
 
 impl ConfigProvider {
-    fn take(name: &str, properties: &mut BTreeMap<String, String>) -> Result<Self, Error> {
+    fn take(
+        name: &str,
+        properties: &mut BTreeMap<String, String>,
+        pipes: &PipeCache,
+    ) -> Result<Self, Error> {
         let key = |suffix| format!("{KEY}.{name}.{suffix}");
         let mut take = |suffix| {
             let value = properties.remove(&key(suffix))?;
@@ -115,6 +124,7 @@ impl ConfigProvider {
             source,
             allowed_paths: paths,
             allowed_names: names.transpose().map_err(malformed)?,
+            pipes: pipes.clone(),
         })
     }
 
@@ -124,7 +134,7 @@ impl ConfigProvider {
             VariableSource::Environment => Err("this provider takes no path".into()),
             _ if path.is_empty() => Err("expected a path, a colon and a key".into()),
             VariableSource::File => {
-                let properties = property_file::read(self.allowed(path)?);
+                let properties = property_file::read(self.allowed(path)?, &self.pipes);
                 // The text of a parse error could contain a part of a secret.
                 let properties = properties.map_err(|error| match error {
                     Error::PropertyFile {
@@ -139,7 +149,8 @@ impl ConfigProvider {
                 if Path::new(key).file_name().is_none_or(|name| name != key) {
                     return Err("the key must be a file name without a folder".into());
                 }
-                let bytes = property_file::read_bounded(&self.allowed(path)?.join(key));
+                let file = self.allowed(path)?.join(key);
+                let bytes = self.pipes.read(&file, property_file::read_bounded);
                 let text = decode_text(&bytes.map_err(|error| error.to_string())?);
                 // `echo` and editors add a line end, which would end a quote in `sasl.jaas.config`.
                 Ok(text.trim_end_matches('\n').to_owned())

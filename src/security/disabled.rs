@@ -4,7 +4,7 @@ pub(crate) mod keys;
 
 use std::collections::BTreeMap;
 
-use crate::config::{SecurityProtocol, invalid};
+use crate::config::{PipeCache, SecurityProtocol, invalid};
 use crate::error::Error;
 
 /// Settings for TLS and logins. Always clear text, because the feature `security` is off.
@@ -21,6 +21,7 @@ impl Security {
         protocol: SecurityProtocol,
         properties: &BTreeMap<String, String>,
         _: Option<TokenCallback>,
+        _: PipeCache,
     ) -> Result<Self, Error> {
         let key = match properties.keys().find(|key| keys::is_known(key)) {
             Some(key) => key,

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::cluster::BrokerAddress;
-use crate::config::SecurityProtocol;
+use crate::config::{PipeCache, SecurityProtocol};
 use crate::error::Error;
 use crate::security::credentials::Credentials;
 use crate::security::login::Login;
@@ -41,9 +41,11 @@ impl Security {
         protocol: SecurityProtocol,
         all: &BTreeMap<String, String>,
         token_callback: Option<TokenCallback>,
+        pipes: PipeCache,
     ) -> Result<Self, Error> {
         let mut properties = Properties::select(all)?;
         properties.token_callback = token_callback;
+        properties.pipes = pipes;
         let credentials = Credentials::load(protocol, &properties)?;
         let zookeeper = all.get("zookeeper.connect");
         if let Some(connect) = zookeeper {
@@ -97,7 +99,7 @@ impl Security {
         }
     }
 
-    /// Reads the files again after a failure, at most once per minute.
+    /// Reads the regular files again after a failure, at most once per minute.
     pub(crate) fn reload(&self) {
         let mut reloaded = self.0.reloaded.lock();
         if reloaded.is_some_and(|time| sync::now() - time < RELOAD_INTERVAL) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use zeroize::Zeroizing;
 
-use crate::config::{invalid, read_bounded, trimmed};
+use crate::config::{PipeCache, invalid, read_bounded, trimmed};
 use crate::error::Error;
 use crate::security::keys;
 use crate::security::oauth::TokenCallback;
@@ -21,6 +21,7 @@ pub(super) struct Properties {
     values: BTreeMap<String, Secret>,
     /// The only setting that is not a text.
     pub(super) token_callback: Option<TokenCallback>,
+    pub(super) pipes: PipeCache,
 }
 
 impl Properties {
@@ -76,7 +77,8 @@ impl Properties {
         if path.contains("-----BEGIN") {
             return Err(invalid(key, "must be the path of a file, not PEM text"));
         }
-        read_bounded(Path::new(path))
+        self.pipes
+            .read(Path::new(path), read_bounded)
             .map(Zeroizing::new)
             .map_err(|error| invalid(key, format!("cannot read `{path}`: {error}")))
     }
@@ -125,7 +127,7 @@ impl FromIterator<(String, Secret)> for Properties {
     fn from_iter<I: IntoIterator<Item = (String, Secret)>>(pairs: I) -> Self {
         Self {
             values: pairs.into_iter().collect(),
-            token_callback: None,
+            ..Self::default()
         }
     }
 }

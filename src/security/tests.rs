@@ -1,5 +1,8 @@
 //! Tests of keys, key stores, JAAS and SCRAM, without connections.
 
+#[cfg(unix)]
+mod pipes;
+
 use std::fs;
 
 use proptest::prelude::*;
@@ -11,7 +14,7 @@ use super::login::PasswordLogin;
 use super::properties::Properties;
 use super::scram::{ScramClient, ScramHash};
 use super::{Login, Mechanism, Secret, Security, keys};
-use crate::config::{ConsumerConfig, SecurityProtocol};
+use crate::config::{ConsumerConfig, PipeCache, SecurityProtocol};
 use crate::support::security_fixture;
 
 const TLS: &str = "security.protocol=SSL|ssl.truststore.location=@test-ca.pem";
@@ -500,8 +503,13 @@ fn reloading_an_empty_jaas_file_keeps_the_zookeeper_login() {
     let properties =
         pairs("zookeeper.connect=h|sasl.mechanism=PLAIN|sasl.username=a|sasl.password=b")
             .chain([(keys::JAAS_FILE.into(), file.path().display().to_string())]);
-    let security =
-        Security::new(SecurityProtocol::SaslPlaintext, &properties.collect(), None).unwrap();
+    let security = Security::new(
+        SecurityProtocol::SaslPlaintext,
+        &properties.collect(),
+        None,
+        PipeCache::default(),
+    )
+    .unwrap();
     fs::write(&file, "").unwrap();
     security.reload();
     assert_eq!(

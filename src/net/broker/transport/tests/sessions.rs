@@ -246,7 +246,12 @@ fn trusting_client() -> (Security, NamedTempFile) {
     fs::write(&file, to_pem("CERTIFICATE", TRUSTED.der())).unwrap();
     let path = file.path().display().to_string();
     let properties = [("ssl.truststore.location".into(), path)].into();
-    let security = Security::new(SecurityProtocol::Ssl, &properties, None);
+    let security = Security::new(
+        SecurityProtocol::Ssl,
+        &properties,
+        None,
+        crate::config::PipeCache::default(),
+    );
     (security.unwrap(), file)
 }
 
