@@ -16,15 +16,28 @@ pub(crate) fn build_or_restart(
     builder: ConsumerConfigBuilder,
     file: Option<&Path>,
 ) -> Result<ConsumerConfig, ExitError> {
+    let jaas_file = builder.resolve("java.security.auth.login.config");
+    let has_pipe = file.is_some_and(|it| !it.is_file())
+        || matches!(jaas_file, Ok(Some(value)) if is_pipe(jaas_path(&value)));
     builder.build().map_err(|error| match &error {
         // A pipe would be empty at the second start.
         kafka_zk_consumer::Error::KerberosEnvironment { variables, .. }
-            if file.is_none_or(Path::is_file) && !are_set(variables) =>
+            if !has_pipe && !are_set(variables) =>
         {
             ExitError::runtime(&error.to_string(), &restart(variables))
         }
         _ => ExitError::usage(&error),
     })
+}
+
+fn is_pipe(path: &Path) -> bool {
+    path.metadata().is_ok_and(|it| !it.is_file())
+}
+
+/// Removes the prefixes that Java allows before the path of a JAAS file.
+fn jaas_path(value: &str) -> &Path {
+    let prefixes = ["=", "file:", "//localhost"].into_iter();
+    Path::new(prefixes.fold(value.trim(), str::trim_start_matches))
 }
 
 /// A restart that changes nothing would repeat forever.

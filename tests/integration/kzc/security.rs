@@ -39,6 +39,25 @@ fn an_error_without_security_keys_names_the_protocol() {
     assert!(!stderr.contains("KRaft"), "{stderr}");
 }
 
+#[cfg(feature = "kerberos")]
+#[test]
+fn a_piped_jaas_file_prevents_the_restart_for_kerberos() {
+    // The new process would find no section, and connect to ZooKeeper without a login.
+    let (_cluster, file) = dev_cluster(&[], "");
+    let keytab = NamedTempFile::new().unwrap();
+    let jaas = format!(
+        "Client {{ com.sun.security.auth.module.Krb5LoginModule required \
+         useKeyTab=true keyTab=\"{}\" principal=\"billing\"; }};",
+        keytab.path().display()
+    );
+    for path in ["/dev/stdin", "=file:///dev/stdin"] {
+        let property = format!("java.security.auth.login.config={path}");
+        let (status, _, stderr) = run(&file, &["topics", "--property", &property], &jaas);
+        assert_eq!(status, 2, "{path}: {stderr}");
+        assert!(stderr.contains("KRB5_CLIENT_KTNAME"), "{path}: {stderr}");
+    }
+}
+
 #[test]
 fn operator_commands_log_in_and_protect_new_znodes() {
     // With ZooKeeper, a rejection that takes longer than 3 s is only a warning.
