@@ -30,7 +30,11 @@ impl Properties {
         let is_selected = |key: &str| keys::is_known(key) || [PROTOCOL, ZOOKEEPER].contains(&key);
         for (key, value) in all.iter().filter(|(key, _)| is_selected(key)) {
             let name = match keys::ALIASES.iter().find(|(alias, _)| alias == key) {
-                Some((_, name)) if all.get(*name).is_some_and(|other| other != value) => {
+                Some((_, name))
+                    if all
+                        .get(*name)
+                        .is_some_and(|other| trimmed(other) != trimmed(value)) =>
+                {
                     return Err(conflict(key, name));
                 }
                 // librdkafka's word for the system's CAs, which are the default.

@@ -493,6 +493,21 @@ fn invalid_jaas_lines_name_the_cause() {
 }
 
 #[test]
+fn an_alias_conflicts_only_with_another_value() {
+    let base = format!("{SASL}|sasl.username=a|sasl.password=b");
+    for keys in [
+        "sasl.mechanisms=PLAIN ",
+        "sasl.mechanisms=PLAIN|sasl.mechanism=PLAIN\t",
+    ] {
+        assert!(load(&format!("{base}|{keys}")).is_ok(), "{keys}");
+    }
+    assert_errors(
+        &base,
+        &["sasl.mechanisms=SCRAM-SHA-256 => cannot be combined"],
+    );
+}
+
+#[test]
 fn reloading_an_empty_jaas_file_keeps_the_zookeeper_login() {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(
