@@ -173,12 +173,14 @@ impl Partition {
 
     /// Copies missing messages to the followers that keep up. Returns `true` if the replicas in sync changed.
     pub(crate) fn replicate(&mut self, keeps_up: impl Fn(i32) -> bool) -> bool {
-        let Some(leader) = self.leader.and_then(|id| self.logs.get(&id)).cloned() else {
+        // The leader's log leaves the map while the others change. A clone would slow each append as the log grows.
+        let Some((leader_id, leader)) = self.leader.and_then(|id| self.logs.remove_entry(&id))
+        else {
             return false;
         };
         let mut isr = Vec::new();
         for id in &self.replicas {
-            let is_leader = self.leader == Some(*id);
+            let is_leader = *id == leader_id;
             if !is_leader && keeps_up(*id) {
                 let log = self.logs.entry(*id).or_insert_with(|| leader.clone());
                 if self.isr.contains(id) {
@@ -192,6 +194,7 @@ impl Partition {
                 isr.push(*id);
             }
         }
+        self.logs.insert(leader_id, leader);
         let has_changed = isr != self.isr;
         if has_changed {
             self.isr = isr;
@@ -356,11 +359,12 @@ fn follow(log: &mut ReplicaLog, leader: &ReplicaLog) {
     if log.log_end() < leader.log_start() {
         log.set_log_start(leader.log_start());
     }
-    let missing = leader.entries_from(log.log_end());
-    if !missing.is_empty() || log.log_end() < leader.log_end() {
+    let first_missing = log.log_end();
+    let missing = leader.entries_from(first_missing);
+    if !missing.is_empty() || first_missing < leader.log_end() {
         log.append(&missing, leader.log_end());
         // Entries that the leader has deleted may have begun or ended transactions.
-        log.copy_transactions(leader);
+        log.copy_transactions(leader, first_missing);
     }
 }
 
@@ -368,8 +372,11 @@ fn follow(log: &mut ReplicaLog, leader: &ReplicaLog) {
 mod tests {
     use super::*;
     use crate::embedded::broker::log::append_rules::AppendSource;
-    use crate::embedded::broker::log::replica_log::Oversize;
-    use crate::protocol::{MessageFormat, MessageSetBuilder};
+    use crate::embedded::broker::log::replica_log::{Oversize, StoredEntry};
+    use crate::embedded::broker::log::transaction_batch::{
+        FIRST_PRODUCER_ID, TransactionMarker, transactional,
+    };
+    use crate::protocol::{MessageFormat, MessageSetBuilder, NewMessage};
 
     const RULES: AppendRules = AppendRules {
         max_bytes: 100,
@@ -444,6 +451,37 @@ mod tests {
             log.read(0, 1000, None, Oversize::Cut).unwrap().concat()
         };
         assert_eq!(read(1), read(2));
+    }
+
+    #[test]
+    fn a_slow_follower_gets_the_transactions_of_deleted_entries() {
+        let mut messages = transactional(FIRST_PRODUCER_ID);
+        messages.add(0, &NewMessage::default()).unwrap();
+        let marker = TransactionMarker::Abort.encode(FIRST_PRODUCER_ID, 0);
+        let sets = [messages.build().unwrap(), marker.unwrap()];
+        for log_start in 0..7 {
+            // Three aborted transactions and an open one. The follower 2 stops after the first.
+            let mut partition = partition();
+            for (offset, set) in (0..7_i64).zip(sets.iter().cycle()) {
+                let bytes = [&offset.to_be_bytes()[..], &set.as_bytes()[8..]].concat();
+                let entry = StoredEntry {
+                    last_offset: offset,
+                    bytes: bytes.into(),
+                };
+                partition
+                    .logs
+                    .get_mut(&1)
+                    .unwrap()
+                    .append(&[entry], offset + 1);
+                partition.replicate(|id| id != 2 || offset < 2);
+            }
+            partition.set_log_start(log_start);
+            partition.replicate(|_| true);
+            let index = partition.log(2).unwrap().transactions();
+            let aborted = index.aborted_from(0).into_iter().map(|it| it.first_offset);
+            assert_eq!(Vec::from_iter(aborted), [0, 2, 4], "start {log_start}");
+            assert_eq!(index.first_unstable(7), Some(6), "start {log_start}");
+        }
     }
 
     #[test]

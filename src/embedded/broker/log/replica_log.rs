@@ -136,8 +136,8 @@ impl ReplicaLog {
         &self.transactions
     }
 
-    pub(crate) fn copy_transactions(&mut self, leader: &Self) {
-        self.transactions.clone_from(&leader.transactions);
+    pub(crate) fn copy_transactions(&mut self, leader: &Self, offset: i64) {
+        self.transactions.copy_from(&leader.transactions, offset);
     }
 
     /// Returns the offset below which all transactions have ended, at most `high_watermark`.
@@ -193,15 +193,14 @@ impl ReplicaLog {
             return Err(ReadError::AboveLimit);
         }
         let limit = limit.unwrap_or(i64::MAX);
-        let first = self.segments.partition_point(|s| s.base_offset <= offset);
-        let segments = self.segments.iter().skip(first.saturating_sub(1));
+        let segments = self.segments_from(offset);
         let mut found = segments.map(|segment| segment.entries_from(offset));
         let entries = found.find(|entries| !entries.is_empty());
         Ok(cut(entries.unwrap_or_default(), max_bytes, limit, oversize))
     }
 
     pub(crate) fn entries_from(&self, offset: i64) -> Vec<StoredEntry> {
-        let segments = self.segments.iter();
+        let segments = self.segments_from(offset);
         let entries = segments.flat_map(|segment| segment.entries_from(offset));
         entries.cloned().collect()
     }
@@ -352,6 +351,12 @@ impl ReplicaLog {
         }
         entry.bytes = Bytes::from(bytes);
         true
+    }
+
+    /// Returns the segment that contains `offset`, and all later ones.
+    fn segments_from(&self, offset: i64) -> impl Iterator<Item = &Segment> {
+        let next = self.segments.partition_point(|it| it.base_offset <= offset);
+        self.segments.range(next.saturating_sub(1)..)
     }
 
     /// Deletes all entries, and continues at `offset`. Open transactions stay open.

@@ -49,6 +49,15 @@ impl TransactionIndex {
         self.open.retain(|_, first_offset| *first_offset < offset);
     }
 
+    /// Makes this index equal to that of `leader`. Our markers before `offset` are right, so they are not copied.
+    pub(crate) fn copy_from(&mut self, leader: &Self, offset: i64) {
+        self.truncate(offset);
+        let last = self.ended.last();
+        let next = last.map_or(0, |it| it.marker_offset.saturating_add(1));
+        self.ended.extend(leader.ended_from(next));
+        self.open.clone_from(&leader.open);
+    }
+
     pub(crate) fn is_open(&self, producer_id: i64) -> bool {
         self.open.contains_key(&producer_id)
     }
