@@ -422,6 +422,9 @@ impl EmbeddedCluster {
     }
 
     /// Makes a running replica the leader, as if it had been out of sync. The messages from `log_end` on are lost.
+    ///
+    /// A batch or compressed set that contains `log_end` is removed as a whole, as by [`truncate`](Self::truncate).
+    /// To keep its earlier messages, produce them in a separate call.
     pub fn elect_uncleanly(
         &self,
         topic: &str,
@@ -559,6 +562,10 @@ impl EmbeddedCluster {
     }
 
     /// Deletes all messages from `offset` on, as an unclean leader election does.
+    ///
+    /// A batch or compressed set that contains `offset` is removed as a whole, but the log still ends at `offset`.
+    /// From Kafka 0.11 on, each call of [`produce`](Self::produce) writes one batch. To keep the messages before
+    /// `offset`, produce them in a separate call.
     pub fn truncate(&self, topic: &str, partition: i32, offset: i64) -> Result<(), Error> {
         self.change(topic, partition, |it| it.truncate(offset))
     }
