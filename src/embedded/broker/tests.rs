@@ -15,6 +15,7 @@ use crate::protocol::{
 use crate::support::wait_until;
 
 mod append_cost;
+mod elections;
 mod harness;
 mod later_versions;
 mod other_clients;

@@ -172,12 +172,7 @@ impl Controller {
             };
             state.brokers.insert(id, broker);
             state.isolated.remove(&id);
-            let is_unclean = state.settings.unclean_leader_election;
-            state.change_all(|partition, keeps_up| {
-                let is_elected = partition.elect(keeps_up)
-                    || (is_unclean && partition.elect_uncleanly(keeps_up));
-                partition.replicate(keeps_up) || is_elected
-            })
+            elect_and_replicate(state)
         });
         updates.add_broker(id);
         updates.add_partitions(changed);
@@ -218,7 +213,7 @@ impl Controller {
             if let Some(broker) = state.brokers.get_mut(&id) {
                 broker.is_replicating = is_replicating;
             }
-            state.change_all(|partition, keeps_up| partition.replicate(keeps_up))
+            elect_and_replicate(state)
         });
         updates.add_partitions(changed);
         updates.write_out(&self.shared);
@@ -293,6 +288,16 @@ impl Controller {
         let oldest = time.and_then(|time| SystemTime::now().checked_sub(time));
         self.shared.change(|state| state.retain(min_bytes, oldest));
     }
+}
+
+/// Elects the missing leaders, and lets the followers catch up. Returns the partitions that have changed.
+fn elect_and_replicate(state: &mut ClusterState) -> Vec<TopicPartition> {
+    let is_unclean = state.settings.unclean_leader_election;
+    state.change_all(|partition, keeps_up| {
+        let is_elected =
+            partition.elect(keeps_up) || (is_unclean && partition.elect_uncleanly(keeps_up));
+        partition.replicate(keeps_up) || is_elected
+    })
 }
 
 fn unknown(what: &str) -> Error {

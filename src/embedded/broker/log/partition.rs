@@ -229,6 +229,10 @@ impl Partition {
         if self.leader.is_some() {
             return false;
         }
+        // No replica was running when the partition was created. All have the same log, so any of them can lead.
+        if self.isr.is_empty() {
+            return self.elect_uncleanly(is_up);
+        }
         self.leader_epoch = self.leader_epoch.saturating_add(1);
         let mut candidates = self.replicas.iter().copied();
         let elected = candidates.find(|id| self.isr.contains(id) && is_up(*id));
