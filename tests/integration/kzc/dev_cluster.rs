@@ -155,6 +155,23 @@ fn interrupted_demo_prints_its_verdict() {
 }
 
 #[test]
+fn demo_interrupted_during_a_fault_reports_no_loss() {
+    for fault in ["member-1 leaves", "broker 0 is killed"] {
+        let words = "demo --seconds 5 --members 1 --brokers 1";
+        let mut demo = Running::start(&Vec::from_iter(words.split(' ')));
+        let mut lines = demo.lines().map(Result::unwrap);
+        assert!(lines.any(|line| line.contains(fault)), "{fault}");
+        demo.0.signal(Signal::TERM);
+        let rest = Vec::from_iter(lines).join("\n");
+        assert!(rest.contains("\n  lost      0\n"), "{fault}: {rest}");
+        // The member may have read everything before the fault, so also check that the fault has ended.
+        let is_repaired = rest.contains("member-2 joins") || rest.contains("broker 0 restarts");
+        assert!(is_repaired, "{fault}: {rest}");
+        assert_eq!(demo.end(), 0, "{fault}");
+    }
+}
+
+#[test]
 fn dev_cluster_4_4_keeps_a_group_without_zookeeper() {
     let folder = tempfile::tempdir().unwrap();
     let words = "dev-cluster --kafka-version 4.4 --broker-port 0 --topic orders:1 --data-dir";

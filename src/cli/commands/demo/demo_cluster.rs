@@ -133,6 +133,18 @@ impl DemoCluster {
         Ok(())
     }
 
+    /// Restarts the broker if none is running, and adds a member if the group has none.
+    pub(super) fn end_outages(&mut self) -> Result<(), ExitError> {
+        let brokers = self.cluster.describe().brokers;
+        if !brokers.iter().any(|it| it.is_running) {
+            self.restart_broker()?;
+        }
+        if self.members.is_empty() {
+            self.add_member()?;
+        }
+        Ok(())
+    }
+
     /// Returns the partitions of the topic that match `wanted`.
     fn partitions(&self, wanted: impl Fn(&PartitionDescription) -> bool) -> Vec<i32> {
         let partitions = self.cluster.describe().partitions.into_iter();

@@ -105,6 +105,8 @@ fn run_steps(
         }
         transcript.show(&status.table(&cluster, ledger.counts()));
     }
+    // A signal skips the remaining steps. Without a broker or a member, the unread messages would count as lost.
+    cluster.end_outages()?;
     transcript.print("the writer stops, the members read the rest");
     writer.finish();
     await_rest(ledger, || {
