@@ -15,9 +15,9 @@ const WEAK_SIGNATURES: [(&[u8], &str); 5] = [
 ];
 
 pub(super) fn explain(tls: &TlsSettings, error: &Error, is_negotiated: bool) -> String {
-    let (prefix, peer) = (tls.prefix, peer(tls));
-    let requires =
-        format!("requires a client certificate that it trusts; set {prefix}.keystore.location");
+    let peer = peer(tls);
+    let cure = tls.certificate_cure();
+    let requires = format!("requires a client certificate that it trusts; {cure}");
     match error {
         Error::InvalidCertificate(error) => explain_certificate(tls, error),
         Error::AlertReceived(

@@ -30,6 +30,8 @@ pub(crate) struct TlsSettings {
     pub(super) trust_store: Option<String>,
     /// Whether the trust store also holds keys, whose issuers are not trusted.
     pub(super) trust_store_has_keys: bool,
+    /// The key that sets the client's certificate. `None` without a certificate.
+    certificate_source: Option<String>,
     pub(super) warnings: Vec<String>,
     verifier: Arc<CertificateVerifier>,
     with_sni: Arc<ClientConfig>,
@@ -44,7 +46,7 @@ impl TlsSettings {
             warnings: Vec::new(),
         };
         let (trust_store, trusted) = keys.trust_store()?.unzip();
-        let client_keys = keys.client_keys()?;
+        let (certificate_source, client_keys) = keys.client_keys()?.unzip();
         let verifier = Arc::new(keys.verifier(trusted.as_ref())?);
         let mut config = keys.client_config(Arc::clone(&verifier))?;
         if let Some(client_keys) = client_keys {
@@ -59,6 +61,7 @@ impl TlsSettings {
             prefix,
             trust_store,
             trust_store_has_keys: trusted.is_some_and(|store| store.has_keys()),
+            certificate_source,
             warnings: keys.warnings,
             verifier,
             with_sni,
@@ -101,6 +104,14 @@ impl TlsSettings {
 
     pub(super) fn has_certificate(&self) -> bool {
         self.with_sni.client_auth_cert_resolver.has_certs()
+    }
+
+    /// Returns the cure for a server that has received no client certificate that it trusts.
+    pub(crate) fn certificate_cure(&self) -> String {
+        match &self.certificate_source {
+            Some(key) => format!("check the dates and the issuer of the certificate in {key}"),
+            None => format!("set {}.keystore.location", self.prefix),
+        }
     }
 
     /// Returns cause and cure of an error before the first response.
@@ -164,7 +175,8 @@ impl<'a> TlsKeys<'a> {
         Ok(Some((name, store)))
     }
 
-    fn client_keys(&mut self) -> Result<Option<ClientKeys>, Error> {
+    /// Returns the name of the property with the client's certificates, and their private keys.
+    fn client_keys(&mut self) -> Result<Option<(String, ClientKeys)>, Error> {
         let [both, chain, chain_file, key, key_file] = [
             "keystore.location",
             "keystore.certificate.chain",
@@ -194,7 +206,7 @@ impl<'a> TlsKeys<'a> {
         if chain != key {
             store = store.with_certificates_of(&self.store(chain, "keystore")?);
         }
-        self.decrypt(key, &store).map(Some)
+        Ok(Some((chain.to_owned(), self.decrypt(key, &store)?)))
     }
 
     /// Decrypts the keys of the store that `key` names.

@@ -135,10 +135,13 @@ impl WatchedKeys {
         if let Some(error) = error.get_ref().and_then(|it| it.downcast_ref()) {
             return OpenError::Rejected(tls.explain(error, is_negotiated));
         }
-        OpenError::Diagnosed(String::from(if self.was_requested() {
-            "the server closed the connection: it has no quorum, or requires a certificate in \
-             zookeeper.ssl.keystore.location"
-        } else if is_negotiated {
+        if self.was_requested() {
+            return OpenError::Diagnosed(format!(
+                "the server closed the connection: it has no quorum, or requires a certificate that it trusts; {}",
+                tls.certificate_cure()
+            ));
+        }
+        OpenError::Diagnosed(String::from(if is_negotiated {
             "the server closed the connection: it has no quorum, or is not ZooKeeper"
         } else {
             "connection closed during the TLS handshake; if this port does not use TLS, connect to the \

@@ -36,9 +36,12 @@ pub(in crate::net) fn start_tls(
         let cure = if is_negotiated {
             // Old brokers reject an expired certificate in this way.
             options.security.reload();
-            "if this listener requires a client certificate, set ssl.keystore.location"
+            format!(
+                "if this listener requires a client certificate, {}",
+                tls.certificate_cure()
+            )
         } else {
-            "if this listener does not use TLS, set security.protocol to PLAINTEXT or SASL_PLAINTEXT"
+            "if this listener does not use TLS, set security.protocol to PLAINTEXT or SASL_PLAINTEXT".to_owned()
         };
         let reason = format!("connection closed during the TLS handshake; {cure}");
         source = io::Error::new(source.kind(), reason);

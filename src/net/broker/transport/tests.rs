@@ -13,7 +13,7 @@ use crate::error::ErrorCode::{IllegalSaslState, UnsupportedSaslMechanism};
 use crate::net::broker::canceller::Canceller;
 use crate::protocol::{ApiVersionsRequest, MetadataRequest};
 use crate::runtime::now;
-use crate::support::{LIMIT, wait_until};
+use crate::support::{LIMIT, security_fixture, wait_until};
 use crate::tests::simulation::simulate;
 use script::Certificate::{Expired, OfStranger, Valid, WrongName};
 use script::Step::*;
@@ -64,6 +64,25 @@ fn each_failure_names_its_cause_and_cure() {
     for (protocol, steps, expected) in rows {
         let error = failure(protocol, &[], steps);
         assert!(error.contains(expected), "{expected}: {error}");
+    }
+}
+
+#[test]
+fn a_rejected_client_certificate_names_its_dates_and_issuer() {
+    let file = security_fixture("test-client.pem");
+    for keys in [
+        &["ssl.keystore.location"][..],
+        &["ssl.certificate.location", "ssl.key.location"],
+    ] {
+        let properties = Vec::from_iter(keys.iter().map(|key| (*key, file.as_str())));
+        let cure = format!(
+            "check the dates and the issuer of the certificate in {}",
+            keys[0]
+        );
+        for step in [MutualTls, RepeatedHello] {
+            let error = failure("SSL", &properties, vec![step]);
+            assert!(error.ends_with(&cure), "{error}");
+        }
     }
 }
 
