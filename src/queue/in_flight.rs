@@ -35,6 +35,9 @@ pub(crate) struct InFlight {
     resumes: AtomicUsize,
     /// Whether a thread may be waiting for `unacknowledged` to reach 0. If not, `remove` saves the lock and the signal.
     is_awaited: AtomicBool,
+    /// Whether the application has requested several messages at once. It only selects the advice of a warning, so
+    /// the simulator need not switch threads here.
+    reads_batches: std::sync::atomic::AtomicBool,
     state: Mutex<InFlightState>,
 }
 
@@ -82,6 +85,7 @@ impl InFlight {
             abandoned: AtomicUsize::new(0),
             resumes: AtomicUsize::new(0),
             is_awaited: AtomicBool::new(false),
+            reads_batches: false.into(),
             state: Mutex::default(),
         }
     }
@@ -127,6 +131,15 @@ impl InFlight {
     pub(crate) fn has_handler(&self, ignored: &[ThreadId]) -> bool {
         let state = self.state.lock();
         state.is_handling && state.reader.is_some_and(|it| !ignored.contains(&it))
+    }
+
+    /// Records that the application has requested several messages at once.
+    pub(crate) fn set_reads_batches(&self) {
+        self.reads_batches.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn reads_batches(&self) -> bool {
+        self.reads_batches.load(Ordering::Relaxed)
     }
 
     /// Registers `waiter`, which is signalled at the release of the permit and at the last acknowledgement.
