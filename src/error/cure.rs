@@ -2,6 +2,9 @@
 
 use crate::error::error_code::ErrorCode;
 
+/// The usual cause of a temporary conflict between owners, which a waiting member cannot distinguish from others.
+pub(crate) const SLOW_OWNER: &str = "the owner may be in a slow handler or commit";
+
 /// The usual cause of a permanent conflict between owners.
 pub(crate) const SAME_STRATEGY: &str =
     "all members of a group need the same partition.assignment.strategy";

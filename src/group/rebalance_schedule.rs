@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::error::{Error, ErrorCode, RESTART_OWNER, SAME_STRATEGY};
+use crate::error::{Error, ErrorCode, RESTART_OWNER, SAME_STRATEGY, SLOW_OWNER};
 use crate::events::{Event, ReportedReasons};
 use crate::group::connector_state::ConnectorState;
 
@@ -218,7 +218,7 @@ impl RebalanceSchedule {
         let pending = self.pending.as_mut()?;
         let (attempts, mut reason) = (pending.failed_attempts, pending.last_failure.clone()?);
         if pending.has_rival {
-            reason = format!("{reason} ({SAME_STRATEGY}; {RESTART_OWNER})");
+            reason = format!("{reason} ({SLOW_OWNER}; also, {SAME_STRATEGY}; {RESTART_OWNER})");
         }
         let is_new = pending.reported_failed.is_new(&reason);
         is_new.then_some(Event::RebalanceFailed { attempts, reason })

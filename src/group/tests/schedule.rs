@@ -135,6 +135,11 @@ fn restart_is_advised_only_for_an_owner_in_the_group() {
         }
         let text = schedule.failure_to_report().unwrap().to_string();
         assert_eq!(text.contains("restart the owner"), is_advised, "{text}");
+        assert_eq!(
+            text.contains("slow handler or commit"),
+            is_advised,
+            "{text}"
+        );
     }
 }
 
@@ -148,6 +153,8 @@ fn first_rebalance_advises_a_restart_only_after_a_conflict() {
         };
         let text = error.chain();
         assert_eq!(text.contains("restart the owner"), is_advised, "{text}");
+        let cure = "slow handler or commit, so raise rebalance.max.retries";
+        assert_eq!(text.contains(cure), is_advised, "{text}");
     }
 }
 
