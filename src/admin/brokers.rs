@@ -13,8 +13,8 @@ use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::coordination::{TopicRegistry, check_topic};
 use crate::error::Error;
 use crate::net::{
-    BrokerDirectory, CallEnd, ClusterMetadata, ClusterMetadataOptions, Confirmation,
-    CoordinatorOptions, FoundOffsets, LeaderRequests, OffsetChannel, SimpleConsumer,
+    BootstrapDirectory, BrokerDirectory, CallEnd, ClusterMetadata, ClusterMetadataOptions,
+    Confirmation, CoordinatorOptions, FoundOffsets, LeaderRequests, OffsetChannel, SimpleConsumer,
     SimpleConsumerOptions, TimeBound,
 };
 use crate::protocol::{FetchedOffset, OffsetTime};
@@ -76,6 +76,15 @@ impl Brokers {
     /// Fails if every broker rejects the TLS handshake or the login.
     pub(super) fn check_security(&self) -> Result<(), Error> {
         self.metadata.check_security(&self.stopper.signal())
+    }
+
+    /// Fails unless the bootstrap servers can coordinate groups, and learns the id of their cluster.
+    ///
+    /// Brokers before 0.10.1 had no id. Without one, requests would keep the versions of 0.8, which have no groups.
+    pub(super) fn check_upgraded(&self) -> Result<(), Error> {
+        let id = BootstrapDirectory::connect(&self.config)?.identity().id();
+        self.directory.identity().learn(id.as_deref());
+        Ok(())
     }
 
     /// See [`BrokerDirectory::report_if_empty`].

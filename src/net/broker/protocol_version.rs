@@ -1,5 +1,8 @@
 //! The Kafka version of a broker, as known before connecting.
 
+use crate::config::SecurityProtocol;
+use crate::net::broker::cluster_identity::ClusterIdentity;
+
 /// The Kafka version of a broker, which decides the request versions to use.
 ///
 /// Trying a version is not safe: old brokers respond to unknown versions in the wrong layout. So a consumer chooses by
@@ -66,10 +69,18 @@ impl ProtocolVersion {
     }
 
     /// Replaces [`Probe`](Self::Probe) by [`V0_8`](Self::V0_8), for requests whose oldest version works everywhere.
-    pub(crate) fn without_probe(self) -> Self {
-        match self {
-            Self::Probe => Self::V0_8,
-            known => known,
+    ///
+    /// Keeps the probe if the connection needs newer requests. The oldest versions allow only a login with Kerberos,
+    /// and have no cluster id, so a commit could reach another cluster that has taken over the address.
+    pub(crate) fn without_needless_probe(
+        self,
+        cluster: &ClusterIdentity,
+        protocol: SecurityProtocol,
+    ) -> Self {
+        if self == Self::Probe && cluster.id().is_none() && !protocol.has_login() {
+            Self::V0_8
+        } else {
+            self
         }
     }
 }

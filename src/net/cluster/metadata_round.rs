@@ -216,13 +216,7 @@ impl MetadataRound<'_> {
         };
         let registration = registered.versions.get(&broker.id).or_else(oldest);
         let version = ProtocolVersion::of_registration(registration.copied());
-        // The oldest versions have no cluster id, and only a login with Kerberos.
-        if self.directory.identity().id().is_some() || self.options.security.protocol().has_login()
-        {
-            version
-        } else {
-            version.without_probe()
-        }
+        version.without_needless_probe(&self.directory.identity(), self.options.security.protocol())
     }
 
     fn request(&self, broker: &Broker, version: ProtocolVersion) -> Result<FullMetadata, Error> {

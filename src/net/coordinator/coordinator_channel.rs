@@ -191,10 +191,7 @@ impl CoordinatorChannel {
             return Ok(Coordinator { doubts, ..known });
         }
         let version = self.directory.version_of(broker.id, &end.stop)?;
-        let options = self
-            .options
-            .connection
-            .with_version(version.without_probe());
+        let options = self.connection_options(version);
         let mut channel =
             RequestChannel::new(broker.address.clone(), options, self.canceller.clone());
         channel.use_pool(&self.pool, &broker, self.options.tenure);
@@ -249,7 +246,7 @@ impl CoordinatorChannel {
         let mut failures = Vec::new();
         for broker in &brokers {
             let registration = registered.versions.get(&broker.id).copied();
-            let version = ProtocolVersion::of_registration(registration).without_probe();
+            let version = ProtocolVersion::of_registration(registration);
             let response = self.request_from(broker, version, end);
             order.note(broker.id, &response);
             match response {
@@ -308,11 +305,17 @@ impl CoordinatorChannel {
         request: &Q,
         end: &CallEnd,
     ) -> Result<Q::Response, Error> {
-        let options = self.options.connection.with_version(version);
+        let options = self.connection_options(version);
         self.pool.call(broker, options, end, |channel| {
             let version = channel.common_version::<Q>(Q::VERSIONS)?;
             channel.call(request, version)
         })
+    }
+
+    fn connection_options(&self, version: ProtocolVersion) -> SimpleConsumerOptions {
+        let options = &self.options.connection;
+        let protocol = options.security.protocol();
+        options.with_version(version.without_needless_probe(&self.pool.cluster, protocol))
     }
 
     pub(super) fn not_found(
