@@ -136,6 +136,16 @@ impl Shortfall {
                 | Self::Abandoned(_)
         )
     }
+
+    /// Whether the job has passed the same gap at which `earlier` had stopped it. Both then describe one loss.
+    pub(crate) fn replaces(&self, earlier: &Self) -> bool {
+        match (self, earlier) {
+            (Self::GapPassed(passed), Self::Overtaken(gap)) => {
+                passed.start < gap.end && gap.start < passed.end
+            }
+            _ => false,
+        }
+    }
 }
 
 impl fmt::Display for Shortfall {

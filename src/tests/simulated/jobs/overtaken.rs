@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use crate::IncompleteReason::{MissingMessages, ShutDown};
+use crate::tests::simulated::harness::named;
 use crate::tests::simulated::members::job_cluster::*;
 use crate::tests::simulated::members::*;
 use crate::{ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Event, Message, MessageStream};
@@ -98,14 +99,41 @@ fn a_shutdown_after_a_gap_does_not_hide_the_loss() {
 }
 
 #[test]
+fn a_shutdown_after_a_rebalance_does_not_hide_the_loss() {
+    simulate(|| {
+        in_both_modes(1, 30, |cluster| {
+            let config = small_queue(cluster).drain_timeout(millis(100));
+            let (connector, stream) = worker(named(config.clone(), "b"));
+            meet_gap(cluster, &connector);
+            let (_second, mut second_stream) = worker(named(config, "a"));
+            read_through(&mut second_stream, 20);
+            sleep(seconds(2));
+            connector.shutdown();
+            let reader = Reader::read_to_the_end([stream]);
+            assert_eq!(incomplete(&reader), [(0, ShutDown), (0, MissingMessages)]);
+        });
+    });
+}
+
+#[test]
+fn a_shutdown_at_a_gap_returns_the_loss_once() {
+    simulate(|| {
+        in_both_modes(1, 30, |cluster| {
+            let (connector, stream) = worker(small_queue(cluster));
+            meet_gap(cluster, &connector);
+            connector.shutdown();
+            let reader = Reader::read_to_the_end([stream]);
+            assert_eq!(incomplete(&reader), [(0, MissingMessages)]);
+        });
+    });
+}
+
+#[test]
 fn a_gap_before_the_first_seek_is_no_loss() {
     simulate(|| {
         in_both_modes(1, 30, |cluster| {
             let (connector, stream) = worker(small_queue(cluster));
-            expire(cluster, 20);
-            // Empties the queue, so that the fetcher meets the gap.
-            connector.seek(&orders(0), 0).unwrap();
-            sleep(seconds(2));
+            meet_gap(cluster, &connector);
             connector.seek(&orders(0), 25).unwrap();
             assert_eq!(read_all([stream]).all_values(), values(0, 25..30));
             assert_eq!(gaps(&connector), []);
@@ -143,6 +171,13 @@ fn small_queue(cluster: &JobCluster) -> ConsumerConfigBuilder {
 
 fn expire(cluster: &JobCluster, log_start: i64) {
     cluster.servers.set_log_start(TOPIC, 0, log_start).unwrap();
+}
+
+/// Deletes the offsets before 20, and empties the queue, so that the fetcher meets the gap.
+fn meet_gap(cluster: &JobCluster, connector: &ConsumerConnector) {
+    expire(cluster, 20);
+    connector.seek(&orders(0), 0).unwrap();
+    sleep(seconds(2));
 }
 
 /// Returns the messages up to the one at `offset`.
