@@ -24,6 +24,9 @@ const POSSIBLE_LOSS: &str = "kafka_zk_consumer::events::possible_loss";
 /// The target of the warnings that are urgent even without `--fail-on-data-loss`.
 const OMITTED_MESSAGES: &str = "kafka_zk_consumer::events::possible_loss::omitted";
 
+/// The target of the library's error for a stream that ends incomplete.
+const INCOMPLETE_STREAM: &str = "kafka_zk_consumer::stream::incomplete";
+
 /// Logs one printable line per record, without damage to the progress bar.
 struct TerminalLog(env_logger::Logger);
 
@@ -33,6 +36,10 @@ impl Log for TerminalLog {
     }
 
     fn log(&self, record: &Record<'_>) {
+        // Each command reports these errors itself, and an archive can recover from them.
+        if record.target() == INCOMPLETE_STREAM {
+            return;
+        }
         let text = printable(&record.args().to_string());
         if record.level() <= Level::Warn {
             warnings::record(&text);

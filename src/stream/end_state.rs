@@ -1,13 +1,18 @@
 //! Ends a stream, at the end of its job or at the shutdown.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 use std::{mem, vec};
 
-use crate::error::StreamError;
+use crate::error::{IncompleteReason, StreamError};
 use crate::queue::NoEntry;
 use crate::stream::ack_wait::AckCheck;
 use crate::stream::stream_end::Verdict;
 use crate::stream::stream_parts::StreamParts;
+use crate::thread::ignore_panic;
+
+/// The log target of an incomplete stream. A program that reports the errors itself, as `kzc` does, can filter it.
+const INCOMPLETE_STREAM: &str = "kafka_zk_consumer::stream::incomplete";
 
 /// Whether a stream has ended, and the errors that it must still return.
 pub(super) struct EndState {
@@ -17,8 +22,8 @@ pub(super) struct EndState {
     has_read: bool,
     /// Errors for the partitions that were not read to their end. `None` until the stream ends.
     unread: Option<vec::IntoIter<StreamError>>,
-    /// Whether the end has checked for a dead thread. A later death does not change the result.
-    has_checked_threads: bool,
+    /// Whether the end has logged its errors, and checked for a dead thread. A later death does not change the result.
+    has_begun_report: bool,
 }
 
 impl EndState {
@@ -27,7 +32,7 @@ impl EndState {
             number,
             has_read: false,
             unread: None,
-            has_checked_threads: false,
+            has_begun_report: false,
         }
     }
 
@@ -84,8 +89,10 @@ impl EndState {
         let unread = self
             .unread
             .get_or_insert_with(|| at_shutdown().unwrap_or_default().into_iter());
-        if !self.has_checked_threads {
-            self.has_checked_threads = true;
+        if !self.has_begun_report {
+            self.has_begun_report = true;
+            // A logger that has killed a thread can panic again, and the application must still get the errors.
+            ignore_panic(|| log_incomplete(unread.as_slice()));
             // First, because the errors of the job would suggest a retry, and hide the cause.
             if let Some(error) = parts.context.failure.error() {
                 return Err(error);
@@ -93,4 +100,30 @@ impl EndState {
         }
         unread.next().map_or(Ok(None), Err)
     }
+}
+
+/// Logs one line for the errors that end a stream, because a loop with `flatten` drops them, and seems to succeed.
+///
+/// Omits the partitions that only a shutdown has interrupted, since the application has requested that.
+fn log_incomplete(errors: &[StreamError]) {
+    let mut first = None;
+    let mut partitions = BTreeSet::new();
+    for error in errors {
+        if let StreamError::Incomplete {
+            topic_partition, ..
+        } = error
+            && error.incomplete_reason() != Some(IncompleteReason::ShutDown)
+        {
+            first.get_or_insert(error);
+            partitions.insert(topic_partition);
+        }
+    }
+    let Some(first) = first else {
+        return;
+    };
+    let summary = match partitions.len() {
+        1 => format!("1 incomplete partition: {first}"),
+        count => format!("{count} incomplete partitions; the first: {first}"),
+    };
+    log::error!(target: INCOMPLETE_STREAM, "a stream has ended with {summary}");
 }

@@ -207,6 +207,19 @@ fn the_summary_has_counts_ranges_reasons_and_warnings() {
 }
 
 #[test]
+fn an_incomplete_partition_is_one_line_and_no_warning() {
+    let cluster = cluster_with_orders(1, 10);
+    cluster.corrupt("orders", 0, 6).unwrap();
+    let (_folder, file) = ranges_file("");
+    let job = [&JOB[..], &["--summary-json", &file]].concat();
+    let (status, _, stderr) = run(&cluster, "consume", &job);
+    let text = "orders/0 was read up to 6 of 10";
+    assert_eq!((status, stderr.matches(text).count()), (1, 1), "{stderr}");
+    let warnings = summary(&file)["warnings"].to_string();
+    assert!(!warnings.contains(text), "{warnings}");
+}
+
+#[test]
 fn the_summary_names_what_has_ended_the_run() {
     let cluster = cluster_with_orders(1, 3);
     let (_folder, file) = ranges_file("");

@@ -69,6 +69,8 @@ fn an_overtaken_run_records_its_loss_and_stores_the_rest() {
     let loss = "lost: offsets 0 to 5 of orders/0";
     let (status, stderr) = (run.end(), run.stderr());
     assert!(status == 1 && stderr.contains(loss), "{stderr}");
+    // The run has continued after the error of its first stream.
+    assert!(!stderr.contains("incomplete partition"), "{stderr}");
     assert_eq!(archive.offsets(0), [6, 7, 8]);
     assert!(archive.verify(&[]).1.contains(loss));
 }
