@@ -224,13 +224,12 @@ impl ResetPlan {
                     .push(format!("{name}: skipped, because no offset is stored"));
                 continue;
             };
-            let is_relative = matches!(
-                target,
-                ResetTarget::Current
-                    | ResetTarget::Shift(_)
-                    | ResetTarget::Stored(OffsetsStorage::ZooKeeper)
-            );
-            if is_relative && stored.is_some_and(|it| it.is_outdated) {
+            let may_skip = match target {
+                ResetTarget::Current | ResetTarget::Shift(_) => true,
+                ResetTarget::Stored(_) => wanted > 0,
+                _ => false,
+            };
+            if may_skip && stored.is_some_and(|it| it.is_outdated) {
                 self.notes.push(format!(
                     "{name}: the offset is older than its topic; if that was created again, \
                      this reset skips its first messages, so reset to the earliest offset instead"

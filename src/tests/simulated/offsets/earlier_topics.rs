@@ -2,6 +2,7 @@
 
 use crate::config::{AutoOffsetReset, OffsetsStorage};
 use crate::tests::simulated::harness::*;
+use crate::{GroupAdmin, ResetTarget};
 
 #[test]
 fn one_old_offset_starts_all_partitions_at_their_beginning() {
@@ -22,5 +23,36 @@ fn one_old_offset_starts_all_partitions_at_their_beginning() {
         let mut values = take(&mut stream, 2);
         values.sort();
         assert_eq!(values, ["a", "b"]);
+    });
+}
+
+#[test]
+fn a_copy_from_either_storage_notes_a_recreated_topic() {
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V0_8_2), 1);
+        let config = config(&cluster).offsets_storage(OffsetsStorage::Kafka);
+        let (earlier, stream) = join(config.clone().stop_at_end(true));
+        assert_eq!(stream.count(), 2);
+        earlier.shutdown();
+        let admin = GroupAdmin::connect(&config.clone().build().unwrap()).unwrap();
+        let has_note = |storage| {
+            let plan = admin.plan_reset(GROUP, &[], &ResetTarget::Stored(storage), false);
+            plan.unwrap()
+                .notes
+                .concat()
+                .contains("older than its topic")
+        };
+        let storages = [OffsetsStorage::ZooKeeper, OffsetsStorage::Kafka];
+        assert_eq!(storages.map(has_note), [false, false]);
+
+        cluster.delete_topic(TOPIC).unwrap();
+        cluster.create_topic(TOPIC, 1, 1).unwrap();
+        cluster.produce(TOPIC, 0, ["a", "b", "c"]).unwrap();
+        assert_eq!(storages.map(has_note), [true, true]);
+
+        // A copy of the offset 0 skips nothing.
+        let only_kafka = connect(config.dual_commit_enabled(false));
+        only_kafka.commit_offsets_for([(orders(0), 0)]).unwrap();
+        assert_eq!(storages.map(has_note), [true, false]);
     });
 }
