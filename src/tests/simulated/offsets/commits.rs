@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::{Api, ConnectionFault, EmbeddedCluster, ResponseFault};
 use crate::tests::simulated::members::kafka_offsets::*;
 use crate::tests::simulated::members::*;
@@ -136,6 +137,38 @@ fn a_seek_back_undoes_a_commit_without_a_response() {
         assert_eq!(stream.commit().unwrap(), [(orders(0), 5)]);
         assert_eq!(stored(&cluster, 0), Some(5));
     });
+}
+
+#[test]
+fn a_commit_at_shutdown_succeeds_only_for_a_stored_position() {
+    for loses_response in [false, true] {
+        simulate(move || {
+            let cluster = SimulatedCluster::start(cluster(1).topic(OFFSETS_TOPIC, 1, 1));
+            produce_numbers(&cluster, "orders", 1, 0..20);
+            let connector = connect(in_kafka(&cluster).offsets_commit_max_retries(0));
+            let mut stream = only_stream(&connector, "orders");
+            take(&mut stream, 5);
+            stream.commit().unwrap();
+            take(&mut stream, 5);
+            if loses_response {
+                cluster
+                    .spoil_response(0, Api::OffsetCommit, ResponseFault::NoResponse)
+                    .unwrap();
+                stream.commit().unwrap_err();
+            }
+            connector.seek(&orders(0), 5).unwrap();
+            connector.shutdown();
+
+            let result = stream.commit();
+            let stored = read_some_of(&connect(in_kafka(&cluster)), 1);
+            if loses_response {
+                assert!(matches!(result, Err(Error::Closed)), "{result:?}");
+                assert_eq!(stored, 10);
+            } else {
+                assert_eq!((result.unwrap(), stored), (vec![], 5));
+            }
+        });
+    }
 }
 
 fn coordinator(cluster: &EmbeddedCluster) -> i32 {
