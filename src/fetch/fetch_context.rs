@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::fetch::fetch_failure::{ELECTION_TIME, FetchFailure};
-use crate::fetch::leaders::LeaderlessPartitions;
+use crate::fetch::leaders::{LeaderlessPartitions, QuietLeaders};
 use crate::net::{
     ClusterMetadata, ProtocolVersion, SimpleConsumer, SimpleConsumerOptions, means_stale,
 };
@@ -25,6 +25,7 @@ pub(crate) struct FetchContext {
     pub(crate) offers: Arc<Offers>,
     pub(crate) metadata: Arc<ClusterMetadata>,
     pub(crate) leaderless: Arc<LeaderlessPartitions>,
+    pub(crate) quiet_leaders: Arc<QuietLeaders>,
     /// Receives a message whenever start offsets were found, or a log was truncated.
     pub(crate) positions_found: Sender<()>,
 }

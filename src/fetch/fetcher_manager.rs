@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use crate::error::Error;
 use crate::fetch::fetch_context::FetchContext;
-use crate::fetch::leaders::LeaderFinder;
+use crate::fetch::leaders::{LeaderFinder, SearchedLeaders};
 use crate::fetch::scaling::ScalingRules;
 use crate::queue::{Offers, PartitionTopicInfo};
 use crate::thread::ShutdownableThread;
@@ -30,6 +30,7 @@ pub(crate) trait Fetchers: Send + Sync {
 pub(crate) struct FetcherManager {
     context: FetchContext,
     scaling: ScalingRules,
+    searched: Arc<SearchedLeaders>,
     leader_finder: Mutex<Option<ShutdownableThread>>,
 }
 
@@ -37,6 +38,7 @@ impl FetcherManager {
     pub(crate) fn new(context: FetchContext) -> Self {
         let leader_finder = Mutex::default();
         Self {
+            searched: SearchedLeaders::new(&context),
             context,
             scaling: ScalingRules::default(),
             leader_finder,
@@ -49,7 +51,12 @@ impl Fetchers for FetcherManager {
         let topics = infos.iter().map(|info| info.topic_partition().topic());
         let topics: BTreeSet<String> = topics.map(str::to_owned).collect();
         self.context.metadata.keep_only(topics);
-        let finder = LeaderFinder::new(self.context.clone(), self.scaling.clone(), infos);
+        let finder = LeaderFinder::new(
+            self.context.clone(),
+            self.scaling.clone(),
+            Arc::clone(&self.searched),
+            infos,
+        );
         let failure = &self.context.connector.failure;
         let thread = ShutdownableThread::start_vital("leader-finder", failure, move |stop| {
             finder.run(&stop)

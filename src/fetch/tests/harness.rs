@@ -118,6 +118,7 @@ impl FetchHarness {
             offers: crate::queue::Offers::new(),
             metadata: Arc::new(metadata),
             leaderless: LeaderlessPartitions::new(),
+            quiet_leaders: Arc::default(),
             positions_found: bounded(1).0,
             connector,
         };
@@ -171,7 +172,7 @@ impl FetchHarness {
 
     pub(super) fn fetcher_count(&self) -> usize {
         // The harness and the manager each have a context too, and the leader finder has two.
-        // `EndRequests` holds the metadata without a context.
+        // `SearchedLeaders` holds the metadata without a context.
         Arc::strong_count(&self.context.metadata) - 5
     }
 

@@ -168,6 +168,7 @@ pub(crate) fn unconnected_context(connector: Context) -> FetchContext {
         offers: crate::queue::Offers::new(),
         metadata: Arc::new(ClusterMetadata::new(directory, options)),
         leaderless: LeaderlessPartitions::new(),
+        quiet_leaders: Arc::default(),
         positions_found: bounded(1).0,
     }
 }

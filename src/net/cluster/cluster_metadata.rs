@@ -84,8 +84,8 @@ pub(crate) struct ClusterMetadata {
     hidden: Mutex<ReportedReasons>,
     /// Whether the brokers report a topic that an ACL denies as unknown, as Kafka 0.10.1 to 0.11 do.
     hides_topics: AtomicBool,
-    /// See [`for_statistics`](Self::for_statistics).
-    is_for_statistics: bool,
+    /// See [`for_background`](Self::for_background).
+    is_background: bool,
 }
 
 #[derive(Default)]
@@ -161,19 +161,31 @@ impl ClusterMetadata {
             state: Mutex::default(),
             hidden: Mutex::default(),
             hides_topics: AtomicBool::new(false),
-            is_for_statistics: false,
+            is_background: false,
         }
     }
 
     /// Creates a second cache for the same cluster, whose refreshes do not affect this one.
     ///
     /// It uses only spare connections, and changes neither the brokers nor the cluster of the shared directory.
-    pub(super) fn for_statistics(&self, options: ClusterMetadataOptions) -> Self {
+    /// A rejected login ends its refresh, and is returned as the error.
+    pub(crate) fn for_background(&self) -> Self {
+        let options = ClusterMetadataOptions {
+            connection: self.background_options(),
+            ..self.options
+        };
         Self {
             order: Arc::default(),
-            is_for_statistics: true,
+            is_background: true,
             ..Self::new(Arc::clone(&self.directory), options)
         }
+    }
+
+    /// The options of requests whose failure must not affect the member.
+    pub(super) fn background_options(&self) -> SimpleConsumerOptions {
+        let usual = &self.options.connection;
+        // With a longer timeout, each new connection to a hung broker would log a warning.
+        usual.with_timeout(usual.socket_timeout.min(FIRST_TIMEOUT))
     }
 
     /// Fails if every broker rejects the TLS handshake or the login. Leaves other failures to later requests.
@@ -612,13 +624,13 @@ impl ClusterMetadata {
                 order: &self.order,
                 query,
                 hides_topics: &self.hides_topics,
-                is_for_statistics: self.is_for_statistics,
+                is_background: self.is_background,
                 has_timed_out: false,
                 is_confirmed: false,
                 foreign: Vec::new(),
             };
             match round.run(&registered) {
-                result if self.is_for_statistics => {
+                result if self.is_background => {
                     return Ok((registered, result?, round.is_confirmed));
                 }
                 Err(_) if round.has_timed_out && timeout < longest => {

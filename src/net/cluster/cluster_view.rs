@@ -55,6 +55,17 @@ impl ClusterView {
         topic.is_some_and(|it| !it.partitions.contains_key(&partition))
     }
 
+    pub(crate) fn count_partitions(&self, topics: &[String]) -> usize {
+        let present = topics.iter().filter_map(|it| self.topic(it));
+        present.map(|it| it.partitions.len()).sum()
+    }
+
+    /// Whether the cluster has a second broker. A replica counts even if it was down, because it may have returned.
+    pub(crate) fn has_several_brokers(&self) -> bool {
+        let is_replicated = |topic: &TopicView| topic.replicas.len() > topic.partitions.len();
+        self.brokers.len() > 1 || self.topics.values().any(is_replicated)
+    }
+
     /// The broker to fetch from. `None` if there is no leader or its address is unknown.
     pub(crate) fn leader(&self, topic_partition: &TopicPartition) -> Option<&Broker> {
         let topic = self.topic(topic_partition.topic())?;

@@ -77,8 +77,8 @@ pub(super) struct MetadataRound<'a> {
     pub(super) query: MetadataQuery<'a>,
     /// Receives whether the last responding broker reports a denied topic as unknown.
     pub(super) hides_topics: &'a AtomicBool,
-    /// Whether the requests may use only spare connections.
-    pub(super) is_for_statistics: bool,
+    /// Whether the member works without the result. The round then uses only spare connections, and opens few.
+    pub(super) is_background: bool,
     /// Whether a broker did not respond in time.
     pub(super) has_timed_out: bool,
     /// Whether the result would also have passed [`Confirmation::Required`].
@@ -103,6 +103,11 @@ impl MetadataRound<'_> {
             let response = match response {
                 Ok(response) => response,
                 Err(Error::Closed) => return Err(Error::Closed),
+                // A login at each further broker could lock the account.
+                Err(error) if self.is_background && error.is_rejection() => {
+                    self.order.put_last(broker.id);
+                    return Err(error);
+                }
                 Err(error) => {
                     self.has_timed_out |= is_timeout(&error);
                     guarded_log(|| {
@@ -129,11 +134,14 @@ impl MetadataRound<'_> {
 
     fn first_order(&self, brokers: &[Broker]) -> VecDeque<Broker> {
         let mut order = self.order.sort(brokers);
+        let pool = self.directory.connections();
         if order.first().is_some_and(Broker::is_bootstrap) {
             // All brokers count as silent, perhaps for one fetch each. A bootstrap server would need a new connection.
-            let pool = self.directory.connections();
             let listed = Vec::from_iter(order.iter().filter(|it| !it.is_bootstrap()).cloned());
             order.sort_by_cached_key(|it| (!pool.has(it), pool.cluster.is_alias(it, &listed)));
+        } else if self.is_background {
+            // An idle member repeats these rounds forever. In a random order, it would connect to every broker.
+            order.sort_by_cached_key(|it| (self.order.is_last(it.id), !pool.has(it)));
         }
         order.into()
     }
@@ -223,7 +231,7 @@ impl MetadataRound<'_> {
         let options = self.options.with_version(version);
         let (query, pool) = (self.query, self.directory.connections());
         pool.call(broker, options, self.end, |channel| {
-            if self.is_for_statistics {
+            if self.is_background {
                 channel.use_only_spare_connections();
             }
             let ours = FullMetadataRequest::VERSIONS;

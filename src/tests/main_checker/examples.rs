@@ -536,8 +536,10 @@ fn job_reads_the_message_that_a_cut_off_leader_lacks() {
 
 #[test]
 fn member_leaves_a_leader_that_is_cut_off() {
-    let steps = [Join(0), Wait(400), Fail(0, Outage::CutOff)];
+    let steps = [Join(0), Wait(400), Wait(20), Fail(0, Outage::CutOff)];
     let layout = Layout {
+        // The member has 20 seconds, and no short `metadata.max.age.ms`.
+        pace: 4,
         coordinator: 1,
         ..Layout::NEAR
     };

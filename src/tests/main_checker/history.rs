@@ -382,6 +382,12 @@ impl History {
         }
     }
 
+    pub(super) fn changes_topics_or_rights(&self) -> bool {
+        use Step::{AddPartition, Create, Delete, Deny};
+        let mut steps = self.steps.iter().chain(&self.bad_part);
+        steps.any(|it| matches!(it, Delete(_) | Create(..) | AddPartition(_) | Deny(..)))
+    }
+
     /// Whether it has a load without a fault, a quota or a thin link.
     pub(super) fn is_unhindered(&self) -> bool {
         let is_fast = |load: Load| load.link.is_none() && load.quota.is_none();
