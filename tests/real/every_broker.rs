@@ -201,6 +201,12 @@ mod own_about_messages {
     }
 }
 
+mod own_about_leaders {
+    repeat_on_0_8_2_2! {
+        brokers::cut_off_leaders::a_steady_member_leaves_a_cut_off_leader,
+    }
+}
+
 mod about_groups {
     crate::scenarios::for_one_version!(repeat_on_0_8_2_2);
 }

@@ -3,6 +3,7 @@
 pub(crate) mod archives;
 mod cache;
 mod console_tools;
+pub(crate) mod cut_off_leaders;
 pub(crate) mod damaged_logs;
 pub(crate) mod gaps;
 pub(crate) mod kafkas_tools;
