@@ -52,17 +52,20 @@ impl FormerOffsets {
             }
         }
         let mut missing = Vec::new();
-        for (of, seen) in registry.read(&partitions)? {
+        for (partition, seen) in registry.read(&partitions)? {
             let offset = seen.stored.unwrap_or_default();
-            group.partition(of.clone()).is_outdated = seen.is_of_earlier_topic && offset > Some(0);
+            group.partition(partition.clone()).is_outdated =
+                seen.is_of_earlier_topic && offset > Some(0);
             match offset {
-                Some(offset) => _ = former.offsets.insert(of, offset),
-                None => missing.push(of),
+                Some(offset) => _ = former.offsets.insert(partition, offset),
+                None => missing.push(partition),
             }
         }
         // Without an offset, the next member could skip the messages of an added partition.
         let added = registry.added(missing)?;
-        former.offsets.extend(added.into_iter().map(|of| (of, 0)));
+        former
+            .offsets
+            .extend(added.into_iter().map(|partition| (partition, 0)));
         Ok(former)
     }
 }

@@ -92,17 +92,17 @@ impl ResetPlan {
         }));
         // For each topic with this crate's text, the number of partitions that the group has started.
         let (mut started, mut foreign) = (HashMap::new(), BTreeSet::new());
-        for (of, stored) in all
+        for (partition, stored) in all
             .iter()
             .zip(channel.fetch_with_origins(&all, false, end)?)
         {
             match stored {
                 Ok(Some((_, origin))) if origin.metadata(None).is_empty() => {
-                    foreign.insert(of);
+                    foreign.insert(partition);
                 }
                 Ok(Some((_, origin))) => {
                     let count = origin.partitions.unwrap_or(i32::MAX);
-                    let least = started.entry(of.topic()).or_insert(count);
+                    let least = started.entry(partition.topic()).or_insert(count);
                     *least = count.min(*least);
                 }
                 // Kafka 0.8.2 responds so for a partition without an offset.
@@ -114,18 +114,25 @@ impl ResetPlan {
         }
         // An added partition that the reset omits must still count as added, or its first messages could be skipped.
         let mut counts = self.counts.clone();
-        for of in all.iter().filter(|it| !self.changes.contains_key(it)) {
-            if let Some(&count) = started.get(of.topic()).filter(|it| of.partition() >= **it) {
-                counts.insert(of.topic().to_owned(), count);
+        for partition in all.iter().filter(|it| !self.changes.contains_key(it)) {
+            if let Some(&count) = started
+                .get(partition.topic())
+                .filter(|it| partition.partition() >= **it)
+            {
+                counts.insert(partition.topic().to_owned(), count);
             }
         }
-        let origin = |of: &TopicPartition| LogOrigin {
-            partitions: counts.get(of.topic()).copied(),
+        let origin = |partition: &TopicPartition| LogOrigin {
+            partitions: counts.get(partition.topic()).copied(),
             ..LogOrigin::default()
         };
         let own = self.changes.keys();
-        let own = own.filter(|of| started.contains_key(of.topic()) && !foreign.contains(of));
-        Ok(own.map(|of| (of.clone(), origin(of))).collect())
+        let own = own.filter(|partition| {
+            started.contains_key(partition.topic()) && !foreign.contains(partition)
+        });
+        Ok(own
+            .map(|partition| (partition.clone(), origin(partition)))
+            .collect())
     }
 
     /// Adds a note for each offset that an open transaction holds.

@@ -70,7 +70,7 @@ impl ZooKeeperGroups {
         let written = Vec::from_iter(
             offsets
                 .iter()
-                .map(|(of, it)| (of.clone(), it.created, it.modified)),
+                .map(|(topic_partition, it)| (topic_partition.clone(), it.created, it.modified)),
         );
         for (partition, node) in offsets {
             let offset = parse_offset(&node.data).unwrap_or_else(|reason| {
@@ -103,16 +103,16 @@ impl ZooKeeperGroups {
                 .err()
                 .map(|it| it.chain());
         }
-        for (of, created, written) in written {
-            let topic = found.get(of.topic());
+        for (topic_partition, created, written) in written {
+            let topic = found.get(topic_partition.topic());
             let stamp = topic.map(Sighting::stamp);
             // The node of an added partition is newer than its topic.
-            if topic
-                .is_some_and(|it| it.lacks(of.partition()) && it.stamp().is_created_after(created))
-            {
-                group.gone_partitions.insert(of.clone());
+            if topic.is_some_and(|it| {
+                it.lacks(topic_partition.partition()) && it.stamp().is_created_after(created)
+            }) {
+                group.gone_partitions.insert(topic_partition.clone());
             }
-            let it = group.partition(of);
+            let it = group.partition(topic_partition);
             it.is_outdated = it.zookeeper_offset >= it.kafka_offset.max(Some(1))
                 && stamp.is_some_and(|it| it.is_created_after(written));
         }

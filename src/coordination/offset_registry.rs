@@ -136,10 +136,10 @@ impl OffsetRegistry {
         &self,
         partitions: Vec<TopicPartition>,
     ) -> Result<Vec<TopicPartition>, Error> {
-        let paths = |of: &TopicPartition| {
+        let paths = |partition: &TopicPartition| {
             [
-                self.parent_of(of.topic()),
-                TopicRegistry::partition_path(of),
+                self.parent_of(partition.topic()),
+                TopicRegistry::partition_path(partition),
             ]
         };
         let paths: Vec<String> = partitions.iter().flat_map(paths).collect();
@@ -150,7 +150,7 @@ impl OffsetRegistry {
         let is_added = |nodes: &[Option<i64>]| matches!(nodes, [Some(offsets), log] if log.is_none_or(|it| it > *offsets));
         let all = partitions.into_iter().zip(created.chunks(2));
         Ok(all
-            .filter_map(|(of, nodes)| is_added(nodes).then_some(of))
+            .filter_map(|(partition, nodes)| is_added(nodes).then_some(partition))
             .collect())
     }
 

@@ -27,11 +27,11 @@ pub(crate) struct TopicRegistry {
 
 impl TopicRegistry {
     /// Returns the node that the controller creates for a partition.
-    pub(super) fn partition_path(of: &TopicPartition) -> String {
+    pub(super) fn partition_path(partition: &TopicPartition) -> String {
         format!(
             "{}/partitions/{}",
-            Self::path_of(of.topic()),
-            of.partition()
+            Self::path_of(partition.topic()),
+            partition.partition()
         )
     }
 

@@ -87,9 +87,12 @@ impl MessageStream {
             })
     }
 
-    pub(super) fn own_partition(&mut self, of: &TopicPartition) -> Option<Arc<PartitionTopicInfo>> {
+    pub(super) fn own_partition(
+        &mut self,
+        partition: &TopicPartition,
+    ) -> Option<Arc<PartitionTopicInfo>> {
         let (queue, parts) = self.queue_and_parts();
-        let info = parts.committer.owned().info(of).cloned();
+        let info = parts.committer.owned().info(partition).cloned();
         info.filter(|it| Arc::ptr_eq(it.queue(), queue))
     }
 }

@@ -86,7 +86,9 @@ impl OffsetCall {
     }
 
     fn new(call: &present::OffsetCall, offsets: &[(TopicPartition, i64)]) -> Self {
-        let texts = offsets.iter().filter_map(|(of, _)| call.metadata.get(of));
+        let texts = offsets
+            .iter()
+            .filter_map(|(partition, _)| call.metadata.get(partition));
         Self {
             call: call.clone(),
             metadata: texts.cloned().collect(),
@@ -123,7 +125,7 @@ impl<S: OffsetStore> present::OffsetStore for CustomOffsets<S> {
             .map_err(|error| failure("fetching offsets", error))?
             .into_iter();
         Ok(offsets
-            .map(|(of, offset)| (of, StartOffset::At(offset)))
+            .map(|(partition, offset)| (partition, StartOffset::At(offset)))
             .collect())
     }
 
@@ -136,12 +138,12 @@ impl<S: OffsetStore> present::OffsetStore for CustomOffsets<S> {
         let mut results = results
             .map_err(|error| failure("committing offsets", error))?
             .into_iter();
-        let results = offsets.iter().map(|(of, _)| {
+        let results = offsets.iter().map(|(partition, _)| {
             // The committer would ignore an offset without a result.
             let result = results
                 .next()
                 .unwrap_or_else(|| Err("the store returned no result".into()));
-            result.map_err(|error| failure(&format!("committing the offset of {of}"), error))
+            result.map_err(|error| failure(&format!("committing the offset of {partition}"), error))
         });
         Ok(results.collect())
     }

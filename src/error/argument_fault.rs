@@ -36,8 +36,10 @@ impl fmt::Display for ArgumentFault<'_> {
         match self {
             Self::TopicName(None) => f.write_str("invalid topic name"),
             Self::TopicName(Some(topic)) => write!(f, "{} `{topic}`:", Self::TopicName(None)),
-            Self::MissingPartition(of) => write!(f, "{of} does not exist"),
-            Self::OutsideLog(range, of) => write!(f, "{range:?} is outside the log of {of},"),
+            Self::MissingPartition(partition) => write!(f, "{partition} does not exist"),
+            Self::OutsideLog(range, partition) => {
+                write!(f, "{range:?} is outside the log of {partition},")
+            }
         }
     }
 }

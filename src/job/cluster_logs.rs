@@ -95,13 +95,18 @@ impl JobLogs for ClusterLogs {
         found
             .unwrap_or_default()
             .into_iter()
-            .filter_map(|(of, it)| Some((of, it.timestamp.filter(|time| *time >= 0)?)))
+            .filter_map(|(partition, it)| {
+                Some((partition, it.timestamp.filter(|time| *time >= 0)?))
+            })
             .collect()
     }
 
     fn first_messages(&self, from: &OffsetMap, stop: &StopSignal) -> Result<OffsetMap, Error> {
         let found = self.read_first(from, self.context.config.isolation_level(), stop)?;
-        Ok(found.into_iter().map(|(of, it)| (of, it.offset)).collect())
+        Ok(found
+            .into_iter()
+            .map(|(partition, it)| (partition, it.offset))
+            .collect())
     }
 
     fn offsets(

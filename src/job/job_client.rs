@@ -58,13 +58,15 @@ impl JobClient {
         }
         let partitions = Vec::from_iter(ticket.offsets.keys().cloned());
         let stored = self.committer.peek(&partitions, stop)?.offsets;
-        let changed = ticket.offsets.iter_mut().filter_map(|(of, known)| {
-            let offset = stored.get(of).and_then(|it| it.number());
-            (mem::replace(known, offset) != offset).then_some(of)
+        let changed = ticket.offsets.iter_mut().filter_map(|(partition, known)| {
+            let offset = stored.get(partition).and_then(|it| it.number());
+            (mem::replace(known, offset) != offset).then_some(partition)
         });
         // A new offset can belong to the next topic of the same name.
         let doubted = self.check_topics(&topic_names(changed), stop)?;
-        ticket.offsets.retain(|of, _| !doubted.contains(of.topic()));
+        ticket
+            .offsets
+            .retain(|partition, _| !doubted.contains(partition.topic()));
         self.job.update(|job| job.on_offsets(&ticket, sync::now()));
         Ok(())
     }

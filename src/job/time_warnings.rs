@@ -41,7 +41,12 @@ impl TimeWarnings {
         found: &FoundOffsets,
         leaders: Option<&LeaderRequests<'_>>,
     ) {
-        self.check(found.iter().map(|(of, it)| (of, *it)), TimeBound::Start);
+        self.check(
+            found
+                .iter()
+                .map(|(topic_partition, it)| (topic_partition, *it)),
+            TimeBound::Start,
+        );
         self.report_untimed_logs(found);
         let verdicts = judge_late_starts(times, found, leaders);
         let mut late_starts = self.late_starts.lock();

@@ -74,18 +74,21 @@ impl WindowEnds {
         // After a failure, the next call starts again, because the logs may have been replaced.
         let mut ends = mem::take(&mut *self.known.lock());
         let mut open = partitions.to_vec();
-        open.retain(|of| ends.get(of).is_none_or(|it| it.found.is_log_end));
+        open.retain(|partition| ends.get(partition).is_none_or(|it| it.found.is_log_end));
         let mut failed = Vec::new();
         let (mut since, mut is_reported) = (None, false);
         loop {
             let request =
                 |leader: &SimpleConsumer, led: &[_]| self.request(leader, led, time, &ends);
             let results = leaders.send(&open, request)?;
-            open.iter().for_each(|of| _ = ends.remove(of));
+            open.iter().for_each(|partition| _ = ends.remove(partition));
             ends.extend(results.found);
-            open.retain(|of| ends.get(of).is_some_and(|it| it.is_blocked));
+            open.retain(|partition| ends.get(partition).is_some_and(|it| it.is_blocked));
             failed.extend(results.failed);
-            let Some((of, end)) = open.first().and_then(|of| ends.get_key_value(of)) else {
+            let Some((partition, end)) = open
+                .first()
+                .and_then(|partition| ends.get_key_value(partition))
+            else {
                 break;
             };
             let (waited, offset) = (
@@ -93,7 +96,7 @@ impl WindowEnds {
                 end.found.offset,
             );
             if waited >= self.config.stop_wait() {
-                let topic_partition = of.clone();
+                let topic_partition = partition.clone();
                 return Err(Error::OpenTransaction {
                     topic_partition,
                     offset,
@@ -101,7 +104,7 @@ impl WindowEnds {
             }
             if waited >= SLOW_WAIT && !mem::replace(&mut is_reported, true) {
                 log::warn!(
-                    "waiting up to stop.wait.ms for the open transaction at offset {offset} of {of}"
+                    "waiting up to stop.wait.ms for the open transaction at offset {offset} of {partition}"
                 );
             }
             if !leaders.stop.pause(POLL_INTERVAL) {
@@ -110,9 +113,11 @@ impl WindowEnds {
         }
         let found = partitions
             .iter()
-            .filter_map(|of| Some((of, ends.get(of)?.found)));
+            .filter_map(|partition| Some((partition, ends.get(partition)?.found)));
         self.warnings.check(found.clone(), TimeBound::End);
-        let found = found.map(|(of, it)| (of.clone(), it.offset)).collect();
+        let found = found
+            .map(|(partition, it)| (partition.clone(), it.offset))
+            .collect();
         *self.known.lock() = ends;
         Ok(PartitionResults { found, failed })
     }
@@ -125,24 +130,30 @@ impl WindowEnds {
         known: &Ends,
     ) -> Result<Ends, Error> {
         let lookup = TimeLookup::new(leader, self.config.isolation_level());
-        let is_new = |of: &&TopicPartition| self.awaits_transactions && !known.contains_key(*of);
+        let is_new = |partition: &&TopicPartition| {
+            self.awaits_transactions && !known.contains_key(*partition)
+        };
         let new = partitions.iter().filter(is_new);
-        let latest = new.map(|of| (of.clone(), OffsetTime::Latest)).collect();
+        let latest = new
+            .map(|partition| (partition.clone(), OffsetTime::Latest))
+            .collect();
         let watermarks = lookup.starts(&latest, TimeBound::Start)?;
         let times = partitions
             .iter()
-            .map(|of| (of.clone(), OffsetTime::Timestamp(time)));
-        let searched = known.iter().map(|(of, it)| (of.clone(), it.found.offset));
+            .map(|partition| (partition.clone(), OffsetTime::Timestamp(time)));
+        let searched = known
+            .iter()
+            .map(|(partition, it)| (partition.clone(), it.found.offset));
         let (mut ends, mut hidden) = (Ends::new(), BTreeMap::new());
-        for (of, found) in lookup.ends(&times.collect(), &searched.collect())? {
-            let watermark = watermarks.get(&of).map(|it| it.offset);
-            let awaited = watermark.or_else(|| known.get(&of)?.awaited);
+        for (partition, found) in lookup.ends(&times.collect(), &searched.collect())? {
+            let watermark = watermarks.get(&partition).map(|it| it.offset);
+            let awaited = watermark.or_else(|| known.get(&partition)?.awaited);
             if let Some(awaited) = awaited.filter(|_| found.is_log_end) {
-                hidden.insert(of.clone(), found.offset..awaited);
+                hidden.insert(partition.clone(), found.offset..awaited);
             }
             let is_blocked = false;
             ends.insert(
-                of,
+                partition,
                 WindowEnd {
                     found,
                     awaited,
@@ -150,8 +161,8 @@ impl WindowEnds {
                 },
             );
         }
-        for of in lookup.with_older_messages(hidden, time)? {
-            ends.entry(of).and_modify(|it| it.is_blocked = true);
+        for partition in lookup.with_older_messages(hidden, time)? {
+            ends.entry(partition).and_modify(|it| it.is_blocked = true);
         }
         Ok(ends)
     }

@@ -227,17 +227,17 @@ impl KafkaOffsets {
         if refused.is_empty() || call.is_explicit {
             return;
         }
-        let names = topic_names(refused.iter().map(|((of, _), _)| of));
+        let names = topic_names(refused.iter().map(|((partition, _), _)| partition));
         let topics = self
             .session
             .partitions(&names, &call.stop)
             .unwrap_or_default();
-        for ((of, _), result) in refused {
+        for ((partition, _), result) in refused {
             // Only a topic that was read from ZooKeeper has a creation time.
             let in_zookeeper = topics
-                .get(of.topic())
+                .get(partition.topic())
                 .filter(|it| it.stamp().time().is_some());
-            if in_zookeeper.is_some_and(|it| it.lacks(of.partition())) {
+            if in_zookeeper.is_some_and(|it| it.lacks(partition.partition())) {
                 *result = Ok(());
             }
         }
@@ -279,48 +279,52 @@ pub(crate) fn start_offsets(
         .iter()
         .map(|(name, topic)| (name.as_str(), started_partitions(name, topic, found)))
         .collect();
-    let id_of = |of: &TopicPartition| topics.get(of.topic())?.stamp().id();
-    let is_outdated = |(of, (_, origin)): &(&TopicPartition, &(i64, LogOrigin))| {
-        TopicStamp::differ(origin.topic_id, id_of(of))
+    let id_of = |partition: &TopicPartition| topics.get(partition.topic())?.stamp().id();
+    let is_outdated = |(partition, (_, origin)): &(&TopicPartition, &(i64, LogOrigin))| {
+        TopicStamp::differ(origin.topic_id, id_of(partition))
     };
     let recreated: HashSet<&str> = found
         .iter()
         .filter(is_outdated)
-        .map(|(of, _)| of.topic())
+        .map(|(partition, _)| partition.topic())
         .collect();
     let mut stored = StoredOffsets {
         topics: topics.clone(),
         ..StoredOffsets::default()
     };
-    for of in partitions {
+    for partition in partitions {
         let mut origin = LogOrigin {
             leader_epoch: None,
-            topic_id: id_of(of),
-            partitions: counts.get(of.topic()).copied().flatten(),
+            topic_id: id_of(partition),
+            partitions: counts.get(partition.topic()).copied().flatten(),
             is_mirrored: false,
         };
-        match found.get(of) {
+        match found.get(partition) {
             // The offset belongs to a deleted topic of the same name, and would skip messages of this one.
             Some((_, old)) if TopicStamp::differ(old.topic_id, origin.topic_id) => {
-                stored.offsets.insert(of.clone(), StartOffset::First);
+                stored.offsets.insert(partition.clone(), StartOffset::First);
             }
             Some((offset, old)) => {
-                stored.offsets.insert(of.clone(), StartOffset::At(*offset));
+                stored
+                    .offsets
+                    .insert(partition.clone(), StartOffset::At(*offset));
                 // The offset is valid in this topic if the ids match, or if MirrorMaker has translated it.
                 if old.is_mirrored || old.topic_id.and(origin.topic_id).is_some() {
-                    stored.current.insert(of.clone());
+                    stored.current.insert(partition.clone());
                 }
                 origin.leader_epoch = old.leader_epoch;
             }
             // The partition is newer than the group, which expects all its messages. It must not start at the end.
-            None if recreated.contains(of.topic())
-                || origin.partitions.is_some_and(|it| of.partition() >= it) =>
+            None if recreated.contains(partition.topic())
+                || origin
+                    .partitions
+                    .is_some_and(|it| partition.partition() >= it) =>
             {
-                stored.added.insert(of.clone());
+                stored.added.insert(partition.clone());
             }
             None => {}
         }
-        stored.origins.insert(of.clone(), origin);
+        stored.origins.insert(partition.clone(), origin);
     }
     stored
 }
@@ -450,16 +454,23 @@ mod tests {
     #[test]
     fn a_mirrored_offset_belongs_to_the_present_topic() {
         // A member that has read the topic in the other cluster would otherwise start at its first message.
-        let of = TopicPartition::new("t", 0);
+        let partition = TopicPartition::new("t", 0);
         let text = format!("kzc1 topic={:032} cluster=source", 1);
         let origin = LogOrigin::of_commit(None, &text, Some("target"));
         let topic = Sighting::Present {
             stamp: crate::cluster::TopicId::new(2).into(),
             partitions: vec![0],
         };
-        let (topics, found) = ([(String::from("t"), topic)], [(of.clone(), (7, origin))]);
-        let stored = start_offsets(std::slice::from_ref(&of), &topics.into(), &found.into());
-        assert!(matches!(stored.offsets[&of], StartOffset::At(7)));
-        assert!(stored.current.contains(&of));
+        let (topics, found) = (
+            [(String::from("t"), topic)],
+            [(partition.clone(), (7, origin))],
+        );
+        let stored = start_offsets(
+            std::slice::from_ref(&partition),
+            &topics.into(),
+            &found.into(),
+        );
+        assert!(matches!(stored.offsets[&partition], StartOffset::At(7)));
+        assert!(stored.current.contains(&partition));
     }
 }

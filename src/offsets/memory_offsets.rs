@@ -15,7 +15,9 @@ pub(crate) struct MemoryOffsets(Mutex<HashMap<TopicPartition, i64>>);
 impl OffsetStore for MemoryOffsets {
     fn fetch(&self, partitions: &[TopicPartition], _: &OffsetCall) -> Result<StoredOffsets, Error> {
         let stored = self.0.lock();
-        let start = |of: &TopicPartition| Some((of.clone(), StartOffset::At(*stored.get(of)?)));
+        let start = |partition: &TopicPartition| {
+            Some((partition.clone(), StartOffset::At(*stored.get(partition)?)))
+        };
         Ok(partitions.iter().filter_map(start).collect())
     }
 

@@ -77,9 +77,11 @@ impl OtherStorage {
         let group = GroupRegistry::new(zk.observing(stop), config.group_id());
         let read = |partitions: &[TopicPartition]| -> Result<Vec<Found>, Error> {
             let mut nodes = group.offsets.read(partitions)?;
-            let offset = |of: &TopicPartition| {
-                let node = nodes.remove(of).filter(|it| !it.is_of_earlier_topic)?;
-                Some(Ok((of.clone(), node.stored.ok().flatten()?)))
+            let offset = |partition: &TopicPartition| {
+                let node = nodes
+                    .remove(partition)
+                    .filter(|it| !it.is_of_earlier_topic)?;
+                Some(Ok((partition.clone(), node.stored.ok().flatten()?)))
             };
             Ok(partitions.iter().filter_map(offset).collect())
         };
@@ -113,12 +115,12 @@ fn read_kafka(
     let mut options = CoordinatorOptions::of(&context.config).within(COORDINATOR_WAIT);
     options.rounds = 1;
     let channel = OffsetChannel::new(Arc::clone(directory), options);
-    for (of, result) in partitions
+    for (partition, result) in partitions
         .iter()
         .zip(channel.fetch(partitions, &CallEnd::at(stop))?)
     {
         match result {
-            Ok(Some(offset @ 0..)) => found.push(Ok((of.clone(), offset))),
+            Ok(Some(offset @ 0..)) => found.push(Ok((partition.clone(), offset))),
             Ok(_) => {}
             Err(error) if error.is_unknown_partition() => {}
             Err(error) => found.push(Err(error)),
@@ -203,7 +205,8 @@ impl<S: OffsetStore> OffsetStore for ComparedOffsets<S> {
         call: &OffsetCall,
     ) -> Result<StoredOffsets, Error> {
         let stored = self.store.fetch(partitions, call)?;
-        let is_missing = |of: &&TopicPartition| stored.offsets.get(of) < Some(&StartOffset::At(0));
+        let is_missing =
+            |partition: &&TopicPartition| stored.offsets.get(partition) < Some(&StartOffset::At(0));
         let missing = BTreeSet::from_iter(partitions.iter().filter(is_missing).cloned());
         let new = Vec::from_iter(missing.difference(&self.searched.lock()).cloned());
         if !new.is_empty() {

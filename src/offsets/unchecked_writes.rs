@@ -18,9 +18,12 @@ pub(super) struct UncheckedWrites {
 
 impl UncheckedWrites {
     /// Records an offset of the topic with that `stamp`.
-    pub(super) fn add(&mut self, of: &TopicPartition, offset: i64, stamp: TopicStamp) {
-        self.topics.insert(of.topic().to_owned(), stamp);
-        self.offsets.entry(of.clone()).or_default().insert(offset);
+    pub(super) fn add(&mut self, partition: &TopicPartition, offset: i64, stamp: TopicStamp) {
+        self.topics.insert(partition.topic().to_owned(), stamp);
+        self.offsets
+            .entry(partition.clone())
+            .or_default()
+            .insert(offset);
     }
 
     /// Deletes the offsets that would apply to a new topic, and returns their partitions.
@@ -30,7 +33,7 @@ impl UncheckedWrites {
         let topics = self.topics.iter().map(|(name, it)| (name.as_str(), *it));
         let is_deleted = nodes.are_deleted(topics.collect());
         self.offsets
-            .retain(|of, _| is_deleted.get(of.topic()) != Some(&false));
+            .retain(|partition, _| is_deleted.get(partition.topic()) != Some(&false));
         let suspects = self
             .offsets
             .keys()
@@ -56,19 +59,24 @@ impl UncheckedWrites {
         nodes: &OffsetRegistry,
     ) -> Result<Vec<TopicPartition>, Error> {
         let seen = nodes.read(suspects)?;
-        let is_late = |of: &&TopicPartition| {
-            seen.get(*of)
-                .zip(self.offsets.get(*of))
+        let is_late = |partition: &&TopicPartition| {
+            seen.get(*partition)
+                .zip(self.offsets.get(*partition))
                 .is_some_and(|(seen, sent)| {
                     let is_ours = matches!(seen.stored, Ok(Some(it)) if sent.contains(&it));
-                    let known = self.topics.get(of.topic()).copied().unwrap_or_default();
+                    let known = self
+                        .topics
+                        .get(partition.topic())
+                        .copied()
+                        .unwrap_or_default();
                     let is_new = seen.topic.compare(known) == Incarnation::Later;
                     is_ours && is_new && !seen.is_of_earlier_topic
                 })
         };
         let late = Vec::from_iter(suspects.iter().filter(is_late).cloned());
         nodes.delete(&late)?;
-        self.offsets.retain(|of, _| !seen.contains_key(of));
+        self.offsets
+            .retain(|partition, _| !seen.contains_key(partition));
         Ok(late)
     }
 }

@@ -20,11 +20,14 @@ pub(crate) struct TopicTable {
 
 impl TopicTable {
     /// Sets the id of a partition. Returns `false` if another topic has it, so that a response would be ambiguous.
-    pub(crate) fn insert(&mut self, of: &TopicPartition, id: TopicId) -> bool {
-        let name = self.names.entry(id).or_insert_with(|| of.topic().into());
-        let is_unique = **name == *of.topic();
+    pub(crate) fn insert(&mut self, partition: &TopicPartition, id: TopicId) -> bool {
+        let name = self
+            .names
+            .entry(id)
+            .or_insert_with(|| partition.topic().into());
+        let is_unique = **name == *partition.topic();
         if is_unique {
-            self.ids.insert(of.clone(), id);
+            self.ids.insert(partition.clone(), id);
         }
         is_unique
     }
@@ -33,11 +36,11 @@ impl TopicTable {
         self.ids.is_empty()
     }
 
-    pub(crate) fn id(&self, of: &TopicPartition) -> Option<TopicId> {
+    pub(crate) fn id(&self, partition: &TopicPartition) -> Option<TopicId> {
         self.ids
-            .get(of)
+            .get(partition)
             .copied()
-            .or_else(|| Self::id_of_alias(of.topic()))
+            .or_else(|| Self::id_of_alias(partition.topic()))
     }
 
     pub(crate) fn id_of_alias(alias: &str) -> Option<TopicId> {

@@ -20,21 +20,25 @@ struct TopicOffsets {
 
 impl KnownOffsets {
     /// Records the stored `offset` of a partition that the member has released.
-    pub(crate) fn on_release(&mut self, of: &TopicPartition, offset: i64) {
-        let topic = self.0.entry(of.topic().to_owned()).or_default();
-        topic.last.insert(of.partition(), offset);
+    pub(crate) fn on_release(&mut self, partition: &TopicPartition, offset: i64) {
+        let topic = self.0.entry(partition.topic().to_owned()).or_default();
+        topic.last.insert(partition.partition(), offset);
     }
 
     /// Records that the group has no offset for a newly assigned partition.
-    pub(crate) fn on_missing(&mut self, of: &TopicPartition) {
-        if let Some(topic) = self.0.get_mut(of.topic()) {
-            topic.has_vanished |= topic.last.contains_key(&of.partition());
+    pub(crate) fn on_missing(&mut self, partition: &TopicPartition) {
+        if let Some(topic) = self.0.get_mut(partition.topic()) {
+            topic.has_vanished |= topic.last.contains_key(&partition.partition());
         }
     }
 
     /// Returns the stored offset at the last release of a partition.
-    pub(crate) fn last(&self, of: &TopicPartition) -> Option<i64> {
-        self.0.get(of.topic())?.last.get(&of.partition()).copied()
+    pub(crate) fn last(&self, partition: &TopicPartition) -> Option<i64> {
+        self.0
+            .get(partition.topic())?
+            .last
+            .get(&partition.partition())
+            .copied()
     }
 
     /// Whether any known offset of the topic has vanished.

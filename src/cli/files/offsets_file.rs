@@ -122,7 +122,7 @@ impl OffsetsFile {
         let targets = Vec::from_iter(names.into_iter().filter_map(|name| {
             let offsets = self
                 .rows_of(name)
-                .filter_map(|(of, row)| Some((of.clone(), row.offset?)));
+                .filter_map(|(partition, row)| Some((partition.clone(), row.offset?)));
             let offsets = Some(BTreeMap::from_iter(offsets)).filter(|it| !it.is_empty())?;
             Some((name.clone(), ResetTarget::Offsets(offsets)))
         }));
@@ -142,9 +142,9 @@ impl OffsetsFile {
         topics: &[TopicSelection],
     ) -> Result<(), ExitError> {
         let missing = topics.iter().filter(|it| {
-            !self.rows_of(group).any(|(of, _)| {
-                of.topic() == it.topic
-                    && (it.partitions.is_empty() || it.partitions.contains(&of.partition()))
+            !self.rows_of(group).any(|(partition, _)| {
+                partition.topic() == it.topic
+                    && (it.partitions.is_empty() || it.partitions.contains(&partition.partition()))
             })
         });
         let missing = Vec::from_iter(missing.map(|it| match it.partitions[..] {
@@ -167,14 +167,14 @@ impl OffsetsFile {
 
     /// Adds the file and the line to an error of the library that rejects a topic or a partition of `group`.
     pub(crate) fn locate(&self, group: &str, error: &Error) -> ExitError {
-        let rows = self.rows_of(group).filter(|(of, _)| match error {
+        let rows = self.rows_of(group).filter(|(partition, _)| match error {
             Error::UnknownTopic { topic, .. } | Error::TopicDenied { topic, .. } => {
-                of.topic() == topic
+                partition.topic() == topic
             }
             Error::InvalidArgument { name: "group", .. } => {
                 self.groups.by_group.contains_key(group)
             }
-            _ => ArgumentFault::MissingPartition(of).explains(error),
+            _ => ArgumentFault::MissingPartition(partition).explains(error),
         });
         match (
             ExitError::library(error),
@@ -298,11 +298,11 @@ pub(crate) fn format_csv<'a>(
 ) -> Result<String, ExitError> {
     let failed = |error: &dyn std::error::Error| ExitError::runtime("writing CSV", error);
     let mut writer = csv::Writer::from_writer(Vec::new());
-    for (group, of, offset) in offsets {
+    for (group, partition, offset) in offsets {
         let cells = [
             group,
-            of.topic(),
-            &of.partition().to_string(),
+            partition.topic(),
+            &partition.partition().to_string(),
             &offset.to_string(),
         ];
         let cells = cells.into_iter().skip(usize::from(!with_groups));
@@ -400,7 +400,11 @@ mod tests {
                 panic!("{target:?}");
             };
             words.push(group);
-            words.extend(offsets.iter().map(|(of, offset)| format!("{of}:{offset}")));
+            words.extend(
+                offsets
+                    .iter()
+                    .map(|(partition, offset)| format!("{partition}:{offset}")),
+            );
         }
         Ok(words.join(" "))
     }

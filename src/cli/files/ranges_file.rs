@@ -89,7 +89,9 @@ fn remove_overlaps(rows: &mut Vec<RangeRow>) -> Vec<usize> {
     let mut shortened = Vec::new();
     let mut last: Option<(TopicPartition, i64)> = None;
     rows.retain_mut(|row| {
-        let of_partition = last.take().filter(|(of, _)| *of == row.partition);
+        let of_partition = last
+            .take()
+            .filter(|(partition, _)| *partition == row.partition);
         let covered = of_partition.map_or(row.range.start, |(_, end)| end);
         last = Some((row.partition.clone(), covered.max(row.range.end)));
         if row.range.is_empty() || covered <= row.range.start {
@@ -123,10 +125,18 @@ impl RangeRow {
 /// Returns the text of `--ranges-out`. Topic names have no characters that need quotes.
 pub(crate) fn format_ranges(ranges: &[(TopicPartition, Range<i64>)]) -> String {
     let mut text = COLUMNS.join(",") + "\n";
-    text.extend(ranges.iter().map(|(of, Range { start, end })| {
+    text.extend(ranges.iter().map(|(partition, Range { start, end })| {
         // A spreadsheet would take `-a` for a formula. No topic has an apostrophe in its name.
-        let mark = if of.topic().starts_with('-') { "'" } else { "" };
-        format!("{mark}{},{},{start},{end}\n", of.topic(), of.partition())
+        let mark = if partition.topic().starts_with('-') {
+            "'"
+        } else {
+            ""
+        };
+        format!(
+            "{mark}{},{},{start},{end}\n",
+            partition.topic(),
+            partition.partition()
+        )
     }));
     text
 }
@@ -152,7 +162,10 @@ mod tests {
             "a,0,5,20\na,1,0,9\na,0,0,10\na,0,6,8\na,0,7,7\na,0,5,20\na,0,19,21\na,0,30,31\n";
         std::fs::write(&file, text).unwrap();
         let file = RangesFile::read(file.path()).unwrap();
-        let ranges = Vec::from_iter(file.ranges().map(|(of, range)| (of.partition(), range)));
+        let ranges = Vec::from_iter(
+            file.ranges()
+                .map(|(partition, range)| (partition.partition(), range)),
+        );
         let of_first = [0..10, 10..20, 7..7, 20..21, 30..31].map(|range| (0, range));
         assert_eq!(ranges, [&of_first[..], &[(1, 0..9)]].concat());
     }

@@ -62,21 +62,21 @@ impl GapChecks<'_> {
     }
 
     /// Checks that the log has no message from `offset` to `end`.
-    fn prove(&self, of: &TopicPartition, offset: i64, end: i64) -> Evidence {
-        self.is_empty_at(of, offset, end)?;
-        self.is_empty_at(of, end - 1, end)?;
+    fn prove(&self, partition: &TopicPartition, offset: i64, end: i64) -> Evidence {
+        self.is_empty_at(partition, offset, end)?;
+        self.is_empty_at(partition, end - 1, end)?;
         // The start of the local log only rises, so a lookup after the fetches shows that they were local.
-        self.are_local(&[(of, offset)]).into_iter().collect()
+        self.are_local(&[(partition, offset)]).into_iter().collect()
     }
 
     /// Fetches one partition alone, because a remote read of another one can use up a response and return nothing.
-    fn is_empty_at(&self, of: &TopicPartition, offset: i64, end: i64) -> Evidence {
+    fn is_empty_at(&self, partition: &TopicPartition, offset: i64, end: i64) -> Evidence {
         let config = self.context.config();
         let request = FetchRequest {
             isolation: config.isolation_level(),
             ..FetchRequest::default()
         };
-        let request = request.fetch(of.clone(), offset, config.fetch_message_max_bytes());
+        let request = request.fetch(partition.clone(), offset, config.fetch_message_max_bytes());
         let failed = |cause: &str| Finding::Unexplained(format!("cannot check for a gap: {cause}"));
         let response = self.leader.fetch_alone(&request);
         let response = response.map_err(|error| failed(&error.chain()))?;
@@ -86,7 +86,7 @@ impl GapChecks<'_> {
         let found = response
             .partitions
             .iter()
-            .find(|it| it.topic_partition == *of);
+            .find(|it| it.topic_partition == *partition);
         let found = found.ok_or_else(|| failed("missing in the response"))?;
         match found.header.error {
             Some(code) => Err(failed(&code.to_string())),
@@ -109,7 +109,7 @@ impl GapChecks<'_> {
                 "cannot check whether it is in tiered storage: {cause}"
             ))
         };
-        let partitions: Vec<_> = positions.iter().map(|(of, _)| *of).collect();
+        let partitions: Vec<_> = positions.iter().map(|(partition, _)| *partition).collect();
         let starts = match self.leader.local_starts(&partitions) {
             Ok(starts) => starts,
             Err(error) => return vec![Err(failed(error.chain())); positions.len()],

@@ -123,12 +123,12 @@ pub(crate) fn is_confirmable(info: &Arc<PartitionTopicInfo>, context: &FetchCont
 
 /// Whether `view` has another leader or topic than the partition is fetched from, at `broker`.
 pub(crate) fn has_moved(info: &Arc<PartitionTopicInfo>, broker: i32, view: &ClusterView) -> bool {
-    let of = info.topic_partition();
+    let partition = info.topic_partition();
     let (epoch, id) = info.update(|it| (it.leaders.epoch(), it.identity.id()));
-    TopicStamp::differ(id, view.topic_id(of.topic()))
-        || match epoch.zip(view.leader_epoch(of)) {
+    TopicStamp::differ(id, view.topic_id(partition.topic()))
+        || match epoch.zip(view.leader_epoch(partition)) {
             Some((ours, theirs)) => ours != theirs,
-            None => view.leader(of).is_some_and(|it| it.id != broker),
+            None => view.leader(partition).is_some_and(|it| it.id != broker),
         }
 }
 

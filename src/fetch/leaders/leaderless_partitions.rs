@@ -89,12 +89,12 @@ impl LeaderlessPartitions {
     /// Reports only new reasons, and only once the partition has not been fetched for `report_delay`.
     pub(crate) fn record_failure(
         &self,
-        of: &TopicPartition,
+        partition: &TopicPartition,
         reason: &str,
         report_delay: Duration,
     ) -> bool {
         let failures = &mut self.state.lock().failures;
-        let failure = failures.entry(of.clone()).or_insert_with(|| Outage {
+        let failure = failures.entry(partition.clone()).or_insert_with(|| Outage {
             since: sync::now(),
             reported: ReportedReasons::default(),
         });
@@ -102,8 +102,8 @@ impl LeaderlessPartitions {
     }
 
     /// Whether a partition has not been fetched since it failed.
-    pub(crate) fn has_failed(&self, of: &TopicPartition) -> bool {
-        self.state.lock().failures.contains_key(of)
+    pub(crate) fn has_failed(&self, partition: &TopicPartition) -> bool {
+        self.state.lock().failures.contains_key(partition)
     }
 
     /// Records that these partitions are fetched. Returns the ones that have recovered from a failure.
@@ -115,7 +115,7 @@ impl LeaderlessPartitions {
         if failures.is_empty() {
             return Vec::new();
         }
-        let recovered = partitions.filter(|of| failures.remove(*of).is_some());
+        let recovered = partitions.filter(|partition| failures.remove(*partition).is_some());
         recovered.cloned().collect()
     }
 
@@ -199,14 +199,14 @@ mod tests {
     #[test]
     fn reports_each_reason_once_until_the_partition_is_fetched() {
         let set = LeaderlessPartitions::new();
-        let of = TopicPartition::new("orders", 0);
-        let is_reported = |reason| set.record_failure(&of, reason, Duration::ZERO);
-        assert!(!set.record_failure(&of, "no leader", Duration::from_secs(60)));
+        let partition = TopicPartition::new("orders", 0);
+        let is_reported = |reason| set.record_failure(&partition, reason, Duration::ZERO);
+        assert!(!set.record_failure(&partition, "no leader", Duration::from_secs(60)));
         assert!(is_reported("no leader"));
         assert!(is_reported("refused"));
         assert!(!is_reported("no leader"));
-        let recovered = set.record_fetched(std::iter::once(&of));
-        assert_eq!(recovered, std::slice::from_ref(&of));
+        let recovered = set.record_fetched(std::iter::once(&partition));
+        assert_eq!(recovered, std::slice::from_ref(&partition));
         assert!(is_reported("refused"));
     }
 

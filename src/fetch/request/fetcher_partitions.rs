@@ -357,12 +357,18 @@ impl FetcherPartitions {
     }
 
     /// Returns the request of a partition that has no response yet. `None` also if the partition was removed since.
-    pub(crate) fn request(&mut self, of: &TopicPartition) -> Option<&mut RequestedPartition> {
-        self.slot_in_response(of)?.request()
+    pub(crate) fn request(
+        &mut self,
+        partition: &TopicPartition,
+    ) -> Option<&mut RequestedPartition> {
+        self.slot_in_response(partition)?.request()
     }
 
-    pub(crate) fn take_request(&mut self, of: &TopicPartition) -> Option<RequestedPartition> {
-        self.slot_in_response(of)?.take_request()
+    pub(crate) fn take_request(
+        &mut self,
+        partition: &TopicPartition,
+    ) -> Option<RequestedPartition> {
+        self.slot_in_response(partition)?.take_request()
     }
 
     /// Returns the slot of a partition that the response names. An idle one becomes `Requested`, to receive its result.

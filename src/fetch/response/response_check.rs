@@ -163,20 +163,22 @@ impl<'a> ResponseValidator<'a> {
     ///
     /// Without such entries, records the reason as the partition's result.
     pub(crate) fn rest(&mut self, partition: ArrivingPartition, set: ArrivingSet) -> Option<Chunk> {
-        let (of, header) = (partition.topic_partition, partition.header);
+        let (topic_partition, header) = (partition.topic_partition, partition.header);
         self.current = None;
         let mut partitions = self.partitions.lock();
         let end = self.end_without_messages(&header, &set);
         // A partition that was *idle* at the end of its log, and still is, needs no work.
-        if end.is_some_and(|end| partitions.confirm_idle(&of, end)) {
+        if end.is_some_and(|end| partitions.confirm_idle(&topic_partition, end)) {
             return None;
         }
-        let requested = partitions.take_request(&of);
+        let requested = partitions.take_request(&topic_partition);
         drop(partitions);
         match (requested, header.error) {
             (Some(requested), None) => return self.valid_entries(requested, &header, set),
             (Some(requested), Some(code)) => self.on_error_code(&requested, code),
-            (None, _) => log::debug!("dropped a response for {of}: moved or not requested"),
+            (None, _) => {
+                log::debug!("dropped a response for {topic_partition}: moved or not requested")
+            }
         }
         None
     }

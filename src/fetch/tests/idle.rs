@@ -186,13 +186,13 @@ fn a_fetcher_without_a_connection_does_not_wake_itself() {
 #[test]
 fn lookups_use_up_no_turns() {
     let mut rounds = Rounds::new(7, 200, ROOM);
-    let (of, queue) = (TopicPartition::new(TOPIC, 200), rounds.infos[0].queue());
-    let without_start = PartitionTopicInfo::at(of.clone(), Arc::clone(queue), None);
+    let (partition, queue) = (TopicPartition::new(TOPIC, 200), rounds.infos[0].queue());
+    let without_start = PartitionTopicInfo::at(partition.clone(), Arc::clone(queue), None);
     rounds.partitions.lock().add(without_start);
     for _ in 0..2 {
         assert!(matches!(rounds.plan(), Plan::LookUp(_)));
     }
-    rounds.partitions.lock().remove(&of);
+    rounds.partitions.lock().remove(&partition);
     assert!(matches!(rounds.plan(), Plan::Fetch { .. }));
 }
 
@@ -302,8 +302,8 @@ impl Rounds {
         for it in &request.partitions {
             session.entry(it.topic_partition.partition()).or_default().0 = it.fetch_offset;
         }
-        for of in &request.forgotten {
-            assert!(session.remove(&of.partition()).is_some());
+        for partition in &request.forgotten {
+            assert!(session.remove(&partition.partition()).is_some());
         }
         self.named = request.partitions.len();
         self.session.handle_response(&FetchResponse {

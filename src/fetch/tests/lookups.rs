@@ -35,8 +35,8 @@ fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
     let denied = ErrorCode::TopicAuthorizationFailed;
     harness.cluster.failing.lock().insert(0, denied);
     let stopper = Stopper::new();
-    let of = TopicPartition::new(TOPIC, 0);
-    let times = BTreeMap::from([(of.clone(), OffsetTime::Timestamp(7_000))]);
+    let partition = TopicPartition::new(TOPIC, 0);
+    let times = BTreeMap::from([(partition.clone(), OffsetTime::Timestamp(7_000))]);
     let leaders = LeaderRequests {
         metadata: &harness.context.metadata,
         options: SimpleConsumerOptions::default(),
@@ -47,7 +47,7 @@ fn look_up(times: Times) -> (i64, Vec<OffsetTime>) {
         .unwrap()
         .found;
     let requested = requested.lock().clone();
-    (found[&of].offset, requested)
+    (found[&partition].offset, requested)
 }
 
 #[test]

@@ -264,10 +264,10 @@ impl BrokerMember {
         let mut found = self.sightings(&topic_names(surplus.chain(ended.clone())), end)?;
         found.retain(|_, it| it.exists());
         self.report(&found);
-        let is_back = |of: &TopicPartition| {
+        let is_back = |partition: &TopicPartition| {
             found
-                .get(of.topic())
-                .is_some_and(|it| !it.lacks(of.partition()))
+                .get(partition.topic())
+                .is_some_and(|it| !it.lacks(partition.partition()))
         };
         Ok(ended.into_iter().any(is_back))
     }
@@ -275,9 +275,10 @@ impl BrokerMember {
     /// Returns whether a topic or a partition is known to be missing. Sends no request.
     pub(super) fn lacks_topic(&self) -> bool {
         let view = self.session.metadata.view();
-        let is_missing = |of: &TopicPartition| {
-            view.topic(of.topic()).is_some_and(|it| it.error.is_some())
-                || view.lacks(of.topic(), of.partition())
+        let is_missing = |partition: &TopicPartition| {
+            view.topic(partition.topic())
+                .is_some_and(|it| it.error.is_some())
+                || view.lacks(partition.topic(), partition.partition())
         };
         let is_incomplete = |(topic, it): (&String, &Sighting)| {
             !it.exists()

@@ -106,7 +106,11 @@ impl GroupView {
             .collect::<Result<_, _>>()?;
         let mut found = unusable_members(group, &members);
         let assignment = self.assign_partitions(&members, &mut found, report)?;
-        let owned: BTreeSet<&str> = assignment.owners.keys().map(|of| of.topic()).collect();
+        let owned: BTreeSet<&str> = assignment
+            .owners
+            .keys()
+            .map(|partition| partition.topic())
+            .collect();
         let exists = |topic: &str| owned.contains(topic);
         found.extend(idle_threads(
             &assignment,

@@ -76,18 +76,18 @@ impl FetchSession {
 
     /// Adds a partition to all requests until its [`release`](Self::release). No request may also name it as wanted.
     pub(crate) fn keep(&mut self, partition: FetchPartition) {
-        let of = partition.topic_partition.clone();
-        self.release(of.clone());
+        let topic_partition = partition.topic_partition.clone();
+        self.release(topic_partition.clone());
         self.kept_sizes.add(&partition);
-        self.kept.insert(of, partition);
+        self.kept.insert(topic_partition, partition);
     }
 
     /// Ends [`keep`](Self::keep). The partition leaves the session unless the next request wants it.
-    pub(crate) fn release(&mut self, of: TopicPartition) {
-        if let Some(partition) = self.kept.swap_remove(&of) {
+    pub(crate) fn release(&mut self, topic_partition: TopicPartition) {
+        if let Some(partition) = self.kept.swap_remove(&topic_partition) {
             self.kept_sizes.remove(&partition);
         }
-        self.unsettled.insert(of);
+        self.unsettled.insert(topic_partition);
     }
 
     /// Returns the partitions that each request wants.
@@ -101,15 +101,17 @@ impl FetchSession {
     }
 
     /// Sets the topic id with which the next requests name a partition. Call it for all partitions or for none.
-    pub(crate) fn identify(&mut self, of: &TopicPartition, id: Option<TopicId>) {
+    pub(crate) fn identify(&mut self, partition: &TopicPartition, id: Option<TopicId>) {
         match id {
-            Some(_) if self.request.topics.id(of) == id && !self.without_id.contains(of) => {}
-            Some(id) if Arc::make_mut(&mut self.request.topics).insert(of, id) => {
-                self.without_id.remove(of);
+            Some(_)
+                if self.request.topics.id(partition) == id
+                    && !self.without_id.contains(partition) => {}
+            Some(id) if Arc::make_mut(&mut self.request.topics).insert(partition, id) => {
+                self.without_id.remove(partition);
                 // The broker would keep the partition under its old id, too.
-                self.restart_for(of);
+                self.restart_for(partition);
             }
-            _ => _ = self.without_id.insert(of.clone()),
+            _ => _ = self.without_id.insert(partition.clone()),
         }
     }
 
@@ -208,16 +210,23 @@ impl FetchSession {
     /// Adds the differences from the broker's session to the request.
     fn add_changes(&mut self, wanted: &[FetchPartition]) {
         self.round = self.round.wrapping_add(1);
-        let kept = self.unsettled.iter().filter_map(|of| self.kept.get(of));
+        let kept = self
+            .unsettled
+            .iter()
+            .filter_map(|topic_partition| self.kept.get(topic_partition));
         for partition in wanted.iter().chain(kept) {
             if update(&mut self.sent, partition, self.round) {
                 self.request.basic.partitions.push(partition.clone());
             }
         }
-        for of in &self.unsettled {
-            if self.sent.get(of).is_some_and(|it| it.round != self.round) {
-                self.sent.remove(of);
-                self.request.basic.forgotten.push(of.clone());
+        for topic_partition in &self.unsettled {
+            if self
+                .sent
+                .get(topic_partition)
+                .is_some_and(|it| it.round != self.round)
+            {
+                self.sent.remove(topic_partition);
+                self.request.basic.forgotten.push(topic_partition.clone());
             }
         }
     }

@@ -111,7 +111,12 @@ struct RefreshState {
 
 impl RefreshState {
     fn doubts(&self, response: &FullMetadata) -> bool {
-        let is_lower = |(of, least)| response.leader_epochs.get(of).is_some_and(|it| it < least);
+        let is_lower = |(partition, least)| {
+            response
+                .leader_epochs
+                .get(partition)
+                .is_some_and(|it| it < least)
+        };
         self.view.contradicts(response) || self.least_epochs.iter().any(is_lower)
     }
 
@@ -260,10 +265,12 @@ impl ClusterMetadata {
     /// The next refresh accepts lower epochs only if the brokers agree on them.
     pub(crate) fn expect_epochs(&self, mut epochs: BTreeMap<TopicPartition, i32>) {
         let mut state = self.state.lock();
-        epochs.retain(|of, epoch| state.view.leader_epoch(of) < Some(*epoch));
+        epochs.retain(|topic_partition, epoch| {
+            state.view.leader_epoch(topic_partition) < Some(*epoch)
+        });
         state.is_stale |= epochs
             .keys()
-            .any(|of| state.view.leader_epoch(of).is_some());
+            .any(|topic_partition| state.view.leader_epoch(topic_partition).is_some());
         for (partition, epoch) in epochs {
             let least = state.least_epochs.entry(partition).or_insert(epoch);
             *least = epoch.max(*least);
@@ -592,7 +599,7 @@ impl ClusterMetadata {
             state.view = Arc::clone(&view);
             state
                 .least_epochs
-                .retain(|of, _| !requested.contains(of.topic()));
+                .retain(|partition, _| !requested.contains(partition.topic()));
             state.refreshed = requested;
             state.first_confirmed = None;
             state.last_success = Some(sync::now());

@@ -73,10 +73,10 @@ impl ClusterView {
         self.brokers.get(leader.as_ref()?)
     }
 
-    pub(crate) fn leader_epoch(&self, of: &TopicPartition) -> Option<i32> {
-        self.topic(of.topic())?
+    pub(crate) fn leader_epoch(&self, partition: &TopicPartition) -> Option<i32> {
+        self.topic(partition.topic())?
             .leader_epochs
-            .get(&of.partition())
+            .get(&partition.partition())
             .copied()
     }
 
@@ -92,7 +92,7 @@ impl ClusterView {
         let mut ids = response.topic_ids.iter();
         let mut epochs = response.leader_epochs.iter();
         ids.any(|(name, id)| TopicStamp::differ(self.topic_id(name), Some(*id)))
-            || epochs.any(|(of, epoch)| Some(*epoch) < self.leader_epoch(of))
+            || epochs.any(|(partition, epoch)| Some(*epoch) < self.leader_epoch(partition))
             || response.basic.topics.iter().any(is_deleted)
     }
 
@@ -149,9 +149,9 @@ impl ClusterView {
             view.topics
                 .insert(topic.topic.clone(), TopicView::new(topic, id, &known));
         }
-        for (of, epoch) in response.leader_epochs {
-            if let Some(topic) = view.topics.get_mut(of.topic()) {
-                topic.leader_epochs.insert(of.partition(), epoch);
+        for (partition, epoch) in response.leader_epochs {
+            if let Some(topic) = view.topics.get_mut(partition.topic()) {
+                topic.leader_epochs.insert(partition.partition(), epoch);
             }
         }
         view.brokers.extend(known);

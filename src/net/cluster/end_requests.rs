@@ -54,7 +54,7 @@ fn latest_offsets<'p>(partitions: impl Iterator<Item = &'p TopicPartition>) -> L
         isolation: IsolationLevel::ReadUncommitted,
         ..ListOffsetsRequest::default()
     };
-    partitions.fold(empty, |request, of| {
-        request.list(of.clone(), OffsetTime::Latest)
+    partitions.fold(empty, |request, partition| {
+        request.list(partition.clone(), OffsetTime::Latest)
     })
 }

@@ -72,9 +72,9 @@ impl<'a> LeaderRequests<'a> {
         if !results.failed.is_empty() {
             self.metadata.request_refresh();
         }
-        for of in results.failed.iter().filter_map(|(it, _)| it.first()) {
-            let error = view.topic(of.topic()).and_then(|it| it.error);
-            self.metadata.warn_if_hidden(of.topic(), error);
+        for partition in results.failed.iter().filter_map(|(it, _)| it.first()) {
+            let error = view.topic(partition.topic()).and_then(|it| it.error);
+            self.metadata.warn_if_hidden(partition.topic(), error);
         }
         Ok(results)
     }
@@ -108,7 +108,7 @@ impl<'a> LeaderRequests<'a> {
         self.send(&partitions, |leader, led| {
             let times = led
                 .iter()
-                .filter_map(|of| Some((of.clone(), *times.get(of)?)));
+                .filter_map(|partition| Some((partition.clone(), *times.get(partition)?)));
             TimeLookup::new(leader, isolation).starts(&times.collect(), bound)
         })
     }
@@ -199,12 +199,12 @@ fn by_leader<'v>(
     failed: &mut Vec<(Vec<TopicPartition>, Error)>,
 ) -> BTreeMap<&'v Broker, Vec<TopicPartition>> {
     let mut of_leaders: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for of in partitions {
-        if let Some(leader) = view.leader(&of) {
-            of_leaders.entry(leader).or_default().push(of);
+    for partition in partitions {
+        if let Some(leader) = view.leader(&partition) {
+            of_leaders.entry(leader).or_default().push(partition);
             continue;
         }
-        let (topic, nearest) = (of.topic().to_owned(), None);
+        let (topic, nearest) = (partition.topic().to_owned(), None);
         let error = match view.topic(&topic).map(|it| it.error) {
             Some(Some(ErrorCode::TopicAuthorizationFailed)) => {
                 Error::TopicDenied { topic, nearest }
@@ -213,16 +213,16 @@ fn by_leader<'v>(
                 Error::UnknownTopic { topic, nearest }
             }
             Some(_) => Error::NoLeader {
-                topic_partition: of.clone(),
+                topic_partition: partition.clone(),
             },
         };
         match failed.last_mut() {
             Some((alike, Error::TopicDenied { topic, .. } | Error::UnknownTopic { topic, .. }))
-                if topic == of.topic() =>
+                if topic == partition.topic() =>
             {
-                alike.push(of)
+                alike.push(partition)
             }
-            _ => failed.push((vec![of], error)),
+            _ => failed.push((vec![partition], error)),
         }
     }
     of_leaders
@@ -232,14 +232,14 @@ fn by_leader<'v>(
 fn take_concerned(led: &mut Vec<TopicPartition>, error: Error) -> (Vec<TopicPartition>, Error) {
     match &error {
         Error::Partition {
-            topic_partition: of,
+            topic_partition: partition,
             code,
             ..
-        } if led.contains(of) => {
+        } if led.contains(partition) => {
             if *code != ErrorCode::TopicAuthorizationFailed {
-                return (led.extract_if(.., |it| it == of).collect(), error);
+                return (led.extract_if(.., |it| it == partition).collect(), error);
             }
-            let (topic, nearest) = (of.topic().to_owned(), None);
+            let (topic, nearest) = (partition.topic().to_owned(), None);
             let denied = led.extract_if(.., |it| it.topic() == topic).collect();
             (denied, Error::TopicDenied { topic, nearest })
         }

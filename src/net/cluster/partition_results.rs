@@ -38,7 +38,10 @@ impl<T> PartitionResults<T> {
     }
 
     pub(crate) fn map<U>(self, convert: impl Fn(T) -> U) -> PartitionResults<U> {
-        let found = self.found.into_iter().map(|(of, it)| (of, convert(it)));
+        let found = self
+            .found
+            .into_iter()
+            .map(|(partition, it)| (partition, convert(it)));
         PartitionResults {
             found: found.collect(),
             failed: self.failed,
@@ -52,8 +55,12 @@ impl<T> PartitionResults<T> {
         merge: impl Fn(&mut T, U),
     ) -> Result<(), Error> {
         let mut next = request(&Vec::from_iter(self.found.keys().cloned()))?;
-        self.found
-            .retain(|of, it| next.found.remove(of).map(|new| merge(it, new)).is_some());
+        self.found.retain(|partition, it| {
+            next.found
+                .remove(partition)
+                .map(|new| merge(it, new))
+                .is_some()
+        });
         self.failed.extend(next.failed);
         Ok(())
     }

@@ -58,7 +58,7 @@ fn each_partition_has_its_own_result() {
         panic!("one of two failed");
     };
     assert_eq!(committed, [(partition(0), 1)]);
-    assert!(matches!(&failed[..], [(of, _)] if *of == partition(1)));
+    assert!(matches!(&failed[..], [(topic_partition, _)] if *topic_partition == partition(1)));
     assert_eq!(bench.committer.context.stats.commit_failures.get(), 1);
 }
 

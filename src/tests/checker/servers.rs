@@ -148,8 +148,8 @@ impl Servers {
         });
     }
 
-    pub(super) fn book(&self, of: &TopicPartition) -> MutexGuard<'_, Book> {
-        self.books[usize::try_from(of.partition()).unwrap()].lock()
+    pub(super) fn book(&self, partition: &TopicPartition) -> MutexGuard<'_, Book> {
+        self.books[usize::try_from(partition.partition()).unwrap()].lock()
     }
 
     pub(super) fn sightings(&self) -> Sightings {
@@ -164,19 +164,19 @@ impl Servers {
     fn offsets_with_origins(&self, partitions: &[TopicPartition]) -> StoredOffsets {
         let topics = self.sightings();
         let record = |number: &i32| {
-            let of = TopicPartition::new("t", *number);
-            let record = self.book(&of).record?;
-            Some((of, record))
+            let partition = TopicPartition::new("t", *number);
+            let record = self.book(&partition).record?;
+            Some((partition, record))
         };
         let found = topics["t"].partitions().iter().filter_map(record).collect();
         start_offsets(partitions, &topics, &found)
     }
 
-    fn store(&self, of: &TopicPartition, offset: i64, call: &OffsetCall) -> Checked {
+    fn store(&self, partition: &TopicPartition, offset: i64, call: &OffsetCall) -> Checked {
         if !self.setup.settings.has_origins {
-            return self.book(of).commit(offset, offset);
+            return self.book(partition).commit(offset, offset);
         }
-        let origin = call.origins.get(of).copied().unwrap_or_default();
+        let origin = call.origins.get(partition).copied().unwrap_or_default();
         let is_unstarted = |book: &Book| book.recreations == 0 && book.record.is_none();
         let most = if self.setup.has_added && is_unstarted(&self.books[1].lock()) {
             1
@@ -186,7 +186,7 @@ impl Servers {
         if origin.topic_id.is_none() || origin.partitions.is_none_or(|it| it > most) {
             return Err(format!("origin: {offset} is committed with {origin:?}"));
         }
-        self.book(of).commit_with(offset, origin)
+        self.book(partition).commit_with(offset, origin)
     }
 }
 
@@ -195,8 +195,12 @@ impl OffsetStore for Servers {
         if self.setup.settings.has_origins {
             return Ok(self.offsets_with_origins(partitions));
         }
-        let stored =
-            |of: &TopicPartition| Some((of.clone(), StartOffset::At(self.book(of).stored?)));
+        let stored = |partition: &TopicPartition| {
+            Some((
+                partition.clone(),
+                StartOffset::At(self.book(partition).stored?),
+            ))
+        };
         Ok(partitions.iter().filter_map(stored).collect())
     }
 
@@ -211,12 +215,12 @@ impl OffsetStore for Servers {
         if refusals.is_multiple_of(2) {
             offsets
                 .iter()
-                .for_each(|(of, offset)| self.check(self.store(of, *offset, call)));
+                .for_each(|(partition, offset)| self.check(self.store(partition, *offset, call)));
         }
         reach(Point::Commit);
-        let result = |(of, _): &(TopicPartition, i64)| match refusals {
+        let result = |(partition, _): &(TopicPartition, i64)| match refusals {
             0 => Ok(()),
-            _ => Err(refusal(of, ErrorCode::RequestTimedOut)),
+            _ => Err(refusal(partition, ErrorCode::RequestTimedOut)),
         };
         Ok(offsets.iter().map(result).collect())
     }
@@ -400,8 +404,9 @@ impl LeaderConnection for ModelBroker {
         time: OffsetTime,
         _: IsolationLevel,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
-        let offset = |(of, _): &(&TopicPartition, _)| match &self.servers.book(of).log {
-            log if log.leader != self.id => Err(refusal(of, ErrorCode::NotLeaderOrFollower)),
+        let offset = |(partition, _): &(&TopicPartition, _)| match &self.servers.book(partition).log
+        {
+            log if log.leader != self.id => Err(refusal(partition, ErrorCode::NotLeaderOrFollower)),
             log if time == OffsetTime::Earliest => Ok(log.start),
             log => Ok(log.end),
         };
@@ -457,11 +462,11 @@ pub(super) fn address() -> BrokerAddress {
     BrokerAddress::new("broker", 9092)
 }
 
-fn refusal(of: &TopicPartition, code: ErrorCode) -> Error {
+fn refusal(partition: &TopicPartition, code: ErrorCode) -> Error {
     Error::Partition {
         address: address(),
         api: "any",
-        topic_partition: of.clone(),
+        topic_partition: partition.clone(),
         code,
     }
 }

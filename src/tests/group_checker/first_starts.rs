@@ -21,9 +21,15 @@ impl StartLedger {
             let Event::StartNotStored { offsets } = event else {
                 continue;
             };
-            for (of, offset) in offsets {
-                if self.0.remove(&number(&of)).is_some_and(|it| it != offset) {
-                    ledger.fail(format!("{of} is reported with the wrong start {offset}"));
+            for (topic_partition, offset) in offsets {
+                if self
+                    .0
+                    .remove(&number(&topic_partition))
+                    .is_some_and(|it| it != offset)
+                {
+                    ledger.fail(format!(
+                        "{topic_partition} is reported with the wrong start {offset}"
+                    ));
                 }
             }
         }

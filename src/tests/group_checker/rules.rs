@@ -99,15 +99,15 @@ impl Ledger {
 
     /// Checks a successful commit, at whose start `before` was stored, after `changes` changes.
     pub(super) fn check_commit(&mut self, committed: &Offsets, before: &[i64], changes: usize) {
-        for (of, offset) in committed {
-            let (partition, offset) = (number(of), *offset);
+        for (topic_partition, offset) in committed {
+            let (partition, offset) = (number(topic_partition), *offset);
             // The next commit can have replaced the offset already.
             let was_stored = before[partition] == offset
                 || self.changes[changes..].contains(&(partition, offset));
             if !was_stored && !self.was_reset(partition, offset) {
                 let stored = self.stored[partition];
                 self.fail(format!(
-                    "a commit of {offset} succeeds, but {of} stays at {stored}"
+                    "a commit of {offset} succeeds, but {topic_partition} stays at {stored}"
                 ));
             }
         }
@@ -211,6 +211,6 @@ pub(super) struct Reader {
     pub(super) info: Arc<PartitionTopicInfo>,
 }
 
-pub(super) fn number(of: &TopicPartition) -> usize {
-    of.partition().try_into().unwrap()
+pub(super) fn number(partition: &TopicPartition) -> usize {
+    partition.partition().try_into().unwrap()
 }

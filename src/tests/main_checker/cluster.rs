@@ -166,7 +166,8 @@ impl Cluster {
         network(|it| (it.heal(Route::All), it.link = None));
         self.servers.set_quota(None);
         self.servers.grant();
-        let is_needed = |of: &TopicPartition| self.history.is_job || of.topic() == OFFSETS_TOPIC;
+        let is_needed =
+            |partition: &TopicPartition| self.history.is_job || partition.topic() == OFFSETS_TOPIC;
         if self.servers.by_reach().1.iter().any(is_needed) {
             self.servers.recover();
         }
@@ -206,9 +207,9 @@ impl Cluster {
             self.create(name, 1, 0);
         }
         let (mut all, _) = self.servers.by_reach();
-        all.retain(|of| of.topic() != OFFSETS_TOPIC);
+        all.retain(|partition| partition.topic() != OFFSETS_TOPIC);
         all.iter()
-            .for_each(|of| self.servers.append(of.topic(), number(of)));
+            .for_each(|partition| self.servers.append(partition.topic(), number(partition)));
         self.apply(fault);
         let (_, mut bad) = self.servers.by_reach();
         let mut cause = "broker kafka:";
@@ -216,7 +217,11 @@ impl Cluster {
             bad.extend(all.iter().filter(|it| it.topic() == name).cloned());
             cause = "grant READ";
         }
-        if bad.iter().any(|of| of.topic() == OFFSETS_TOPIC) || bad.len() == all.len() {
+        if bad
+            .iter()
+            .any(|partition| partition.topic() == OFFSETS_TOPIC)
+            || bad.len() == all.len()
+        {
             return;
         }
         self.ledger.lock().calm_since = None;
@@ -238,15 +243,19 @@ impl Cluster {
             sleep(Duration::from_millis(100));
         }
         let (since, (mut healthy, _)) = (now(), self.servers.by_reach());
-        healthy.retain(|of| of.topic() != OFFSETS_TOPIC);
-        healthy.retain(|of| !self.ledger.lock().denied.contains(&of.topic()));
+        healthy.retain(|topic_partition| topic_partition.topic() != OFFSETS_TOPIC);
+        healthy.retain(|topic_partition| {
+            !self.ledger.lock().denied.contains(&topic_partition.topic())
+        });
         let load = self.history.load.unwrap();
         let quiet = healthy.iter().filter(|it| load.is_quiet(it.topic()));
         let mut quiet = quiet.cycle();
         while self.ledger.lock().check_shares(&healthy, since) {
             // A plain member has no ends, and would have to read all these messages too.
             if load.is_written && worker.has_ends() {
-                healthy.iter().for_each(|of| self.change().append_short(of));
+                healthy
+                    .iter()
+                    .for_each(|topic_partition| self.change().append_short(topic_partition));
             } else if load.is_written
                 && let Some(partition) = quiet.next()
             {
@@ -280,10 +289,10 @@ impl Cluster {
     /// Writes to each partition with a reachable leader, and waits until the members have read it to its end.
     fn await_flow(&mut self) {
         let (mut waiting, _) = self.servers.by_reach();
-        waiting.retain(|of| of.topic() != OFFSETS_TOPIC);
+        waiting.retain(|partition| partition.topic() != OFFSETS_TOPIC);
         waiting
             .iter()
-            .for_each(|of| self.servers.append(of.topic(), number(of)));
+            .for_each(|partition| self.servers.append(partition.topic(), number(partition)));
         let end = now() + self.history.layout.recovery();
         while !waiting.is_empty() && now() < end {
             // A start can fail in an outage.
@@ -292,13 +301,20 @@ impl Cluster {
                 self.apply(Step::Consume(0, usize::MAX));
             }
             sleep(self.history.layout.time(100));
-            waiting.retain(|of| self.ledger.lock().topics.log(of).unwrap().has_backlog());
+            waiting.retain(|partition| {
+                self.ledger
+                    .lock()
+                    .topics
+                    .log(partition)
+                    .unwrap()
+                    .has_backlog()
+            });
         }
-        if let Some(of) = waiting.first() {
+        if let Some(partition) = waiting.first() {
             let states = Vec::from_iter(self.live().map(|it| it.describe()));
             self.ledger
                 .lock()
-                .fail(format!("flow: {of} stalls: {states:?}"));
+                .fail(format!("flow: {partition} stalls: {states:?}"));
         }
     }
 

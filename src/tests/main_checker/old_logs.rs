@@ -185,8 +185,8 @@ impl OldWorld {
             return JobResult::refused();
         };
         let times = partitions().map(|it| (it, OffsetTime::Timestamp(from)));
-        for (of, offset) in connector.offsets_for_times(times).unwrap() {
-            connector.seek(&of, offset).unwrap();
+        for (partition, offset) in connector.offsets_for_times(times).unwrap() {
+            connector.seek(&partition, offset).unwrap();
         }
         self.read(&connector, streams.remove(0))
     }

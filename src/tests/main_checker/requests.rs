@@ -59,15 +59,15 @@ impl Requests {
     fn record(&self, request: &FullCommitRequest, response: &FullCommitResponse) {
         let results = request.partitions.iter().zip(&response.partitions);
         for (commit, _) in results.filter(|it| it.1.error.is_none()) {
-            let (of, text) = (&commit.topic_partition, commit.metadata.as_deref());
+            let (partition, text) = (&commit.topic_partition, commit.metadata.as_deref());
             let origin = LogOrigin::of_commit(None, text.unwrap_or_default(), None);
             let is_outdated =
-                TopicStamp::differ(origin.topic_id, self.servers.topic_id(of.topic()));
+                TopicStamp::differ(origin.topic_id, self.servers.topic_id(partition.topic()));
             let offset = (!is_outdated).then_some(commit.offset);
             self.servers
                 .ledger
                 .lock()
-                .store(host(), of.topic(), number(of), offset);
+                .store(host(), partition.topic(), number(partition), offset);
         }
     }
 }
@@ -103,8 +103,8 @@ impl RequestTap for Requests {
         }
         for wanted in for_ends(request).iter().flat_map(|it| &it.partitions) {
             if take_one(&mut self.faults.lock().writes) {
-                let of = &wanted.topic_partition;
-                self.servers.append(of.topic(), number(of));
+                let partition = &wanted.topic_partition;
+                self.servers.append(partition.topic(), number(partition));
             }
         }
     }

@@ -146,22 +146,24 @@ impl Ledger {
         let process = self.workers.len() - 1;
         let mut errors = self.workers[process].errors.clone();
         errors.retain(|it| !self.is_data_lost(process, it));
-        let error = |of: &TopicPartition| errors.iter().find(|it| partition_of(it) == Some(of));
-        for of in all {
-            let log = self.topics.log(of).unwrap();
-            let is_right = if bad.contains(of) {
+        let error = |partition: &TopicPartition| {
+            errors.iter().find(|it| partition_of(it) == Some(partition))
+        };
+        for partition in all {
+            let log = self.topics.log(partition).unwrap();
+            let is_right = if bad.contains(partition) {
                 // The worker cannot list the partitions of a hidden topic.
-                let of_topic = error(&TopicPartition::new(of.topic(), 0));
-                let of_topic = of_topic.filter(|_| self.denied.contains(&of.topic()));
-                error(of)
+                let of_topic = error(&TopicPartition::new(partition.topic(), 0));
+                let of_topic = of_topic.filter(|_| self.denied.contains(&partition.topic()));
+                error(partition)
                     .or(of_topic)
                     .is_some_and(|it| it.to_string().contains(cause))
             } else {
-                error(of).is_none() && !log.has_backlog() && log.stored == Some(log.end)
+                error(partition).is_none() && !log.has_backlog() && log.stored == Some(log.end)
             };
             if !is_right {
                 self.fail(format!(
-                    "parts: {of} has {log:?} beside {bad:?}, with {errors:?}"
+                    "parts: {partition} has {log:?} beside {bad:?}, with {errors:?}"
                 ));
             }
         }
@@ -174,19 +176,19 @@ impl Ledger {
         let logs = filled.map(|it| it.logs.len()).sum();
         let round_trip = Duration::from_micros(layout.round_trip) + DISTANCE;
         let patience = load.patience(logs, round_trip);
-        let waiting = healthy.iter().filter_map(|of| {
-            let log = self.topics.log(of)?;
+        let waiting = healthy.iter().filter_map(|partition| {
+            let log = self.topics.log(partition)?;
             (log.start..log.backlog_end).find(|it| !log.processed.contains(it))?;
-            Some((log.served.unwrap_or(since).max(since), of))
+            Some((log.served.unwrap_or(since).max(since), partition))
         });
-        let Some((served, of)) = waiting.min() else {
+        let Some((served, partition)) = waiting.min() else {
             return false;
         };
         if now() > served + patience {
             let counts = self.topics.existing().flat_map(|it| &it.logs);
             let counts = Vec::from_iter(counts.map(|it| it.processed.len()));
             self.fail(format!(
-                "share: {of} gets nothing for {patience:.1?}; all have {counts:?}"
+                "share: {partition} gets nothing for {patience:.1?}; all have {counts:?}"
             ));
         }
         self.failure.is_none()
@@ -209,9 +211,9 @@ impl Ledger {
 
     /// Records that a stream has returned a message. A worker that `may_repeat` can receive it again.
     pub(super) fn receive(&mut self, process: usize, message: &Message, may_repeat: bool) {
-        let (of, offset) = (message.topic_partition(), message.offset());
+        let (topic_partition, offset) = (message.topic_partition(), message.offset());
         let (index, partition) = log_of(message);
-        let delivery = format!("worker {process} delivers offset {offset} of {of}");
+        let delivery = format!("worker {process} delivers offset {offset} of {topic_partition}");
         log::debug!("{delivery}");
         if index == usize::from(FOREIGN) {
             return self.fail(format!("foreign: {delivery} of another cluster"));
@@ -329,7 +331,7 @@ impl Ledger {
                 let lost = failed
                     .iter()
                     .filter(|it| matches!(it.1, Error::PartitionLost { .. }));
-                lost.for_each(|(of, _)| self.rewind(process, of));
+                lost.for_each(|(topic_partition, _)| self.rewind(process, topic_partition));
                 self.errors.push(error.chain());
             }
             Err(_) => {}
@@ -378,9 +380,10 @@ impl Ledger {
     }
 
     /// Records that a worker can receive the uncommitted messages of a partition again.
-    pub(super) fn rewind(&mut self, process: usize, of: &TopicPartition) {
+    pub(super) fn rewind(&mut self, process: usize, topic_partition: &TopicPartition) {
         let is_meant = |(index, partition): (usize, usize)| {
-            self.topics.0[index].name == of.topic() && partition == number(of)
+            self.topics.0[index].name == topic_partition.topic()
+                && partition == number(topic_partition)
         };
         self.workers[process]
             .consumed
@@ -596,14 +599,14 @@ impl Ledger {
 
     /// Returns whether `error` rightly reports a deleted topic or missing messages.
     fn is_data_lost(&self, process: usize, error: &StreamError) -> bool {
-        let Some(of) = partition_of(error) else {
+        let Some(partition) = partition_of(error) else {
             return false;
         };
-        let is_replaced = self.is_replaced(process, of.topic());
+        let is_replaced = self.is_replaced(process, partition.topic());
         match error.incomplete_reason() {
             Some(IncompleteReason::TopicDeleted) => is_replaced,
             Some(IncompleteReason::MissingMessages) => {
-                is_replaced || self.has_gap(process, of.topic(), number(of))
+                is_replaced || self.has_gap(process, partition.topic(), number(partition))
             }
             _ => false,
         }

@@ -282,7 +282,7 @@ impl Servers {
             .partitions
             .into_iter()
             .map(|it| it.topic_partition);
-        all.partition(|of| Some(self.leader(of.topic(), number(of))) != failed)
+        all.partition(|partition| Some(self.leader(partition.topic(), number(partition))) != failed)
     }
 
     /// Lets `days` pass for the offsets. Returns whether the coordinator deletes some.

@@ -57,8 +57,8 @@ impl Topics {
         self.0.get_mut(index)
     }
 
-    pub(super) fn log(&self, of: &TopicPartition) -> Option<&Log> {
-        self.find(of.topic())?.logs.get(number(of))
+    pub(super) fn log(&self, partition: &TopicPartition) -> Option<&Log> {
+        self.find(partition.topic())?.logs.get(number(partition))
     }
 
     pub(super) fn log_mut(&mut self, name: &str, partition: usize) -> Option<&mut Log> {
@@ -100,6 +100,6 @@ impl Log {
     }
 }
 
-pub(super) fn number(of: &TopicPartition) -> usize {
-    of.partition().try_into().unwrap()
+pub(super) fn number(partition: &TopicPartition) -> usize {
+    partition.partition().try_into().unwrap()
 }

@@ -100,10 +100,10 @@ fn keeps_a_position_above_the_high_watermark() {
         let value = numbered(0, number);
         set.message(0, None, Some(value.as_bytes())).unwrap();
     }
-    let of = orders(0);
+    let partition = orders(0);
     let set = set.build().unwrap();
     cluster
-        .produce_set(&of, &set, RequiredAcks::Leader)
+        .produce_set(&partition, &set, RequiredAcks::Leader)
         .unwrap();
     cluster.lower_high_watermark("orders", 0, 5).unwrap();
     wait_until(LIMIT, "a failed fetch above the high watermark", || {

@@ -34,16 +34,18 @@ fn keeps_topics_and_messages_after_a_restart() {
     drop(first);
     let second = start(folder.path(), 2);
     for partition in &before.partitions {
-        let of = &partition.topic_partition;
+        let topic_partition = &partition.topic_partition;
         let after = second.describe();
-        let after = after.partition(of.topic(), of.partition()).unwrap();
-        assert_eq!(after.replicas, partition.replicas, "{of}");
-        assert_eq!(after.isr, after.replicas, "{of}");
+        let after = after
+            .partition(topic_partition.topic(), topic_partition.partition())
+            .unwrap();
+        assert_eq!(after.replicas, partition.replicas, "{topic_partition}");
+        assert_eq!(after.isr, after.replicas, "{topic_partition}");
         let bounds = |p: &kafka_zk_consumer::embedded::PartitionDescription| {
             (p.log_start, p.log_end, p.bytes)
         };
-        assert_eq!(bounds(after), bounds(partition), "{of}");
-        assert_eq!(after.high_watermark, after.log_end, "{of}");
+        assert_eq!(bounds(after), bounds(partition), "{topic_partition}");
+        assert_eq!(after.high_watermark, after.log_end, "{topic_partition}");
     }
     assert_eq!(before.partitions.len(), second.describe().partitions.len());
     second.create_topic("deleted", 1, 1).unwrap();

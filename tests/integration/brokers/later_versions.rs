@@ -188,11 +188,11 @@ fn check_mixed_log(cluster: &EmbeddedCluster) {
         ..SimpleConsumerOptions::default()
     };
     let consumer = SimpleConsumer::new(address, options).unwrap();
-    let of = TopicPartition::new(TOPIC, 0);
+    let topic_partition = TopicPartition::new(TOPIC, 0);
     let mut old = Vec::new();
     while old.len() < expected.len() {
         let offset = i64::try_from(old.len()).unwrap();
-        let request = FetchRequest::default().fetch(of.clone(), offset, 10_000);
+        let request = FetchRequest::default().fetch(topic_partition.clone(), offset, 10_000);
         let fetched = consumer.fetch(&request).unwrap().partitions.remove(0);
         assert_eq!(fetched.header.error, None);
         let before = old.len();

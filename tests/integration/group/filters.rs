@@ -339,7 +339,7 @@ fn owned_topics(connector: &ConsumerConnector) -> Vec<String> {
 fn owner_lines(cluster: &EmbeddedCluster, topic: &str) -> Vec<String> {
     let owners = owners(&cluster.shell(), "g", topic).into_iter();
     owners
-        .map(|(of, thread)| format!("{of} {thread}"))
+        .map(|(partition, thread)| format!("{partition} {thread}"))
         .collect()
 }
 

@@ -54,7 +54,9 @@ fn a_commit_fails_once_for_a_partition_that_has_moved() {
                 panic!("the commit has succeeded");
             };
             assert_eq!(committed, [(orders(1 - moved.partition()), 5)]);
-            assert!(matches!(&failed[..], [(of, Error::PartitionLost { .. })] if *of == moved));
+            assert!(
+                matches!(&failed[..], [(partition, Error::PartitionLost { .. })] if *partition == moved)
+            );
             assert_eq!(commit().unwrap(), committed);
         });
     }

@@ -165,8 +165,8 @@ fn first_dual_commit_copies_unchanged_offsets() {
 
     let connector = connect(dual(&cluster));
     let _unread = streams(&connector, "orders", 1);
-    let of = orders(0);
-    assert_eq!(connector.commit_offsets().unwrap(), [(of, 10)]);
+    let partition = orders(0);
+    assert_eq!(connector.commit_offsets().unwrap(), [(partition, 10)]);
     assert_eq!(stored(&cluster, 0), Some(10));
 }
 

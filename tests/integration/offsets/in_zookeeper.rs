@@ -28,9 +28,11 @@ fn stores_offset_0() {
     // Kafka 0.8.2.2: a commit of offset 0 was lost.
     let cluster = quick_cluster().topic("orders", 2, 1).start().unwrap();
     let connector = connect(steady_config(&cluster, "g").auto_commit_enable(false));
-    let of = orders(0);
-    let committed = connector.commit_offsets_for([(of.clone(), 0)]).unwrap();
-    assert_eq!(committed, [(of, 0)]);
+    let partition = orders(0);
+    let committed = connector
+        .commit_offsets_for([(partition.clone(), 0)])
+        .unwrap();
+    assert_eq!(committed, [(partition, 0)]);
     assert_eq!(stored(&cluster, 0), Some(0));
     // The first position is 0 as well.
     let _streams = streams(&connector, "orders", 1);
@@ -62,8 +64,8 @@ fn previous_owner_cannot_overwrite_a_newer_offset() {
 
     next(&mut stream).unwrap();
     consume(&mut stream);
-    let of = orders(0);
-    connector.commit_offsets_for([(of, 40)]).unwrap_err();
+    let partition = orders(0);
+    connector.commit_offsets_for([(partition, 40)]).unwrap_err();
     let refused = connector.commit_offsets().unwrap_err();
     let Error::CommitFailed { failed, .. } = &refused else {
         panic!("{refused}");
@@ -104,8 +106,10 @@ fn reports_an_overwritten_offset_of_a_tool() {
     assert_eq!(stored(&cluster, 0), Some(3));
 
     // Replacing an offset explicitly is not reported.
-    let of = orders(0);
-    connector.commit_offsets_for([(of.clone(), 7)]).unwrap();
+    let partition = orders(0);
+    connector
+        .commit_offsets_for([(partition.clone(), 7)])
+        .unwrap();
     assert_eq!(stored(&cluster, 0), Some(7));
     connector.commit_offsets().unwrap();
     assert_eq!(stored(&cluster, 0), Some(7));
@@ -114,7 +118,7 @@ fn reports_an_overwritten_offset_of_a_tool() {
         .filter(|event| matches!(event, Event::OffsetOverwritten { .. }))
         .collect();
     let overwritten = |found, stored| Event::OffsetOverwritten {
-        topic_partition: of.clone(),
+        topic_partition: partition.clone(),
         found,
         stored,
     };

@@ -131,11 +131,11 @@ impl Topics {
     }
 
     fn age(&mut self, place: Place, past: Past, now: Tick) {
-        let (log, of) = (
+        let (log, partition) = (
             existing(&mut self.logs, place),
             TopicPartition::new(place.0, place.1),
         );
-        let old = self.cluster.fill(&of, past, |it| log.value(it));
+        let old = self.cluster.fill(&partition, past, |it| log.value(it));
         log.starts.push((now, old.start));
         log.end = old.end;
         log.has_blind_file = matches!(past, Past::Compacted | Past::Upgraded);

@@ -52,23 +52,25 @@ fn look_up(
     settings: ConsumerConfigBuilder,
     past: Past,
 ) -> [(Option<i64>, i64); 6] {
-    let of = TopicPartition::new(format!("{past:?}"), 0);
-    cluster.create_old(of.topic(), 1, past == Past::Compacted);
-    cluster.fill(&of, past, |it| it.to_string());
+    let partition = TopicPartition::new(format!("{past:?}"), 0);
+    cluster.create_old(partition.topic(), 1, past == Past::Compacted);
+    cluster.fill(&partition, past, |it| it.to_string());
     let options = SimpleConsumerOptions::default();
     let broker = SimpleConsumer::new(address.parse().unwrap(), options).unwrap();
     let connector = connect(settings);
     let tomorrow = epoch_millis() + 86_400_000;
     [0, UPGRADE, UPGRADE + 5000, RECENT[1], PRESENT, tomorrow].map(|time| {
         let time = OffsetTime::Timestamp(time);
-        let request = ListOffsetsRequest::default().list(of.clone(), time);
+        let request = ListOffsetsRequest::default().list(partition.clone(), time);
         let listed = broker
             .offsets_before(&request)
             .unwrap()
             .partitions
             .remove(0);
         assert_eq!(listed.error, None);
-        let found = connector.offsets_for_times([(of.clone(), time)]).unwrap();
+        let found = connector
+            .offsets_for_times([(partition.clone(), time)])
+            .unwrap();
         (listed.offset(), found[0].1)
     })
 }

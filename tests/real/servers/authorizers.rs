@@ -110,14 +110,14 @@ fn compare(real: &str, version: BrokerVersion) {
 fn responses(address: &str) -> Vec<(String, Option<ErrorCode>)> {
     let (client, mut codes) = (client(address), Vec::new());
     for topic in TOPICS {
-        let of = TopicPartition::new(topic, 0);
+        let partition = TopicPartition::new(topic, 0);
         let metadata = client.topic_metadata(&[topic]).unwrap();
         codes.push((format!("Metadata {topic}"), metadata.topics[0].error));
-        let request = ListOffsetsRequest::default().list(of.clone(), OffsetTime::Latest);
+        let request = ListOffsetsRequest::default().list(partition.clone(), OffsetTime::Latest);
         let listed = client.offsets_before(&request).unwrap();
         codes.push((format!("ListOffsets {topic}"), listed.partitions[0].error));
         let fetched = client
-            .fetch(&FetchRequest::default().fetch(of.clone(), 0, 100))
+            .fetch(&FetchRequest::default().fetch(partition.clone(), 0, 100))
             .unwrap();
         codes.push((format!("Fetch {topic}"), fetched.partitions[0].header.error));
         for group in ["open-group", "hidden-group", "listed-group"] {
@@ -125,7 +125,7 @@ fn responses(address: &str) -> Vec<(String, Option<ErrorCode>)> {
             codes.push((format!("FindCoordinator {group}"), found.error));
             let request = OffsetFetchRequest {
                 group: group.into(),
-                partitions: Some(vec![of.clone()]),
+                partitions: Some(vec![partition.clone()]),
             };
             let stored = client
                 .fetch_offsets(&request, OffsetsStorage::Kafka)

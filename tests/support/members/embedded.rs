@@ -141,12 +141,12 @@ impl Cluster for EmbeddedCluster {
     fn pause_broker(&mut self, id: i32) {
         self.disturb(id, ConnectionFault::Silence).unwrap();
         for partition in self.describe().partitions {
-            let of = &partition.topic_partition;
+            let topic_partition = &partition.topic_partition;
             let other = partition.isr.iter().find(|other| **other != id);
             if let (Some(leader), Some(other)) = (partition.leader, other)
                 && leader == id
             {
-                self.move_leader(of.topic(), of.partition(), *other)
+                self.move_leader(topic_partition.topic(), topic_partition.partition(), *other)
                     .unwrap();
             }
         }

@@ -47,7 +47,10 @@ pub(crate) fn read_some_of(connector: &ConsumerConnector, count: i64) -> i64 {
         next(&mut stream).unwrap();
     }
     consume(&mut stream);
-    let of = orders(0);
-    assert_eq!(connector.commit_offsets().unwrap(), [(of, first + count)]);
+    let partition = orders(0);
+    assert_eq!(
+        connector.commit_offsets().unwrap(),
+        [(partition, first + count)]
+    );
     first
 }

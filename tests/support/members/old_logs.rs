@@ -59,21 +59,21 @@ pub(crate) trait OldCluster {
 
     fn remove(&self, topic: &str);
 
-    fn append(&self, of: &TopicPartition, message: NewMessage<'_>);
+    fn append(&self, partition: &TopicPartition, message: NewMessage<'_>);
 
-    fn append_in_transaction(&self, of: &TopicPartition, value: &str, time: i64);
+    fn append_in_transaction(&self, partition: &TopicPartition, value: &str, time: i64);
 
     /// Returns when the log begins at `start`.
-    fn expire(&self, of: &TopicPartition, start: i64);
+    fn expire(&self, partition: &TopicPartition, start: i64);
 
     /// Appends a message in a separate file. The next one with that key deletes it, in [`clean`](Self::clean).
-    fn append_replaced(&self, of: &TopicPartition, message: NewMessage<'_>);
+    fn append_replaced(&self, partition: &TopicPartition, message: NewMessage<'_>);
 
     /// Returns when the first file is empty.
-    fn clean(&self, of: &TopicPartition);
+    fn clean(&self, partition: &TopicPartition);
 
     /// Changes the time at which all files of a log were last written.
-    fn date_files(&self, of: &TopicPartition, time: i64);
+    fn date_files(&self, partition: &TopicPartition, time: i64);
 
     /// Deletes a topic, and creates it again with this number of partitions.
     fn replace(&self, topic: &str, partitions: i32) {
@@ -82,7 +82,12 @@ pub(crate) trait OldCluster {
     }
 
     /// Gives an empty log a past. `value` returns the value of the message at an offset.
-    fn fill(&self, of: &TopicPartition, past: Past, value: impl Fn(i64) -> String) -> OldLog {
+    fn fill(
+        &self,
+        partition: &TopicPartition,
+        past: Past,
+        value: impl Fn(i64) -> String,
+    ) -> OldLog {
         let first: &[_] = match past {
             Past::Shortened | Past::Emptied => &[Some(RETAINED - 10 * DAY); 2],
             Past::Compacted => &[Some(UPGRADE)],
@@ -102,9 +107,11 @@ pub(crate) trait OldCluster {
                 ..NewMessage::default()
             };
             match (past, offset) {
-                (Past::Compacted, 0) => self.append_replaced(of, message),
-                (Past::EndsWithMarker, 2) => self.append_in_transaction(of, &value, RECENT[2]),
-                _ => self.append(of, message),
+                (Past::Compacted, 0) => self.append_replaced(partition, message),
+                (Past::EndsWithMarker, 2) => {
+                    self.append_in_transaction(partition, &value, RECENT[2])
+                }
+                _ => self.append(partition, message),
             }
             log.messages.push((offset, timestamp));
             log.end = offset + 1;
@@ -113,13 +120,13 @@ pub(crate) trait OldCluster {
             Past::Shortened | Past::Emptied => {
                 log.messages.drain(..2);
                 log.start = 2;
-                self.expire(of, log.start);
+                self.expire(partition, log.start);
             }
             Past::Compacted => {
                 log.messages.remove(0);
-                self.clean(of);
+                self.clean(partition);
             }
-            Past::QuietSinceUpgrade => self.date_files(of, UPGRADE),
+            Past::QuietSinceUpgrade => self.date_files(partition, UPGRADE),
             Past::EndsWithMarker => log.end += 1,
             Past::Uneventful | Past::Upgraded => {}
         }
@@ -160,36 +167,43 @@ impl OldCluster for EmbeddedCluster {
         self.delete_topic(topic).unwrap();
     }
 
-    fn append(&self, of: &TopicPartition, message: NewMessage<'_>) {
-        self.produce_messages(of.topic(), of.partition(), [message])
+    fn append(&self, partition: &TopicPartition, message: NewMessage<'_>) {
+        self.produce_messages(partition.topic(), partition.partition(), [message])
             .unwrap();
     }
 
-    fn append_in_transaction(&self, of: &TopicPartition, value: &str, time: i64) {
+    fn append_in_transaction(&self, partition: &TopicPartition, value: &str, time: i64) {
         let id = self.begin_transaction().unwrap();
-        self.produce_in_transaction(id, of.topic(), of.partition(), [timed_message(value, time)])
-            .unwrap();
+        self.produce_in_transaction(
+            id,
+            partition.topic(),
+            partition.partition(),
+            [timed_message(value, time)],
+        )
+        .unwrap();
         self.commit_transaction(id).unwrap();
     }
 
-    fn expire(&self, of: &TopicPartition, start: i64) {
-        self.set_log_start(of.topic(), of.partition(), start)
+    fn expire(&self, partition: &TopicPartition, start: i64) {
+        self.set_log_start(partition.topic(), partition.partition(), start)
             .unwrap();
     }
 
-    fn append_replaced(&self, of: &TopicPartition, message: NewMessage<'_>) {
-        self.append(of, message);
+    fn append_replaced(&self, partition: &TopicPartition, message: NewMessage<'_>) {
+        self.append(partition, message);
         // This closes the file.
-        self.compact(of.topic(), of.partition(), 0..0).unwrap();
+        self.compact(partition.topic(), partition.partition(), 0..0)
+            .unwrap();
     }
 
-    fn clean(&self, of: &TopicPartition) {
-        self.compact(of.topic(), of.partition(), 0..1).unwrap();
+    fn clean(&self, partition: &TopicPartition) {
+        self.compact(partition.topic(), partition.partition(), 0..1)
+            .unwrap();
     }
 
-    fn date_files(&self, of: &TopicPartition, time: i64) {
+    fn date_files(&self, partition: &TopicPartition, time: i64) {
         let time = UNIX_EPOCH + Duration::from_millis(time.unsigned_abs());
-        self.set_file_times(of.topic(), of.partition(), time)
+        self.set_file_times(partition.topic(), partition.partition(), time)
             .unwrap();
     }
 }
@@ -212,21 +226,21 @@ impl OldBroker {
         BrokerConnection::open(&self.address).unwrap()
     }
 
-    fn files(&self, of: &TopicPartition) -> Vec<PathBuf> {
+    fn files(&self, partition: &TopicPartition) -> Vec<PathBuf> {
         let folder = self
             .folder
-            .join(format!("{}-{}", of.topic(), of.partition()));
+            .join(format!("{}-{}", partition.topic(), partition.partition()));
         let files = fs::read_dir(folder).unwrap().map(|it| it.unwrap().path());
         let mut files = Vec::from_iter(files.filter(|it| it.extension() == Some("log".as_ref())));
         files.sort();
         files
     }
 
-    fn await_offset(&self, of: &TopicPartition, time: OffsetTime, offset: i64) {
+    fn await_offset(&self, partition: &TopicPartition, time: OffsetTime, offset: i64) {
         let options = SimpleConsumerOptions::default();
         let client = SimpleConsumer::new(self.address.parse().unwrap(), options).unwrap();
         wait_until(3 * LIMIT, "an end of a log", || {
-            client.earliest_or_latest_offset(of, time).ok() == Some(offset)
+            client.earliest_or_latest_offset(partition, time).ok() == Some(offset)
         });
     }
 }
@@ -252,7 +266,7 @@ impl OldCluster for OldBroker {
     }
 
     /// Kafka 4 rejects the requests of old producers, so this sends the batch into which earlier brokers convert them.
-    fn append(&self, of: &TopicPartition, message: NewMessage<'_>) {
+    fn append(&self, partition: &TopicPartition, message: NewMessage<'_>) {
         // The cleaner merges files that fit into one.
         let large = vec![0; 600_000];
         let value = message.key.map_or(message.value, |_| Some(&large));
@@ -261,35 +275,47 @@ impl OldCluster for OldBroker {
         builder.add(0, &message).unwrap();
         let (set, mut broker) = (builder.build().unwrap(), self.open());
         wait_until(LIMIT, "a leader", || {
-            let appended = broker.produce_batch(of.topic(), of.partition(), None, set.as_bytes());
+            let appended = broker.produce_batch(
+                partition.topic(),
+                partition.partition(),
+                None,
+                set.as_bytes(),
+            );
             appended.is_ok()
         });
     }
 
-    fn append_in_transaction(&self, of: &TopicPartition, value: &str, time: i64) {
-        let (id, batch) = (of.to_string(), RecordBatch::of(&[value]).at(time));
-        Transaction::of(&self.address, &id, of.topic(), of.partition(), &batch).commit();
-        self.await_offset(of, OffsetTime::Latest, 4);
+    fn append_in_transaction(&self, partition: &TopicPartition, value: &str, time: i64) {
+        let (id, batch) = (partition.to_string(), RecordBatch::of(&[value]).at(time));
+        Transaction::of(
+            &self.address,
+            &id,
+            partition.topic(),
+            partition.partition(),
+            &batch,
+        )
+        .commit();
+        self.await_offset(partition, OffsetTime::Latest, 4);
     }
 
-    fn expire(&self, of: &TopicPartition, start: i64) {
-        self.await_offset(of, OffsetTime::Earliest, start);
+    fn expire(&self, partition: &TopicPartition, start: i64) {
+        self.await_offset(partition, OffsetTime::Earliest, start);
     }
 
-    fn append_replaced(&self, of: &TopicPartition, message: NewMessage<'_>) {
-        self.append(of, message);
+    fn append_replaced(&self, partition: &TopicPartition, message: NewMessage<'_>) {
+        self.append(partition, message);
     }
 
-    fn clean(&self, of: &TopicPartition) {
-        let first = self.files(of).remove(0);
+    fn clean(&self, partition: &TopicPartition) {
+        let first = self.files(partition).remove(0);
         wait_until(3 * LIMIT, "an empty first file", || {
             fs::metadata(&first).is_ok_and(|it| it.len() == 0)
         });
     }
 
-    fn date_files(&self, of: &TopicPartition, time: i64) {
+    fn date_files(&self, partition: &TopicPartition, time: i64) {
         let time = UNIX_EPOCH + Duration::from_millis(time.unsigned_abs());
-        for file in self.files(of) {
+        for file in self.files(partition) {
             File::open(file).unwrap().set_modified(time).unwrap();
         }
     }

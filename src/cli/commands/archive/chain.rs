@@ -197,8 +197,8 @@ impl<D: Disk> Chain<D> {
 
     /// Reads a receipt that must exist.
     pub(super) fn receipt(&self, number: u64) -> io::Result<Receipt> {
-        let (path, of) = (self.path(number), &self.partition);
-        let place = (of.topic(), of.partition(), number);
+        let (path, partition) = (self.path(number), &self.partition);
+        let place = (partition.topic(), partition.partition(), number);
         let problem = match read_sealed::<Receipt>(&self.disk, &path)? {
             None => "is missing",
             Some(it) if (&*it.topic, it.partition, it.number) != place || !it.has_own_files() => {

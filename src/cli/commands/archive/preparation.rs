@@ -191,9 +191,9 @@ impl<'a> Preparation<'a> {
     }
 
     fn is_replaced(&self, topic: &str, start: &TopicStart, logs: &LogRanges) -> bool {
-        let is_shorter = |of: &TopicPartition| {
-            logs.get(of)
-                .is_some_and(|it| Some(it.end) < start.offset(of.partition()))
+        let is_shorter = |partition: &TopicPartition| {
+            logs.get(partition)
+                .is_some_and(|it| Some(it.end) < start.offset(partition.partition()))
         };
         self.source.topics.get(topic).is_some_and(|now| {
             match start

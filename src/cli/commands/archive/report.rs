@@ -170,10 +170,10 @@ impl JsonSummary for RunReport {
     }
 
     fn add_fields(&self, summary: JsonObject) -> JsonObject {
-        let partitions = self.positions.iter().map(|(of, it)| {
+        let partitions = self.positions.iter().map(|(partition, it)| {
             JsonObject::new()
-                .with("topic", of.topic())
-                .with("partition", of.partition())
+                .with("topic", partition.topic())
+                .with("partition", partition.partition())
                 .with("position", it.position)
                 .with("stable_end", it.stable_end)
                 .with("log_end", it.log_end)

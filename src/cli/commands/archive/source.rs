@@ -145,7 +145,7 @@ impl<'a> Source<'a> {
         if self.config.isolation_level() == IsolationLevel::ReadCommitted {
             let ends = logs.keys().map(|it| (it.clone(), OffsetTime::Latest));
             hidden.extend(self.connector.offsets_for_times(ends).unwrap_or_default());
-            hidden.retain(|of, end| logs.get(of).is_some_and(|it| it.end < *end));
+            hidden.retain(|partition, end| logs.get(partition).is_some_and(|it| it.end < *end));
         }
         if !hidden.is_empty() {
             // A log can also have grown between the two requests.
@@ -154,10 +154,10 @@ impl<'a> Source<'a> {
                 Err(_) => hidden.clear(),
             }
         }
-        let extents = logs.into_iter().map(|(of, Range { start, end })| {
-            let high_watermark = hidden.get(&of).map_or(end, |it| end.max(*it));
+        let extents = logs.into_iter().map(|(partition, Range { start, end })| {
+            let high_watermark = hidden.get(&partition).map_or(end, |it| end.max(*it));
             (
-                of,
+                partition,
                 Ok(LogExtent {
                     start,
                     end,
@@ -178,20 +178,20 @@ impl<'a> Source<'a> {
             .keys()
             .map(|it| (it.clone(), OffsetTime::Timestamp(time)));
         let found = self.connector.offsets_with_reach(times)?;
-        let starts = found.into_iter().filter_map(|(of, (found, has_older))| {
-            let log = logs.get(&of)?;
+        let starts = found.into_iter().filter_map(|(partition, (found, has_older))| {
+            let log = logs.get(&partition)?;
             if log.start > 0 && found <= log.start && has_older != Some(true) {
                 let lack = match has_older {
                     None if log.start < log.end => "lacks the timestamps to show a message",
                     _ => "has no message",
                 };
                 let text = format!(
-                    "{of} {lack} from before --from-time, so retention may have deleted later ones too; \
+                    "{partition} {lack} from before --from-time, so retention may have deleted later ones too; \
                      the archive begins at offset {found}"
                 );
-                warn_once_for_topic(&of, WarningKind::LateStart, &text);
+                warn_once_for_topic(&partition, WarningKind::LateStart, &text);
             }
-            Some((of, found.min(log.end)))
+            Some((partition, found.min(log.end)))
         });
         Ok(starts.collect())
     }

@@ -49,10 +49,10 @@ impl JsonSummary for RunSummary {
     }
 
     fn add_fields(&self, summary: JsonObject) -> JsonObject {
-        let range = |(of, range): &(TopicPartition, Range<i64>)| {
+        let range = |(topic_partition, range): &(TopicPartition, Range<i64>)| {
             JsonObject::new()
-                .with("topic", of.topic())
-                .with("partition", of.partition())
+                .with("topic", topic_partition.topic())
+                .with("partition", topic_partition.partition())
                 .with("start", range.start)
                 .with("end", range.end)
         };

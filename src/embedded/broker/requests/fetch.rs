@@ -286,11 +286,11 @@ fn named<'a>(
         let Some(names) = &names else {
             return Ok(Cow::Borrowed(wanted));
         };
-        let of = &wanted.topic_partition;
-        let name = TopicTable::id_of_alias(of.topic()).and_then(|id| names.get(&id));
+        let partition = &wanted.topic_partition;
+        let name = TopicTable::id_of_alias(partition.topic()).and_then(|id| names.get(&id));
         let name = *name.ok_or(ErrorCode::UnknownTopicId)?;
         Ok(Cow::Owned(FetchPartition {
-            topic_partition: TopicPartition::new(name, of.partition()),
+            topic_partition: TopicPartition::new(name, partition.partition()),
             ..*wanted
         }))
     })

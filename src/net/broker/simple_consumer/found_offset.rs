@@ -71,20 +71,20 @@ impl FoundOffset {
     }
 
     /// Returns a warning if the timestamp of the message is probably wrong.
-    pub(crate) fn future_timestamp(&self, of: &TopicPartition) -> Option<Event> {
+    pub(crate) fn future_timestamp(&self, partition: &TopicPartition) -> Option<Event> {
         let timestamp = self.timestamp?;
         let is_future = timestamp > unix_millis().saturating_add(CLOCK_SKEW_MS);
         (is_future || self.precedes_older).then(|| Event::FutureTimestamp {
-            topic_partition: of.clone(),
+            topic_partition: partition.clone(),
             offset: self.offset,
             timestamp,
         })
     }
 
     /// Returns a warning if the log begins after the time.
-    pub(crate) fn time_before_log(&self, of: &TopicPartition) -> Option<Event> {
+    pub(crate) fn time_before_log(&self, partition: &TopicPartition) -> Option<Event> {
         Some(Event::TimeBeforeLog {
-            topic_partition: of.clone(),
+            topic_partition: partition.clone(),
             log_start: self.late_start?,
         })
     }

@@ -37,8 +37,8 @@ impl MessageSearch<'_> {
         let mut size = *FETCH_SIZES.start();
         loop {
             let open = logs.iter().filter(|(_, log)| !log.is_over());
-            let request = open.fold(self.request(Duration::ZERO), |request, (of, log)| {
-                request.fetch(of.clone(), log.position(), size)
+            let request = open.fold(self.request(Duration::ZERO), |request, (partition, log)| {
+                request.fetch(partition.clone(), log.position(), size)
             });
             let Some(first) = request.partitions.first() else {
                 return Ok(());
@@ -50,9 +50,9 @@ impl MessageSearch<'_> {
                     has_moved |= self.apply(&fetched, log)?;
                 }
             }
-            let of = &first.topic_partition;
-            if let Some(log) = logs.get_mut(of).filter(|_| !has_moved) {
-                self.fetch_alone(of, log)?;
+            let partition = &first.topic_partition;
+            if let Some(log) = logs.get_mut(partition).filter(|_| !has_moved) {
+                self.fetch_alone(partition, log)?;
             }
             size = *FETCH_SIZES.end();
         }
@@ -61,17 +61,17 @@ impl MessageSearch<'_> {
     /// Fetches one partition until its search moves. Fails after the socket timeout.
     ///
     /// An empty response is a gap of compaction only if it is repeated, unthrottled, and from the leader's own disk.
-    fn fetch_alone(&self, of: &TopicPartition, log: &mut SearchedLog) -> Result<(), Error> {
+    fn fetch_alone(&self, partition: &TopicPartition, log: &mut SearchedLog) -> Result<(), Error> {
         let timeout = self.leader.options.socket_timeout;
         let (deadline, mut wait) = (sync::now() + timeout, FIRST_WAIT);
         let mut was_empty = false;
         while sync::now() < deadline {
             let request = self.request(wait.min(timeout / 2));
-            let request = request.fetch(of.clone(), log.position(), *FETCH_SIZES.end());
+            let request = request.fetch(partition.clone(), log.position(), *FETCH_SIZES.end());
             let response = self.leader.fetch_in(&request, FROM_LEADERS)?;
             wait = timeout.min(wait * 2);
             let mut partitions = response.partitions.iter();
-            let Some(fetched) = partitions.find(|it| it.topic_partition == *of) else {
+            let Some(fetched) = partitions.find(|it| it.topic_partition == *partition) else {
                 continue;
             };
             if self.apply(fetched, log)? {
@@ -81,7 +81,7 @@ impl MessageSearch<'_> {
                 break;
             }
             let is_empty = response.throttle_time.is_none_or(|it| it.is_zero());
-            if was_empty && is_empty && self.is_local(of, log.position())? {
+            if was_empty && is_empty && self.is_local(partition, log.position())? {
                 log.on_gap();
                 return Ok(());
             }
@@ -90,7 +90,10 @@ impl MessageSearch<'_> {
         Err(Error::Incomplete {
             address: self.leader.address().clone(),
             api: FetchRequest::API,
-            what: format!("a readable message at offset {} of {of}", log.position()),
+            what: format!(
+                "a readable message at offset {} of {partition}",
+                log.position()
+            ),
         })
     }
 
@@ -106,11 +109,11 @@ impl MessageSearch<'_> {
 
     /// Returns whether the search has moved or ended.
     fn apply(&self, fetched: &FetchedPartition, log: &mut SearchedLog) -> Result<bool, Error> {
-        let (of, before) = (&fetched.topic_partition, log.position());
+        let (partition, before) = (&fetched.topic_partition, log.position());
         let refused = |code| Error::Partition {
             address: self.leader.address().clone(),
             api: FetchRequest::API,
-            topic_partition: of.clone(),
+            topic_partition: partition.clone(),
             code,
         };
         match fetched.header.error {
@@ -123,7 +126,7 @@ impl MessageSearch<'_> {
             // Retention may have passed the position.
             Some(code @ ErrorCode::OffsetOutOfRange) => {
                 let time = OffsetTime::Earliest;
-                let start = self.leader.earliest_or_latest_offset(of, time)?;
+                let start = self.leader.earliest_or_latest_offset(partition, time)?;
                 if start <= before {
                     return Err(refused(code));
                 }
@@ -134,12 +137,15 @@ impl MessageSearch<'_> {
         Ok(log.is_over() || log.position() > before)
     }
 
-    fn is_local(&self, of: &TopicPartition, offset: i64) -> Result<bool, Error> {
+    fn is_local(&self, partition: &TopicPartition, offset: i64) -> Result<bool, Error> {
         if !self.leader.channel.lock().may_have_tiered_storage() {
             return Ok(true);
         }
         let lookup = OffsetLookup::new(self.leader, IsolationLevel::default());
-        let start = lookup.local_starts(iter::once(of))?.pop().transpose()?;
+        let start = lookup
+            .local_starts(iter::once(partition))?
+            .pop()
+            .transpose()?;
         Ok(start.is_some_and(|start| start <= offset))
     }
 }

@@ -69,7 +69,7 @@ impl<'a> OffsetLookup<'a> {
     pub(super) fn with_epochs(mut self, partitions: &[(&TopicPartition, Option<i32>)]) -> Self {
         let epochs = partitions
             .iter()
-            .filter_map(|(of, epoch)| Some(((*of).clone(), (*epoch)?)));
+            .filter_map(|(partition, epoch)| Some(((*partition).clone(), (*epoch)?)));
         self.leader_epochs = epochs.collect();
         self
     }
@@ -98,13 +98,15 @@ impl<'a> OffsetLookup<'a> {
         time: OffsetTime,
         ours: RangeInclusive<i16>,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
-        let wanted = partitions.map(|of| (of.clone(), time)).collect();
+        let wanted = partitions
+            .map(|partition| (partition.clone(), time))
+            .collect();
         let found = self.request(wanted, ours)?.into_iter();
-        let offsets = found.map(|(of, _, position)| match position? {
+        let offsets = found.map(|(partition, _, position)| match position? {
             LogPosition::At(offset) | LogPosition::File(offset) | LogPosition::Record(offset) => {
                 Ok(offset)
             }
-            _ => Err(self.lacks(format!("an offset of {of}"))),
+            _ => Err(self.lacks(format!("an offset of {partition}"))),
         });
         Ok(offsets.collect())
     }
@@ -126,17 +128,23 @@ impl<'a> OffsetLookup<'a> {
                 }
                 error => error,
             })?;
-        for (of, time, position) in positions {
+        for (topic_partition, time, position) in positions {
             match position? {
-                LogPosition::FilesOnly if is_exact => return Err(no_timestamps(of.to_string())),
-                LogPosition::At(offset) => _ = found.insert(of, FoundOffset::at(offset)),
-                LogPosition::File(start) => _ = found.insert(of, FoundOffset::at_older_file(start)),
-                LogPosition::Record(offset) => {
-                    _ = found.insert(of, FoundOffset::listed(offset, false))
+                LogPosition::FilesOnly if is_exact => {
+                    return Err(no_timestamps(topic_partition.to_string()));
                 }
-                LogPosition::BeforeAll => starts.push(of),
-                LogPosition::AfterAll => after_all.push((of, time)),
-                LogPosition::FilesOnly => by_files.push((of, time)),
+                LogPosition::At(offset) => {
+                    _ = found.insert(topic_partition, FoundOffset::at(offset))
+                }
+                LogPosition::File(start) => {
+                    _ = found.insert(topic_partition, FoundOffset::at_older_file(start))
+                }
+                LogPosition::Record(offset) => {
+                    _ = found.insert(topic_partition, FoundOffset::listed(offset, false))
+                }
+                LogPosition::BeforeAll => starts.push(topic_partition),
+                LogPosition::AfterAll => after_all.push((topic_partition, time)),
+                LogPosition::FilesOnly => by_files.push((topic_partition, time)),
             }
         }
         let files = self.file_starts(by_files.clone())?.unwrap_or_default();
@@ -144,17 +152,17 @@ impl<'a> OffsetLookup<'a> {
             by_files
                 .into_iter()
                 .map(|it| it.0)
-                .filter(|of| !files.contains_key(of)),
+                .filter(|topic_partition| !files.contains_key(topic_partition)),
         );
         found.extend(
             files
                 .into_iter()
-                .map(|(of, it)| (of, FoundOffset::at_older_file(it))),
+                .map(|(topic_partition, it)| (topic_partition, FoundOffset::at_older_file(it))),
         );
         found.extend(self.log_starts(starts)?);
-        let ends = || after_all.iter().map(|(of, _)| of);
-        for (of, end) in ends().zip(self.ends(ends(), OffsetTime::Latest)?) {
-            found.insert(of.clone(), FoundOffset::listed(end?, true));
+        let ends = || after_all.iter().map(|(topic_partition, _)| topic_partition);
+        for (topic_partition, end) in ends().zip(self.ends(ends(), OffsetTime::Latest)?) {
+            found.insert(topic_partition.clone(), FoundOffset::listed(end?, true));
         }
         // Before the time is repeated. Otherwise a new message would look like one that the broker has missed.
         let largest = self.largest_timestamps(ends())?;
@@ -198,13 +206,13 @@ impl<'a> OffsetLookup<'a> {
         // The last file comes first. Otherwise the cleaner could merge it with an older one between the requests.
         let latest = wanted
             .iter()
-            .map(|(of, _)| (of.clone(), OffsetTime::Latest));
+            .map(|(partition, _)| (partition.clone(), OffsetTime::Latest));
         let files = self
             .file_starts(latest.collect())?
             .zip(self.file_starts(wanted.clone())?);
-        let times = |of| match files
+        let times = |partition| match files
             .as_ref()
-            .map(|(last, older)| (last.get(of), older.get(of)))
+            .map(|(last, older)| (last.get(partition), older.get(partition)))
         {
             None => FileTimes::Unknown,
             Some((_, None)) => FileTimes::AllNewer,
@@ -213,7 +221,7 @@ impl<'a> OffsetLookup<'a> {
         };
         Ok(wanted
             .iter()
-            .map(|(of, _)| (of.clone(), times(of)))
+            .map(|(partition, _)| (partition.clone(), times(partition)))
             .collect())
     }
 
@@ -226,9 +234,9 @@ impl<'a> OffsetLookup<'a> {
             positions => positions?,
         };
         let mut starts = OffsetMap::new();
-        for (of, _, position) in positions {
+        for (partition, _, position) in positions {
             if let LogPosition::At(start) | LogPosition::File(start) = position? {
-                starts.insert(of, start);
+                starts.insert(partition, start);
             }
         }
         Ok(Some(starts))
@@ -241,7 +249,7 @@ impl<'a> OffsetLookup<'a> {
         let starts = self.ends(partitions.iter(), OffsetTime::Earliest)?;
         let starts = partitions.into_iter().zip(starts);
         starts
-            .map(|(of, start)| Ok((of, FoundOffset::at(start?))))
+            .map(|(partition, start)| Ok((partition, FoundOffset::at(start?))))
             .collect()
     }
 
@@ -258,17 +266,17 @@ impl<'a> OffsetLookup<'a> {
         let found = results.into_iter();
         let mut found: HashMap<TopicPartition, PartitionOffsets> =
             found.map(|it| (it.topic_partition.clone(), it)).collect();
-        let positions = wanted.into_iter().map(|(of, time)| {
-            let position = match found.remove(&of) {
+        let positions = wanted.into_iter().map(|(partition, time)| {
+            let position = match found.remove(&partition) {
                 Some(mut found) => {
                     if wants_last_file(time, &ours) {
                         found.offsets.reverse();
                     }
                     self.position(&found, time, version)
                 }
-                None => Err(self.lacks(format!("partition {of}"))),
+                None => Err(self.lacks(format!("partition {partition}"))),
             };
-            (of, time, position)
+            (partition, time, position)
         });
         Ok(positions.collect())
     }
@@ -285,8 +293,8 @@ impl<'a> OffsetLookup<'a> {
                 isolation: self.isolation,
                 ..ListOffsetsRequest::default()
             };
-            let mut request = wanted.iter().fold(request, |request, (of, time)| {
-                request.list(of.clone(), requested_time(*time, version))
+            let mut request = wanted.iter().fold(request, |request, (partition, time)| {
+                request.list(partition.clone(), requested_time(*time, version))
             });
             for it in &mut request.partitions {
                 it.max_offsets += i32::from(wants_last_file(it.time, ours));

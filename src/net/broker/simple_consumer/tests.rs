@@ -567,14 +567,14 @@ fn next_set(response: &mut dyn ArrivingResponse) -> Result<Option<(i32, usize)>,
     let Some(next) = response.next_partition()? else {
         return Ok(None);
     };
-    let (of, header) = (next.topic_partition, next.header);
+    let (partition, header) = (next.topic_partition, next.header);
     assert_eq!(
-        (of.topic(), header.error, header.high_watermark),
+        (partition.topic(), header.error, header.high_watermark),
         ("topic", None, Some(100))
     );
     let mut set = ArrivingSet::default();
     while response.read_part(&mut set)? {}
-    Ok(Some((of.partition(), set.received().len())))
+    Ok(Some((partition.partition(), set.received().len())))
 }
 
 fn assert_both_sets_arrive(consumer: &SimpleConsumer) {

@@ -67,17 +67,23 @@ impl<'a> TimeLookup<'a> {
         time: OffsetTime,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
         let lookup = OffsetLookup::new(self.leader, self.isolation).with_epochs(partitions);
-        let names = || partitions.iter().map(|(of, _)| *of);
+        let names = || {
+            partitions
+                .iter()
+                .map(|(topic_partition, _)| *topic_partition)
+        };
         if !matches!(time, OffsetTime::Timestamp(_)) {
             return lookup.ends(names(), time);
         }
-        let times = names().map(|of| (of.clone(), time)).collect();
+        let times = names()
+            .map(|topic_partition| (topic_partition.clone(), time))
+            .collect();
         let found = self.find(&lookup, &times, TimeBound::Start, &OffsetMap::new())?;
         let early = found.iter().filter(|(_, it)| it.is_by_file_times);
         warn_of_file_times(&Vec::from_iter(early.map(|(partition, _)| partition)));
-        let offset = |of| {
-            let offset = found.get(of).map(|it| it.offset);
-            offset.ok_or_else(|| lookup.lacks(format!("an offset of {of}")))
+        let offset = |topic_partition| {
+            let offset = found.get(topic_partition).map(|it| it.offset);
+            offset.ok_or_else(|| lookup.lacks(format!("an offset of {topic_partition}")))
         };
         Ok(names().map(offset).collect())
     }
@@ -89,11 +95,11 @@ impl<'a> TimeLookup<'a> {
         time: i64,
     ) -> Result<Vec<TopicPartition>, Error> {
         let mut logs = SearchedLogs::new();
-        for (of, range) in ranges.into_iter().filter(|(_, it)| !it.is_empty()) {
+        for (partition, range) in ranges.into_iter().filter(|(_, it)| !it.is_empty()) {
             let older = i64::MIN..=time.saturating_sub(1);
             let mut log = SearchedLog::new(FoundOffset::at(range.start), older);
             log.limit_to(range.end);
-            logs.insert(of, log);
+            logs.insert(partition, log);
         }
         self.read(&mut logs, IsolationLevel::ReadUncommitted)?;
         logs.retain(|_, log| !log.result().is_log_end);
@@ -117,16 +123,16 @@ impl<'a> TimeLookup<'a> {
     /// Returns the first message of any time from each offset on, or the readable end of the log.
     pub(crate) fn first_messages(&self, from: OffsetMap) -> Result<FoundOffsets, Error> {
         let mut logs = SearchedLogs::new();
-        for (of, offset) in from {
+        for (partition, offset) in from {
             let mut log = SearchedLog::new(FoundOffset::at(offset), i64::MIN..=i64::MAX);
             log.stop_at_damage();
             log.stop_at_loss();
-            logs.insert(of, log);
+            logs.insert(partition, log);
         }
         self.read(&mut logs, self.isolation)?;
         Ok(logs
             .into_iter()
-            .map(|(of, log)| (of, log.result()))
+            .map(|(partition, log)| (partition, log.result()))
             .collect())
     }
 
@@ -139,40 +145,55 @@ impl<'a> TimeLookup<'a> {
     ) -> Result<FoundOffsets, Error> {
         let mut listed = lookup.find(times.clone(), bound == TimeBound::End)?;
         mark_file_times(times, &mut listed);
-        let exact = times
-            .iter()
-            .filter_map(|(of, time)| match (*time, listed.get(of)) {
-                (OffsetTime::Timestamp(time), Some(it)) if it.is_exact => Some((of, time, *it)),
-                _ => None,
-            });
-        let searched = |of: &TopicPartition| searched.get(of).copied().unwrap_or(0);
-        let search = |of: &TopicPartition, time, from| {
+        let exact =
+            times
+                .iter()
+                .filter_map(|(partition, time)| match (*time, listed.get(partition)) {
+                    (OffsetTime::Timestamp(time), Some(it)) if it.is_exact => {
+                        Some((partition, time, *it))
+                    }
+                    _ => None,
+                });
+        let searched = |partition: &TopicPartition| searched.get(partition).copied().unwrap_or(0);
+        let search = |partition: &TopicPartition, time, from| {
             let mut log = SearchedLog::new(from, time..=i64::MAX);
             match bound {
                 TimeBound::End if from.first_newer.is_none() => log.skip_damage(),
                 TimeBound::End => {}
                 _ => log.stop_at_damage(),
             }
-            log.skip_to(searched(of));
-            (of.clone(), log)
+            log.skip_to(searched(partition));
+            (partition.clone(), log)
         };
         let records = exact.clone().filter(|(_, _, it)| !it.is_log_end);
-        let mut logs = records.map(|(of, time, it)| search(of, time, it)).collect();
+        let mut logs = records
+            .map(|(partition, time, it)| search(partition, time, it))
+            .collect();
         self.read(&mut logs, self.isolation)?;
         let mut found = listed.clone();
-        found.extend(logs.into_iter().map(|(of, log)| (of, log.result())));
+        found.extend(
+            logs.into_iter()
+                .map(|(partition, log)| (partition, log.result())),
+        );
 
         // No message was written at a future time, and an earlier call has checked the offsets that it has searched.
         let now = unix_millis();
-        let is_new = |of| {
-            bound != TimeBound::End || found.get(of).is_some_and(|it| it.offset > searched(of))
+        let is_new = |partition| {
+            bound != TimeBound::End
+                || found
+                    .get(partition)
+                    .is_some_and(|it| it.offset > searched(partition))
         };
-        let open = Vec::from_iter(exact.filter(|(of, time, _)| *time < now && is_new(of)));
+        let open =
+            Vec::from_iter(exact.filter(|(partition, time, _)| *time < now && is_new(partition)));
         let starts = lookup.log_starts(open.iter().map(|it| it.0.clone()).collect())?;
-        let evidence = open.into_iter().filter_map(|(of, time, listed)| {
-            let (mut found, log_start) = (*found.get(of)?, starts.get(of)?.offset);
+        let evidence = open.into_iter().filter_map(|(partition, time, listed)| {
+            let (mut found, log_start) = (*found.get(partition)?, starts.get(partition)?.offset);
             found.is_empty = listed.is_log_end && listed.offset <= log_start;
-            Some((of.clone(), TimeEvidence::new(time, bound, found, log_start)))
+            Some((
+                partition.clone(),
+                TimeEvidence::new(time, bound, found, log_start),
+            ))
         });
         let mut evidence = evidence.collect();
         self.collect(lookup, &mut evidence, search)?;
@@ -189,22 +210,24 @@ impl<'a> TimeLookup<'a> {
     ) -> Result<(), Error> {
         self.read_preceding(all)?;
         let wrong = with(all, TimeDecision::NeedsSearch);
-        let logs = wrong.map(|(of, it)| search(of, it.time, FoundOffset::at(it.log_start)));
+        let logs =
+            wrong.map(|(partition, it)| search(partition, it.time, FoundOffset::at(it.log_start)));
         let mut logs = logs.collect();
         self.read(&mut logs, self.isolation)?;
-        for (of, log) in logs {
-            all.entry(of)
+        for (partition, log) in logs {
+            all.entry(partition)
                 .and_modify(|it| it.on_search(log.result(), log.last_passed()));
         }
         let untimed = with(all, TimeDecision::NeedsFiles);
-        let times = untimed.map(|(of, it)| (of.clone(), OffsetTime::Timestamp(it.time)));
-        for (of, files) in lookup.file_times(times.collect())? {
-            all.entry(of).and_modify(|it| it.files = Some(files));
+        let times =
+            untimed.map(|(partition, it)| (partition.clone(), OffsetTime::Timestamp(it.time)));
+        for (partition, files) in lookup.file_times(times.collect())? {
+            all.entry(partition).and_modify(|it| it.files = Some(files));
         }
         let shortened = with(all, TimeDecision::NeedsOldest);
-        let times = shortened.map(|(of, _)| (of.clone(), OffsetTime::Timestamp(0)));
-        for (of, oldest) in lookup.find(times.collect(), false)? {
-            all.entry(of)
+        let times = shortened.map(|(partition, _)| (partition.clone(), OffsetTime::Timestamp(0)));
+        for (partition, oldest) in lookup.find(times.collect(), false)? {
+            all.entry(partition)
                 .and_modify(|it| it.oldest = Some(oldest.offset));
         }
         Ok(())
@@ -216,16 +239,16 @@ impl<'a> TimeLookup<'a> {
         let end = |it: &FoundOffset| it.offset.min(it.first_newer.unwrap_or(i64::MAX));
         let unread = all
             .iter()
-            .map(|(of, it)| (of.clone(), it.log_start..end(&it.found)));
+            .map(|(partition, it)| (partition.clone(), it.log_start..end(&it.found)));
         let mut unread = Vec::from_iter(unread.filter(|(_, it)| !it.is_empty()));
         let mut width = 1;
         while !unread.is_empty() {
             let mut logs = SearchedLogs::new();
-            for (of, range) in &mut unread {
+            for (partition, range) in &mut unread {
                 let from = range.end.saturating_sub(width).max(range.start);
                 let mut log = SearchedLog::new(FoundOffset::at(from), i64::MAX..=i64::MAX);
                 log.limit_to(mem::replace(&mut range.end, from));
-                logs.insert(of.clone(), log);
+                logs.insert(partition.clone(), log);
             }
             match self.read(&mut logs, IsolationLevel::ReadUncommitted) {
                 // Damage outside a window must not make it unreadable.
@@ -233,13 +256,13 @@ impl<'a> TimeLookup<'a> {
                 Err(error) => return Err(error),
                 Ok(()) => warn_of_unchecked(&logs, None),
             }
-            unread.retain(|(of, range)| {
+            unread.retain(|(partition, range)| {
                 let is_empty =
                     |it: &SearchedLog| it.last_passed().is_none() && it.result().is_log_end;
-                !range.is_empty() && logs.get(of).is_some_and(is_empty)
+                !range.is_empty() && logs.get(partition).is_some_and(is_empty)
             });
-            for (of, log) in logs {
-                all.entry(of)
+            for (partition, log) in logs {
+                all.entry(partition)
                     .and_modify(|it| it.preceding = Preceding::of(log.last_passed()));
             }
             width = WIDENING.saturating_mul(width);
@@ -271,9 +294,9 @@ fn with(
 
 /// Returns the decisions for complete evidence, and warns of early ones.
 fn results(all: Evidence) -> Result<FoundOffsets, Error> {
-    let results = all.into_iter().map(|(of, it)| match it.decide() {
-        TimeDecision::Found(found) => Ok((of, found)),
-        _ => Err(no_timestamps(of.to_string())),
+    let results = all.into_iter().map(|(partition, it)| match it.decide() {
+        TimeDecision::Found(found) => Ok((partition, found)),
+        _ => Err(no_timestamps(partition.to_string())),
     });
     let found: FoundOffsets = results.collect::<Result<_, _>>()?;
     let early = Vec::from_iter(found.iter().filter(|(_, it)| !it.is_exact).map(|it| it.0));
@@ -308,10 +331,10 @@ fn warn_of_unchecked(logs: &SearchedLogs, failure: Option<&Error>) {
 }
 
 /// Describes why a search has ended before its first message. `None` if it has read one, or there is none.
-fn obstacle((of, log): (&TopicPartition, &SearchedLog)) -> Option<String> {
+fn obstacle((partition, log): (&TopicPartition, &SearchedLog)) -> Option<String> {
     if log.is_denied {
-        return Some(format!("no right to READ topic {}", of.topic()));
+        return Some(format!("no right to READ topic {}", partition.topic()));
     }
     let is_damaged = log.last_passed().is_none() && !log.result().is_log_end;
-    is_damaged.then(|| format!("{of} is damaged at offset {}", log.position()))
+    is_damaged.then(|| format!("{partition} is damaged at offset {}", log.position()))
 }

@@ -148,12 +148,18 @@ impl Opinion {
     }
 
     fn has_lower_epoch(&self, other: &Self) -> bool {
-        self.response.leader_epochs.iter().any(|(of, epoch)| {
-            let theirs = other.response.leader_epochs.get(of);
-            // The epochs of a new topic start at 0 again.
-            theirs.is_some_and(|it| epoch < it)
-                && !TopicStamp::differ(self.id_of(of.topic()), other.id_of(of.topic()))
-        })
+        self.response
+            .leader_epochs
+            .iter()
+            .any(|(partition, epoch)| {
+                let theirs = other.response.leader_epochs.get(partition);
+                // The epochs of a new topic start at 0 again.
+                theirs.is_some_and(|it| epoch < it)
+                    && !TopicStamp::differ(
+                        self.id_of(partition.topic()),
+                        other.id_of(partition.topic()),
+                    )
+            })
     }
 
     /// Whether `other` knows of a later election, and of all that this broker knows of.
@@ -163,7 +169,8 @@ impl Opinion {
 
     /// Whether `other` has other leaders or topic ids, and counts this broker as dead without being dead for it.
     fn is_expelled_by(&self, other: &Self) -> bool {
-        let has_moved = |(of, leader)| other.leaders.get(of).is_some_and(|it| it != leader);
+        let has_moved =
+            |(partition, leader)| other.leaders.get(partition).is_some_and(|it| it != leader);
         let is_unlisted = match self.broker {
             Some(id) => !other.lists(id),
             None => (self.response.basic.brokers.iter()).any(|it| !other.lists(it.id)),

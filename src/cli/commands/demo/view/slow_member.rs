@@ -117,7 +117,7 @@ impl SlowMember {
                 self.holders.extend(partitions);
                 return before
                     .iter()
-                    .any(|(of, it)| self.holders.get(of) != Some(it));
+                    .any(|(topic_partition, it)| self.holders.get(topic_partition) != Some(it));
             }
             Event::FetchFailed { partitions, .. } => {
                 for partition in partitions.iter().map(|it| it.partition()) {
