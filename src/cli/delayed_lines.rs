@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 
 /// Maximum number of held lines. A run without an end could fill the memory.
-const MOST_LINES: usize = 1_000;
+const MAX_LINES: usize = 1_000;
 
 /// `None` while lines are printed at once.
 static DELAYED: Mutex<Option<DelayedLines>> = Mutex::new(None);
@@ -78,7 +78,7 @@ pub(crate) fn release() {
 
 impl DelayedLines {
     fn push(&mut self, lines: &[u8]) {
-        if self.latest.len() == MOST_LINES {
+        if self.latest.len() == MAX_LINES {
             self.latest.pop_front();
             self.omitted += 1;
         }
@@ -99,11 +99,11 @@ mod tests {
     #[test]
     fn keeps_the_latest_lines_and_counts_the_others() {
         let mut delayed = DelayedLines::default();
-        for number in 0..MOST_LINES + 2 {
+        for number in 0..MAX_LINES + 2 {
             delayed.push(format!("{number}\n").as_bytes());
         }
         let text = String::from_utf8(delayed.text()).unwrap();
         assert!(text.starts_with("kzc: --quiet has dropped 2 earlier lines\n2\n3\n"));
-        assert_eq!(text.lines().count(), MOST_LINES + 1);
+        assert_eq!(text.lines().count(), MAX_LINES + 1);
     }
 }

@@ -12,7 +12,7 @@ use kafka_zk_consumer::embedded::BrokerVersion;
 use crate::cli::value_parsers::within;
 
 /// The limit of the demo, for `--members` and for its key `m`.
-pub(crate) const MOST_MEMBERS: u8 = 20;
+pub(crate) const MAX_MEMBERS: u8 = 20;
 
 pub(crate) const DEMO_EXAMPLE: &str = "\
 Examples:
@@ -53,7 +53,7 @@ pub(crate) struct DemoArguments {
     pub(crate) brokers: i32,
 
     /// Number of members at the start, at most 20
-    #[arg(long, value_name = "N", allow_negative_numbers = true, default_value = "3", value_parser = within(1..=MOST_MEMBERS.into()))]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, default_value = "3", value_parser = within(1..=MAX_MEMBERS.into()))]
     pub(crate) members: i32,
 }
 

@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 
 /// Maximum number of different warnings. A run without an end could fill the memory.
-const MOST_WARNINGS: usize = 1_000;
+const MAX_WARNINGS: usize = 1_000;
 
 static WARNINGS: Mutex<Warnings> = Mutex::new(Warnings {
     texts: Vec::new(),
@@ -33,7 +33,7 @@ impl Warnings {
         if self.texts.iter().any(|it| it == text) {
             return;
         }
-        if self.texts.len() < MOST_WARNINGS {
+        if self.texts.len() < MAX_WARNINGS {
             self.texts.push(text.to_owned());
         } else {
             self.omitted += 1;
@@ -48,10 +48,10 @@ mod tests {
     #[test]
     fn keeps_the_first_warnings_once_and_counts_the_others() {
         let mut warnings = Warnings::default();
-        for number in 0..MOST_WARNINGS + 2 {
+        for number in 0..MAX_WARNINGS + 2 {
             warnings.add(&number.to_string());
             warnings.add("0");
         }
-        assert_eq!((warnings.texts.len(), warnings.omitted), (MOST_WARNINGS, 2));
+        assert_eq!((warnings.texts.len(), warnings.omitted), (MAX_WARNINGS, 2));
     }
 }

@@ -3,7 +3,7 @@
 /// The least similarity for a suggestion, where 1 means equal.
 ///
 /// A lower value would suggest `socket.timeout.ms` for the later consumer's `session.timeout.ms`.
-const LEAST_SIMILARITY: f64 = 0.75;
+const MIN_SIMILARITY: f64 = 0.75;
 
 /// System properties of Java with their equivalents here.
 const EQUIVALENTS: &[(&str, &str)] = &[
@@ -34,7 +34,7 @@ pub(crate) fn find<'a>(key: &str, keys: impl IntoIterator<Item = &'a str>) -> Op
         // A file with thousands of foreign keys would take seconds to compare.
         .filter(|other| can_be_similar(key, other))
         .map(|other| (similarity(key, other), other))
-        .filter(|(similarity, _)| *similarity >= LEAST_SIMILARITY)
+        .filter(|(similarity, _)| *similarity >= MIN_SIMILARITY)
         .max_by(|(one, _), (other, _)| one.total_cmp(other))
         .map(|(_, nearest)| nearest)
 }
@@ -61,7 +61,7 @@ fn can_be_similar(one: &str, other: &str) -> bool {
             common += 1;
         }
     }
-    f64::from(common) >= LEAST_SIMILARITY * longest as f64
+    f64::from(common) >= MIN_SIMILARITY * longest as f64
 }
 
 /// Returns the similarity, from 0 to 1, in any order of the words, as in `enable.auto.commit`.

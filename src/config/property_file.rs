@@ -17,7 +17,7 @@ use crate::error::Error;
 const LARGEST_FILE: u64 = 1 << 20;
 
 /// The most lines of a file whose keys have no dots. A longer one is a text or a table.
-const MOST_PLAIN_WORDS: usize = 100;
+const MAX_PLAIN_WORDS: usize = 100;
 
 /// Returns the properties of a file in the order of their lines. A key may be repeated.
 pub(super) fn read(path: &Path, pipes: &PipeCache) -> Result<Vec<(String, String)>, Error> {
@@ -49,7 +49,7 @@ pub(super) fn is_data(properties: &[(String, String)]) -> bool {
     let is_name = |key: &str| {
         key.starts_with(char::is_alphabetic)
             && !key.contains([',', ';', '|', '"', '@'])
-            && (properties.len() <= MOST_PLAIN_WORDS || key.contains('.'))
+            && (properties.len() <= MAX_PLAIN_WORDS || key.contains('.'))
     };
     let names = properties.iter().filter(|(key, _)| is_name(key));
     2 * names.count() < properties.len()

@@ -11,7 +11,7 @@ use crate::coordination::java_regex::translation::Translation;
 /// The most backtracks of a match. Limits it to a few milliseconds, as there may be thousands of names.
 ///
 /// A name has at most 255 characters, so an expression that reads it twice stays below the limit.
-const MOST_BACKTRACKS: usize = 100_000;
+const MAX_BACKTRACKS: usize = 100_000;
 
 /// The most bytes of each automaton in an expression that backtracks.
 ///
@@ -45,7 +45,7 @@ impl JavaRegex {
         let whole = format!(r"\A(?:{})\z", translation.regex);
         let matcher = if translation.backtracks {
             fancy_regex::RegexBuilder::new(&whole)
-                .backtrack_limit(MOST_BACKTRACKS)
+                .backtrack_limit(MAX_BACKTRACKS)
                 .delegate_size_limit(MAX_COMPILED_BYTES)
                 .build()
                 .map(Matcher::Backtracking)

@@ -8,10 +8,10 @@ pub(crate) struct ReportedReasons(BTreeSet<String>);
 
 impl ReportedReasons {
     /// Maximum number of reasons, because a peer could send a new one with each response.
-    const MOST: usize = 10;
+    const MAX_REASONS: usize = 10;
 
     /// Returns whether to report `reason` now.
     pub(crate) fn is_new(&mut self, reason: &str) -> bool {
-        self.0.len() < Self::MOST && self.0.insert(reason.to_owned())
+        self.0.len() < Self::MAX_REASONS && self.0.insert(reason.to_owned())
     }
 }

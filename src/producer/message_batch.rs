@@ -12,7 +12,7 @@ use crate::protocol::{Codec, MessageFormat, MessageSet, MessageSetBuilder, NewMe
 use crate::sync;
 
 /// Maximum number of messages without a key that rotate one by one. Consecutive ones compress better.
-const MOST_ROTATED: usize = 1_000;
+const MAX_ROTATED: usize = 1_000;
 
 /// Usual bytes of a record in addition to its data.
 const RECORD_OVERHEAD: usize = 12;
@@ -262,7 +262,7 @@ impl<'a> MessageBatch<'a> {
         for (index, partition) in rotation.take(width.min(count)).enumerate() {
             let (all, portion) = (&self.keyless.messages, (count - index).div_ceil(width));
             let queue = &mut self.queues.entry(*partition).or_default().messages;
-            if count <= MOST_ROTATED {
+            if count <= MAX_ROTATED {
                 queue.extend(all.range(index..).step_by(width));
             } else {
                 queue.extend(all.range(start..start + portion));

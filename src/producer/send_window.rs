@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-const LEAST: usize = 256 << 10;
+const MIN_BYTES: usize = 256 << 10;
 const FIRST: usize = 512 << 10;
-const MOST: usize = 8 << 20;
+const MAX_BYTES: usize = 8 << 20;
 
 /// Intended duration of a request, far below its timeout.
 const TARGET: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ impl SendWindow {
     /// Returns the size of the window after `sent` bytes, if their responses arrive quickly.
     pub(super) fn bytes_after(self, sent: usize) -> usize {
         let growth = if self.has_lost { sent / 128 } else { 2 * sent };
-        (sent + growth).clamp(self.bytes, MOST)
+        (sent + growth).clamp(self.bytes, MAX_BYTES)
     }
 
     /// Records that `sent` bytes took `time`, including the throttle time.
@@ -43,14 +43,14 @@ impl SendWindow {
         let possible = sent as u128 * TARGET.as_micros() / time.as_micros().max(1);
         let possible = usize::try_from(possible).unwrap_or(usize::MAX);
         // Small requests take a round trip too, so their rate is not that of the link.
-        let least = if time > TARGET { LEAST } else { self.bytes };
+        let least = if time > TARGET { MIN_BYTES } else { self.bytes };
         self.bytes = possible.clamp(least, self.bytes_after(sent));
     }
 
     /// Records a lost request. A broker closes the connection if one exceeds `socket.request.max.bytes`.
     pub(super) fn on_loss(&mut self, sent: usize) {
-        if sent > LEAST {
-            self.bytes = (sent / 2).clamp(LEAST, self.bytes);
+        if sent > MIN_BYTES {
+            self.bytes = (sent / 2).clamp(MIN_BYTES, self.bytes);
             self.has_lost = true;
         }
     }
@@ -72,9 +72,9 @@ mod tests {
     #[test]
     fn follows_the_speed_of_the_link() {
         let fast = settled(SendWindow::default(), 100_000);
-        assert_eq!(fast.bytes(), MOST);
+        assert_eq!(fast.bytes(), MAX_BYTES);
         assert!((900_000..1_000_000).contains(&settled(fast, 1_000).bytes()));
-        assert_eq!(settled(fast, 30).bytes(), LEAST);
+        assert_eq!(settled(fast, 30).bytes(), MIN_BYTES);
     }
 
     #[test]
@@ -89,9 +89,9 @@ mod tests {
     #[test]
     fn halves_after_a_loss_and_then_grows_slowly() {
         let mut window = settled(SendWindow::default(), 100_000);
-        window.on_loss(MOST);
-        assert_eq!(window.bytes(), MOST / 2);
+        window.on_loss(MAX_BYTES);
+        assert_eq!(window.bytes(), MAX_BYTES / 2);
         let later = settled(window, 100_000).bytes();
-        assert!((MOST / 2 + 1..MOST * 6 / 10).contains(&later));
+        assert!((MAX_BYTES / 2 + 1..MAX_BYTES * 6 / 10).contains(&later));
     }
 }

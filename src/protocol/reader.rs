@@ -11,7 +11,7 @@ use crate::protocol::decode_error::DecodeError;
 use crate::protocol::topic_table::TopicTable;
 
 /// The size of an empty buffer before the first byte arrives.
-const LEAST_GROWTH: usize = 8 * 1024;
+const MIN_GROWTH: usize = 8 * 1024;
 
 /// The maximum size of a read whose bytes are processed at once. They fit into the second-level cache of a CPU.
 ///
@@ -273,7 +273,7 @@ impl<'a> Reader<'a> {
         let most = received.as_ref().map_or(usize::MAX, |_| SHORT_READ);
         while read < length {
             if read == bytes.len() {
-                let larger = bytes.len().saturating_mul(2).max(LEAST_GROWTH).min(length);
+                let larger = bytes.len().saturating_mul(2).max(MIN_GROWTH).min(length);
                 // `resize` alone may reserve twice as much.
                 bytes.reserve_exact(larger.saturating_sub(read));
                 bytes.resize(larger, 0);

@@ -12,7 +12,7 @@ use crate::protocol::{Checked, CorruptMessage, EntryCursor, Hints, RawWrapper, k
 const LONGEST_IDLE: Duration = Duration::from_secs(1);
 
 /// The number of recent buffers among which one is chosen. A wide response leaves one for each partition.
-const MOST_SEARCHED: usize = 128;
+const MAX_SEARCHED: usize = 128;
 
 /// The number of message sets whose hints are kept.
 const IDLE_HINTS: usize = 4;
@@ -50,7 +50,7 @@ impl Idle {
         let (index, capacity) = capacities
             .enumerate()
             .rev()
-            .take(MOST_SEARCHED)
+            .take(MAX_SEARCHED)
             .filter(|&(_, capacity)| capacity >= size / 2)
             .min_by_key(|&(_, capacity)| (capacity < size, capacity.abs_diff(size)))?;
         self.bytes -= capacity;

@@ -19,16 +19,16 @@ use crate::sync::{self, Mutex};
 const ROOM: usize = 2 << 20;
 
 /// Smaller queues need their room for fetches.
-const LEAST_QUEUE: usize = 8 * ROOM;
+const MIN_QUEUE: usize = 8 * ROOM;
 
 /// For fewer compressed bytes, waking the fetcher costs more than it saves.
-const LEAST_OFFERED: usize = 64 << 10;
+const MIN_OFFERED: usize = 64 << 10;
 
 /// The assumed compression ratio. A fetcher skips a batch whose content is unlikely to fit.
 const RATIO: usize = 8;
 
 /// The fetcher pauses at this many ready batches, until half of them remain.
-const MOST_READY: usize = 16;
+const MAX_READY: usize = 16;
 
 /// With fewer ready batches, the fetcher leaves every second one to the stream, which would otherwise overtake it.
 const LEAD: usize = 3;
@@ -45,7 +45,7 @@ pub(crate) struct Offers {
     open: Mutex<Vec<Weak<Offer>>>,
     /// Separate from the fetchers' pool, whose large buffers the ready batches would occupy.
     pub(crate) pool: Arc<BufferPool>,
-    /// [`LEAST_OFFERED`], except in the checker.
+    /// [`MIN_OFFERED`], except in the checker.
     least_offered: usize,
     /// Wakes one waiting fetcher.
     bell: Sender<()>,
@@ -72,7 +72,7 @@ impl Offers {
         of_chunk: &mut Charge,
     ) -> Option<Arc<Offer>> {
         let rest = set.len().saturating_sub(cursor.position());
-        if rest < self.least_offered || of_chunk.queue().max_bytes() < LEAST_QUEUE {
+        if rest < self.least_offered || of_chunk.queue().max_bytes() < MIN_QUEUE {
             return None;
         }
         let mut charge = of_chunk.split_off(0);
@@ -96,7 +96,7 @@ impl Offers {
     }
 
     pub(crate) fn new() -> Arc<Self> {
-        Self::from_size(LEAST_OFFERED)
+        Self::from_size(MIN_OFFERED)
     }
 
     /// Accepts offers of at least `least_offered` compressed bytes.
@@ -148,7 +148,7 @@ impl Offer {
         state.stream_at = at;
         let passed = state.ready.partition_point(|(start, ..)| *start <= at);
         let last = state.ready.drain(..passed).next_back();
-        let wakes = state.is_paused && state.ready.len() <= MOST_READY / 2;
+        let wakes = state.is_paused && state.ready.len() <= MAX_READY / 2;
         state.is_paused &= !wakes;
         drop(state);
         if wakes {
@@ -181,7 +181,7 @@ impl OfferState {
     fn claim(&mut self, set: &[u8]) -> Option<(EntryCursor, RawWrapper, usize)> {
         let used: usize = self.ready.iter().map(|(.., bytes)| bytes.len()).sum();
         debug_assert!(used <= ROOM && self.ready.iter().is_sorted_by_key(|it| it.0));
-        self.is_paused |= self.ready.len() >= MOST_READY || used > ROOM / 2;
+        self.is_paused |= self.ready.len() >= MAX_READY || used > ROOM / 2;
         let mut cursor = self.cursor.take_if(|_| !self.is_paused)?;
         let room = ROOM.saturating_sub(used);
         let mut leaves_one = self.ready.len() < LEAD;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use crate::sync;
 
 /// The most calls that share one reading.
-const MOST_SHARED: u32 = 64;
+const MAX_SHARED: u32 = 64;
 
 /// Calls share a reading only while that many take less than this.
 const PRECISION: Duration = Duration::from_millis(1);
@@ -47,7 +47,7 @@ impl CheapClock {
     fn set(&mut self, now: Instant) {
         let is_fast = now.saturating_duration_since(self.time) < PRECISION;
         self.shared = if is_fast {
-            MOST_SHARED.min(2 * self.shared)
+            MAX_SHARED.min(2 * self.shared)
         } else {
             1
         };

@@ -6,7 +6,7 @@ use crate::config::ConsumedOn;
 use crate::sync;
 
 /// Minimum time for unpacking messages that have nothing to deliver, even for a call that may not wait.
-const LEAST_UNPACKING: Duration = Duration::from_millis(10);
+const MIN_UNPACKING: Duration = Duration::from_millis(10);
 
 /// How long a call waits for messages, and whether it waits for more than the first one.
 #[derive(Clone, Copy, Debug)]
@@ -63,7 +63,7 @@ impl Demand {
     pub(crate) fn has_time_to_unpack(&mut self, is_empty: bool) -> bool {
         let now = sync::now();
         let since = *self.unpacking_since.get_or_insert(now);
-        now.duration_since(since) < LEAST_UNPACKING || !self.wait(is_empty).is_over(now)
+        now.duration_since(since) < MIN_UNPACKING || !self.wait(is_empty).is_over(now)
     }
 
     /// Returns whether to take another entry of the queue after the first message.

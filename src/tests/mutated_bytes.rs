@@ -13,7 +13,7 @@ use crate::tests::own_process::MEMORY;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Bytes that a decoder may allocate for any input.
-const LEAST_MEMORY: usize = 4 << 20;
+const MIN_MEMORY: usize = 4 << 20;
 
 /// Further bytes that it may allocate for each byte of input.
 const MEMORY_PER_BYTE: usize = 64;
@@ -112,7 +112,7 @@ fn check(samples: &[Sample], seed: u64) {
     MEMORY.reset_peak_usage();
     let outcome = panic::catch_unwind(AssertUnwindSafe(|| (sample.decode)(&bytes)));
     let memory = MEMORY.peak_usage().saturating_sub(before);
-    let most = LEAST_MEMORY + MEMORY_PER_BYTE * bytes.len();
+    let most = MIN_MEMORY + MEMORY_PER_BYTE * bytes.len();
     assert!(
         outcome.is_ok() && memory <= most,
         "{} of {} took {memory} bytes of memory, {most} are allowed: KZC_MUTATION_SEED={seed}\n{}",

@@ -21,8 +21,8 @@ const ZNODE: &str = "/consumers/GROUP/offsets/TOPIC/PARTITION:OFFSET";
 const UNKNOWN: &str = "-1";
 
 /// Maximum numbers of groups and of offsets in a file. Together they need less than 200 MB.
-const MOST_GROUPS: usize = 100_000;
-const MOST_OFFSETS: usize = 750_000;
+const MAX_GROUPS: usize = 100_000;
+const MAX_OFFSETS: usize = 750_000;
 
 /// The offsets of `--from-file`.
 #[derive(Debug)]
@@ -234,10 +234,10 @@ impl GroupOffsets {
             .then(|| whole_number("offset", offset))
             .transpose()?;
         self.count += 1;
-        let is_full = self.by_group.len() == MOST_GROUPS && !self.by_group.contains_key(group);
-        if is_full || self.count > MOST_OFFSETS {
+        let is_full = self.by_group.len() == MAX_GROUPS && !self.by_group.contains_key(group);
+        if is_full || self.count > MAX_OFFSETS {
             return Err(format!(
-                "more than {MOST_GROUPS} groups or {MOST_OFFSETS} offsets; split the file"
+                "more than {MAX_GROUPS} groups or {MAX_OFFSETS} offsets; split the file"
             ));
         }
         let rows = self.by_group.entry(group.to_owned()).or_default();
@@ -555,7 +555,7 @@ mod tests {
     fn limits_the_number_of_groups() {
         let mut groups = GroupOffsets::default();
         let mut add = |group: usize| groups.add(1, [&group.to_string(), "t", "0", "5"]);
-        assert_eq!((0..MOST_GROUPS).try_for_each(&mut add), Ok(()));
-        assert!(add(MOST_GROUPS).unwrap_err().contains("100000 groups"));
+        assert_eq!((0..MAX_GROUPS).try_for_each(&mut add), Ok(()));
+        assert!(add(MAX_GROUPS).unwrap_err().contains("100000 groups"));
     }
 }

@@ -22,10 +22,10 @@ use crate::cli::warning_kind::{WarningKind, warning};
 const LARGEST: usize = 16;
 
 /// Maximum number of cells in a row, as in Excel.
-const MOST_CELLS: usize = 16_384;
+const MAX_CELLS: usize = 16_384;
 
 /// Maximum number of lines of text above a table.
-const MOST_TITLES: usize = 100;
+const MAX_TITLES: usize = 100;
 
 /// The first bytes of .xlsx and .ods, which are zip files, and of .xls.
 const WORKBOOKS: [&[u8]; 2] = [b"PK\x03\x04", b"\xd0\xcf\x11\xe0"];
@@ -80,8 +80,8 @@ impl TextTable {
             text: join_quoted_lines(&decode_text(bytes)),
         };
         for (line, text) in (1..).zip(table.text.lines()) {
-            if text.split(SEPARATORS).nth(MOST_CELLS).is_some() {
-                let reason = format!("more than {MOST_CELLS} cells; write one row per line");
+            if text.split(SEPARATORS).nth(MAX_CELLS).is_some() {
+                let reason = format!("more than {MAX_CELLS} cells; write one row per line");
                 return Err(table.error(line, reason));
             }
             if let Some(cell) = spreadsheet_error(text).map(excerpt) {
@@ -198,8 +198,8 @@ impl TextTable {
         cells: &[&str],
         is_wide: bool,
     ) -> Result<(), ExitError> {
-        if titles.len() == MOST_TITLES {
-            let reason = format!("more than {MOST_TITLES} lines of text before the first row");
+        if titles.len() == MAX_TITLES {
+            let reason = format!("more than {MAX_TITLES} lines of text before the first row");
             return Err(self.error(line, reason));
         }
         titles.push(Title {
@@ -461,7 +461,7 @@ mod tests {
                 "topic,partition,offset,note\na,0,10,\"x\ny\"\nb,1,z",
                 "line 4: offset is `z`",
             ),
-            (&",".repeat(MOST_CELLS), "line 1: more than 16384 cells"),
+            (&",".repeat(MAX_CELLS), "line 1: more than 16384 cells"),
             ("access denied", "line 1: expected topic,partition,offset"),
             (
                 "topic,partition,offset,note\na,0,10,\"x\nb,1,20,y\"",

@@ -49,7 +49,7 @@ use crate::sync;
 ///
 /// More than one, because a later partition can still get room. It may need less, or the queue may prefer it: a queue
 /// keeps its own order of turns, among the partitions of all fetchers.
-const MOST_OMITTED: usize = 64;
+const MAX_OMITTED: usize = 64;
 
 /// The partitions of a fetcher, with their parts of the current request and its result.
 ///
@@ -216,7 +216,7 @@ impl FetcherPartitions {
                 front.omitted += 1;
             }
             let lines = self.slots.lines();
-            if front.omitted < MOST_OMITTED
+            if front.omitted < MAX_OMITTED
                 && let Some((rank, partition)) = lines.first_from(front.queue, rank + 1)
             {
                 let key = self.line_order.key(front.queue, rank);

@@ -18,8 +18,8 @@ use crate::fetch::scaling::scaling_rule::{ScalingEnd, ScalingPhase, ScalingRule}
 use crate::net::SimpleConsumer;
 use crate::thread::ShutdownableThread;
 
-const MOST_PER_BROKER: usize = 3;
-const MOST_PER_MEMBER: usize = 16;
+const MAX_PER_BROKER: usize = 3;
+const MAX_PER_MEMBER: usize = 16;
 
 /// The time between two attempts while other brokers have all further fetchers of the member.
 const LIMIT_PAUSE: Duration = Duration::from_secs(2);
@@ -184,7 +184,7 @@ impl FurtherFetchers {
             self.opening.values().map(|it| it.consumers.len()),
         );
         let used = opening.chain(self.running.values().map(Vec::len)).sum();
-        let allowed = MOST_PER_MEMBER.saturating_sub(used).min(MOST_PER_BROKER);
+        let allowed = MAX_PER_MEMBER.saturating_sub(used).min(MAX_PER_BROKER);
         let count = allowed.min(first.partitions().len().saturating_sub(1));
         if count == 0 {
             self.end(id, ScalingEnd::Postponed(LIMIT_PAUSE));

@@ -30,10 +30,10 @@ use crate::net::cluster::broker_order::BrokerOrder;
 use crate::sync;
 
 /// The most idle connections. Otherwise each member would keep one to each broker of a large cluster.
-const MOST_IDLE: usize = 16;
+const MAX_IDLE: usize = 16;
 
 /// The most idle connections to one broker. The second exists only if two threads have needed one at the same time.
-const MOST_PER_BROKER: usize = 2;
+const MAX_PER_BROKER: usize = 2;
 
 /// The longest idle time of a connection that is handed over. A fetcher would notice late that it has gone silent.
 const LONGEST_SPARE: Duration = Duration::from_secs(10);
@@ -340,7 +340,7 @@ impl PoolState {
             .idle
             .iter()
             .filter(|it| it.leads_to(&connection.broker, false));
-        if self.is_closed || (!connection.is_reserved && of_broker.count() >= MOST_PER_BROKER) {
+        if self.is_closed || (!connection.is_reserved && of_broker.count() >= MAX_PER_BROKER) {
             return Some(connection);
         }
         if let Some(first) = self.idle.first_mut() {
@@ -348,7 +348,7 @@ impl PoolState {
         }
         let place = usize::from(self.idle.first().is_some_and(|it| it.is_reserved));
         self.idle.insert(place, connection);
-        self.idle.split_off(self.idle.len().min(MOST_IDLE)).pop()
+        self.idle.split_off(self.idle.len().min(MAX_IDLE)).pop()
     }
 }
 

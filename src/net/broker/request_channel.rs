@@ -43,7 +43,7 @@ const LAST_CHANCE: Duration = Duration::from_millis(1);
 /// The bytes of a response that restart the socket timeout.
 ///
 /// A thin link needs any time for a large response. But a response that trickles in must end.
-const LEAST_PROGRESS: usize = 4096;
+const MIN_PROGRESS: usize = 4096;
 
 /// The requests of one client to one broker.
 ///
@@ -266,7 +266,7 @@ impl RequestChannel {
             let timeout = self.dialer.options.socket_timeout + self.throttle.delay();
             let socket = connection.stream.socket();
             socket.set_deadline(deadline);
-            socket.extend_after_each(LEAST_PROGRESS, timeout, None);
+            socket.extend_after_each(MIN_PROGRESS, timeout, None);
             connection.stream.begin_response::<Q>(max_response_bytes)
         };
         let body = begin();

@@ -91,7 +91,7 @@ pub(in crate::net) const REQUIRES_TLS: &str =
     "this listener requires TLS; set security.protocol to SSL or SASL_SSL";
 
 /// The smallest valid frame: a correlation id and at least one more byte.
-const LEAST_FRAME: usize = 5;
+const MIN_FRAME: usize = 5;
 
 /// Why a call has no response.
 pub(in crate::net) enum ReceiveError {
@@ -123,7 +123,7 @@ pub(in crate::net) fn open_frame<'a>(
     correlation_id: i32,
     max_response_bytes: usize,
 ) -> Result<Reader<'a>, ReceiveError> {
-    let mut body = Reader::next_frame(connection, LEAST_FRAME, max_response_bytes)?;
+    let mut body = Reader::next_frame(connection, MIN_FRAME, max_response_bytes)?;
     let id = body.i32("correlation_id")?;
     if id != correlation_id {
         let wrong = format!("correlation id is {id}, expected {correlation_id}");

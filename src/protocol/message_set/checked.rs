@@ -10,7 +10,7 @@ use crate::protocol::message_set::raw_message::{RawMessage, Span, Visitor};
 use crate::protocol::message_set::timestamp::Timestamp;
 
 /// The minimum average size of hinted entries. Hints take up at most half as much memory as their entries.
-const LEAST_HINTED: usize = 2 * size_of::<Hint>();
+const MIN_HINTED: usize = 2 * size_of::<Hint>();
 
 /// The first entries of a message set, whose checksums the fetcher has verified.
 ///
@@ -151,7 +151,7 @@ impl Checked {
         spare: &mut Hints,
     ) -> Option<()> {
         let average = end / (self.hints.len() + 1);
-        if average < LEAST_HINTED {
+        if average < MIN_HINTED {
             return None;
         }
         // A set that is larger than expected must not cause an allocation for each message.

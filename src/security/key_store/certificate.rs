@@ -12,7 +12,7 @@ use x509_cert::time::Validity;
 use crate::security::key_store::der::{Der, SET};
 use crate::security::key_store::extensions::Extensions;
 
-const LEAST_RSA_BYTES: usize = 2048 / 8;
+const MIN_RSA_BYTES: usize = 2048 / 8;
 
 /// The tags of the strings in which Java reads an ASCII byte as that character.
 const ASCII_STRINGS: [u8; 5] = [0x0c, 0x13, 0x14, 0x16, 0x1b];
@@ -127,7 +127,7 @@ impl<'a> Certificate<'a> {
             let numbers = Vec::<UintRef<'_>>::from_der(key.subject_public_key.raw_bytes()).ok()?;
             Some(numbers.first()?.as_bytes().len())
         };
-        modulus().is_some_and(|bytes| bytes < LEAST_RSA_BYTES)
+        modulus().is_some_and(|bytes| bytes < MIN_RSA_BYTES)
     }
 
     /// Returns whether the key of `issuer` made the signature. `None` if none of `algorithms` applies.

@@ -3,7 +3,7 @@
 use httparse::{EMPTY_HEADER, Status};
 use zeroize::Zeroizing;
 
-const MOST_HEADERS: usize = 128;
+const MAX_HEADERS: usize = 128;
 const MALFORMED: &str = "the response is not valid HTTP";
 
 /// A complete response.
@@ -16,7 +16,7 @@ impl HttpResponse {
     /// Parses the bytes so far. Returns `None` if more are needed. `has_ended` means that none follow.
     pub(super) fn parse(mut bytes: &[u8], has_ended: bool) -> Result<Option<Self>, &'static str> {
         loop {
-            let mut headers = [EMPTY_HEADER; MOST_HEADERS];
+            let mut headers = [EMPTY_HEADER; MAX_HEADERS];
             let mut head = httparse::Response::new(&mut headers);
             let Status::Complete(length) = head.parse(bytes).map_err(|_| MALFORMED)? else {
                 return Ok(None);

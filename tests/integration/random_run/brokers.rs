@@ -18,7 +18,7 @@ pub(super) const BROKERS: i32 = 3;
 /// The only broker whose address changes without ZooKeeper. It is no bootstrap server.
 pub(super) const MOVING: i32 = BROKERS - 1;
 const OFFSETS: &str = "__consumer_offsets";
-const MOST_PARTITIONS: i32 = 10;
+const MAX_PARTITIONS: i32 = 10;
 
 pub(super) struct Brokers {
     world: Arc<World>,
@@ -69,7 +69,7 @@ impl Brokers {
         }
         let port = cluster.bootstrap().pop().unwrap().port;
         let builder = EmbeddedCluster::builder().version(BrokerVersion::V4_4);
-        let builder = builder.broker_port(port).topic(TOPIC, MOST_PARTITIONS, 1);
+        let builder = builder.broker_port(port).topic(TOPIC, MAX_PARTITIONS, 1);
         self.foreign.push(builder.start().unwrap());
         self.world.note(format!(
             "port {port} of broker {MOVING} passes to another cluster"
@@ -179,7 +179,7 @@ impl Brokers {
     pub(super) fn add_partition(&mut self) {
         let mut topic = self.world.topic.write();
         let partitions = topic.partitions + 1;
-        if partitions > MOST_PARTITIONS || self.are_all_dead() {
+        if partitions > MAX_PARTITIONS || self.are_all_dead() {
             return;
         }
         match self.world.cluster.add_partitions(TOPIC, partitions) {
@@ -197,7 +197,7 @@ impl Brokers {
         if self.are_all_dead() {
             return;
         }
-        let partitions = 1 + self.below(MOST_PARTITIONS);
+        let partitions = 1 + self.below(MAX_PARTITIONS);
         let mut topic = self.world.topic.write();
         self.world.note("the topic is deleted");
         self.world.cluster.delete_topic(TOPIC).unwrap();

@@ -14,7 +14,7 @@ use crate::random_run::topic::Log;
 use crate::random_run::world::World;
 use crate::random_run::{GROUP, JOIN_LIMIT, LEAVE_LIMIT, TOPIC};
 use crate::support::*;
-const MOST_MEMBERS: usize = 5;
+const MAX_MEMBERS: usize = 5;
 
 pub(super) struct Group {
     world: Arc<World>,
@@ -46,7 +46,7 @@ impl Group {
 
     pub(super) fn join(&mut self) {
         let mut members = self.members.lock();
-        if members.present.len() + members.joining >= MOST_MEMBERS {
+        if members.present.len() + members.joining >= MAX_MEMBERS {
             return;
         }
         members.joining += 1;

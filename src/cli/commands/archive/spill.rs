@@ -14,11 +14,11 @@ use crate::cli::commands::consume::json_lines::ValueForm;
 use crate::cli::commands::consume::record::Record;
 
 /// Limits the temporary file, and the passes that `--print` needs for one receipt.
-const MOST_BYTES: u64 = 256 << 20;
+const MAX_BYTES: u64 = 256 << 20;
 
 /// Limit the size of a receipt, and the memory for the positions of the pieces.
-const MOST_DAYS: usize = 10_000;
-const MOST_PIECES: usize = 100_000;
+const MAX_DAYS: usize = 10_000;
+const MAX_PIECES: usize = 100_000;
 
 /// Lines in memory, and beyond `capacity` bytes in one temporary file.
 pub(super) struct Spill<D: Disk> {
@@ -69,7 +69,7 @@ impl<D: Disk> Spill<D> {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.written >= MOST_BYTES || self.days.len() >= MOST_DAYS || self.pieces >= MOST_PIECES
+        self.written >= MAX_BYTES || self.days.len() >= MAX_DAYS || self.pieces >= MAX_PIECES
     }
 
     pub(super) fn days(&self) -> Vec<Option<i64>> {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use kafka_zk_consumer::TopicPartition;
 
 /// Maximum number of ranges in a list. A count replaces longer lists.
-const MOST_RANGES: usize = 6;
+const MAX_RANGES: usize = 6;
 
 /// Lists the numbers of partitions, such as `0-2 5`.
 pub(super) fn numbers<'a>(partitions: impl IntoIterator<Item = &'a TopicPartition>) -> String {
@@ -25,7 +25,7 @@ pub(super) fn ranges(numbers: BTreeSet<i32>) -> String {
             _ => ranges.push((number, number)),
         }
     }
-    if ranges.len() > MOST_RANGES {
+    if ranges.len() > MAX_RANGES {
         return format!("{} partitions", numbers.len());
     }
     let texts = ranges.iter().map(|range| match range {

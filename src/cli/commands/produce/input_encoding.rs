@@ -8,7 +8,7 @@ use crate::cli::status_line::print_status;
 pub(super) const MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Maximum number of bytes that wait for the end of the first line.
-const MOST_HELD: usize = 16 << 20;
+const MAX_HELD: usize = 16 << 20;
 
 /// Number of bytes that show whether unconverted input looks like UTF-16.
 const SAMPLE: usize = 1024;
@@ -85,7 +85,7 @@ impl InputDecoder {
             [0xfe | 0xff] if !is_end => return InputEncoding::Unknown,
             _ => return InputEncoding::Bytes,
         };
-        let line = rest.get(..MOST_HELD).unwrap_or(rest);
+        let line = rest.get(..MAX_HELD).unwrap_or(rest);
         let pairs = line.get(self.checked..).unwrap_or_default().as_chunks().0;
         for decoded in char::decode_utf16(pairs.iter().copied().map(unit)) {
             match decoded {
@@ -96,7 +96,7 @@ impl InputDecoder {
                 _ => return InputEncoding::Bytes,
             }
         }
-        if !is_end && line.len() < MOST_HELD {
+        if !is_end && line.len() < MAX_HELD {
             InputEncoding::Unknown
         } else if self.checked == line.len() && !line.contains(&b'\n') {
             InputEncoding::Utf16(unit)

@@ -8,7 +8,7 @@ use indexmap::IndexMap;
 use kafka_zk_consumer::net::for_kzc::{InputHeader, InputMessage, InputTimestamp, ParsedMessage};
 use serde_json::Value;
 
-use crate::cli::commands::produce::header_limit::{MOST_HEADERS, too_many_headers};
+use crate::cli::commands::produce::header_limit::{MAX_HEADERS, too_many_headers};
 use crate::cli::commands::produce::json_scan::{CURE, extract_json_value};
 use crate::cli::printable::printable;
 
@@ -44,7 +44,7 @@ pub(super) fn parse_json(line: &[u8]) -> Result<ParsedMessage<'static>, String> 
     let value = take_bytes(&mut object, "value")?;
     let headers = match object.swap_remove("headers") {
         None | Some(Value::Null) => Vec::new(),
-        Some(Value::Array(all)) if all.len() > MOST_HEADERS => return Err(too_many_headers()),
+        Some(Value::Array(all)) if all.len() > MAX_HEADERS => return Err(too_many_headers()),
         Some(Value::Array(all)) => all.into_iter().map(header).collect::<Result<_, _>>()?,
         Some(_) => return Err(String::from("`headers` is not an array")),
     };
@@ -304,7 +304,7 @@ mod tests {
 
     #[test]
     fn a_json_value_keeps_its_bytes_at_any_size() {
-        let long = format!("[{}0]", "0,".repeat(10 * MOST_HEADERS));
+        let long = format!("[{}0]", "0,".repeat(10 * MAX_HEADERS));
         let deep = "[".repeat(1000) + &"]".repeat(1000);
         for json in [r#"{"b": 1e999, "a":"\ud800"}"#, "7", "\"\"", &long, &deep] {
             let line = format!(r#"{{"value_json" : {json} ,"key":"k"}}"#);
@@ -372,16 +372,16 @@ mod tests {
                 let line = format!(r#"{{"key":"k","value":"v","headers":[{headers}]}}"#);
                 parse_json(line.as_bytes()).map(|it| it.headers.len())
             };
-            assert_eq!(count(MOST_HEADERS), Ok(MOST_HEADERS));
-            for more in [1, 4000, MOST_HEADERS] {
-                assert_eq!(count(MOST_HEADERS + more), Err(too_many_headers()));
+            assert_eq!(count(MAX_HEADERS), Ok(MAX_HEADERS));
+            for more in [1, 4000, MAX_HEADERS] {
+                assert_eq!(count(MAX_HEADERS + more), Err(too_many_headers()));
             }
         }
     }
 
     #[test]
     fn a_long_array_is_not_blamed_on_headers() {
-        let many = "{},".repeat(4 * MOST_HEADERS);
+        let many = "{},".repeat(4 * MAX_HEADERS);
         for line in [
             format!(r#"{{"headers":[],"value":[{many}0]}}"#),
             format!(r#"{{"headers":[{{"name":"a","value":[{many}0]}}]}}"#),
@@ -394,7 +394,7 @@ mod tests {
 
     #[test]
     fn limits_the_values_but_not_the_commas_in_strings() {
-        let many = "0,".repeat(4 * MOST_HEADERS);
+        let many = "0,".repeat(4 * MAX_HEADERS);
         let array = format!(r#"{{"headers":[{many}0]}}"#);
         assert_eq!(parse_json(array.as_bytes()), Err(too_many_headers()));
         assert!(parse_json(format!(r#"{{"value":"\"{many}"}}"#).as_bytes()).is_ok());

@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use serde::de::IgnoredAny;
 
-use crate::cli::commands::produce::header_limit::{MOST_HEADERS, too_many_headers};
+use crate::cli::commands::produce::header_limit::{MAX_HEADERS, too_many_headers};
 
 /// A header has up to four marks. A tree of millions of small values would need gigabytes.
-const MOST_MARKS: usize = 4 * MOST_HEADERS + 20;
+const MAX_MARKS: usize = 4 * MAX_HEADERS + 20;
 
 pub(super) const CURE: &str = "to send the whole line as a value, omit --json";
 
@@ -31,7 +31,7 @@ pub(super) fn extract_json_value(line: &[u8]) -> Result<SplitLine<'_>, String> {
     Ok((rest, json))
 }
 
-/// Locates `value_json`. Fails for more than [`MOST_MARKS`] commas and opening brackets outside it and strings.
+/// Locates `value_json`. Fails for more than [`MAX_MARKS`] commas and opening brackets outside it and strings.
 fn scan(line: &[u8]) -> Result<Option<Range<usize>>, String> {
     let (mut marks, mut depth, mut next) = (0, 0_usize, 0);
     let (mut string_start, mut field, mut items) = (None, None, 0);
@@ -59,8 +59,8 @@ fn scan(line: &[u8]) -> Result<Option<Range<usize>>, String> {
             (b',', None) => (marks, items) = (marks + 1, items + usize::from(depth == 2)),
             _ => {}
         }
-        if marks > MOST_MARKS {
-            let has_many_headers = field == Some(b"headers".as_slice()) && items >= MOST_HEADERS;
+        if marks > MAX_MARKS {
+            let has_many_headers = field == Some(b"headers".as_slice()) && items >= MAX_HEADERS;
             return Err(if has_many_headers {
                 too_many_headers()
             } else {

@@ -4,7 +4,7 @@ use kafka_zk_consumer::Error;
 use kafka_zk_consumer::net::for_kzc::{MessageBatch, ParsedMessage, SizeLimits};
 
 /// Maximum number of lines and headers. Short ones need much more memory than their text.
-const MOST_ITEMS: usize = 128 * 1024;
+const MAX_ITEMS: usize = 128 * 1024;
 
 /// Maximum size of a line that shares its batch. The limit of the topic is unknown, and can be below that of a set.
 const LARGEST_SHARED: usize = 256 * 1024;
@@ -49,7 +49,7 @@ impl<'a> LineBatch<'a> {
     pub(super) fn admits(&mut self, length: usize) -> bool {
         let fits = self.messages.has_room(length, self.limits)
             && length <= self.limits.set.min(LARGEST_SHARED);
-        self.is_full |= self.items >= MOST_ITEMS || !(fits || self.is_empty());
+        self.is_full |= self.items >= MAX_ITEMS || !(fits || self.is_empty());
         !self.is_full
     }
 
@@ -156,6 +156,6 @@ mod tests {
         while batch.offer(None, "") {
             batch.skip();
         }
-        assert_eq!(batch.messages.len(), MOST_ITEMS / 2);
+        assert_eq!(batch.messages.len(), MAX_ITEMS / 2);
     }
 }

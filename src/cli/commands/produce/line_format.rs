@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use kafka_zk_consumer::net::for_kzc::{InputHeader, InputMessage, ParsedMessage};
 use regex::bytes::Regex;
 
-use crate::cli::commands::produce::header_limit::{MOST_HEADERS, too_many_headers};
+use crate::cli::commands::produce::header_limit::{MAX_HEADERS, too_many_headers};
 use crate::cli::commands::produce::json_line::parse_json;
 use crate::cli::printable::printable;
 
@@ -98,12 +98,8 @@ impl TextFormat {
         format: &HeaderFormat,
         text: &[u8],
     ) -> Result<Vec<InputHeader>, String> {
-        let mut pairs: Vec<&[u8]> = format
-            .separator
-            .split(text)
-            .take(MOST_HEADERS + 1)
-            .collect();
-        if pairs.len() > MOST_HEADERS {
+        let mut pairs: Vec<&[u8]> = format.separator.split(text).take(MAX_HEADERS + 1).collect();
+        if pairs.len() > MAX_HEADERS {
             return Err(too_many_headers());
         }
         // As Java's `split`, which omits empty parts at the end.

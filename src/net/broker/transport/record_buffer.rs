@@ -5,10 +5,10 @@ use std::io::{ErrorKind, Read};
 use std::mem;
 
 /// The size at the start, and of an idle connection.
-const LEAST_BYTES: usize = 4 * 1024;
+const MIN_BYTES: usize = 4 * 1024;
 
 /// The largest size. It holds a handshake message of 64 KiB, the most that rustls accepts.
-pub(super) const MOST_BYTES: usize = 128 * 1024;
+pub(super) const MAX_BYTES: usize = 128 * 1024;
 
 /// A buffer that grows while reads fill it, so that one system call receives many records.
 #[derive(Default)]
@@ -35,7 +35,7 @@ impl RecordBuffer {
     /// Appends the bytes of one read. `socket` must report its end as an error.
     pub(super) fn receive(&mut self, socket: &mut impl Read) -> io::Result<()> {
         if self.end == self.bytes.len() {
-            let larger = (2 * self.end).clamp(LEAST_BYTES, MOST_BYTES);
+            let larger = (2 * self.end).clamp(MIN_BYTES, MAX_BYTES);
             self.bytes.resize(larger, 0);
         }
         if self.start > 0 {
@@ -58,8 +58,8 @@ impl RecordBuffer {
 
     /// Frees the memory of a large buffer that was hardly used since the previous call.
     pub(super) fn shrink_if_idle(&mut self) {
-        let was_idle = mem::take(&mut self.peak) < LEAST_BYTES;
-        if was_idle && self.start == self.end && self.bytes.len() > LEAST_BYTES {
+        let was_idle = mem::take(&mut self.peak) < MIN_BYTES;
+        if was_idle && self.start == self.end && self.bytes.len() > MIN_BYTES {
             *self = Self::default();
         }
     }
@@ -81,10 +81,10 @@ mod tests {
             }
             buffer.bytes.capacity()
         };
-        assert_eq!(respond(100, 10), LEAST_BYTES);
-        assert_eq!(respond(u64::MAX, 10), MOST_BYTES);
-        assert_eq!(respond(100, 1), MOST_BYTES);
-        assert_eq!(respond(100, 1), LEAST_BYTES);
+        assert_eq!(respond(100, 10), MIN_BYTES);
+        assert_eq!(respond(u64::MAX, 10), MAX_BYTES);
+        assert_eq!(respond(100, 1), MAX_BYTES);
+        assert_eq!(respond(100, 1), MIN_BYTES);
     }
 
     /// rustls discards nothing until a handshake message is complete, and each of its bytes can have its own record.
@@ -93,6 +93,6 @@ mod tests {
         let mut buffer = RecordBuffer::default();
         let error = (0..10).find_map(|_| buffer.receive(&mut io::repeat(0)).err());
         assert_eq!(error.unwrap().kind(), ErrorKind::InvalidData);
-        assert_eq!(buffer.pending().len(), MOST_BYTES);
+        assert_eq!(buffer.pending().len(), MAX_BYTES);
     }
 }

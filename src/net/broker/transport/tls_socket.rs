@@ -5,7 +5,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 use crate::net::broker::transport::deadline_socket::DeadlineSocket;
-use crate::net::broker::transport::record_buffer::MOST_BYTES;
+use crate::net::broker::transport::record_buffer::MAX_BYTES;
 use crate::net::broker::transport::tls_session::TlsSession;
 use crate::sync;
 
@@ -15,7 +15,7 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(1);
 /// The most bytes to encrypt before a write, so that a large request is not in memory twice.
 const WRITE_BYTES: usize = 64 * 1024;
 
-/// The pause in which records gather in the socket. A broker needs longer to encrypt [`MOST_BYTES`].
+/// The pause in which records gather in the socket. A broker needs longer to encrypt [`MAX_BYTES`].
 ///
 /// It sends one record at a time, and waking for each would cost more CPU time than decrypting it.
 const GATHERING: Duration = Duration::from_micros(200);
@@ -80,7 +80,7 @@ impl Read for TlsSocket {
                 return Ok(count);
             }
             // Only the body of a large response is read into such a buffer.
-            if self.gathers && buffer.len() >= MOST_BYTES && self.session.has_drained() {
+            if self.gathers && buffer.len() >= MAX_BYTES && self.session.has_drained() {
                 thread::sleep(GATHERING);
             }
             self.session.receive(&mut self.socket)?;

@@ -21,10 +21,10 @@ use crate::protocol::FullMetadata;
 use crate::topics::TopicStamp;
 
 /// The most brokers whose responses are compared.
-const MOST_WITNESSES: usize = 3;
+const MAX_WITNESSES: usize = 3;
 
 /// The most responses, because any number of addresses can lead to the same broker.
-const MOST_OPINIONS: usize = 8;
+const MAX_OPINIONS: usize = 8;
 
 /// The responses of several brokers of one cluster to the same request.
 ///
@@ -66,8 +66,8 @@ impl Quorum {
     /// Returns whether the responses suffice: two that agree and raise no doubt, or else three.
     pub(super) fn is_complete(&self) -> bool {
         let is_confirmed = |it: &Opinion| !it.is_doubtful && self.supporters(it) >= 2;
-        self.witnesses(|_| true) >= MOST_WITNESSES
-            || self.opinions.len() >= MOST_OPINIONS
+        self.witnesses(|_| true) >= MAX_WITNESSES
+            || self.opinions.len() >= MAX_OPINIONS
             || self.opinions.iter().any(is_confirmed)
     }
 

@@ -21,7 +21,7 @@ const NAME: u8 = 8;
 const COMMENT: u8 = 16;
 
 /// The size of the shortest header and the trailer of a member.
-const LEAST_MEMBER: usize = 18;
+const MIN_MEMBER: usize = 18;
 
 /// The minimum growth of the output buffer.
 const STEP: usize = 4 * 1024;
@@ -46,7 +46,7 @@ pub(super) fn decompress(
     out.clear();
     INFLATE.with_borrow_mut(|inflate| {
         let mut rest = member(payload, inflate, limit, out)?;
-        while rest.len() > LEAST_MEMBER && after_header(rest).is_ok() {
+        while rest.len() > MIN_MEMBER && after_header(rest).is_ok() {
             rest = member(rest, inflate, limit, out)?;
         }
         Ok(())

@@ -8,10 +8,10 @@ use libdeflater::Decompressor;
 use memchr::memmem;
 
 /// The maximum compression ratio of deflate.
-const MOST_RATIO: usize = 1032;
+const MAX_RATIO: usize = 1032;
 
 /// The size of the shortest header and the trailer of a member.
-const LEAST_MEMBER: usize = 18;
+const MIN_MEMBER: usize = 18;
 
 /// The start of a member.
 const MEMBER: [u8; 3] = [0x1f, 0x8b, 8];
@@ -30,8 +30,8 @@ pub(super) fn decompress_member(payload: &[u8], limit: usize, out: &mut Vec<u8>)
     };
     // The member ends with the size of its content, which can be wrong.
     let size = usize::try_from(u32::from_le_bytes(*size)).unwrap_or(usize::MAX);
-    let rest = payload.get(LEAST_MEMBER..).unwrap_or_default();
-    if size > payload.len().saturating_mul(MOST_RATIO).min(limit)
+    let rest = payload.get(MIN_MEMBER..).unwrap_or_default();
+    if size > payload.len().saturating_mul(MAX_RATIO).min(limit)
         || memmem::find(rest, &MEMBER).is_some()
     {
         return false;

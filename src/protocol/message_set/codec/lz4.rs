@@ -32,7 +32,7 @@ const STORED: u32 = 0x8000_0000;
 const WINDOW: usize = 64 * 1024;
 
 /// An upper limit of the compression ratio.
-const MOST_PER_BYTE: usize = 256;
+const MAX_PER_BYTE: usize = 256;
 
 /// Decompresses to the start of `out`, which grows if necessary. Returns the decompressed size.
 ///
@@ -162,7 +162,7 @@ impl Frame {
         start: usize,
     ) -> Result<usize, CodecError> {
         let left = limit.saturating_sub(start);
-        let possible = block.len().saturating_mul(MOST_PER_BYTE);
+        let possible = block.len().saturating_mul(MAX_PER_BYTE);
         let room = self.block_size.min(possible).min(left);
         let end = start.saturating_add(room);
         lengthen(out, end.saturating_sub(out.len()), limit);

@@ -17,7 +17,7 @@ const XERIAL_VERSIONS: [u8; 8] = [0, 0, 0, 1, 0, 0, 0, 1];
 const CHUNK: usize = 32 * 1024;
 
 /// An upper limit of the compression ratio: three bytes copy at most 64.
-const MOST_PER_BYTE: usize = 22;
+const MAX_PER_BYTE: usize = 22;
 
 /// Decompresses to the start of `out`, which grows if necessary. Returns the decompressed size.
 ///
@@ -73,7 +73,7 @@ fn block(
     start: usize,
 ) -> Result<usize, CodecError> {
     let size = raw::decompress_len(block).map_err(CodecError::malformed)?;
-    if size > block.len().saturating_mul(MOST_PER_BYTE) {
+    if size > block.len().saturating_mul(MAX_PER_BYTE) {
         return Err(CodecError::malformed(format_args!(
             "a block of {} bytes claims a decompressed size of {size}",
             block.len()

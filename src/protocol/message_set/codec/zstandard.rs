@@ -12,7 +12,7 @@ use zstd::zstd_safe::{DCtx, get_error_name, is_error_kind};
 use crate::protocol::message_set::codec::output::CodecError;
 
 /// The smallest output buffer.
-const LEAST_ROOM: usize = 4 * 1024;
+const MIN_ROOM: usize = 4 * 1024;
 
 /// The expected compression ratio of text, and the growth factor of the output buffer.
 const RATIO: usize = 8;
@@ -41,7 +41,7 @@ pub(super) fn decompress(
 ) -> Result<(), CodecError> {
     let (payload, most) = complete_frames(payload);
     let most = most.min(limit);
-    let likely = payload.len().saturating_mul(RATIO).max(LEAST_ROOM);
+    let likely = payload.len().saturating_mul(RATIO).max(MIN_ROOM);
     let mut room = likely.max(out.capacity()).min(most);
     loop {
         out.clear();

@@ -18,7 +18,7 @@ use misnumbered_batch::MisnumberedBatch;
 use small_parts::SmallParts;
 
 /// Number of requests after which a log counts as stalled.
-const MOST_REQUESTS: usize = 500;
+const MAX_REQUESTS: usize = 500;
 
 /// Number of logs in CI.
 const LOGS: u64 = 2_000;
@@ -230,7 +230,7 @@ fn read(
     };
     let context = unconnected_context(connector);
     let mut received = StreamOutput::default();
-    for _ in 0..MOST_REQUESTS {
+    for _ in 0..MAX_REQUESTS {
         let is_over = receive(&mut harness, &mut received);
         if is_over || (!is_job && harness.info.consumed() == Some(log.end)) {
             return Ok(received);

@@ -17,7 +17,7 @@ const BROKERS: i32 = 3;
 /// A further broker, which has the only replica of partition 3.
 const SOLE_REPLICA: i32 = BROKERS;
 const CALLS: usize = 20;
-const MOST_PARTITIONS: i32 = 6;
+const MAX_PARTITIONS: i32 = 6;
 
 #[test]
 fn acknowledged_messages_are_in_the_log_and_in_order() {
@@ -154,7 +154,7 @@ fn disturb(cluster: &EmbeddedCluster, random: &mut Random) {
             replicate(true);
             cluster.restart(broker).unwrap();
         }
-        7 if partitions(cluster) < MOST_PARTITIONS => {
+        7 if partitions(cluster) < MAX_PARTITIONS => {
             cluster
                 .add_partitions(TOPIC, partitions(cluster) + 1)
                 .unwrap();
@@ -170,7 +170,7 @@ fn disturb(cluster: &EmbeddedCluster, random: &mut Random) {
 
 fn partitions(cluster: &EmbeddedCluster) -> i32 {
     let description = cluster.describe();
-    (0..=MOST_PARTITIONS)
+    (0..=MAX_PARTITIONS)
         .find(|it| description.partition(TOPIC, *it).is_none())
         .unwrap()
 }

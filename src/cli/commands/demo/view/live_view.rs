@@ -24,7 +24,7 @@ pub(crate) const VIEW_PACE: Pace = Pace {
 const FRAME: Duration = Duration::from_millis(100);
 
 /// Limits the keys of a frame, because pasted text could start thousands of members.
-const MOST_KEYS: usize = 16;
+const MAX_KEYS: usize = 16;
 
 /// The keys of the script, each with its time in percent of `--seconds`.
 const SCRIPT: [(u32, u8); 6] = [
@@ -90,7 +90,7 @@ fn show(
             let left = length.saturating_sub(elapsed).as_secs() + 1;
             hint = format!("press a key, or watch {left} s");
         }
-        for key in keys.into_iter().take(MOST_KEYS) {
+        for key in keys.into_iter().take(MAX_KEYS) {
             playground.press(key)?;
         }
         playground.update();

@@ -16,7 +16,7 @@ const AFTERGLOW: Duration = Duration::from_millis(350);
 const COLUMNS: usize = 59;
 
 /// Messages that a bar covers at least. More than a healthy member has, so that the scale stays the same.
-const LEAST_MESSAGES: usize = 32;
+const MIN_MESSAGES: usize = 32;
 
 /// One line of the table.
 #[derive(Default)]
@@ -112,7 +112,7 @@ impl PartitionRow {
 /// A message takes at most one character, and each part at least one.
 fn bar(sizes: [i64; 3], width: usize) -> String {
     let sizes = sizes.map(|it| usize::try_from(it).unwrap_or(0));
-    let full = sizes.iter().sum::<usize>().max(width).max(LEAST_MESSAGES);
+    let full = sizes.iter().sum::<usize>().max(width).max(MIN_MESSAGES);
     let [done, queued, _] = sizes.map(|it| it.saturating_mul(width).div_ceil(full));
     let rest = width.saturating_sub(done + queued);
     let [.., waiting] = sizes.map(|it| it.saturating_mul(width).div_ceil(full).min(rest));

@@ -15,7 +15,7 @@ const STEPS: &str = "                   fetchers (tour, steps 4-6)      queues (
 const FETCHER_WIDTH: usize = 45;
 
 /// Lines for captions that a long table must leave.
-const LEAST_CAPTIONS: usize = 4;
+const MIN_CAPTIONS: usize = 4;
 
 /// Returns at most `height` lines. A small terminal loses rows of the table first, and the keys last.
 pub(super) fn picture(
@@ -30,10 +30,10 @@ pub(super) fn picture(
     lines.extend(threads(playground));
     lines.extend([session(playground.member()), String::new()]);
     lines.push(PartitionRow::heading());
-    let room = height.saturating_sub(lines.len() + LEAST_CAPTIONS);
+    let room = height.saturating_sub(lines.len() + MIN_CAPTIONS);
     lines.extend(table(playground, width, room));
     // Spare lines first separate the captions from the table, and then from the keys.
-    let spare = height.saturating_sub(lines.len() + LEAST_CAPTIONS);
+    let spare = height.saturating_sub(lines.len() + MIN_CAPTIONS);
     lines.extend((spare > 0).then(String::new));
     let count = height.saturating_sub(lines.len() + usize::from(spare > 1));
     lines.extend(playground.captions.last(count));

@@ -11,7 +11,7 @@ use crate::cli::commands::demo::ledger::Ledger;
 use crate::cli::commands::demo::view::captions::Captions;
 use crate::cli::commands::demo::view::partition_row::PartitionRow;
 use crate::cli::commands::demo::view::slow_member::{QUEUE_CHUNKS, SESSION_TIMEOUT, SlowMember};
-use crate::cli::embedded_arguments::MOST_MEMBERS;
+use crate::cli::embedded_arguments::MAX_MEMBERS;
 use crate::cli::exit_error::ExitError;
 
 /// A group of slow members, one of which is shown.
@@ -92,8 +92,8 @@ impl<'a> Playground<'a> {
     }
 
     pub(super) fn add_member(&mut self) -> Result<String, ExitError> {
-        if self.members.len() >= MOST_MEMBERS.into() {
-            return Ok(format!("the demo has at most {MOST_MEMBERS} members"));
+        if self.members.len() >= MAX_MEMBERS.into() {
+            return Ok(format!("the demo has at most {MAX_MEMBERS} members"));
         }
         let name = self.demo.next_name();
         let text = format!("{name} registers in ZooKeeper, where all members watch the list");

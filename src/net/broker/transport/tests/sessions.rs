@@ -21,7 +21,7 @@ use crate::security::{Security, to_pem};
 use crate::support::{Random, from_environment, random_seed, search_depth};
 
 /// The most bytes of one request, response or read. It exceeds the buffer of a session.
-const MOST_BYTES: usize = 1 << 18;
+const MAX_BYTES: usize = 1 << 18;
 
 /// The last record of a run is a closure, an alert, incomplete or corrupted.
 #[test]
@@ -29,7 +29,7 @@ fn random_splits_keep_all_data_and_report_the_end() {
     let (security, _file) = trusting_client();
     let servers = [&TLS12, &TLS13].map(|version| server_config(Valid, version, false));
     let mut random = Random::new(0);
-    let data = Vec::from_iter((0..MOST_BYTES / 4).flat_map(|_| random.number().to_le_bytes()));
+    let data = Vec::from_iter((0..MAX_BYTES / 4).flat_map(|_| random.number().to_le_bytes()));
     let (first, rounds) = (random_seed(), from_environment("KZC_RANDOM_ROUNDS"));
     for seed in first..first + rounds.unwrap_or(search_depth(48)) {
         println!("KZC_RANDOM_SEED={seed}");
@@ -39,7 +39,7 @@ fn random_splits_keep_all_data_and_report_the_end() {
         server.max_fragment_size = random.is_one_in(2).then(|| 64 + random.below(2000));
         let mut link = TlsLink::open(&security, &server, seed).unwrap();
         for _ in 0..30 {
-            let bytes = &data[random.below(MOST_BYTES)..][..size(&mut random)];
+            let bytes = &data[random.below(MAX_BYTES)..][..size(&mut random)];
             match random.below(8) {
                 0 => link.request(bytes),
                 // TLS 1.2 has no key updates.
@@ -235,9 +235,9 @@ impl Read for SplittingWire {
     }
 }
 
-/// Returns a size from 1 to [`MOST_BYTES`]. All magnitudes are equally likely.
+/// Returns a size from 1 to [`MAX_BYTES`]. All magnitudes are equally likely.
 fn size(random: &mut Random) -> usize {
-    let most = MOST_BYTES >> random.below(19);
+    let most = MAX_BYTES >> random.below(19);
     1 + random.below(most)
 }
 
