@@ -50,7 +50,7 @@ impl MessageStream {
     #[deprecated = "use `consumed.on=ack` and `Message::ack`"]
     pub fn mark_consumed_through(&mut self, message: &Message) {
         let (info, version) = message.info_and_version();
-        let view = info.update(|state| state.stream_view());
+        let view = info.with_state(|state| state.stream_view());
         // `peek` shows a message that the stream has not returned.
         let next = view.returned.min(Some(message.offset().saturating_add(1)));
         if Arc::ptr_eq(info.queue(), self.queue_and_parts().0)
@@ -64,7 +64,7 @@ impl MessageStream {
     #[deprecated = "use `ConsumerConnector::skip_bad_message`"]
     pub fn skip_bad_message(&mut self, topic_partition: &TopicPartition) -> Option<i64> {
         let info = self.own_partition(topic_partition)?;
-        let skipped = info.update(|state| state.skip())?;
+        let skipped = info.with_state(|state| state.skip())?;
         let (_, parts) = self.queue_and_parts();
         parts.context.stats.losses.increment();
         Some(skipped.offset)

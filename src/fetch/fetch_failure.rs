@@ -39,7 +39,7 @@ pub(super) fn record_cause(info: &Arc<PartitionTopicInfo>, reason: &str, is_deni
     } else {
         Shortfall::Unfetched(reason.to_owned())
     };
-    info.update(|state| state.failure = Some(Box::new(cause)));
+    info.with_state(|state| state.failure = Some(Box::new(cause)));
 }
 
 impl<T: Into<String>> From<T> for FetchFailure {

@@ -410,7 +410,7 @@ impl Delivery {
         // Record the loss, also in partitions that we released earlier. If the application's last commit has failed, or
         // its next one fails, it may discard its results, so the uncommitted messages must then come again.
         lost.with_released()
-            .for_each(|info| info.update(|state| state.commits.on_loss()));
+            .for_each(|info| info.with_state(|state| state.commits.on_loss()));
         self.withdraw(&lost);
         self.call_on_lost(&lost);
         *self.lost.lock() = Some(lost);
@@ -443,5 +443,5 @@ impl Delivery {
 fn discard_uncommitted(owned: &OwnedPartitions) {
     owned
         .with_released()
-        .for_each(|info| info.update(|state| state.commits.discard()));
+        .for_each(|info| info.with_state(|state| state.commits.discard()));
 }

@@ -58,7 +58,10 @@ impl Pauses {
     /// A recreated topic only has the name of the paused one.
     pub(super) fn restore(&self, next: &OwnedPartitions, topics: &TopicHistory) {
         self.paused.lock().retain(|partition, latest| {
-            let (topic, stamp) = (partition.topic(), latest.update(|it| it.identity.stamp()));
+            let (topic, stamp) = (
+                partition.topic(),
+                latest.with_state(|it| it.identity.stamp()),
+            );
             // This partition can belong to the new topic already, while others still have the old one.
             let is_current = !topics.is_recreated(topic)
                 || topics.stamp(topic).compare(stamp) == Incarnation::Same;

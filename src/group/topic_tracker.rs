@@ -27,7 +27,7 @@ impl TopicTracker {
             let topic = info.topic_partition().topic();
             let number = info.topic_partition().partition();
             let is_surplus = sightings.get(topic).is_some_and(|it| it.lacks(number));
-            info.update(
+            info.with_state(
                 |state| match history.change_since(topic, state.identity.stamp()) {
                     None | Some(TopicChange::Denied | TopicChange::Shrunk(_)) => {}
                     // Only the other id proves this. A broker with old metadata lacks an added partition too.

@@ -504,7 +504,7 @@ mod tests {
     fn chunk(queue: &Arc<ChunkQueue>, charge: Charge) -> QueueEntry {
         let partition = TopicPartition::new("orders", 0);
         let info = PartitionTopicInfo::at(partition, Arc::clone(queue), Some(0));
-        let ticket = info.update(|state| state.ticket().at(0));
+        let ticket = info.with_state(|state| state.ticket().at(0));
         let set = PooledBuffer::whole(vec![0; charge.used.bytes], &BufferPool::new(0));
         QueueEntry::Messages(Chunk::new(info, ticket, set, charge))
     }

@@ -16,7 +16,7 @@ pub(crate) fn report_jumps<'a>(
 ) {
     let (mut partitions, mut events) = (Vec::new(), Vec::new());
     for info in infos {
-        for jump in info.update(|state| state.jumps.take_unreported()) {
+        for jump in info.with_state(|state| state.jumps.take_unreported()) {
             match jump.event(info.topic_partition().clone()) {
                 Event::TopicRecreated { partitions: more } => partitions.extend(more),
                 event => {
@@ -59,7 +59,9 @@ pub(crate) fn report_skipped<'a>(
     let (mut unreported, mut times, mut is_complete) = (Vec::new(), Vec::new(), true);
     let mut may_be_old = false;
     for info in infos {
-        let start = info.update(|state| state.first_start).unwrap_or_default();
+        let start = info
+            .with_state(|state| state.first_start)
+            .unwrap_or_default();
         is_complete &= !start.needs_count();
         if let Some((_, time)) = start.skipped {
             unreported.push(info);
@@ -82,7 +84,7 @@ pub(crate) fn report_skipped<'a>(
         return;
     }
     let counts = Vec::from_iter(unreported.into_iter().filter_map(|info| {
-        let (count, _) = info.update(|state| state.first_start.as_mut()?.skipped.take())?;
+        let (count, _) = info.with_state(|state| state.first_start.as_mut()?.skipped.take())?;
         Some((info.topic_partition().clone(), count))
     }));
     if counts.is_empty() {

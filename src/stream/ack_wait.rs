@@ -143,7 +143,7 @@ impl AckWait {
         let owned = parts.committer.owned();
         let infos = owned.infos_of(queue).filter(|it| !it.is_revoking());
         let offsets = Vec::from_iter(infos.filter_map(|info| {
-            let offset = info.update(|state| state.acks.first_abandoned())?;
+            let offset = info.with_state(|state| state.acks.first_abandoned())?;
             Some((info.topic_partition().clone(), offset))
         }));
         self.has_failed = !offsets.is_empty();
@@ -174,5 +174,5 @@ impl AckWait {
 fn has_pause(queue: &Arc<ChunkQueue>, parts: &StreamParts) -> bool {
     let owned = parts.committer.owned();
     let mut paused = owned.infos_of(queue).filter(|it| it.is_paused());
-    paused.any(|it| it.update(|state| state.acks.counts().abandoned > 0))
+    paused.any(|it| it.with_state(|state| state.acks.counts().abandoned > 0))
 }

@@ -58,7 +58,7 @@ impl Deferred {
             }
             (Self::Corrupt(_) | Self::Again, ended) => {
                 let (info, position, version) = ended?;
-                info.update(|state| state.rewind(Some(position), version));
+                info.with_state(|state| state.rewind(Some(position), version));
                 None
             }
         }
@@ -73,7 +73,7 @@ fn report_stop(
     stops: impl FnOnce(&mut PartitionState) -> bool,
 ) -> Option<StreamError> {
     let (StreamError::Corrupt { offset, .. } | StreamError::TooLarge { offset, .. }) = error else {
-        return info.update(stops).then_some(error);
+        return info.with_state(stops).then_some(error);
     };
     let event = Event::BadMessage {
         topic_partition: info.topic_partition().clone(),
@@ -81,7 +81,7 @@ fn report_stop(
         reason: error.to_string(),
     };
     let on_bad_message = context.config.on_bad_message();
-    info.update(|state| {
+    info.with_state(|state| {
         stops(state).then(|| bad_messages::on_report(state, &event, on_bad_message, sync::now()))
     })?;
     context.stats.bad_messages.increment();

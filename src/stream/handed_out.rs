@@ -69,10 +69,10 @@ impl HandedOut {
             let (info, version) = message.info_and_version();
             if self.forget(info, version) {
                 // The application can put back a message that is consumed already. Do not move the offset back to it.
-                let consumed = info.update(|state| state.stream_view().consumed);
+                let consumed = info.with_state(|state| state.stream_view().consumed);
                 let offset = message.offset().max(consumed.unwrap_or(0));
                 info.mark_consumed(offset, version);
-                info.update(|state| state.rewind(Some(offset), version));
+                info.with_state(|state| state.rewind(Some(offset), version));
             }
         }
     }

@@ -59,7 +59,11 @@ impl HeldMessages {
 pub(super) fn warn_if_consumed(rest: &[Message]) {
     let is_consumed = |it: &&Message| {
         it.may_deliver()
-            && it.info_and_version().0.update(|state| state.committable()) > Some(it.offset())
+            && it
+                .info_and_version()
+                .0
+                .with_state(|state| state.committable())
+                > Some(it.offset())
     };
     if let Some(first) = rest.iter().find(is_consumed) {
         log::warn!(

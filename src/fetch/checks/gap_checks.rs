@@ -57,7 +57,7 @@ impl GapChecks<'_> {
                 info.topic_partition(),
                 ticket.offset
             );
-            info.update(|state| state.on_finding(*ticket, finding));
+            info.with_state(|state| state.on_finding(*ticket, finding));
         }
     }
 

@@ -19,7 +19,7 @@ use crate::topics::{Incarnation, TopicStamp};
 /// Requests the ids of the topics from their leader. Restarts the partitions of topics that were created again.
 pub(super) fn check_topic_ids(wanted: &Wanted<LookupTicket>, lookups: &Lookups<'_>) -> Failures {
     let mut wanted = wanted.clone();
-    wanted.retain(|(info, _)| info.update(|it| it.identity.id().is_some()));
+    wanted.retain(|(info, _)| info.with_state(|it| it.identity.id().is_some()));
     if wanted.is_empty() {
         return Failures::new();
     }
@@ -44,7 +44,7 @@ pub(super) fn check_topic_ids(wanted: &Wanted<LookupTicket>, lookups: &Lookups<'
         let id = id.ok_or("left out of the response with topic ids")?;
         let id = id.map_err(|code| context.broker_failure(code, format!("no topic id: {code}")))?;
         let id = confirmed_id(info, id, || &confirmed)?;
-        if info.update(|state| state.on_topic_id(ticket, id)) {
+        if info.with_state(|state| state.on_topic_id(ticket, id)) {
             restarted.push(Arc::clone(info));
         }
         Ok(())
@@ -64,7 +64,7 @@ fn confirmed_id<'a>(
     id: Option<TopicId>,
     confirmed: impl FnOnce() -> &'a Result<Arc<ClusterView>, Error>,
 ) -> Result<Option<TopicId>, FetchFailure> {
-    let (ours, epoch) = info.update(|it| (it.identity.id(), it.leaders.epoch()));
+    let (ours, epoch) = info.with_state(|it| (it.identity.id(), it.leaders.epoch()));
     if epoch.is_none() || !TopicStamp::differ(ours, id) {
         return Ok(id);
     }
@@ -116,7 +116,7 @@ pub(super) fn check_leaders(wanted: &Wanted<LookupTicket>, lookups: &Lookups<'_>
 /// Whether newer metadata is recognisable: by its leader epoch, or because ZooKeeper lists no broker that is cut off.
 pub(crate) fn is_confirmable(info: &Arc<PartitionTopicInfo>, context: &FetchContext) -> bool {
     let topic = info.topic_partition().topic();
-    info.update(|it| it.leaders.epoch().is_some())
+    info.with_state(|it| it.leaders.epoch().is_some())
         || context.config().group_coordination() == GroupCoordination::ZooKeeper
             && context.metadata.view().topic(topic).is_some()
 }
@@ -124,7 +124,7 @@ pub(crate) fn is_confirmable(info: &Arc<PartitionTopicInfo>, context: &FetchCont
 /// Whether `view` has another leader or topic than the partition is fetched from, at `broker`.
 pub(crate) fn has_moved(info: &Arc<PartitionTopicInfo>, broker: i32, view: &ClusterView) -> bool {
     let partition = info.topic_partition();
-    let (epoch, id) = info.update(|it| (it.leaders.epoch(), it.identity.id()));
+    let (epoch, id) = info.with_state(|it| (it.leaders.epoch(), it.identity.id()));
     TopicStamp::differ(id, view.topic_id(partition.topic()))
         || match epoch.zip(view.leader_epoch(partition)) {
             Some((ours, theirs)) => ours != theirs,
@@ -135,7 +135,7 @@ pub(crate) fn has_moved(info: &Arc<PartitionTopicInfo>, broker: i32, view: &Clus
 /// Returns the leader epochs that the metadata must have reached.
 pub(crate) fn known_epochs(infos: &[Arc<PartitionTopicInfo>]) -> BTreeMap<TopicPartition, i32> {
     let known = |info: &Arc<PartitionTopicInfo>| {
-        let epoch = info.update(|it| it.leaders.highest_epoch())?;
+        let epoch = info.with_state(|it| it.leaders.highest_epoch())?;
         Some((info.topic_partition().clone(), epoch))
     };
     infos.iter().filter_map(known).collect()

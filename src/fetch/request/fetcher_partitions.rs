@@ -273,7 +273,7 @@ impl FetcherPartitions {
     /// Returns what a fetch of the partition needs. If it cannot be fetched, parks it, removes it, or notes its lookup.
     fn next_fetch(&mut self, partition: &TopicPartition, draft: &mut Draft) -> Option<FetchNeeds> {
         let info = &self.slots.get(partition)?.info;
-        let (next, needs) = info.update(|state| {
+        let (next, needs) = info.with_state(|state| {
             let next = state.next();
             let needs = FetchNeeds::of(next, state);
             if matches!(next, Next::Wait | Next::AtEnd) || needs.is_some_and(|it| it.is_idle) {
@@ -324,7 +324,12 @@ impl FetcherPartitions {
 
     /// Returns each partition with a *ticket*: a copy of its position, by which a late response is recognised.
     fn positions(&self) -> Wanted<LookupTicket> {
-        let position = |slot: &Slot| (Arc::clone(&slot.info), slot.info.update(|it| it.ticket()));
+        let position = |slot: &Slot| {
+            (
+                Arc::clone(&slot.info),
+                slot.info.with_state(|it| it.ticket()),
+            )
+        };
         self.slots.all().map(position).collect()
     }
 
@@ -483,12 +488,12 @@ impl FetcherPartitions {
 
     /// Adds a partition, and invalidates any response that its previous fetcher still awaits.
     pub(crate) fn add(&mut self, info: Arc<PartitionTopicInfo>) {
-        info.update(|state| state.on_new_leader());
+        info.with_state(|state| state.on_new_leader());
         self.insert(info);
     }
 
     pub(crate) fn insert(&mut self, info: Arc<PartitionTopicInfo>) {
-        let has_id = info.update(|state| state.identity.id().is_some());
+        let has_id = info.with_state(|state| state.identity.id().is_some());
         self.slots.insert(info, LastSeen::new(has_id, sync::now()));
         self.wake();
     }
@@ -499,7 +504,7 @@ impl FetcherPartitions {
             // Unsubscribe first. Our own update would wake this fetcher, which calls this again while it has no
             // connection, in a busy loop.
             info.watcher.set(None);
-            info.update(|state| state.on_new_leader());
+            info.with_state(|state| state.on_new_leader());
             self.end_idle(info.topic_partition(), SlotState::Due);
         }
     }

@@ -99,7 +99,7 @@ impl<'a> ResponseValidator<'a> {
         if size > usize::try_from(self.context.config().fetch_max_bytes()).unwrap_or(0) {
             self.exceeded_by = Some(requested.info.queue().id());
         }
-        let has_damage = requested.info.update(|state| state.damage.is_known());
+        let has_damage = requested.info.with_state(|state| state.damage.is_known());
         drop(partitions);
         let configured = self.context.config().fetch_message_max_bytes();
         let [fetch_size, configured] =
@@ -361,7 +361,7 @@ impl<'a> ResponseValidator<'a> {
             } else {
                 response
             };
-            let step = info.update(|state| {
+            let step = info.with_state(|state| {
                 // Adapt the size only at the end of the log. Before it, an empty set can just mean that other
                 // partitions have used up the response.
                 if state.gap.is_caught_up(ticket.offset) {
@@ -389,7 +389,7 @@ impl<'a> ResponseValidator<'a> {
     ) -> Option<(Ticket, usize)> {
         let readable = header.readable_end(self.context.config().isolation_level());
         let now = sync::now();
-        let start = requested.info.update(|state| {
+        let start = requested.info.with_state(|state| {
             state.on_log_end(requested.ticket, header.high_watermark, readable, now);
             state.pass_damage(requested.ticket, set, readable)
         });
@@ -481,7 +481,7 @@ impl<'a> ResponseValidator<'a> {
             },
         };
         // A race on the broker can look like damage, so only a second such response at this offset stops the partition.
-        if info.update(|state| bad_messages::on_corrupt_response(state, ticket)) {
+        if info.with_state(|state| bad_messages::on_corrupt_response(state, ticket)) {
             stop_at_damage(&info, ticket, set, reason.to_string());
         } else {
             // The leader finder returns the partition after a backoff, and we fetch it again.
@@ -515,7 +515,7 @@ impl<'a> ResponseValidator<'a> {
         if let SetEnd::Corrupt(reason @ CorruptReason::Offset { last, expected }) = end
             && last < expected
         {
-            info.update(|state| {
+            info.with_state(|state| {
                 bad_messages::on_misplaced(state, *ticket, next, reason.to_string())
             });
         }
@@ -534,12 +534,12 @@ impl<'a> ResponseValidator<'a> {
         if let Some(requested) = self.partitions.lock().request(partition) {
             let (position, time) = ((requested.ticket.offset, bytes), sync::now());
             let arrived = Some(Arrived { position, time });
-            requested.info.update(|state| state.arrived = arrived);
+            requested.info.with_state(|state| state.arrived = arrived);
         }
     }
 
     fn record_size(&self, info: &Arc<PartitionTopicInfo>, size: SetSize) {
-        info.update(|state| state.size.on_response(size, self.context.config()));
+        info.with_state(|state| state.size.on_response(size, self.context.config()));
     }
 
     /// Records whether a stream waits for messages or is lagging, before a chunk is added to its queue.
@@ -592,7 +592,7 @@ fn chunk(
 /// Stops fetching before the first entry of `set`, and queues `error` for the stream.
 fn stop(info: &Arc<PartitionTopicInfo>, ticket: Ticket, set: &[u8], error: StreamError) {
     let at = StoppedAt::before_damaged(ticket.offset, set);
-    info.update(|state| state.on_bad_message(ticket, at, error));
+    info.with_state(|state| state.on_bad_message(ticket, at, error));
 }
 
 fn stop_at_damage(info: &Arc<PartitionTopicInfo>, ticket: Ticket, set: &[u8], reason: String) {

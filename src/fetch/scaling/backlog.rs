@@ -24,5 +24,5 @@ impl BrokerBacklog {
 }
 
 pub(super) fn unfetched(info: &Arc<PartitionTopicInfo>) -> u64 {
-    info.update(|state| unfetched_offsets(state))
+    info.with_state(|state| unfetched_offsets(state))
 }

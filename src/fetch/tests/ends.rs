@@ -27,7 +27,7 @@ fn messages_at_the_last_offset_disprove_a_gap() {
     });
     assert!(harness.await_stall().ends_with("a separate fetch at 9"));
     assert_eq!(harness.infos[0].fetched(), Some(4));
-    assert!(harness.infos[0].update(|it| it.is_withheld() && !jobs::is_fetched(it)));
+    assert!(harness.infos[0].with_state(|it| it.is_withheld() && !jobs::is_fetched(it)));
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn requests_exclude_partitions_at_their_end_until_a_seek() {
     harness.await_end();
     assert!(harness.requested(0).is_empty());
     harness.infos[0].seek(8);
-    assert!(!harness.infos[0].update(|it| jobs::is_fetched(it)));
+    assert!(!harness.infos[0].with_state(|it| jobs::is_fetched(it)));
     assert_eq!(harness.next_chunk(0), 8);
     harness.await_end();
     assert_eq!(harness.requested(0), [8]);
@@ -115,7 +115,7 @@ fn a_log_that_ends_before_the_end_is_fetched_until_it_grows() {
             .starts_with("the log ends at 6, before 10")
     );
     let info = &harness.infos[0];
-    assert!(info.update(|it| it.is_truncated() && !it.is_withheld()));
+    assert!(info.with_state(|it| it.is_truncated() && !it.is_withheld()));
     end.store(10, Ordering::Relaxed);
     assert_eq!(harness.next_chunk(0), 6);
     harness.await_end();
@@ -167,7 +167,7 @@ impl FetchHarness {
     /// Waits for the end like a stream, which its queue wakes.
     pub(super) fn await_end(&self) {
         let deadline = Instant::now() + TIMEOUT;
-        while !self.infos[0].update(|it| jobs::is_fetched(it))
+        while !self.infos[0].with_state(|it| jobs::is_fetched(it))
             || self.infos[0].queue().entries() > 0
         {
             match self.infos[0].queue().take(Some(deadline)) {

@@ -166,7 +166,9 @@ impl FetchHarness {
     /// Skips a bad message like a stream with `on.bad.message=skip`.
     pub(super) fn skip(&self, partition: usize) {
         let info = &self.infos[partition];
-        assert!(info.update(|state| bad_messages::on_halt(state, state.ticket().position_version)));
+        assert!(
+            info.with_state(|state| bad_messages::on_halt(state, state.ticket().position_version))
+        );
         assert!(info.skip().is_some());
     }
 

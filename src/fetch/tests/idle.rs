@@ -65,11 +65,11 @@ fn only_backlogs_count_towards_the_size_of_a_response() {
         assert_eq!(rounds.named, 2000);
         for info in &rounds.infos[..5] {
             info.seek(1);
-            info.update(|state| {
+            info.with_state(|state| {
                 state.on_log_end(state.ticket().at(1), Some(9), Some(9), sync::now())
             });
             let config = rounds.context.config();
-            info.update(|state| state.size.on_response(SetSize::Memory(last), config));
+            info.with_state(|state| state.size.on_response(SetSize::Memory(last), config));
         }
         let plan = rounds.plan();
         assert!(matches!(plan, Plan::Fetch { request, .. } if request.partitions.len() == fitting));

@@ -167,9 +167,9 @@ fn a_misplaced_entry_is_reported_before_a_large_set() {
     // The broker does not return the entry again, so a part would skip it without an error.
     let fetcher = OnePartition::new(None);
     let ticket = fetcher.info.ticket();
-    fetcher
-        .info
-        .update(|state| bad_messages::on_misplaced(state, ticket, 0, String::from("misplaced")));
+    fetcher.info.with_state(|state| {
+        bad_messages::on_misplaced(state, ticket, 0, String::from("misplaced"))
+    });
     fetcher.receive(&response(&set(1..300, ENTRY), false)[..]);
     let taken = fetcher.info.queue().take(Some(Instant::now()));
     assert!(matches!(taken, Ok(Some(QueueEntry::Halt(_)))));
@@ -209,7 +209,7 @@ impl OnePartition {
     fn expect_nothing(&self) {
         let config = self.context.config();
         self.info
-            .update(|state| state.size.on_response(SetSize::Empty, config));
+            .with_state(|state| state.size.on_response(SetSize::Empty, config));
     }
 
     /// Returns the number of failed partitions. `None` if the response is broken.

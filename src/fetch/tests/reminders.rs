@@ -18,7 +18,7 @@ fn reports_are_repeated_after_a_minute() {
     };
     let a_minute_ago = Instant::now() - REPORT_INTERVAL;
     stopped.stop_at(StoppedAt::before(7), &bad, a_minute_ago);
-    unacknowledged.update(|state| {
+    unacknowledged.with_state(|state| {
         // A message cannot be older than the last check before it.
         state.acks.overdue(a_minute_ago);
         state.on_unacknowledged(crate::partition::MessageId::new(0, 5, 0), a_minute_ago)

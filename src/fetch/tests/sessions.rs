@@ -188,7 +188,7 @@ fn an_empty_tail_is_unread_if_storage_can_be_tiered() {
     let reason = harness.await_stall();
     assert!(reason.contains("supports ListOffsets v0-v2"), "{reason}");
     assert_eq!(harness.infos[0].fetched(), Some(7));
-    let obstacle = harness.infos[0].update(|it| Progress::of(it).obstacle);
+    let obstacle = harness.infos[0].with_state(|it| Progress::of(it).obstacle);
     assert_eq!(obstacle, Some(crate::error::Shortfall::Withheld));
 }
 
@@ -227,7 +227,7 @@ fn an_open_transaction_before_the_end_is_not_a_gap() {
         FetchHarness::start_with_infos(cluster, vec![broker], &start, &properties, None, make);
     assert!(harness.await_stall().starts_with("the log ends at 4"));
     assert_eq!(harness.infos[0].consumed(), Some(4));
-    let obstacle = harness.infos[0].update(|it| Progress::of(it).obstacle);
+    let obstacle = harness.infos[0].with_state(|it| Progress::of(it).obstacle);
     assert_eq!(obstacle, Some(crate::error::Shortfall::Truncated));
 }
 

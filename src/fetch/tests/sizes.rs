@@ -34,12 +34,12 @@ fn the_partitions_of_a_stream_grow_together() {
         let second =
             PartitionTopicInfo::at(TopicPartition::new(TOPIC, 1), Arc::clone(queue), Some(0));
         let deadline = now() + 6 * TIMEOUT;
-        while first.update(|it| it.size.bytes(MIB)) == MIB {
+        while first.with_state(|it| it.size.bytes(MIB)) == MIB {
             assert!(now() < deadline, "the size does not grow");
             fetcher.send(PlannedFetch::new(&[first, &second], &fetcher.context));
             queue.clear();
         }
-        assert_eq!(second.update(|it| it.size.bytes(MIB)), 2 * MIB);
+        assert_eq!(second.with_state(|it| it.size.bytes(MIB)), 2 * MIB);
     });
 }
 
@@ -168,7 +168,7 @@ impl ManualFetcher {
     /// Fetches until both the last and the next request are large. A loaded machine needs more attempts.
     fn grow(&mut self) {
         let deadline = now() + 6 * TIMEOUT;
-        while self.fetch() == MIB || self.info.update(|it| it.size.bytes(MIB)) == MIB {
+        while self.fetch() == MIB || self.info.with_state(|it| it.size.bytes(MIB)) == MIB {
             assert!(now() < deadline, "the size does not grow");
         }
     }
@@ -185,7 +185,7 @@ impl ManualFetcher {
             },
             room: ROOM,
         });
-        info.update(|state| state.size.on_response(set, self.context.config()));
+        info.with_state(|state| state.size.on_response(set, self.context.config()));
         info
     }
 

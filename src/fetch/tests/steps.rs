@@ -16,7 +16,7 @@ pub(crate) trait PartitionSteps {
     fn info(&self) -> &Arc<PartitionTopicInfo>;
 
     fn next_step(&self) -> Next {
-        self.info().update(|state| state.next())
+        self.info().with_state(|state| state.next())
     }
 
     fn fetched(&self) -> Option<i64> {
@@ -24,7 +24,7 @@ pub(crate) trait PartitionSteps {
     }
 
     fn ticket(&self) -> Ticket {
-        let ticket = self.info().update(|state| state.ticket());
+        let ticket = self.info().with_state(|state| state.ticket());
         ticket.at(ticket.offset.unwrap())
     }
 
@@ -35,16 +35,17 @@ pub(crate) trait PartitionSteps {
 
     /// Applies the result of `auto.offset.reset`.
     fn reset_to(&self, offset: i64) -> bool {
-        self.info().update(|it| it.on_start(it.ticket(), offset))
+        self.info()
+            .with_state(|it| it.on_start(it.ticket(), offset))
     }
 
     fn skip(&self) -> Option<StoppedAt> {
-        self.info().update(|state| state.skip())
+        self.info().with_state(|state| state.skip())
     }
 
     /// Stops before a bad message, which the stream has found twice and reported with `event`.
     fn stop_at(&self, at: StoppedAt, event: &Event, now: Instant) {
-        self.info().update(|state| {
+        self.info().with_state(|state| {
             while !bad_messages::on_corrupt_entry(
                 state,
                 at,
@@ -75,7 +76,7 @@ impl<'a> PlannedFetch<'a> {
         for info in infos {
             partitions.insert(Arc::clone(info));
             if let Next::Verify(position) = info.next_step() {
-                info.update(|state| state.on_verified(position.ticket));
+                info.with_state(|state| state.on_verified(position.ticket));
             }
         }
         let Plan::Fetch { request, .. } =

@@ -255,7 +255,7 @@ impl BrokerMember {
         let (view, owned) = (self.session.metadata.view(), self.delivery.owned());
         let ended = owned
             .infos()
-            .filter(|it| it.update(|state| state.commits.is_deleted()));
+            .filter(|it| it.with_state(|state| state.commits.is_deleted()));
         let ended = Vec::from_iter(ended.map(|it| it.topic_partition()));
         let surplus = owned
             .partitions

@@ -708,7 +708,7 @@ impl Run {
             return;
         }
         for info in self.rig.delivery.owned().infos() {
-            let version = info.update(|state| state.ticket().position_version);
+            let version = info.with_state(|state| state.ticket().position_version);
             self.rig
                 .servers
                 .require(version == 0, "refetch: valid messages were dropped");

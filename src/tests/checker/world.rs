@@ -117,7 +117,11 @@ impl World {
             }
             Op::Pause(p) => book(p).on_refusal(),
             Op::Resume(_) => {}
-            Op::Skip(p) => _ = rig.info(p).map(|info| info.update(|state| state.skip())),
+            Op::Skip(p) => {
+                _ = rig
+                    .info(p)
+                    .map(|info| info.with_state(|state| state.skip()))
+            }
             Op::Commit => rig.commit(),
             Op::CommitAt(p, offset) => self.commit_at(p, offset),
             Op::Rebalance if self.phase.get() == Phase::Released => self.start(),
@@ -279,7 +283,8 @@ impl World {
             let Some(info) = self.rig.info(p) else {
                 continue;
             };
-            let (id, consumed) = info.update(|state| (state.identity.id(), state.committable()));
+            let (id, consumed) =
+                info.with_state(|state| (state.identity.id(), state.committable()));
             book.lock().reach(consumed);
             if book.lock().is_stale && id == book.lock().topic_id() {
                 // The events so far concern the offsets of the deleted topic.

@@ -169,7 +169,7 @@ impl Process {
     pub(super) fn consume(self: &Arc<Self>) {
         for (info, version) in self.delivered() {
             // The lock replaces the wait of a rebalance for messages in flight.
-            info.update(|_| {
+            info.with_state(|_| {
                 let next = self.ledger.lock().process(&info);
                 next.inspect(|next| info.mark_consumed(*next, version));
             });
@@ -179,7 +179,7 @@ impl Process {
     /// Goes back by one message in each partition.
     pub(super) fn seek(self: &Arc<Self>) {
         for (info, _) in self.delivered() {
-            info.update(|state| {
+            info.with_state(|state| {
                 let position = self.ledger.lock().seek(&info);
                 position.map(|it| state.seek(it))
             });
@@ -280,7 +280,7 @@ impl Process {
     fn find_start(&self, info: &Arc<PartitionTopicInfo>, was_lost: bool) -> i64 {
         let partition = number(info.topic_partition());
         let end = self.ledger.lock().processed[partition] + 3;
-        let (is_lookup, stored, start) = info.update(|state| {
+        let (is_lookup, stored, start) = info.with_state(|state| {
             let is_largest = state.rule(AutoOffsetReset::None) == AutoOffsetReset::Largest;
             let is_lookup = is_largest && state.on_start(state.ticket(), end);
             // Under the lock, because a commit can store this start at once.
@@ -302,7 +302,7 @@ impl Process {
             .insert(partition, (Arc::clone(info), node));
         let is_held = earlier.as_ref().is_some_and(|it| it.1 == node);
         let earlier = earlier.filter(|_| !self.delivery().listener.is_set());
-        let position = earlier.and_then(|it| it.0.update(|state| state.committable()));
+        let position = earlier.and_then(|it| it.0.with_state(|state| state.committable()));
         // Without a node, the session has just ended, and the member could not know that.
         let expected = position
             .filter(|_| was_lost && is_held)

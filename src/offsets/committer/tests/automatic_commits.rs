@@ -76,7 +76,7 @@ fn only_a_dry_run_in_zookeeper_resets_no_recreated_topic() {
             bench.commit(&[(partition(0), 6)]).unwrap();
             bench.written();
         }
-        info.update(|it| it.end_topic(TopicChange::Recreated));
+        info.with_state(|it| it.end_topic(TopicChange::Recreated));
         bench.committer.reset_recreated(&bench.stop.signal());
         assert_eq!(
             bench.written(),
@@ -90,7 +90,7 @@ fn a_failed_reset_of_a_recreated_topic_is_reported() {
     let bench = CommitHarness::new();
     bench
         .own()
-        .update(|it| it.end_topic(TopicChange::Recreated));
+        .with_state(|it| it.end_topic(TopicChange::Recreated));
     bench.fail(Err(Error::Closed));
     bench.committer.reset_recreated(&bench.stop.signal());
     let (partitions, reason) = (vec![partition(0)], "the shutdown has cancelled it".into());
@@ -103,7 +103,7 @@ fn a_failed_reset_of_a_recreated_topic_is_reported() {
 #[test]
 fn a_commit_reports_the_expired_messages_that_it_passes() {
     let bench = CommitHarness::new();
-    assert!(bench.own().update(|it| it.on_start(it.ticket(), 9)));
+    assert!(bench.own().with_state(|it| it.on_start(it.ticket(), 9)));
     assert_eq!(bench.commit_owned(1).unwrap(), [(partition(0), 9)]);
     let reset = Event::OffsetReset {
         topic_partition: partition(0),
@@ -116,7 +116,7 @@ fn a_commit_reports_the_expired_messages_that_it_passes() {
 #[test]
 fn a_commit_reports_the_backlog_that_it_skips() {
     let bench = CommitHarness::new();
-    bench.own().update(|state| {
+    bench.own().with_state(|state| {
         *state = crate::partition::PartitionState::new(None);
         let first = state.first_start.insert(FirstStart::default());
         first.report = Some(SkipReport::Soon);
@@ -142,6 +142,6 @@ fn a_denied_commit_becomes_the_obstacle_of_its_partition() {
         code: ErrorCode::TopicAuthorizationFailed,
     })]));
     bench.commit_owned(1).unwrap_err();
-    let obstacle = info.update(|it| Progress::of(it).obstacle);
+    let obstacle = info.with_state(|it| Progress::of(it).obstacle);
     assert_eq!(obstacle, Some(Shortfall::Denied("orders".into())));
 }

@@ -254,7 +254,7 @@ fn other_stream() -> Arc<ChunkQueue> {
 }
 
 fn repeats_after_loss(info: &Arc<PartitionTopicInfo>) -> bool {
-    info.update(|state| {
+    info.with_state(|state| {
         state.commits.on_loss();
         state.commits.must_repeat()
     })

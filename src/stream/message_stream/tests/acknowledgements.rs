@@ -93,7 +93,7 @@ fn an_acknowledgement_after_a_seek_or_a_release_has_no_effect() {
     after[0].ack();
     assert_eq!(harness.info.consumed(), Some(1));
 
-    harness.info.update(|state| state.release());
+    harness.info.with_state(|state| state.release());
     after[1].ack();
     assert_eq!(harness.info.stats().unacknowledged, 0);
     harness.fetch(plain(3..6), 6);
@@ -146,11 +146,15 @@ fn messages_with_the_same_offset_are_acknowledged_one_by_one() {
     for id in [message, other] {
         harness
             .info
-            .update(|state| state.on_unacknowledged(id, Instant::now()));
+            .with_state(|state| state.on_unacknowledged(id, Instant::now()));
     }
-    harness.info.update(|state| state.acks.acknowledge(message));
+    harness
+        .info
+        .with_state(|state| state.acks.acknowledge(message));
     assert_eq!(harness.info.stats().oldest_unacknowledged.unwrap().0, 7);
-    harness.info.update(|state| state.acks.acknowledge(other));
+    harness
+        .info
+        .with_state(|state| state.acks.acknowledge(other));
     assert_eq!(harness.info.stats().oldest_unacknowledged, None);
 }
 

@@ -150,7 +150,7 @@ impl StreamHarness {
             ..self.info.ticket()
         };
         self.info
-            .update(|state| state.on_bad_message(ticket, StoppedAt::before(offset), error))
+            .with_state(|state| state.on_bad_message(ticket, StoppedAt::before(offset), error))
     }
 
     pub(super) fn position(&self) -> Ticket {

@@ -129,7 +129,11 @@ fn a_cancelled_batch_is_not_committed_and_keeps_its_wait() {
 #[test]
 fn the_position_passes_a_batch_only_when_it_is_returned() {
     after_cancelled_batch(|harness, task| {
-        let position = || harness.info.update(|state| state.stream_view().returned);
+        let position = || {
+            harness
+                .info
+                .with_state(|state| state.stream_view().returned)
+        };
         assert_eq!(position(), Some(0));
         harness.fetch(plain(2..9), 9);
         assert_eq!(task.batch(full(3)), Poll::Ready(vec![0, 1, 2]));
@@ -143,7 +147,9 @@ fn a_batch_does_not_wait_after_a_seek_of_another_partition() {
         let queue = Arc::clone(harness.info.queue());
         PartitionTopicInfo::at(TopicPartition::new("orders", 1), queue, Some(9)).seek(0);
         assert_eq!(task.batch(full(9)), Poll::Ready(vec![0, 1]));
-        let position = harness.info.update(|state| state.stream_view().returned);
+        let position = harness
+            .info
+            .with_state(|state| state.stream_view().returned);
         assert_eq!(position, Some(2));
     });
 }

@@ -51,7 +51,7 @@ fn three_ranges() -> StreamHarness {
     for range in [0..2, 4..6, 8..10] {
         ranges.add(range);
     }
-    harness.info.update(|state| {
+    harness.info.with_state(|state| {
         jobs::begin(state, ranges);
         jobs::set_span(state, Some(0..10));
     });
