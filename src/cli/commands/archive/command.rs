@@ -102,7 +102,7 @@ fn run(
     ending.defer_signals();
     let worker = Worker {
         source: &source,
-        starts: &prepared.starts,
+        starts: &prepared.topic_starts,
         context: TransferContext {
             rules,
             on_bad_message: config.on_bad_message(),

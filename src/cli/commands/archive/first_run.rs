@@ -1,4 +1,8 @@
 //! Finds where the topics start that are new in an archive.
+//!
+//! A scheduler repeats the same command each night, so its start option (`--from-time` or `--from-group`) must not
+//! apply to every new topic. Suppose a log has the offsets 100 to 900, and `--from-time` means 500. Depending on its
+//! [`StartRule`], the archive begins at 500, at 100, or at 0, which reports the first 100 messages as lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,6 +11,7 @@ use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::{Error, TopicPartition};
 
 use crate::cli::commands::archive::arguments::ArchiveArguments;
+use crate::cli::commands::archive::backlog::LogExtent;
 use crate::cli::commands::archive::log_mark::LogMark;
 use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::source::{LogRanges, Source};
@@ -16,8 +21,31 @@ use crate::cli::printable::printable;
 use crate::cli::terminal_log::warn_once_for_topic;
 use crate::cli::warning_kind::{WarningKind, warning};
 
-/// Returns the starts of the `new` topics.
-pub(super) fn first_run(
+/// Where a topic without a stored start begins.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StartRule {
+    /// The user selects the topic for the first time. Without a start option, it begins at its oldest message.
+    StartOption,
+    /// The user has moved the topic's folders away to start it again. The start option was meant for its old log.
+    Oldest,
+    /// The topic was created after the first run of its filter, so the user wants each message that it ever had.
+    Zero,
+}
+
+impl StartRule {
+    fn of(topic: &str, filter: Option<&str>, starts: &Starts) -> Self {
+        if starts.listed(topic).is_some() {
+            Self::Oldest
+        } else if filter.is_some_and(|it| starts.has_filter(it)) {
+            Self::Zero
+        } else {
+            Self::StartOption
+        }
+    }
+}
+
+/// Returns the starts of the `new` topics, and writes nothing.
+pub(super) fn choose_starts(
     arguments: &ArchiveArguments,
     filter: Option<&str>,
     options: LineOptions,
@@ -26,71 +54,88 @@ pub(super) fn first_run(
     new: &BTreeSet<String>,
     logs: &LogRanges,
 ) -> Result<BTreeMap<String, TopicStart>, ExitError> {
-    let new = || source.topics.iter().filter(|(name, _)| new.contains(*name));
-    let is_known = filter.is_some_and(|it| starts.has_filter(it));
-    // The start option of a nightly command means the old log of a topic that starts again.
-    let is_chosen = |name: &str| !is_known && starts.listed(name).is_none();
-    let partitions = new()
-        .filter(|(name, _)| is_chosen(name))
-        .flat_map(|(_, it)| it.partitions.clone());
-    let chosen = chosen_offsets(arguments, source, &partitions.collect(), logs)?;
+    let new_topics = Vec::from_iter(source.topics.iter().filter(|(name, _)| new.contains(*name)));
+    let with_option = new_topics
+        .iter()
+        .filter(|(name, _)| StartRule::of(name, filter, starts) == StartRule::StartOption)
+        .flat_map(|(_, topic)| topic.partitions.clone());
+    let requested = resolve_start_option(arguments, source, &with_option.collect(), logs)?;
+
     let mut topics = BTreeMap::new();
-    for (name, topic) in new() {
+    for (name, topic) in new_topics {
+        let rule = StartRule::of(name, filter, starts);
+        let from_time = match rule {
+            StartRule::StartOption => arguments.from_time,
+            StartRule::Oldest | StartRule::Zero => None,
+        };
         let mut start = TopicStart {
             options,
             log: LogMark::of(topic),
             offsets: BTreeMap::new(),
             deferred: BTreeSet::new(),
-            from_time: arguments.from_time.filter(|_| is_chosen(name)),
+            from_time,
         };
-        // The later topics of a filter were created after its first run, so each message from offset 0 on is wanted.
-        let is_later = is_known && starts.listed(name).is_none();
-        for partition in topic.partitions.iter().filter(|_| !is_later) {
+        for partition in &topic.partitions {
             let log = logs.get(partition);
-            let chosen = chosen
-                .get(partition)
-                .map(|&offset| log.map_or(offset, |it| it.end.min(offset)));
-            match chosen.or(log.map(|it| it.start).filter(|_| start.from_time.is_none())) {
-                Some(0) => {}
-                Some(offset) => _ = start.offsets.insert(partition.partition(), offset),
-                None => _ = start.deferred.insert(partition.partition()),
-            }
+            let offset = match rule {
+                StartRule::StartOption => option_offset(requested.get(partition), log, from_time),
+                StartRule::Oldest => log.map(|it| it.start),
+                StartRule::Zero => Some(0),
+            };
+            start.add_partition(partition.partition(), offset);
         }
         topics.insert(name.clone(), start);
     }
     Ok(topics)
 }
 
-fn chosen_offsets(
+/// Returns the start of a partition under [`StartRule::StartOption`], or `None` if a failed request defers it.
+fn option_offset(
+    requested: Option<&i64>,
+    log: Option<&LogExtent>,
+    from_time: Option<i64>,
+) -> Option<i64> {
+    match (requested, log) {
+        (Some(&offset), Some(log)) => Some(offset.min(log.end)),
+        (Some(&offset), None) => Some(offset),
+        (None, Some(log)) if from_time.is_none() => Some(log.start),
+        (None, _) => None,
+    }
+}
+
+/// Returns the offsets that the start option means. Omits each partition for which it finds none.
+fn resolve_start_option(
     arguments: &ArchiveArguments,
     source: &Source<'_>,
     partitions: &BTreeSet<TopicPartition>,
     logs: &LogRanges,
 ) -> Result<BTreeMap<TopicPartition, i64>, ExitError> {
-    match (arguments.from_time, &arguments.from_group) {
-        _ if partitions.is_empty() => Ok(BTreeMap::new()),
-        (Some(time), _) if time > Timestamp::now().as_millisecond() => {
-            Err(ExitError::Usage(String::from(
-                "--from-time is in the future, so the archive would omit all present messages; \
-                 pass an earlier time, or add your zone, because the default zone is UTC",
-            )))
-        }
-        (Some(time), _) => {
-            let reachable = partitions
-                .iter()
-                .filter_map(|it| Some((it.clone(), *logs.get(it)?)));
-            match source.starts_at(&reachable.collect(), time) {
-                Err(error @ Error::InvalidArgument { .. }) => Err(error.into()),
-                // After a failure, the worker repeats the lookup for each partition.
-                found => Ok(found.unwrap_or_default()),
-            }
-        }
-        (None, Some(group)) => of_group(group, source, partitions),
-        (None, None) => Ok(BTreeMap::new()),
+    if partitions.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let time = match (arguments.from_time, &arguments.from_group) {
+        (Some(time), _) => time,
+        (None, Some(group)) => return offsets_of_group(group, source, partitions),
+        (None, None) => return Ok(BTreeMap::new()),
+    };
+    if time > Timestamp::now().as_millisecond() {
+        return Err(ExitError::Usage(String::from(
+            "--from-time is in the future, so the archive would omit all present messages; \
+             pass an earlier time, or add your zone, because the default zone is UTC",
+        )));
+    }
+    let reachable = partitions
+        .iter()
+        .filter_map(|it| Some((it.clone(), *logs.get(it)?)));
+    match source.starts_at(&reachable.collect(), time) {
+        Ok(offsets) => Ok(offsets),
+        Err(error @ Error::InvalidArgument { .. }) => Err(error.into()),
+        // This defers all partitions, and the worker repeats the lookup for each.
+        Err(_) => Ok(BTreeMap::new()),
     }
 }
 
-fn of_group(
+fn offsets_of_group(
     name: &str,
     source: &Source<'_>,
     partitions: &BTreeSet<TopicPartition>,
@@ -109,7 +154,8 @@ fn of_group(
         .iter()
         .filter(|(it, _)| partitions.contains(it))
     {
-        // Copied offsets look the same, and are right.
+        // An offset that is older than its topic can belong to a deleted topic of that name. We only warn, because
+        // copied offsets look the same, and are right.
         if stored.is_outdated {
             let text = format!(
                 "the offset of group {name} in {partition} is older than its topic; if that was created again, \
@@ -126,15 +172,15 @@ fn of_group(
             (offset, _) => offsets.extend(offset.map(|it| (partition.clone(), it))),
         }
     }
-    match partitions.iter().find(|it| !offsets.contains_key(it)) {
-        Some(it) if offsets.is_empty() => {
-            return failure(format!("it has none for {}; use another group", it.topic()));
+    if let Some(missing) = partitions.iter().find(|it| !offsets.contains_key(it)) {
+        if offsets.is_empty() {
+            let topic = missing.topic();
+            return failure(format!("it has none for {topic}; use another group"));
         }
-        Some(it) => warning!(
+        warning!(
             WarningKind::Setting,
-            "group {name} has no offset of {it}; such partitions begin at their oldest message"
-        ),
-        None => {}
+            "group {name} has no offset of {missing}; such partitions begin at their oldest message"
+        );
     }
     Ok(offsets)
 }

@@ -1,4 +1,9 @@
 //! Checks each topic of a run before anything is written, and records its start.
+//!
+//! A bad topic stops only itself. If 1 of 3 topics has a damaged *receipt* (the record of a commit), we omit that
+//! topic, and the run archives the other 2 before it fails. A mistake in the command stops the whole run instead.
+//!
+//! Other workers can prepare the same folder at the same time. `starts.rs` explains the files on which they agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal};
@@ -11,7 +16,7 @@ use crate::cli::commands::archive::arguments::ArchiveArguments;
 use crate::cli::commands::archive::backlog::Backlog;
 use crate::cli::commands::archive::chain::{Chain, STATE};
 use crate::cli::commands::archive::disk::Disk;
-use crate::cli::commands::archive::first_run::first_run;
+use crate::cli::commands::archive::first_run::choose_starts;
 use crate::cli::commands::archive::folder::{chains, deletion_mark, folders, prepare_folder};
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::receipt::LineOptions;
@@ -32,9 +37,11 @@ const CHECKED_RECEIPTS: u64 = 256;
 pub(super) struct Preparation<'a> {
     root: &'a Path,
     source: &'a Source<'a>,
+    /// The partitions of each topic that has passed all checks so far.
     pub(super) backlogs: BTreeMap<String, Vec<Backlog>>,
-    pub(super) starts: BTreeMap<String, TopicStart>,
-    /// The errors of the topics that the run omits.
+    /// The starts of those topics. A new topic has none until we have chosen it.
+    pub(super) topic_starts: BTreeMap<String, TopicStart>,
+    /// The error of each selection that the run omits: a topic by its name, or a filter without matches by its text.
     failed: BTreeMap<String, String>,
 }
 
@@ -45,12 +52,12 @@ impl<'a> Preparation<'a> {
             root,
             source,
             backlogs: backlogs.collect(),
-            starts: BTreeMap::new(),
+            topic_starts: BTreeMap::new(),
             failed: BTreeMap::new(),
         }
     }
 
-    /// Fills the fields, and returns the logs. `filter` is the text of the filter.
+    /// Fills `backlogs` and `topic_starts`, and returns the offsets of the logs. `filter` is the text of the filter.
     pub(super) fn run(
         &mut self,
         arguments: &ArchiveArguments,
@@ -58,41 +65,55 @@ impl<'a> Preparation<'a> {
         lines: LineOptions,
         report: &mut RunReport,
     ) -> Result<LogRanges, ExitError> {
-        let (root, source) = (self.root, self.source);
-        self.each_topic(Self::read_receipts);
-        // Both after the receipts, because another worker can have archived newer messages.
-        let mut starts = Starts::read(root).map_err(failure)?;
-        self.check_absent(starts.is_empty(), filter)?;
-        let logs = source.extents(self.backlogs.values().flatten().map(Backlog::partition));
-        self.each_topic(|this, topic| this.read_start(topic, &starts, &logs));
-        self.check_options(lines)?;
-        self.each_topic(|this, topic| this.check_files(topic, &logs));
-        if starts.is_empty() && self.backlogs.is_empty() {
-            return Err(self.refusal());
-        }
+        let (mut starts, logs) = self.read_and_check(filter, lines)?;
 
-        let new = self
-            .backlogs
-            .keys()
-            .filter(|it| !self.starts.contains_key(*it));
-        let new = BTreeSet::from_iter(new.cloned());
-        self.starts.extend(first_run(
-            arguments, filter, lines, source, &starts, &new, &logs,
-        )?);
-        free_leftovers(root);
+        let mut new = BTreeSet::from_iter(self.backlogs.keys().cloned());
+        new.retain(|it| !self.topic_starts.contains_key(it));
+        let chosen = choose_starts(arguments, filter, lines, self.source, &starts, &new, &logs)?;
+        self.topic_starts.extend(chosen);
+
+        // The first writes follow, so a run that was refused above leaves the folder unchanged.
+        free_leftovers(self.root);
         let names = Vec::from_iter(self.backlogs.keys().map(String::as_str));
-        for (topic, error) in prepare_folder(root, &names).map_err(failure)? {
+        for (topic, error) in prepare_folder(self.root, &names).map_err(failure)? {
             self.fail(topic, error_text(error));
         }
-        report
-            .new_topics
-            .extend(new.into_iter().filter(|it| self.starts.contains_key(it)));
+        new.retain(|it| self.topic_starts.contains_key(it));
+        report.new_topics.extend(new);
         announce(arguments, &starts, &report.new_topics);
-        self.each_topic(|this, topic| this.settle_start(topic, &starts));
-        starts.list(filter, &self.starts).map_err(failure)?;
+
+        self.each_topic(|this, topic| this.store_start(topic, &starts));
+        starts
+            .append_run_file(filter, &self.topic_starts)
+            .map_err(failure)?;
+        // Another worker can have stored a start before us, with other options than ours.
         self.check_options(lines)?;
         self.report_omitted(report);
         Ok(logs)
+    }
+
+    /// Compares the folder with the cluster and the options. Writes nothing.
+    fn read_and_check(
+        &mut self,
+        filter: Option<&str>,
+        lines: LineOptions,
+    ) -> Result<(Starts, LogRanges), ExitError> {
+        // Another worker can commit at any time, so we read the receipts first. Beside a newer receipt, the starts
+        // would seem to lack its topic, and its log would seem truncated.
+        self.each_topic(Self::read_receipts);
+        let starts = Starts::read(self.root).map_err(failure)?;
+        let is_new_archive = starts.is_empty();
+        self.check_absent(is_new_archive, filter)?;
+        let partitions = self.backlogs.values().flatten().map(Backlog::partition);
+        let logs = self.source.extents(partitions);
+
+        self.each_topic(|this, topic| this.read_start(topic, &starts, &logs));
+        self.check_options(lines)?;
+        self.each_topic(|this, topic| this.check_files(topic, &logs));
+        if is_new_archive && self.backlogs.is_empty() {
+            return Err(self.refusal());
+        }
+        Ok((starts, logs))
     }
 
     /// Takes a step for each topic, and omits those for which it fails.
@@ -106,10 +127,11 @@ impl<'a> Preparation<'a> {
 
     fn fail(&mut self, topic: String, error: String) {
         self.backlogs.remove(&topic);
-        self.starts.remove(&topic);
+        self.topic_starts.remove(&topic);
         self.failed.insert(topic, error);
     }
 
+    /// Returns an error for the whole run, which lists all failures so far.
     fn refusal(&self) -> ExitError {
         ExitError::Runtime(Vec::from_iter(self.failed.values().cloned()).join("\n"))
     }
@@ -118,6 +140,7 @@ impl<'a> Preparation<'a> {
     fn check_absent(&mut self, is_new: bool, filter: Option<&str>) -> Result<(), ExitError> {
         let is_missing = |it: &Error| matches!(it, Error::UnknownTopic { .. });
         for (topic, error) in &self.source.absent {
+            // The topics of a filter may come and go, so `report_omitted` only warns of a deleted one.
             if filter.is_none() || !is_missing(error) {
                 self.fail(topic.clone(), printable(&error.chain()));
             }
@@ -135,12 +158,8 @@ impl<'a> Preparation<'a> {
     fn report_omitted(&self, report: &mut RunReport) {
         report.errors.extend(self.failed.values().cloned());
         report.topic_errors = report.errors.len();
-        for topic in self
-            .source
-            .absent
-            .keys()
-            .filter(|it| !self.failed.contains_key(*it))
-        {
+        let absent = self.source.absent.keys();
+        for topic in absent.filter(|it| !self.failed.contains_key(*it)) {
             warning!(
                 WarningKind::DeletedTopic,
                 "topic {topic} was deleted, with any messages since the last run; its files stay"
@@ -156,7 +175,7 @@ impl<'a> Preparation<'a> {
         }
     }
 
-    fn of(&self, topic: &str) -> impl Iterator<Item = &Backlog> {
+    fn backlogs_of(&self, topic: &str) -> impl Iterator<Item = &Backlog> {
         self.backlogs.get(topic).into_iter().flatten()
     }
 
@@ -174,43 +193,56 @@ impl<'a> Preparation<'a> {
         Ok(())
     }
 
-    /// Finds no start if the topic is new, or its folders were moved away.
+    /// Reads the stored start of `topic`. Finds none if the topic is new, or its folders were moved away.
     fn read_start(&mut self, topic: &str, starts: &Starts, logs: &LogRanges) -> io::Result<()> {
-        if self.of(topic).any(|it| it.chain.count() > 0) {
-            starts.require(topic)?;
+        if self.backlogs_of(topic).any(|it| it.chain.count() > 0) {
+            starts.require_listed(topic)?;
         }
         let has_folders = !chains(self.root, topic)?.is_empty();
-        // Version 0.3.0 has created no folder for an idle topic, so there only its log reveals a move.
-        let is_kept = |it: &&TopicStart| {
-            has_folders || !(starts.had_own(topic) || self.is_replaced(topic, it, logs))
+        if let Some(start) = starts.read_topic_file(topic)? {
+            self.topic_starts.insert(topic.to_owned(), start);
+            return Ok(());
+        }
+        let Some(listed) = starts.listed(topic) else {
+            return Ok(());
         };
-        let listed = || starts.listed(topic).filter(is_kept).cloned();
-        let start = starts.own(topic)?.or_else(listed);
-        self.starts.extend(start.map(|it| (topic.to_owned(), it)));
+        let was_moved = if has_folders {
+            false
+        } else if starts.had_topic_file(topic) {
+            true
+        } else {
+            // Version 0.3.0 created no folder for an idle topic, so missing folders prove nothing. But users move a
+            // topic away because its log was replaced, and we can check that.
+            self.is_replaced(topic, listed, logs)
+        };
+        if !was_moved {
+            self.topic_starts.insert(topic.to_owned(), listed.clone());
+        }
         Ok(())
     }
 
+    /// Whether `topic` was created again since `start`, or one of its logs ends before that start.
     fn is_replaced(&self, topic: &str, start: &TopicStart, logs: &LogRanges) -> bool {
-        let is_shorter = |partition: &TopicPartition| {
-            logs.get(partition)
-                .is_some_and(|it| Some(it.end) < start.offset(partition.partition()))
+        let Some(current) = self.source.topics.get(topic) else {
+            return false;
         };
-        self.source.topics.get(topic).is_some_and(|now| {
-            match start
-                .log
-                .continued_in(now)
-                .and_then(|it| it.require_proof())
-            {
-                Ok(()) => now.partitions.iter().any(is_shorter),
-                Err(setback) => matches!(setback, Setback::Replaced(_)),
+        let mark = start.log.continued_in(current);
+        if let Err(setback) = mark.and_then(|it| it.require_proof()) {
+            return matches!(setback, Setback::Replaced(_));
+        }
+        current.partitions.iter().any(|partition| {
+            match (logs.get(partition), start.offset(partition.partition())) {
+                (Some(log), Some(first_offset)) => log.end < first_offset,
+                _ => false,
             }
         })
     }
 
+    /// Fails if a topic was archived with other options, because one query must be able to read all its files.
     fn check_options(&self, ours: LineOptions) -> Result<(), ExitError> {
-        for (topic, start) in &self.starts {
+        for (topic, start) in &self.topic_starts {
             let of_receipts = self
-                .of(topic)
+                .backlogs_of(topic)
                 .filter_map(|it| Some(it.chain.last()?.options));
             if let Some(first) = of_receipts.chain([start.options]).find(|it| *it != ours) {
                 return Err(ExitError::Usage(format!(
@@ -222,10 +254,12 @@ impl<'a> Preparation<'a> {
         Ok(())
     }
 
+    /// Fails if `topic` has files without a receipt, whose messages we would store twice.
+    ///
     /// Lists the files only if the run can add some, because an old archive has many.
     fn check_files(&self, topic: &str, logs: &LogRanges) -> io::Result<()> {
         if self
-            .of(topic)
+            .backlogs_of(topic)
             .all(|it| it.has_reached(logs.get(it.partition())))
         {
             return Ok(());
@@ -233,9 +267,11 @@ impl<'a> Preparation<'a> {
         refuse_stray_files(&LocalDisk, self.root, topic)
     }
 
-    fn settle_start(&mut self, topic: &str, starts: &Starts) -> io::Result<()> {
-        if let Some(start) = self.starts.get_mut(topic) {
-            *start = starts.settle(topic, start)?;
+    /// Stores the start of `topic`, or adopts its stored start, and passes it to the partitions.
+    fn store_start(&mut self, topic: &str, starts: &Starts) -> io::Result<()> {
+        if let Some(start) = self.topic_starts.get_mut(topic) {
+            *start = starts.create_topic_file(topic, start)?;
+            // The topic exists, so a later run must report its next deletion.
             LocalDisk.remove(&deletion_mark(self.root, topic))?;
             for backlog in self.backlogs.get_mut(topic).into_iter().flatten() {
                 backlog.start = start.offset(backlog.partition().partition());
@@ -257,7 +293,7 @@ fn announce(arguments: &ArchiveArguments, starts: &Starts, new: &[String]) {
             "topic {topic} starts again at its oldest message, because its folders are gone"
         );
     }
-    // A scheduler repeats the command of the first run each night.
+    // A scheduler repeats the command of the first run each night, so we warn only on a terminal.
     let has_start = arguments.from_time.is_some() || arguments.from_group.is_some();
     if has_start && new.is_empty() && io::stderr().is_terminal() {
         warning!(
@@ -289,6 +325,7 @@ fn free_leftovers(root: &Path) {
     }
 }
 
+/// Deletes the staged files of one partition, unless a worker has its lock.
 fn free(chain: &mut Chain<LocalDisk>) -> io::Result<()> {
     let lock = AdvisoryLock::request(&chain.folder());
     if lock.is_busy {

@@ -1,10 +1,15 @@
-//! Records where the first run of each topic has started, in `_kzc/T/start`.
+//! Records where the first run of each topic has started.
 //!
-//! Without this, a partition without a receipt could be an added one, or one that a killed first run has not reached.
-//! The first must be read from offset 0, and the second from `--from-time`.
+//! Suppose `--from-time` means offset 500 in partition 0, and the first run is killed before its first commit. Then
+//! partition 1 is added. Neither has a receipt, but the next run must read one from 500, and the other from 0.
 //!
-//! `_kzc/+N.start` lists the topics and the filter of a first run; no topic can have such a name. A listed topic whose
-//! own file is gone was moved away, and starts again. Version 0.3.0 wrote only the lists.
+//! So a run stores the start of a new topic before it reads any message, in two files that never change:
+//!
+//! 1. The *topic file* `_kzc/TOPIC/start`. It leaves the archive when the user moves the topic's folders away.
+//! 2. The next *run file* `_kzc/+N.start`, which lists all new topics of the run, and its filter. This file stays, so
+//!    a later run can distinguish a moved topic from a new one. No topic has a `+` in its name.
+//!
+//! Version 0.3.0 wrote only run files. The next run adds the missing topic files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -21,42 +26,53 @@ use crate::cli::commands::archive::log_mark::LogMark;
 use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::sealed::{RESTORE, read_sealed, seal};
 
-/// The name of the own file of a topic.
+/// The name of each topic file.
 pub(super) const START: &str = "start";
 
-/// The topics that one run has added to the archive. This is stored data.
+/// A run file: the topics that one run has added to the archive. This is stored data.
 #[derive(Debug, Deserialize, Serialize)]
 struct FirstRun {
     /// The option that has selected the topics, if it was a filter.
     filter: Option<String>,
     topics: BTreeMap<String, TopicStart>,
-    /// Whether each of the topics has got its own file before.
+    /// Whether the run wrote topic files before this file. Only version 0.3.0 did not.
     #[serde(default)]
     has_own_files: bool,
 }
 
+/// Where the archive of a topic begins. This is stored data.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(super) struct TopicStart {
     pub(super) options: LineOptions,
+    /// The identity that the topic had then.
     pub(super) log: LogMark,
     /// The first offset of each partition that does not start at 0.
     pub(super) offsets: BTreeMap<i32, i64>,
     /// The partitions whose leader the first run has not reached. An empty receipt records their start later.
     #[serde(default)]
     pub(super) deferred: BTreeSet<i32>,
-    /// The time at which those start, instead of their oldest message.
+    /// The `--from-time` for the deferred partitions. Without it, they start at their oldest message.
     pub(super) from_time: Option<i64>,
 }
 
 impl TopicStart {
-    /// Returns `None` for a deferred partition.
+    /// Records the first offset of a partition. `None` defers it.
+    pub(super) fn add_partition(&mut self, partition: i32, offset: Option<i64>) {
+        match offset {
+            Some(0) => {}
+            Some(offset) => _ = self.offsets.insert(partition, offset),
+            None => _ = self.deferred.insert(partition),
+        }
+    }
+
+    /// Returns the first offset to archive, or `None` for a deferred partition.
     pub(super) fn offset(&self, partition: i32) -> Option<i64> {
         let offset = self.offsets.get(&partition).copied().unwrap_or(0);
         (!self.deferred.contains(&partition)).then_some(offset)
     }
 }
 
-/// All first runs of an archive.
+/// The run files of an archive, oldest first. Topic files are read on demand.
 #[derive(Debug)]
 pub(super) struct Starts {
     folder: PathBuf,
@@ -65,81 +81,99 @@ pub(super) struct Starts {
 
 impl Starts {
     pub(super) fn read(root: &Path) -> io::Result<Self> {
-        let (folder, runs) = (root.join(STATE), Vec::new());
-        let mut starts = Self { folder, runs };
-        while let Some(run) = read_sealed(&LocalDisk, &starts.next_path())? {
+        let mut starts = Self {
+            folder: root.join(STATE),
+            runs: Vec::new(),
+        };
+        while let Some(run) = read_sealed(&LocalDisk, &starts.next_run_file_path())? {
             starts.runs.push(run);
         }
         Ok(starts)
     }
 
+    /// Whether there is no run file, as in a new archive.
     pub(super) fn is_empty(&self) -> bool {
         self.runs.is_empty()
     }
 
-    /// Reads the own file of `topic`.
-    pub(super) fn own(&self, topic: &str) -> io::Result<Option<TopicStart>> {
-        read_sealed(&LocalDisk, &self.own_path(topic))
+    /// Returns `None` if `topic` has no topic file.
+    pub(super) fn read_topic_file(&self, topic: &str) -> io::Result<Option<TopicStart>> {
+        read_sealed(&LocalDisk, &self.topic_file_path(topic))
     }
 
-    pub(super) fn had_own(&self, topic: &str) -> bool {
+    /// Whether a run file proves that `topic` once had a topic file. If that is gone, the user has moved the topic.
+    pub(super) fn had_topic_file(&self, topic: &str) -> bool {
         self.runs
             .iter()
             .any(|it| it.has_own_files && it.topics.contains_key(topic))
     }
 
+    /// Returns the start of `topic` in the newest run file that lists it.
     pub(super) fn listed(&self, topic: &str) -> Option<&TopicStart> {
         self.runs.iter().rev().find_map(|run| run.topics.get(topic))
     }
 
-    /// Returns the isolation level of the selected topics, or else of all. A new archive omits aborted messages.
+    /// Returns the default `isolation.level` of a run: that of the archive, or `read_committed` for a new one.
     pub(super) fn isolation_level(&self, is_selected: impl Fn(&str) -> bool) -> &'static str {
-        let mut topics = BTreeMap::from_iter(self.runs.iter().flat_map(|it| &it.topics));
-        if topics.keys().any(|it| is_selected(it)) {
-            topics.retain(|it, _| is_selected(it));
-        }
-        // The run reports a damaged file. A topic that was moved away counts only if no other is left.
-        let own = |name| self.own(name).ok().flatten().map(|it| it.options);
-        let kept = topics
-            .iter()
-            .filter_map(|(name, it)| own(name).or((!self.had_own(name)).then_some(it.options)));
-        match kept.chain(topics.values().map(|it| it.options)).next() {
+        match self.stored_options(is_selected) {
             Some(options) if !options.read_committed => "read_uncommitted",
             _ => "read_committed",
         }
     }
 
-    /// Fails unless a first run has `topic`, for which receipts exist.
-    pub(super) fn require(&self, topic: &str) -> io::Result<()> {
-        let missing = || {
-            let path = self.next_path();
-            io::Error::other(format!(
-                "{}, with the start of {topic}, is missing; {RESTORE}",
-                path.display()
-            ))
-        };
-        self.listed(topic).map(drop).ok_or_else(missing)
+    /// Returns the options of the first selected topic. If all selected topics are new, any other topic counts.
+    fn stored_options(&self, is_selected: impl Fn(&str) -> bool) -> Option<LineOptions> {
+        let mut topics = BTreeMap::from_iter(self.runs.iter().flat_map(|it| &it.topics));
+        if topics.keys().any(|it| is_selected(it)) {
+            topics.retain(|it, _| is_selected(it));
+        }
+        for (topic, listed) in &topics {
+            // We can ignore a damaged file here, because `Preparation` reports it.
+            if let Ok(Some(start)) = self.read_topic_file(topic) {
+                return Some(start.options);
+            }
+            if !self.had_topic_file(topic) {
+                return Some(listed.options);
+            }
+        }
+        // All these topics were moved away, so only their former options are left.
+        topics.values().next().map(|it| it.options)
     }
 
-    /// Whether an earlier run had this filter, so that its further topics are new in the cluster.
+    /// Fails unless a run file lists `topic`. Call it for a topic with receipts, which are written after that file.
+    pub(super) fn require_listed(&self, topic: &str) -> io::Result<()> {
+        if self.listed(topic).is_some() {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "{}, with the start of {topic}, is missing; {RESTORE}",
+            self.next_run_file_path().display()
+        )))
+    }
+
+    /// Whether an earlier run had this filter.
     pub(super) fn has_filter(&self, filter: &str) -> bool {
         let mut filters = self.runs.iter().map(|it| it.filter.as_deref());
         filters.any(|it| it == Some(filter))
     }
 
-    /// Gives `topic` its own file. Returns `start`, or that of another worker which was first.
-    pub(super) fn settle(&self, topic: &str, start: &TopicStart) -> io::Result<TopicStart> {
-        if let Some(own) = self.own(topic)? {
-            return Ok(own);
+    /// Writes the topic file unless it exists. Returns the stored start, which can be that of another worker.
+    pub(super) fn create_topic_file(
+        &self,
+        topic: &str,
+        start: &TopicStart,
+    ) -> io::Result<TopicStart> {
+        if let Some(stored) = self.read_topic_file(topic)? {
+            return Ok(stored);
         }
         let folder = self.folder.join(topic);
         LocalDisk.create_folder(&folder)?;
-        let winner = self.commit(&self.own_path(topic), start)?;
+        let winner = self.create_once(&self.topic_file_path(topic), start)?;
         LocalDisk.sync_folder(&folder).map(|()| winner)
     }
 
-    /// Adds the filter and the settled `topics` to the lists, unless they have them.
-    pub(super) fn list(
+    /// Writes a run file, unless the earlier ones cover `filter` and `topics`. The topic files must exist.
+    pub(super) fn append_run_file(
         &mut self,
         filter: Option<&str>,
         topics: &BTreeMap<String, TopicStart>,
@@ -150,32 +184,41 @@ impl Starts {
             has_own_files: true,
         };
         loop {
-            run.topics.retain(|it, _| !self.had_own(it));
+            run.topics.retain(|it, _| !self.had_topic_file(it));
             if run.topics.is_empty() && filter.is_none_or(|it| self.has_filter(it)) {
                 return Ok(());
             }
-            self.runs.push(self.commit(&self.next_path(), &run)?);
+            // Another worker can take this number first. The next iteration then writes the topics that its file lacks.
+            let winner = self.create_once(&self.next_run_file_path(), &run)?;
+            self.runs.push(winner);
         }
     }
 
     /// Creates a file unless it exists, and returns its content.
-    fn commit<T: Serialize + DeserializeOwned>(&self, path: &Path, value: &T) -> io::Result<T> {
+    ///
+    /// We write a draft and link it, because a hard link appears with its whole content and never replaces a file.
+    fn create_once<T: Serialize + DeserializeOwned>(
+        &self,
+        path: &Path,
+        value: &T,
+    ) -> io::Result<T> {
         let disk = LocalDisk;
         let draft = self.folder.join(format!("+{}.draft", Uuid::new_v4()));
         let stored = disk.store(&draft, &seal(value)?);
         let linked = stored.and_then(|()| disk.link(&draft, path));
         disk.remove(&draft)?;
+        // The link fails if another worker was first, so its error matters only if there is no file.
         match read_sealed(&disk, path)? {
             Some(winner) => disk.sync_folder(&self.folder).map(|()| winner),
             None => linked.and(Err(io::ErrorKind::NotFound.into())),
         }
     }
 
-    fn own_path(&self, topic: &str) -> PathBuf {
+    fn topic_file_path(&self, topic: &str) -> PathBuf {
         self.folder.join(topic).join(START)
     }
 
-    fn next_path(&self) -> PathBuf {
+    fn next_run_file_path(&self) -> PathBuf {
         self.folder.join(format!("+{}.start", self.runs.len()))
     }
 }

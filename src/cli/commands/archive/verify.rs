@@ -50,12 +50,12 @@ pub(super) fn verify(
     match Starts::read(root) {
         Ok(starts) => {
             let check = |topic: String| {
-                // Folders that were moved out of an archive have no lists.
-                let is_moved = starts.own(&topic)?.is_some() && starts.is_empty();
+                // Folders that were moved out of an archive have no run files.
+                let is_moved = starts.read_topic_file(&topic)?.is_some() && starts.is_empty();
                 if is_moved || !with_receipts.contains(&topic) {
                     return Ok(());
                 }
-                starts.require(&topic)
+                starts.require_listed(&topic)
             };
             let results = stored.into_iter().filter(is_selected).map(check);
             errors.extend(results.filter_map(Result::err).map(|it| it.to_string()));
