@@ -140,7 +140,7 @@ fn offsets_of_group(
     source: &Source<'_>,
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<BTreeMap<TopicPartition, i64>, ExitError> {
-    let group = source.patiently(|| GroupAdmin::connect(source.config)?.describe(name))?;
+    let group = source.with_retries(|| GroupAdmin::connect(source.config)?.describe(name))?;
     let failure = |reason: String| {
         let text = format!("cannot start at the offsets of group {name}: {reason}");
         Err(ExitError::Runtime(printable(&text)))

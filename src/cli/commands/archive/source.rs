@@ -1,4 +1,11 @@
 //! Requests the topics, offsets and messages of a run.
+//!
+//! [`Source`] describes the topics once, when the run starts. Suppose the archive of a partition ends at 140:
+//!
+//! 1. [`Source::extents`] finds that the log has the offsets 100..175.
+//! 2. [`Source::fetch`] opens a stream for 139..175, which includes the last archived message for a comparison.
+//! 3. [`RangeConnector::check_same_topics`] fails if the topic was created again, because these offsets would then
+//!    mean other messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -17,10 +24,11 @@ use crate::cli::settings::Settings;
 use crate::cli::terminal_log::warn_once_for_topic;
 use crate::cli::warning_kind::{WarningKind, warning};
 
-/// The result of a request for each log.
+/// The offsets of each requested log, or the reason why they are unknown.
 pub(super) struct LogRanges(BTreeMap<TopicPartition, Result<LogExtent, Setback>>);
 
 impl LogRanges {
+    /// Returns `None` if the request has failed for this partition.
     pub(super) fn get(&self, partition: &TopicPartition) -> Option<&LogExtent> {
         self.0.get(partition)?.as_ref().ok()
     }
@@ -47,15 +55,17 @@ pub(super) struct Source<'a> {
     ending: &'a Ending,
 }
 
-/// A connector that reads ranges, which each can do only once. Drop it before its streams.
-pub(super) struct Fetching<'a> {
+/// The connector of one [`Source::fetch`], because a connector can create its streams only once.
+///
+/// Drop it before those streams. Otherwise each stream that has not ended causes a warning.
+pub(super) struct RangeConnector<'a> {
     source: &'a Source<'a>,
     connector: ConsumerConnector,
 }
 
 /// The failure of a request for several topics.
 pub(super) struct TopicSetback {
-    /// `None` if it concerns all.
+    /// The topic that has caused the failure. `None` if it concerns all topics.
     pub(super) topic: Option<String>,
     pub(super) setback: Setback,
 }
@@ -65,7 +75,7 @@ impl<'a> Source<'a> {
     pub(super) fn connect(
         settings: &'a Settings,
         filter: Option<&TopicFilter>,
-        mut names: BTreeSet<String>,
+        names: BTreeSet<String>,
         ending: &'a Ending,
     ) -> Result<Self, Error> {
         let config = &settings.config;
@@ -80,47 +90,55 @@ impl<'a> Source<'a> {
             connector,
             ending,
         };
-        // A topic can be deleted between the listing and its description.
         if let Some(filter) = filter {
-            let mut seen = BTreeSet::new();
-            while let Some(absent) = source
-                .describe(filter.into())?
-                .filter(|it| it != filter.regex())
-            {
-                if let Some(error) = source.absent.remove(&absent)
-                    && !seen.insert(absent)
-                {
-                    return Err(error);
-                }
-            }
-            source.unmatched = source.absent.remove(filter.regex());
+            source.add_matching_topics(filter)?;
         }
-        names.retain(|it| !source.topics.contains_key(it));
-        while !names.is_empty()
-            && let Some(absent) = source.describe(Vec::from_iter(&names).into())?
-        {
-            names.remove(&absent);
-        }
+        source.add_named_topics(names)?;
         Ok(source)
     }
 
-    /// Adds all `topics`, or the first absent one, whose name it then returns.
-    fn describe(&mut self, topics: Topics) -> Result<Option<String>, Error> {
-        let error = match self.patiently(|| self.connector.describe_topics(topics.clone())) {
-            Ok(found) => {
-                self.topics.extend(found);
-                return Ok(None);
+    fn add_matching_topics(&mut self, filter: &TopicFilter) -> Result<(), Error> {
+        let mut failed_once = BTreeSet::new();
+        while let Err(error) = self.add_topics(filter.into()) {
+            let Some(name) = absent_topic(&error) else {
+                return Err(error);
+            };
+            // The library reports a filter without matches as an unknown topic, whose name is the regex.
+            if name == filter.regex() {
+                self.unmatched = Some(error);
+                break;
             }
-            Err(error) => error,
-        };
-        let Some(name) = absent_topic(&error) else {
-            return Err(error);
-        };
-        self.absent.insert(name.clone(), error);
-        Ok(Some(name))
+            // A topic can be deleted between the listing and its description, so we retry once for each topic.
+            if !failed_once.insert(name) {
+                return Err(error);
+            }
+        }
+        Ok(())
     }
 
-    /// Requests the offsets of each log once.
+    /// Adds each of the `names` to `topics` or to `absent`.
+    fn add_named_topics(&mut self, mut names: BTreeSet<String>) -> Result<(), Error> {
+        names.retain(|it| !self.topics.contains_key(it));
+        while !names.is_empty()
+            && let Err(error) = self.add_topics(Vec::from_iter(&names).into())
+        {
+            let Some(name) = absent_topic(&error) else {
+                return Err(error);
+            };
+            names.remove(&name);
+            self.absent.insert(name, error);
+        }
+        Ok(())
+    }
+
+    /// Adds all `topics` or none. If some are missing or denied, the error names only the first.
+    fn add_topics(&mut self, topics: Topics) -> Result<(), Error> {
+        let found = self.with_retries(|| self.connector.describe_topics(topics.clone()))?;
+        self.topics.extend(found);
+        Ok(())
+    }
+
+    /// Requests the offsets of each log. Does not retry, so that a dead leader does not hold up the other logs.
     pub(super) fn extents<'p>(
         &self,
         partitions: impl Iterator<Item = &'p TopicPartition>,
@@ -148,7 +166,7 @@ impl<'a> Source<'a> {
             hidden.retain(|partition, end| logs.get(partition).is_some_and(|it| it.end < *end));
         }
         if !hidden.is_empty() {
-            // A log can also have grown between the two requests.
+            // A log that has grown between the two requests looks like an open transaction, so request its end again.
             match self.connector.log_ranges(hidden.keys().cloned()) {
                 Ok(later) => logs.extend(later),
                 Err(_) => hidden.clear(),
@@ -180,7 +198,9 @@ impl<'a> Source<'a> {
         let found = self.connector.offsets_with_reach(times)?;
         let starts = found.into_iter().filter_map(|(partition, (found, has_older))| {
             let log = logs.get(&partition)?;
-            if log.start > 0 && found <= log.start && has_older != Some(true) {
+            // Once retention has deleted messages, only one from before `time` proves that no wanted one is gone.
+            let may_have_lost = log.start > 0 && found <= log.start && has_older != Some(true);
+            if may_have_lost {
                 let lack = match has_older {
                     None if log.start < log.end => "lacks the timestamps to show a message",
                     _ => "has no message",
@@ -201,51 +221,50 @@ impl<'a> Source<'a> {
         &self,
         ranges: Vec<(TopicPartition, Range<i64>)>,
         streams: usize,
-    ) -> Result<(Fetching<'_>, Vec<MessageStream>), TopicSetback> {
+    ) -> Result<(RangeConnector<'_>, Vec<MessageStream>), TopicSetback> {
         let topics = BTreeSet::from_iter(ranges.iter().map(|(it, _)| it.topic().to_owned()));
         let connector =
-            self.patiently(|| ConsumerConnector::connect_without_group(self.config.clone()))?;
+            self.with_retries(|| ConsumerConnector::connect_without_group(self.config.clone()))?;
         let filled = ranges.into_iter().filter(|(_, range)| !range.is_empty());
         let streams = connector.create_message_streams_for_ranges(filled, streams)?;
-        let fetching = Fetching {
+        let connector = RangeConnector {
             source: self,
             connector,
         };
-        // From here on, the streams notice another topic before they end.
-        fetching.confirm(&Vec::from_iter(topics))?;
-        Ok((fetching, streams))
+        // The streams notice if a topic is replaced from now on. This check covers the time since the run started.
+        connector.check_same_topics(&Vec::from_iter(topics))?;
+        Ok((connector, streams))
     }
 
     /// Repeats `request` after retriable errors, for `stop.wait.ms` from the first one.
-    pub(super) fn patiently<T>(&self, request: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
+    pub(super) fn with_retries<T>(
+        &self,
+        request: impl Fn() -> Result<T, Error>,
+    ) -> Result<T, Error> {
         let mut first_failure: Option<Instant> = None;
         loop {
-            match request() {
-                Err(error)
-                    if error.is_retriable()
-                        && first_failure
-                            .is_none_or(|it| it.elapsed() < self.config.stop_wait()) =>
-                {
-                    first_failure.get_or_insert_with(|| {
-                        warning!(
-                            WarningKind::Retry,
-                            "retrying for stop.wait.ms: {}",
-                            error.chain()
-                        );
-                        Instant::now()
-                    });
-                    if !self.ending.pause(self.config.refresh_leader_backoff()) {
-                        return Err(error);
-                    }
-                }
+            let error = match request() {
+                Err(error) if error.is_retriable() => error,
                 result => return result,
+            };
+            if first_failure.is_some_and(|it| it.elapsed() >= self.config.stop_wait()) {
+                return Err(error);
+            }
+            if first_failure.is_none() {
+                let cause = error.chain();
+                warning!(WarningKind::Retry, "retrying for stop.wait.ms: {cause}");
+                first_failure = Some(Instant::now());
+            }
+            let is_interrupted = !self.ending.pause(self.config.refresh_leader_backoff());
+            if is_interrupted {
+                return Err(error);
             }
         }
     }
 }
 
-impl Fetching<'_> {
-    /// Whether the streams can distinguish `topic` from a later one.
+impl RangeConnector<'_> {
+    /// Whether the streams can distinguish `topic` from a later topic of the same name.
     pub(super) fn has_identity(&self, topic: &str) -> bool {
         let topic = self.source.topics.get(topic);
         topic.is_some_and(|it| it.id.is_some() || it.created.is_some())
@@ -258,10 +277,10 @@ impl Fetching<'_> {
     }
 
     /// Fails unless `topics` are still those of the run. A fetch names its topic without an id.
-    pub(super) fn confirm(&self, topics: &[String]) -> Result<(), TopicSetback> {
+    pub(super) fn check_same_topics(&self, topics: &[String]) -> Result<(), TopicSetback> {
         let found = self
             .source
-            .patiently(|| self.connector.describe_topics(topics))?;
+            .with_retries(|| self.connector.describe_topics(topics))?;
         for (name, now) in &found {
             let is_same = self.source.topics.get(name).is_some_and(|before| {
                 let mark = LogMark::of(before).continued_in(now);
@@ -279,9 +298,8 @@ impl Fetching<'_> {
     }
 }
 
-impl Drop for Fetching<'_> {
+impl Drop for RangeConnector<'_> {
     fn drop(&mut self) {
-        // Otherwise each stream that has not ended would cause a warning.
         self.connector.shutdown();
     }
 }
@@ -295,6 +313,7 @@ impl From<Error> for TopicSetback {
     }
 }
 
+/// Returns the topic that `error` reports as missing or denied.
 fn absent_topic(error: &Error) -> Option<String> {
     match error {
         Error::UnknownTopic { topic, .. } | Error::TopicDenied { topic, .. } => Some(topic.clone()),
@@ -302,10 +321,12 @@ fn absent_topic(error: &Error) -> Option<String> {
     }
 }
 
+/// Connects, and tries once more if this process was suspended during the attempt.
 fn first_connector(config: &ConsumerConfig) -> Result<ConsumerConnector, Error> {
     let began = Instant::now();
     let connect = || ConsumerConnector::connect_without_group(config.clone());
-    // Only a suspension makes the call take much longer than its timeout, and then the failure proves nothing.
+    // An ordinary failure can take slightly longer than the timeout, so we allow an eighth more. Only a suspension
+    // takes much longer, and then the failure proves nothing about the server.
     connect().or_else(|error| {
         let was_suspended = began.elapsed() > config.zookeeper_connection_timeout() * 9 / 8;
         if was_suspended { connect() } else { Err(error) }

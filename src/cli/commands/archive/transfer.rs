@@ -18,7 +18,7 @@ use crate::cli::commands::archive::log_mark::{LastMessage, LogMark};
 use crate::cli::commands::archive::receipt::Receipt;
 use crate::cli::commands::archive::report::{LostRange, Totals};
 use crate::cli::commands::archive::setback::Setback;
-use crate::cli::commands::archive::source::Fetching;
+use crate::cli::commands::archive::source::RangeConnector;
 use crate::cli::commands::archive::stage::{FileRules, Stage};
 use crate::cli::commands::consume::record::Record;
 use crate::cli::ending::Ending;
@@ -62,7 +62,7 @@ enum EarlyEnd {
 
 pub(super) struct Transfer<'a> {
     context: &'a TransferContext<'a>,
-    fetching: &'a Fetching<'a>,
+    connector: &'a RangeConnector<'a>,
     chain: &'a mut Chain<LocalDisk>,
     lock: AdvisoryLock,
     stage: Stage<LocalDisk>,
@@ -75,7 +75,7 @@ pub(super) struct Transfer<'a> {
 impl<'a> Transfer<'a> {
     pub(super) fn new(
         context: &'a TransferContext<'a>,
-        fetching: &'a Fetching<'a>,
+        connector: &'a RangeConnector<'a>,
         chain: &'a mut Chain<LocalDisk>,
         lock: AdvisoryLock,
         leg: &Leg,
@@ -84,7 +84,7 @@ impl<'a> Transfer<'a> {
         stage.lose_until(leg.range.start);
         Self {
             context,
-            fetching,
+            connector,
             chain,
             lock,
             stage,
@@ -106,7 +106,7 @@ impl<'a> Transfer<'a> {
             start, end: staged, ..
         } = self.stage.receipt;
         let result = match read {
-            Ok(()) if self.fetching.has_identity(self.chain.partition.topic()) => self.cut(end),
+            Ok(()) if self.connector.has_identity(self.chain.partition.topic()) => self.cut(end),
             // Without an identity of the topic, the stream cannot notice a wiped cluster.
             Ok(()) => self.confirm().and_then(|()| self.cut(end)),
             Err(EarlyEnd::Keep(setback)) if staged > start => {
@@ -159,7 +159,7 @@ impl<'a> Transfer<'a> {
     fn stopped(&self, error: &StreamError) -> EarlyEnd {
         let (partition, end) = (&self.chain.partition, self.stage.receipt.end);
         match incomplete(error) {
-            Setback::Changed(reason) if !self.fetching.has_expired(partition, end) => {
+            Setback::Changed(reason) if !self.connector.has_expired(partition, end) => {
                 EarlyEnd::Discard(self.confirm().err().unwrap_or(Setback::Failed(reason)))
             }
             setback => EarlyEnd::Keep(setback),
@@ -169,8 +169,8 @@ impl<'a> Transfer<'a> {
     /// Checks that the topic is still the same, which a stream does only at its end.
     fn confirm(&self) -> Result<(), Setback> {
         let topic = self.chain.partition.topic();
-        self.fetching
-            .confirm(&[topic.to_owned()])
+        self.connector
+            .check_same_topics(&[topic.to_owned()])
             .map_err(|it| it.setback)
     }
 

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use crate::cli::commands::archive::advisory_lock::AdvisoryLock;
 use crate::cli::commands::archive::backlog::Backlog;
 use crate::cli::commands::archive::setback::Setback;
-use crate::cli::commands::archive::source::Fetching;
+use crate::cli::commands::archive::source::RangeConnector;
 use crate::cli::commands::archive::transfer::{BATCH, Leg, Polled, Transfer, TransferContext};
 
 pub(super) type Outcome = (Backlog, Result<(), Setback>);
@@ -18,7 +18,7 @@ pub(super) type Outcome = (Backlog, Result<(), Setback>);
 /// `streams` has one stream for each of the `legs` whose range is not empty.
 pub(super) fn run_wave(
     context: &TransferContext<'_>,
-    fetching: &Fetching<'_>,
+    connector: &RangeConnector<'_>,
     legs: Vec<(Backlog, Leg)>,
     streams: &mut [MessageStream],
     threads: usize,
@@ -41,7 +41,7 @@ pub(super) fn run_wave(
     };
     let work = || {
         while let Some((mut task, wait)) = next() {
-            match task.step(context, fetching, wait) {
+            match task.step(context, connector, wait) {
                 Ok(false) => tasks.lock().push_back(task),
                 result => {
                     let backlog = task.end();
@@ -73,7 +73,7 @@ impl WaveTask<'_> {
     fn step(
         &mut self,
         context: &TransferContext<'_>,
-        fetching: &Fetching<'_>,
+        connector: &RangeConnector<'_>,
         wait: Duration,
     ) -> Result<bool, Setback> {
         if context.ending.is_due() {
@@ -83,7 +83,7 @@ impl WaveTask<'_> {
             return self.on_silence().map(|()| false);
         };
         let result = self.lock().and_then(|lock| {
-            Transfer::new(context, fetching, &mut self.backlog.chain, lock, &self.leg).run(
+            Transfer::new(context, connector, &mut self.backlog.chain, lock, &self.leg).run(
                 self.stream.as_deref_mut(),
                 first,
                 &self.leg,

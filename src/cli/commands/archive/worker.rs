@@ -253,7 +253,7 @@ impl Worker<'_> {
         &self,
         legs: &mut [(Backlog, Leg)],
     ) -> Result<BTreeMap<TopicPartition, Setback>, TopicSetback> {
-        let (fetching, mut streams) = self.source.fetch(ranges(legs), 1)?;
+        let (connector, mut streams) = self.source.fetch(ranges(legs), 1)?;
         let mut marks = BTreeMap::from_iter(
             legs.iter_mut()
                 .map(|(it, leg)| (it.partition(), &mut leg.log)),
@@ -268,7 +268,7 @@ impl Worker<'_> {
             match stream.next_batch(BATCH) {
                 Ok(None) => break,
                 _ if self.context.ending.is_due() => {
-                    drop(fetching);
+                    drop(connector);
                     return Err(TopicSetback {
                         topic: None,
                         setback: Setback::Postponed,
@@ -290,12 +290,12 @@ impl Worker<'_> {
     /// Archives some partitions with one connector, which has a stream for each.
     fn wave(&self, legs: Vec<(Backlog, Leg)>) -> Vec<Outcome> {
         let count = legs.iter().filter(|(_, leg)| !leg.range.is_empty()).count();
-        let (fetching, mut streams) = match self.source.fetch(ranges(&legs), count.max(1)) {
+        let (connector, mut streams) = match self.source.fetch(ranges(&legs), count.max(1)) {
             Ok(fetched) => fetched,
             Err(setback) => return fail_topic(legs, &setback),
         };
-        let outcomes = run_wave(&self.context, &fetching, legs, &mut streams, self.threads);
-        drop(fetching);
+        let outcomes = run_wave(&self.context, &connector, legs, &mut streams, self.threads);
+        drop(connector);
         outcomes
     }
 }
