@@ -35,7 +35,7 @@ impl AdvisoryLock {
     }
 
     /// Records progress. The `receipts` must be synced.
-    pub(super) fn show(&self, receipts: u64, offset: i64) {
+    pub(super) fn write_progress(&self, receipts: u64, offset: i64) {
         if let Some(file) = &self.file {
             let _ = file.write_all_at(format!("{receipts:020} {offset:020}\n").as_bytes(), 0);
         }

@@ -1,4 +1,11 @@
-//! Moves the messages of one partition into receipts.
+//! Moves the messages of one partition into the archive.
+//!
+//! Messages first go to a *stage*: files that are not visible yet. A commit writes their *receipt*, which records the
+//! offsets that they cover, and then publishes them. If two workers stage the same offsets, the first commit wins.
+//!
+//! Suppose the archive ends at 140, and the log at 175. The stream begins at 139, which we only compare with the last
+//! archived message. If a file is full before 160, we commit 140..160 and then 160..175. If retention has deleted all
+//! messages before 150, the first receipt records 140..150 as lost.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -31,13 +38,14 @@ pub(super) const BATCH: BatchLimits = batch_limits(2_000, Duration::from_millis(
 /// The result of `next_batch`.
 pub(super) type Polled = Result<Option<Vec<Message>>, StreamError>;
 
-/// What a partition lacks.
+/// The offsets that one attempt fetches of a partition.
 #[derive(Debug)]
-pub(super) struct Leg {
-    /// The end of the archive.
-    pub(super) start: i64,
-    /// The offsets to fetch. They begin before `start` at the last archived message, or after it if some have expired.
+pub(super) struct FetchPlan {
+    /// The first offset that the archive lacks.
+    pub(super) position: i64,
+    /// The offsets to fetch. They begin at the last archived message, or later if that has expired.
     pub(super) range: Range<i64>,
+    /// The identity of the log that the archive continues.
     pub(super) log: LogMark,
     /// The time without messages after which other partitions go first.
     pub(super) grace: Duration,
@@ -60,6 +68,7 @@ enum EarlyEnd {
     Discard(Setback),
 }
 
+/// One attempt to archive a partition, while this worker has its lock.
 pub(super) struct Transfer<'a> {
     context: &'a TransferContext<'a>,
     connector: &'a RangeConnector<'a>,
@@ -68,7 +77,7 @@ pub(super) struct Transfer<'a> {
     stage: Stage<LocalDisk>,
     /// The last message of the stage.
     last: Option<Message>,
-    /// Whether the stream has skipped a bad message after it.
+    /// Whether the stream has skipped a bad message after `last`.
     has_skipped: bool,
 }
 
@@ -78,10 +87,10 @@ impl<'a> Transfer<'a> {
         connector: &'a RangeConnector<'a>,
         chain: &'a mut Chain<LocalDisk>,
         lock: AdvisoryLock,
-        leg: &Leg,
+        plan: &FetchPlan,
     ) -> Self {
-        let mut stage = Stage::new(chain, context.rules, leg.start, leg.log.clone());
-        stage.lose_until(leg.range.start);
+        let mut stage = Stage::new(chain, context.rules, plan.position, plan.log.clone());
+        stage.lose_until(plan.range.start);
         Self {
             context,
             connector,
@@ -93,39 +102,52 @@ impl<'a> Transfer<'a> {
         }
     }
 
-    /// Archives `first` and the rest of `stream`, which is `None` if all messages have expired.
+    /// Archives `first`, which the caller has polled, and the rest of `stream`.
+    ///
+    /// There is no stream if all messages have expired. We then commit only their loss.
     pub(super) fn run(
         mut self,
         stream: Option<&mut MessageStream>,
         first: Polled,
-        leg: &Leg,
+        plan: &FetchPlan,
     ) -> Result<(), Setback> {
-        let read = stream.map_or(Ok(()), |it| self.read(it, first, leg.grace));
-        let end = leg.range.end;
-        let Receipt {
-            start, end: staged, ..
-        } = self.stage.receipt;
+        let read = stream.map_or(Ok(()), |it| self.read(it, first, plan.grace));
         let result = match read {
-            Ok(()) if self.connector.has_identity(self.chain.partition.topic()) => self.cut(end),
-            // Without an identity of the topic, the stream cannot notice a wiped cluster.
-            Ok(()) => self.confirm().and_then(|()| self.cut(end)),
-            Err(EarlyEnd::Keep(setback)) if staged > start => {
-                let cut = self.confirm().and_then(|()| self.cut(staged));
-                cut.and(Err(setback))
-            }
-            Err(EarlyEnd::Keep(setback) | EarlyEnd::Discard(setback)) => Err(setback),
+            Ok(()) => self.commit_at_end(plan.range.end),
+            Err(EarlyEnd::Keep(setback)) => self.commit_early().and(Err(setback)),
+            Err(EarlyEnd::Discard(setback)) => Err(setback),
         };
         self.stage.discard(self.chain);
         result
     }
 
+    fn commit_at_end(&mut self, end: i64) -> Result<(), Setback> {
+        // A stream checks its topic before it ends. But without an identity, it cannot notice a wiped cluster.
+        if !self.connector.has_identity(self.chain.partition.topic()) {
+            self.check_same_topic()?;
+        }
+        self.commit_stage(end)
+    }
+
+    /// Commits what is staged, if anything, so that the next attempt continues after it.
+    fn commit_early(&mut self) -> Result<(), Setback> {
+        let Receipt { start, end, .. } = self.stage.receipt;
+        if end > start {
+            self.check_same_topic()?;
+            self.commit_stage(end)?;
+        }
+        Ok(())
+    }
+
+    /// Stages messages until the stream ends or is silent for `grace`, or a signal arrives.
     fn read(
         &mut self,
         stream: &mut MessageStream,
         first: Polled,
         grace: Duration,
     ) -> Result<(), EarlyEnd> {
-        let (mut first, mut silence) = (Some(first), Duration::ZERO);
+        let mut first = Some(first);
+        let mut silence = Duration::ZERO;
         while !self.context.ending.is_due() {
             match first.take().unwrap_or_else(|| stream.next_batch(BATCH)) {
                 Ok(None) => return Ok(()),
@@ -138,60 +160,71 @@ impl<'a> Transfer<'a> {
                 Ok(Some(batch)) => {
                     silence = Duration::ZERO;
                     self.context.progress.add(batch.len() as u64);
-                    let taken = batch.into_iter().try_for_each(|it| self.take(it));
-                    taken.map_err(EarlyEnd::Discard)?;
-                    self.lock.show(self.chain.count(), self.stage.receipt.end);
+                    let staged = batch.into_iter().try_for_each(|it| self.on_message(it));
+                    staged.map_err(EarlyEnd::Discard)?;
+                    self.lock
+                        .write_progress(self.chain.count(), self.stage.receipt.end);
                 }
                 Err(
                     error @ (StreamError::Incomplete { .. } | StreamError::ThreadFailed { .. }),
-                ) => return Err(self.stopped(&error)),
+                ) => return Err(self.early_end(&error)),
                 Err(StreamError::Corrupt { .. } | StreamError::TooLarge { .. }) => {
                     self.has_skipped |= self.context.on_bad_message == OnBadMessage::Skip;
                 }
-                // `Incomplete` follows.
+                // If another error stops the partition, the stream returns `Incomplete` afterwards.
                 Err(_) => {}
             }
         }
         Err(EarlyEnd::Keep(Setback::Postponed))
     }
 
-    /// Keeps the staged messages unless the log was truncated, because newer messages can then have their offsets.
-    fn stopped(&self, error: &StreamError) -> EarlyEnd {
-        let (partition, end) = (&self.chain.partition, self.stage.receipt.end);
-        match incomplete(error) {
-            Setback::Changed(reason) if !self.connector.has_expired(partition, end) => {
-                EarlyEnd::Discard(self.confirm().err().unwrap_or(Setback::Failed(reason)))
-            }
-            setback => EarlyEnd::Keep(setback),
+    /// Decides whether the staged messages are still valid after the stream has failed.
+    fn early_end(&self, error: &StreamError) -> EarlyEnd {
+        let reason = match incomplete(error) {
+            Setback::Changed(reason) => reason,
+            setback => return EarlyEnd::Keep(setback),
+        };
+        // Messages are missing. If retention has deleted them, the next attempt records the loss.
+        let end = self.stage.receipt.end;
+        if self.connector.has_expired(&self.chain.partition, end) {
+            return EarlyEnd::Keep(Setback::Changed(reason));
+        }
+        // Otherwise the log was replaced or truncated, so newer messages can have the offsets of the staged ones.
+        match self.check_same_topic() {
+            Err(setback) => EarlyEnd::Discard(setback),
+            Ok(()) => EarlyEnd::Discard(Setback::Failed(reason)),
         }
     }
 
     /// Checks that the topic is still the same, which a stream does only at its end.
-    fn confirm(&self) -> Result<(), Setback> {
+    fn check_same_topic(&self) -> Result<(), Setback> {
         let topic = self.chain.partition.topic();
         self.connector
             .check_same_topics(&[topic.to_owned()])
             .map_err(|it| it.setback)
     }
 
-    fn take(&mut self, message: Message) -> Result<(), Setback> {
+    /// Stages a new message, after a commit if the stage is full. Only compares a message that is archived already.
+    fn on_message(&mut self, message: Message) -> Result<(), Setback> {
         let receipt = &mut self.stage.receipt;
         if message.offset() < receipt.start {
             return receipt.log.check(&message);
         }
-        self.pass_skipped(message.offset());
+        self.record_skipped_as_lost(message.offset());
         let record = Record::from(&message);
         if !self.stage.has_room() {
-            self.confirm()?;
-            self.cut(message.offset())?;
+            self.check_same_topic()?;
+            self.commit_stage(message.offset())?;
         }
         let appended = self.stage.append(self.chain, &record);
-        appended.map_err(|error| self.setback(error))?;
+        appended.map_err(|error| self.disk_setback(error))?;
         self.last = Some(message);
         Ok(())
     }
 
-    fn pass_skipped(&mut self, offset: i64) {
+    /// Records the gap before `offset` as lost if a bad message was skipped there. Other gaps, such as those of
+    /// compaction, are no loss.
+    fn record_skipped_as_lost(&mut self, offset: i64) {
         if self.has_skipped && self.stage.receipt.end < offset {
             self.stage.lose_until(offset);
             self.last = None;
@@ -200,8 +233,8 @@ impl<'a> Transfer<'a> {
     }
 
     /// Commits and publishes the stage with this `end`, and begins the next one.
-    fn cut(&mut self, end: i64) -> Result<(), Setback> {
-        self.pass_skipped(end);
+    fn commit_stage(&mut self, end: i64) -> Result<(), Setback> {
+        self.record_skipped_as_lost(end);
         let receipt = &mut self.stage.receipt;
         receipt.log.require_proof()?;
         receipt.end = end;
@@ -209,15 +242,16 @@ impl<'a> Transfer<'a> {
             receipt.log.last_message = Some(LastMessage::of(&last));
         }
         let committed = self.stage.commit(self.chain);
-        let has_won = committed.map_err(|error| self.setback(error))?;
+        let has_won = committed.map_err(|error| self.disk_setback(error))?;
         if has_won {
             self.report_commit();
         }
+        // This publishes the files of the winner, even if that is another worker.
         self.chain.finish()?;
         if !has_won {
             return Err(Setback::OtherWorker);
         }
-        self.lock.show(self.chain.count(), end);
+        self.lock.write_progress(self.chain.count(), end);
         let log = self.stage.receipt.log.clone();
         self.stage = Stage::new(self.chain, self.context.rules, end, log);
         Ok(())
@@ -242,13 +276,14 @@ impl<'a> Transfer<'a> {
         }
     }
 
-    /// A worker that was first deletes the staged files of the others, which NFS reports as an error.
-    fn setback(&self, error: io::Error) -> Setback {
+    /// Converts an error of the disk, which another worker can have caused.
+    fn disk_setback(&self, error: io::Error) -> Setback {
+        // A worker that commits first deletes the staged files of the others, which NFS reports as an error.
         if self.chain.is_overtaken() {
             return Setback::OtherWorker;
         }
         match error.kind() {
-            // A starting worker has not seen our lock, and has evicted the files.
+            // A starting worker has not seen our lock, and has deleted our files as those of a killed run.
             ErrorKind::AlreadyExists | ErrorKind::StaleNetworkFileHandle => {
                 Setback::Changed(error.to_string())
             }

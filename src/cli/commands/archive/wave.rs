@@ -11,23 +11,25 @@ use crate::cli::commands::archive::advisory_lock::AdvisoryLock;
 use crate::cli::commands::archive::backlog::Backlog;
 use crate::cli::commands::archive::setback::Setback;
 use crate::cli::commands::archive::source::RangeConnector;
-use crate::cli::commands::archive::transfer::{BATCH, Leg, Polled, Transfer, TransferContext};
+use crate::cli::commands::archive::transfer::{
+    BATCH, FetchPlan, Polled, Transfer, TransferContext,
+};
 
 pub(super) type Outcome = (Backlog, Result<(), Setback>);
 
-/// `streams` has one stream for each of the `legs` whose range is not empty.
+/// `streams` has one stream for each of the `plans` whose range is not empty.
 pub(super) fn run_wave(
     context: &TransferContext<'_>,
     connector: &RangeConnector<'_>,
-    legs: Vec<(Backlog, Leg)>,
+    plans: Vec<(Backlog, FetchPlan)>,
     streams: &mut [MessageStream],
     threads: usize,
 ) -> Vec<Outcome> {
-    let (threads, mut unused) = (threads.min(legs.len()), streams.iter_mut());
-    let tasks = legs.into_iter().map(|(backlog, leg)| WaveTask {
-        stream: (!leg.range.is_empty()).then(|| unused.next()).flatten(),
+    let (threads, mut unused) = (threads.min(plans.len()), streams.iter_mut());
+    let tasks = plans.into_iter().map(|(backlog, plan)| WaveTask {
+        stream: (!plan.range.is_empty()).then(|| unused.next()).flatten(),
         backlog,
-        leg,
+        plan,
         silent_since: None,
     });
     let (tasks, outcomes) = (
@@ -63,7 +65,7 @@ pub(super) fn run_wave(
 
 struct WaveTask<'a> {
     backlog: Backlog,
-    leg: Leg,
+    plan: FetchPlan,
     stream: Option<&'a mut MessageStream>,
     silent_since: Option<Instant>,
 }
@@ -82,14 +84,11 @@ impl WaveTask<'_> {
         let Some(first) = self.poll(wait)? else {
             return self.on_silence().map(|()| false);
         };
-        let result = self.lock().and_then(|lock| {
-            Transfer::new(context, connector, &mut self.backlog.chain, lock, &self.leg).run(
-                self.stream.as_deref_mut(),
-                first,
-                &self.leg,
-            )
-        });
-        result.map(|()| true)
+        let lock = self.lock()?;
+        let chain = &mut self.backlog.chain;
+        let transfer = Transfer::new(context, connector, chain, lock, &self.plan);
+        transfer.run(self.stream.as_deref_mut(), first, &self.plan)?;
+        Ok(true)
     }
 
     /// Returns `None` without a new message. The last archived one can precede a stall.
@@ -97,8 +96,8 @@ impl WaveTask<'_> {
         while let Some(stream) = &mut self.stream {
             match stream.next_batch(BatchLimits { wait, ..BATCH }) {
                 Ok(Some(batch)) if batch.is_empty() => return Ok(None),
-                Ok(Some(batch)) if batch.iter().all(|it| it.offset() < self.leg.start) => {
-                    batch.iter().try_for_each(|it| self.leg.log.check(it))?;
+                Ok(Some(batch)) if batch.iter().all(|it| it.offset() < self.plan.position) => {
+                    batch.iter().try_for_each(|it| self.plan.log.check(it))?;
                 }
                 polled => return Ok(Some(polled)),
             }
@@ -111,10 +110,10 @@ impl WaveTask<'_> {
         match self.silent_since {
             None => {
                 self.lock()?
-                    .show(self.backlog.chain.count(), self.leg.start);
+                    .write_progress(self.backlog.chain.count(), self.plan.position);
                 self.silent_since = Some(Instant::now());
             }
-            Some(since) if self.backlog.silences == 0 && since.elapsed() >= self.leg.grace => {
+            Some(since) if self.backlog.silences == 0 && since.elapsed() >= self.plan.grace => {
                 return Err(Setback::Silent);
             }
             Some(_) => {}

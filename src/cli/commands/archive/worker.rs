@@ -14,7 +14,7 @@ use crate::cli::commands::archive::setback::Setback;
 use crate::cli::commands::archive::source::{LogRanges, Source, TopicSetback};
 use crate::cli::commands::archive::stage::Stage;
 use crate::cli::commands::archive::starts::TopicStart;
-use crate::cli::commands::archive::transfer::{BATCH, Leg, TransferContext, incomplete};
+use crate::cli::commands::archive::transfer::{BATCH, FetchPlan, TransferContext, incomplete};
 use crate::cli::commands::archive::wave::{Outcome, run_wave};
 use crate::cli::status_line::print_status;
 use crate::cli::warning_kind::{WarningKind, warning};
@@ -137,14 +137,14 @@ impl Worker<'_> {
         for mut backlog in backlogs {
             match self.plan(&mut backlog, logs) {
                 Err(setback) => outcomes.push((backlog, Err(setback))),
-                Ok(leg) if leg.start < backlog.goal() => behind.push((backlog, leg)),
-                Ok(leg) if leg.range.is_empty() => {
-                    outcomes.push((backlog, leg.log.require_proof()))
+                Ok(plan) if plan.position < backlog.goal() => behind.push((backlog, plan)),
+                Ok(plan) if plan.range.is_empty() => {
+                    outcomes.push((backlog, plan.log.require_proof()))
                 }
-                Ok(leg) => current.push((backlog, leg)),
+                Ok(plan) => current.push((backlog, plan)),
             }
         }
-        let offsets = |(_, leg): &(_, Leg)| leg.range.end.abs_diff(leg.range.start);
+        let offsets = |(_, plan): &(_, FetchPlan)| plan.range.end.abs_diff(plan.range.start);
         self.context
             .progress
             .set_remaining(behind.iter().map(offsets).sum());
@@ -174,7 +174,7 @@ impl Worker<'_> {
     }
 
     /// Completes the last receipt, and finds the offsets to fetch.
-    fn plan(&self, backlog: &mut Backlog, logs: &LogRanges) -> Result<Leg, Setback> {
+    fn plan(&self, backlog: &mut Backlog, logs: &LogRanges) -> Result<FetchPlan, Setback> {
         backlog.chain.finish()?;
         let log = logs.result(backlog.partition())?;
         backlog.on_log(log);
@@ -203,8 +203,8 @@ impl Worker<'_> {
         let grace = GRACE
             .min(self.source.config.stop_wait() / 8)
             .max(BATCH.wait);
-        Ok(Leg {
-            start,
+        Ok(FetchPlan {
+            position: start,
             range,
             log: mark,
             grace: grace.saturating_mul(2_u32.saturating_pow(backlog.silences)),
@@ -233,16 +233,16 @@ impl Worker<'_> {
     }
 
     /// Compares the last messages of partitions without new ones. Another log can have the same end.
-    fn compare(&self, mut legs: Vec<(Backlog, Leg)>) -> Vec<Outcome> {
-        if legs.is_empty() {
+    fn compare(&self, mut plans: Vec<(Backlog, FetchPlan)>) -> Vec<Outcome> {
+        if plans.is_empty() {
             return Vec::new();
         }
-        let mut setbacks = match self.differences(&mut legs) {
+        let mut setbacks = match self.differences(&mut plans) {
             Ok(setbacks) => setbacks,
-            Err(setback) => return fail_topic(legs, &setback),
+            Err(setback) => return fail_topic(plans, &setback),
         };
-        let outcomes = legs.into_iter().map(|(backlog, leg)| {
-            let proof = leg.log.require_proof();
+        let outcomes = plans.into_iter().map(|(backlog, plan)| {
+            let proof = plan.log.require_proof();
             let result = setbacks.remove(backlog.partition()).map_or(proof, Err);
             (backlog, result)
         });
@@ -251,12 +251,13 @@ impl Worker<'_> {
 
     fn differences(
         &self,
-        legs: &mut [(Backlog, Leg)],
+        plans: &mut [(Backlog, FetchPlan)],
     ) -> Result<BTreeMap<TopicPartition, Setback>, TopicSetback> {
-        let (connector, mut streams) = self.source.fetch(ranges(legs), 1)?;
+        let (connector, mut streams) = self.source.fetch(ranges(plans), 1)?;
         let mut marks = BTreeMap::from_iter(
-            legs.iter_mut()
-                .map(|(it, leg)| (it.partition(), &mut leg.log)),
+            plans
+                .iter_mut()
+                .map(|(it, plan)| (it.partition(), &mut plan.log)),
         );
         let mut difference = |message: &Message| {
             let partition = message.topic_partition();
@@ -288,21 +289,25 @@ impl Worker<'_> {
     }
 
     /// Archives some partitions with one connector, which has a stream for each.
-    fn wave(&self, legs: Vec<(Backlog, Leg)>) -> Vec<Outcome> {
-        let count = legs.iter().filter(|(_, leg)| !leg.range.is_empty()).count();
-        let (connector, mut streams) = match self.source.fetch(ranges(&legs), count.max(1)) {
+    fn wave(&self, plans: Vec<(Backlog, FetchPlan)>) -> Vec<Outcome> {
+        let count = plans
+            .iter()
+            .filter(|(_, plan)| !plan.range.is_empty())
+            .count();
+        let (connector, mut streams) = match self.source.fetch(ranges(&plans), count.max(1)) {
             Ok(fetched) => fetched,
-            Err(setback) => return fail_topic(legs, &setback),
+            Err(setback) => return fail_topic(plans, &setback),
         };
-        let outcomes = run_wave(&self.context, &connector, legs, &mut streams, self.threads);
+        let outcomes = run_wave(&self.context, &connector, plans, &mut streams, self.threads);
         drop(connector);
         outcomes
     }
 }
 
-fn ranges(legs: &[(Backlog, Leg)]) -> Vec<(TopicPartition, Range<i64>)> {
-    let range = |(backlog, leg): &(Backlog, Leg)| (backlog.partition().clone(), leg.range.clone());
-    legs.iter().map(range).collect()
+fn ranges(plans: &[(Backlog, FetchPlan)]) -> Vec<(TopicPartition, Range<i64>)> {
+    let range =
+        |(backlog, plan): &(Backlog, FetchPlan)| (backlog.partition().clone(), plan.range.clone());
+    plans.iter().map(range).collect()
 }
 
 /// Returns the partition that an error of the comparison concerns. A bad message was archived before its damage.
@@ -317,8 +322,8 @@ fn setback_of(error: &StreamError) -> Option<(TopicPartition, Setback)> {
 }
 
 /// Fails the partitions that `failure` concerns, and leaves the others to the next round.
-fn fail_topic(legs: Vec<(Backlog, Leg)>, failure: &TopicSetback) -> Vec<Outcome> {
-    let outcomes = legs.into_iter().map(|(backlog, _)| match &failure.topic {
+fn fail_topic(plans: Vec<(Backlog, FetchPlan)>, failure: &TopicSetback) -> Vec<Outcome> {
+    let outcomes = plans.into_iter().map(|(backlog, _)| match &failure.topic {
         Some(topic) if topic != backlog.partition().topic() => (backlog, Err(Setback::Postponed)),
         _ => (backlog, Err(failure.setback.clone())),
     });
