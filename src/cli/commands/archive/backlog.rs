@@ -1,4 +1,10 @@
-//! A partition that a run has not finished.
+//! Tracks a partition that a run has not finished: how far it must get, and whether it gets another attempt.
+//!
+//! Suppose the last *receipt* (the record of a commit) ends at 140, and the run first finds the end of the log at 175.
+//! Then 140 is the *position*, and 175 the *goal*. The goal stays while the log grows, so that the run ends.
+//!
+//! Other workers can advance the position too. We wait while one of them has the partition's lock, and take over if it
+//! stalls. That is safe, because the lock only saves work: of two commits at one position, only the first succeeds.
 
 use std::io;
 use std::path::Path;
@@ -12,27 +18,44 @@ use crate::cli::commands::archive::advisory_lock::{
 use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::report::{ArchivePosition, LostRange, RunReport};
+use crate::cli::commands::archive::setback::Setback;
 use crate::cli::terminal_log::warn_once_for_topic;
 use crate::cli::warning_kind::{WarningKind, warning};
 
+/// Failed attempts without a new receipt, after which a changed log fails its partition.
+const MAX_ATTEMPTS: u32 = 10;
+
+/// The limit after a timeout. Each can take `stop.wait.ms`, but the first may only mean that we were suspended.
+const MAX_ATTEMPTS_AFTER_TIMEOUT: u32 = 2;
+
+/// The work that remains in one partition.
 #[derive(Debug)]
 pub(super) struct Backlog {
+    /// The receipts of the partition.
     pub(super) chain: Chain<LocalDisk>,
     /// The log when the run has first found it. Its end is the goal.
     first_log: Option<LogExtent>,
-    /// The position before the first receipt.
+    /// The position before the first receipt. `None` if the first run could not find it.
     pub(super) start: Option<i64>,
-    /// The number of receipts when the run started.
-    earlier: u64,
-    /// The last sign of the worker that has the lock, and when it appeared.
-    sign: Option<(String, Instant)>,
-    ignores_lock: bool,
+    /// Receipts with a lower number were committed before this run.
+    first_new_receipt: u64,
+    owner_progress: Option<OwnerProgress>,
+    /// Whether we ignore the lock, because its owner has stalled.
+    has_taken_over: bool,
     /// The number of attempts that have ended with `Setback::Silent`.
     pub(super) silences: u32,
     /// The first of the failed requests for the log since the last good one.
     pub(super) unreachable_since: Option<Instant>,
-    /// A number of receipts, and the failed attempts since there are that many.
-    attempts: (u64, u32),
+    /// The failed attempts since the number of receipts has last changed.
+    failures: u32,
+    receipts_at_last_failure: u64,
+}
+
+/// The last content of the lock file, which its owner rewrites after each batch.
+#[derive(Debug)]
+struct OwnerProgress {
+    text: String,
+    unchanged_since: Instant,
 }
 
 /// The offsets that a log has.
@@ -51,18 +74,20 @@ impl Backlog {
             chain: Chain::new(LocalDisk, root, partition),
             first_log: None,
             start: None,
-            earlier: 0,
-            sign: None,
-            ignores_lock: false,
+            first_new_receipt: 0,
+            owner_progress: None,
+            has_taken_over: false,
             silences: 0,
             unreachable_since: None,
-            attempts: (0, 0),
+            failures: 0,
+            receipts_at_last_failure: 0,
         };
         backlog.refresh()?;
-        backlog.earlier = backlog.chain.count();
+        backlog.first_new_receipt = backlog.chain.count();
         Ok(backlog)
     }
 
+    /// Finds the last receipt, which another worker can have added.
     pub(super) fn refresh(&mut self) -> io::Result<()> {
         self.chain.refresh(least_receipts(&self.chain.folder()))
     }
@@ -80,6 +105,7 @@ impl Backlog {
         log.is_some_and(|it| self.position() == Some(it.end))
     }
 
+    /// Returns the offset that the run must reach, or 0 until the leader has responded.
     pub(super) fn goal(&self) -> i64 {
         self.first_log.map_or(0, |it| it.end)
     }
@@ -90,54 +116,87 @@ impl Backlog {
         self.first_log.get_or_insert(log);
     }
 
-    /// Records a failed request for the log. Returns whether they have failed for less than `patience`.
-    pub(super) fn may_await_leader(&mut self, patience: Duration) -> bool {
-        let since = self.unreachable_since;
-        self.unreachable_since.get_or_insert_with(Instant::now);
-        since.is_none_or(|it| it.elapsed() < patience)
+    /// Records an unfinished attempt. Returns the partition's error if no further attempt is allowed.
+    pub(super) fn on_setback(
+        &mut self,
+        setback: &Setback,
+        stop_wait: Duration,
+    ) -> Result<(), String> {
+        let (may_retry, error) = match setback {
+            Setback::OtherWorker | Setback::Postponed => return Ok(()),
+            Setback::Silent => {
+                self.silences += 1;
+                return Ok(());
+            }
+            Setback::Changed(error) | Setback::Shortened(error) => {
+                self.count_failure();
+                (self.failures < MAX_ATTEMPTS, error)
+            }
+            Setback::TimedOut(error) => {
+                self.count_failure();
+                (self.failures < MAX_ATTEMPTS_AFTER_TIMEOUT, error)
+            }
+            Setback::Unreachable(error) => {
+                let Some(since) = self.unreachable_since else {
+                    self.unreachable_since = Some(Instant::now());
+                    return Ok(());
+                };
+                (since.elapsed() < stop_wait, error)
+            }
+            Setback::Replaced(error) | Setback::Failed(error) => (false, error),
+        };
+        if may_retry {
+            Ok(())
+        } else {
+            Err(error.clone())
+        }
     }
 
-    /// Returns `None` if another worker has the lock.
+    fn count_failure(&mut self) {
+        if self.chain.count() != self.receipts_at_last_failure {
+            self.receipts_at_last_failure = self.chain.count();
+            self.failures = 0;
+        }
+        self.failures += 1;
+    }
+
+    /// Returns `None` if another worker has the lock, unless we have taken over.
     pub(super) fn lock(&self) -> Option<AdvisoryLock> {
         let lock = AdvisoryLock::request(&self.chain.folder());
-        Some(lock).filter(|it| self.ignores_lock || !it.is_busy)
+        (self.has_taken_over || !lock.is_busy).then_some(lock)
     }
 
-    /// Whether the lock is free, or its owner has shown no progress for `patience`.
-    pub(super) fn is_available(&mut self, patience: Duration) -> bool {
-        if self.lock().is_some() {
-            return true;
-        }
-        let sign = sign_of_progress(&self.chain.folder());
-        let unchanged = self.sign.take().filter(|(it, _)| *it == sign);
-        let (_, since) = self
-            .sign
-            .insert(unchanged.unwrap_or((sign, Instant::now())));
-        self.ignores_lock = since.elapsed() >= patience;
-        if self.ignores_lock {
+    /// Takes over if the owner of the lock has made no progress for `stop_wait`. Returns whether it did.
+    pub(super) fn take_over_if_stalled(&mut self, stop_wait: Duration) -> bool {
+        let current = OwnerProgress {
+            text: sign_of_progress(&self.chain.folder()),
+            unchanged_since: Instant::now(),
+        };
+        let progress = match self.owner_progress.take() {
+            Some(previous) if previous.text == current.text => previous,
+            _ => current,
+        };
+        self.has_taken_over = progress.unchanged_since.elapsed() >= stop_wait;
+        self.owner_progress = Some(progress);
+        if self.has_taken_over {
             let partition = self.partition();
             warning!(
                 WarningKind::Retry,
                 "taking over {partition}: its worker made no progress within stop.wait.ms"
             );
         }
-        self.ignores_lock
-    }
-
-    /// Counts a failed attempt. Returns whether fewer than `most` have failed since the last receipt.
-    pub(super) fn may_retry(&mut self, most: u32) -> bool {
-        let (receipts, (before, count)) = (self.chain.count(), self.attempts);
-        self.attempts = (receipts, if receipts == before { count + 1 } else { 1 });
-        self.attempts.1 < most
+        self.has_taken_over
     }
 
     /// Reports the position, the losses and the error of a partition that the run leaves.
     pub(super) fn close(&self, error: Option<String>, report: &mut RunReport) {
         self.warn_of_transaction();
-        let (partition, losses) = (self.partition(), self.chain.losses(self.earlier));
+        let partition = self.partition();
+        let losses = self.chain.losses(self.first_new_receipt);
         for receipt in losses.iter().flatten() {
             for lost in receipt.lost.iter().map(|it| LostRange::new(partition, it)) {
-                if receipt.number < self.earlier {
+                // A commit logs its own losses. An older loss is here because its run ended before it reported it.
+                if receipt.number < self.first_new_receipt {
                     log::error!("{lost}, as an unfinished run has recorded");
                 }
                 report.lost.push(lost);
@@ -160,6 +219,7 @@ impl Backlog {
             .extend(error.map(|text| format!("{partition}: {text}")));
     }
 
+    /// Warns if the archive has reached an open transaction, which hides the rest of the log.
     fn warn_of_transaction(&self) {
         let is_blocked = |it: &LogExtent| it.end < it.high_watermark && self.has_reached(Some(it));
         let Some(log) = self.first_log.filter(is_blocked) else {
@@ -172,7 +232,11 @@ impl Backlog {
             log.end,
             log.high_watermark
         );
-        let added = self.chain.last().filter(|it| it.number >= self.earlier);
+        // A busy producer nearly always has an open transaction, so a quiet run warns only if it has stored nothing.
+        let added = self
+            .chain
+            .last()
+            .filter(|it| it.number >= self.first_new_receipt);
         let is_stuck = added.is_none_or(|it| it.files.is_empty());
         warn_once_for_topic(
             self.partition(),

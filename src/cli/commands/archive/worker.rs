@@ -1,7 +1,12 @@
 //! Works through the partitions in rounds, until each is done or has failed.
+//!
+//! A partition is done at its *goal*, the end that its log had when the run first found it. A *round* tries each
+//! partition once, in *waves* that share a connector. An attempt that does not finish returns a [`Setback`].
+//!
+//! Suppose 40 of 50 partitions have new messages. The first round reads them in waves of 32 and 8, and only checks the
+//! last archived message of the other 10. If another process has locked 3 partitions, they wait for a later round.
 
 use std::collections::BTreeMap;
-use std::mem;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -28,9 +33,13 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Time without work before the note that other workers have the rest.
 const QUIET_WAIT: Duration = Duration::from_secs(2);
 
-/// The longest first wait for a silent partition. It doubles each time, because each can cut a file.
+/// The longest first wait for a silent partition. It doubles with each attempt, because an attempt that ends early
+/// commits its files, however small they are.
 const GRACE: Duration = Duration::from_secs(2);
 
+type Attempt = (Backlog, FetchPlan);
+
+/// The work of this process. Several workers can share an archive.
 pub(super) struct Worker<'a> {
     pub(super) source: &'a Source<'a>,
     pub(super) starts: &'a BTreeMap<String, TopicStart>,
@@ -42,42 +51,29 @@ impl Worker<'_> {
     /// Archives each partition up to its goal. `logs` were requested after the receipts were read.
     pub(super) fn run(&self, backlogs: Vec<Backlog>, logs: &LogRanges, report: &mut RunReport) {
         report.partitions = backlogs.len();
-        let (mut outcomes, mut waiting) = (self.round(backlogs, logs), Vec::new());
-        let (patience, mut has_warned) = (self.source.config.stop_wait(), false);
+        let stop_wait = self.source.config.stop_wait();
+        let mut has_warned = false;
+        let mut waiting = Vec::new();
+        let mut outcomes = self.round(backlogs, logs);
         loop {
             for (mut backlog, result) in outcomes {
-                match result {
-                    Err(Setback::OtherWorker | Setback::Postponed) => waiting.push(backlog),
-                    Err(Setback::Silent) => {
-                        backlog.silences += 1;
-                        waiting.push(backlog);
+                let Err(setback) = result else {
+                    backlog.close(None, report);
+                    continue;
+                };
+                if let Err(error) = backlog.on_setback(&setback, stop_wait) {
+                    if matches!(setback, Setback::Shortened(_) | Setback::Replaced(_)) {
+                        let topic = backlog.partition().topic();
+                        report.replaced.insert(topic.to_owned());
                     }
-                    Err(Setback::Changed(_) | Setback::Shortened(_)) if backlog.may_retry(10) => {
-                        waiting.push(backlog)
-                    }
-                    Err(Setback::TimedOut(_)) if backlog.may_retry(2) => waiting.push(backlog),
-                    Err(Setback::Unreachable(text)) if backlog.may_await_leader(patience) => {
-                        if !mem::replace(&mut has_warned, true) {
-                            warning!(WarningKind::Retry, "retrying for stop.wait.ms: {text}");
-                        }
-                        waiting.push(backlog);
-                    }
-                    Err(Setback::Shortened(text) | Setback::Replaced(text)) => {
-                        report
-                            .replaced
-                            .insert(backlog.partition().topic().to_owned());
-                        backlog.close(Some(text), report);
-                    }
-                    Err(
-                        Setback::Unreachable(text)
-                        | Setback::Changed(text)
-                        | Setback::TimedOut(text)
-                        | Setback::Failed(text),
-                    ) => {
-                        backlog.close(Some(text), report);
-                    }
-                    Ok(()) => backlog.close(None, report),
+                    backlog.close(Some(error), report);
+                    continue;
                 }
+                if !has_warned && let Setback::Unreachable(text) = setback {
+                    has_warned = true;
+                    warning!(WarningKind::Retry, "retrying for stop.wait.ms: {text}");
+                }
+                waiting.push(backlog);
             }
             match self.await_available(&mut waiting) {
                 Some(available) => outcomes = self.next_round(available),
@@ -93,20 +89,24 @@ impl Worker<'_> {
         report.totals = *self.context.totals.lock();
     }
 
-    /// Takes the partitions whose locks are free. Returns `None` if none is left, and after a signal.
+    /// Waits for partitions that we can lock, and takes them. Returns `None` if none is left, and after a signal.
     fn await_available(&self, waiting: &mut Vec<Backlog>) -> Option<Vec<Backlog>> {
-        let mut began = Some(Instant::now());
-        let patience = self.source.config.stop_wait();
+        let began = Instant::now();
+        let mut has_printed = false;
+        let stop_wait = self.source.config.stop_wait();
         let mut pause = PAUSE;
         if waiting.iter().all(|it| it.unreachable_since.is_some()) {
             pause = pause.max(self.source.config.refresh_leader_backoff());
         }
         while !waiting.is_empty() && self.context.ending.pause(pause) {
-            let available = Vec::from_iter(waiting.extract_if(.., |it| it.is_available(patience)));
+            let available = Vec::from_iter(waiting.extract_if(.., |backlog| {
+                backlog.lock().is_some() || backlog.take_over_if_stalled(stop_wait)
+            }));
             if !available.is_empty() {
                 return Some(available);
             }
-            if began.take_if(|it| it.elapsed() >= QUIET_WAIT).is_some() {
+            if !has_printed && began.elapsed() >= QUIET_WAIT {
+                has_printed = true;
                 let first = waiting.first()?.partition();
                 print_status(&format!("kzc: waiting for the worker of {first}"));
             }
@@ -114,8 +114,10 @@ impl Worker<'_> {
         None
     }
 
+    /// Reads the receipts and the offsets of the logs again, and runs a round.
     fn next_round(&self, backlogs: Vec<Backlog>) -> Vec<Outcome> {
-        let (mut outcomes, mut refreshed) = (Vec::new(), Vec::new());
+        let mut outcomes = Vec::new();
+        let mut refreshed = Vec::new();
         for mut backlog in backlogs {
             match backlog.refresh() {
                 Ok(()) => refreshed.push(backlog),
@@ -123,7 +125,7 @@ impl Worker<'_> {
             }
         }
         refreshed.sort_by(|one, other| one.partition().cmp(other.partition()));
-        // After the receipts, because another worker can have archived newer messages.
+        // If we requested the logs first, another worker could commit past their ends, and they would seem truncated.
         let logs = self
             .source
             .extents(refreshed.iter().map(Backlog::partition));
@@ -133,86 +135,102 @@ impl Worker<'_> {
 
     /// Tries each of the sorted `backlogs` once.
     fn round(&self, backlogs: Vec<Backlog>, logs: &LogRanges) -> Vec<Outcome> {
-        let (mut outcomes, mut current, mut behind) = (Vec::new(), Vec::new(), Vec::new());
+        let mut outcomes = Vec::new();
+        let mut behind = Vec::new();
+        let mut caught_up = Vec::new();
         for mut backlog in backlogs {
-            match self.plan(&mut backlog, logs) {
+            match self.prepare(&mut backlog, logs) {
                 Err(setback) => outcomes.push((backlog, Err(setback))),
                 Ok(plan) if plan.position < backlog.goal() => behind.push((backlog, plan)),
+                // The log has neither a new message nor an archived one to compare.
                 Ok(plan) if plan.range.is_empty() => {
                     outcomes.push((backlog, plan.log.require_proof()))
                 }
-                Ok(plan) => current.push((backlog, plan)),
+                Ok(plan) => caught_up.push((backlog, plan)),
             }
         }
-        let offsets = |(_, plan): &(_, FetchPlan)| plan.range.end.abs_diff(plan.range.start);
-        self.context
-            .progress
-            .set_remaining(behind.iter().map(offsets).sum());
-        let mut silent = Vec::from_iter(behind.extract_if(.., |(it, _)| it.silences > 0));
-        // Each further wave could wait for the same dead broker.
-        let mut has_timed_out = false;
-        while !behind.is_empty() && !has_timed_out && !self.context.ending.is_due() {
-            let size = WAVE.max(self.threads).min(behind.len());
-            let wave = self.wave(behind.drain(..size).collect());
-            has_timed_out = wave
-                .iter()
-                .any(|it| matches!(it.1, Err(Setback::TimedOut(_))));
-            outcomes.extend(wave);
+        let length = |(_, plan): &Attempt| plan.range.end.abs_diff(plan.range.start);
+        let remaining = behind.iter().map(length).sum();
+        self.context.progress.set_remaining(remaining);
+
+        let untried = self.run_waves(behind, &mut outcomes);
+        outcomes.extend(self.compare_last_messages(caught_up));
+        for (backlog, _) in untried {
+            outcomes.push((backlog, Err(Setback::Postponed)));
         }
-        // These can take `stop.wait.ms`, so they come last, and share one wave.
-        if !silent.is_empty() && behind.is_empty() && !self.context.ending.is_due() {
-            outcomes.extend(self.wave(mem::take(&mut silent)));
-        }
-        outcomes.extend(self.compare(current));
-        outcomes.extend(
-            behind
-                .into_iter()
-                .chain(silent)
-                .map(|(it, _)| (it, Err(Setback::Postponed))),
-        );
         outcomes
     }
 
-    /// Completes the last receipt, and finds the offsets to fetch.
-    fn plan(&self, backlog: &mut Backlog, logs: &LogRanges) -> Result<FetchPlan, Setback> {
+    /// Archives the partitions that have new messages. Returns the untried rest after a timeout or a signal.
+    fn run_waves(&self, mut attempts: Vec<Attempt>, outcomes: &mut Vec<Outcome>) -> Vec<Attempt> {
+        // Partitions that were silent before can take `stop.wait.ms`, so they come last, and share one wave.
+        let silent = Vec::from_iter(attempts.extract_if(.., |(it, _)| it.silences > 0));
+        // We stop after a timeout, because each further wave could wait for the same dead broker.
+        let mut has_timed_out = false;
+        while !attempts.is_empty() && !has_timed_out && !self.context.ending.is_due() {
+            let size = WAVE.max(self.threads).min(attempts.len());
+            let wave = self.wave(attempts.drain(..size).collect());
+            has_timed_out = wave
+                .iter()
+                .any(|(_, result)| matches!(result, Err(Setback::TimedOut(_))));
+            outcomes.extend(wave);
+        }
+        if !silent.is_empty() && attempts.is_empty() && !self.context.ending.is_due() {
+            outcomes.extend(self.wave(silent));
+        } else {
+            attempts.extend(silent);
+        }
+        attempts
+    }
+
+    /// Completes the writes that earlier runs have left open, checks the log, and returns the offsets to fetch.
+    fn prepare(&self, backlog: &mut Backlog, logs: &LogRanges) -> Result<FetchPlan, Setback> {
+        // A killed worker can have committed files without publishing them.
         backlog.chain.finish()?;
         let log = logs.result(backlog.partition())?;
         backlog.on_log(log);
         let name = backlog.partition().topic();
         let found = self.starts.get(name).zip(self.source.topics.get(name));
-        let (first, topic) =
+        let (start, topic) =
             found.ok_or_else(|| Setback::Failed(format!("topic {name} has no start")))?;
-        let mark = backlog.chain.last().map_or(&first.log, |it| &it.log);
+        let mark = backlog.chain.last().map_or(&start.log, |it| &it.log);
         let mark = mark.continued_in(topic)?;
-        let start = backlog
-            .position()
-            .map_or_else(|| self.begin(backlog, first, log), Ok)?;
-        if log.end < start {
+        let position = match backlog.position() {
+            Some(position) => position,
+            None => self.commit_deferred_start(backlog, start, log)?,
+        };
+        if log.end < position {
             return Err(Setback::Shortened(format!(
-                "the log ends at offset {}, before the archive at {start}; if its leader has just changed, run again; \
-                 otherwise it was truncated or replaced, so {RESTART}",
+                "the log ends at offset {}, before the archive at {position}; if its leader has just changed, \
+                 run again; otherwise it was truncated or replaced, so {RESTART}",
                 log.end
             )));
         } else if log.end < backlog.goal() {
             let text = "the log has lost its last messages during the run; the next run continues";
             return Err(Setback::Changed(text.to_owned()));
         }
-        let from = mark.last_message.map_or(start, |it| it.offset);
-        let from = from.max(log.start);
-        let range = from..from.max(start).max(backlog.goal());
-        let grace = GRACE
-            .min(self.source.config.stop_wait() / 8)
-            .max(BATCH.wait);
+        // We fetch the last archived message again, unless it has expired, because it reveals a replaced log.
+        let wanted = mark.last_message.map_or(position, |it| it.offset);
+        let from = wanted.max(log.start);
+        // Another worker can have archived past our goal, and retention can have deleted past both.
+        let until = backlog.goal().max(position).max(from);
         Ok(FetchPlan {
-            position: start,
-            range,
+            position,
+            range: from..until,
             log: mark,
-            grace: grace.saturating_mul(2_u32.saturating_pow(backlog.silences)),
+            grace: self.grace(backlog.silences),
         })
     }
 
-    /// Finds the start of a deferred partition, and commits it, so that later runs notice expired messages.
-    fn begin(
+    /// Returns how long a partition may be silent: at first a small part of `stop.wait.ms`, but at least one poll.
+    fn grace(&self, silences: u32) -> Duration {
+        let stop_wait = self.source.config.stop_wait();
+        let first = GRACE.min(stop_wait / 8).max(BATCH.wait);
+        first.saturating_mul(2_u32.saturating_pow(silences))
+    }
+
+    /// Finds a start that the first run could not, and commits it, so that later runs notice expired messages.
+    fn commit_deferred_start(
         &self,
         backlog: &mut Backlog,
         first: &TopicStart,
@@ -232,16 +250,16 @@ impl Worker<'_> {
         has_won.then_some(start).ok_or(Setback::OtherWorker)
     }
 
-    /// Compares the last messages of partitions without new ones. Another log can have the same end.
-    fn compare(&self, mut plans: Vec<(Backlog, FetchPlan)>) -> Vec<Outcome> {
-        if plans.is_empty() {
+    /// Compares the last archived message of each partition with its log, because a replaced log can have the same end.
+    fn compare_last_messages(&self, mut attempts: Vec<Attempt>) -> Vec<Outcome> {
+        if attempts.is_empty() {
             return Vec::new();
         }
-        let mut setbacks = match self.differences(&mut plans) {
+        let mut setbacks = match self.fetch_and_compare(&mut attempts) {
             Ok(setbacks) => setbacks,
-            Err(setback) => return fail_topic(plans, &setback),
+            Err(setback) => return fail_topic(attempts, &setback),
         };
-        let outcomes = plans.into_iter().map(|(backlog, plan)| {
+        let outcomes = attempts.into_iter().map(|(backlog, plan)| {
             let proof = plan.log.require_proof();
             let result = setbacks.remove(backlog.partition()).map_or(proof, Err);
             (backlog, result)
@@ -249,13 +267,14 @@ impl Worker<'_> {
         outcomes.collect()
     }
 
-    fn differences(
+    /// Returns the partitions whose message differs or cannot be fetched. Records each match in its plan.
+    fn fetch_and_compare(
         &self,
-        plans: &mut [(Backlog, FetchPlan)],
+        attempts: &mut [Attempt],
     ) -> Result<BTreeMap<TopicPartition, Setback>, TopicSetback> {
-        let (connector, mut streams) = self.source.fetch(ranges(plans), 1)?;
+        let (connector, mut streams) = self.source.fetch(ranges(attempts), 1)?;
         let mut marks = BTreeMap::from_iter(
-            plans
+            attempts
                 .iter_mut()
                 .map(|(it, plan)| (it.partition(), &mut plan.log)),
         );
@@ -289,28 +308,35 @@ impl Worker<'_> {
     }
 
     /// Archives some partitions with one connector, which has a stream for each.
-    fn wave(&self, plans: Vec<(Backlog, FetchPlan)>) -> Vec<Outcome> {
-        let count = plans
+    fn wave(&self, attempts: Vec<Attempt>) -> Vec<Outcome> {
+        let count = attempts
             .iter()
             .filter(|(_, plan)| !plan.range.is_empty())
             .count();
-        let (connector, mut streams) = match self.source.fetch(ranges(&plans), count.max(1)) {
+        let (connector, mut streams) = match self.source.fetch(ranges(&attempts), count.max(1)) {
             Ok(fetched) => fetched,
-            Err(setback) => return fail_topic(plans, &setback),
+            Err(setback) => return fail_topic(attempts, &setback),
         };
-        let outcomes = run_wave(&self.context, &connector, plans, &mut streams, self.threads);
+        let outcomes = run_wave(
+            &self.context,
+            &connector,
+            attempts,
+            &mut streams,
+            self.threads,
+        );
         drop(connector);
         outcomes
     }
 }
 
-fn ranges(plans: &[(Backlog, FetchPlan)]) -> Vec<(TopicPartition, Range<i64>)> {
-    let range =
-        |(backlog, plan): &(Backlog, FetchPlan)| (backlog.partition().clone(), plan.range.clone());
-    plans.iter().map(range).collect()
+fn ranges(attempts: &[Attempt]) -> Vec<(TopicPartition, Range<i64>)> {
+    let range = |(backlog, plan): &Attempt| (backlog.partition().clone(), plan.range.clone());
+    attempts.iter().map(range).collect()
 }
 
-/// Returns the partition that an error of the comparison concerns. A bad message was archived before its damage.
+/// Returns the partition that an error of the comparison concerns.
+///
+/// A bad message is no setback here, because we archived it before it was damaged.
 fn setback_of(error: &StreamError) -> Option<(TopicPartition, Setback)> {
     match error {
         _ if error.incomplete_reason() == Some(IncompleteReason::BadMessage) => None,
@@ -322,10 +348,14 @@ fn setback_of(error: &StreamError) -> Option<(TopicPartition, Setback)> {
 }
 
 /// Fails the partitions that `failure` concerns, and leaves the others to the next round.
-fn fail_topic(plans: Vec<(Backlog, FetchPlan)>, failure: &TopicSetback) -> Vec<Outcome> {
-    let outcomes = plans.into_iter().map(|(backlog, _)| match &failure.topic {
-        Some(topic) if topic != backlog.partition().topic() => (backlog, Err(Setback::Postponed)),
-        _ => (backlog, Err(failure.setback.clone())),
-    });
+fn fail_topic(attempts: Vec<Attempt>, failure: &TopicSetback) -> Vec<Outcome> {
+    let outcomes = attempts
+        .into_iter()
+        .map(|(backlog, _)| match &failure.topic {
+            Some(topic) if topic != backlog.partition().topic() => {
+                (backlog, Err(Setback::Postponed))
+            }
+            _ => (backlog, Err(failure.setback.clone())),
+        });
     outcomes.collect()
 }
