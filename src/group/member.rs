@@ -201,7 +201,7 @@ impl Member {
     }
 
     /// Returns whether a topic is denied, and so is missing from the last assignment.
-    pub(super) fn lacks_right(&self) -> bool {
+    pub(super) fn has_denied_topic(&self) -> bool {
         self.delivery.topics.with(|it| !it.denied().is_empty())
     }
 
@@ -296,7 +296,7 @@ impl Member {
         if owned.generation == 0
             || owned.session != Some(session)
             || owned.threads() != mine
-            || self.lacks_right()
+            || self.has_denied_topic()
             || self.delivery.job().is_some_and(|job| job.has_old_limits())
             || owned.has_deleted_topic()
         {
