@@ -10,8 +10,9 @@ use crate::coordination::{GroupRegistry, TopicCount};
 use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::group::attempts::Attempts;
-use crate::group::broker_group::broker_member::{BrokerMember, TopicCheck};
+use crate::group::broker_group::broker_member::BrokerMember;
 use crate::group::broker_group::broker_session::BrokerSession;
+use crate::group::broker_group::member_topics::TopicCheck;
 use crate::group::broker_group::membership::{MemberStatus, Membership, code_of};
 use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::Delivery;
@@ -115,13 +116,13 @@ impl BrokerRebalancer {
             }
             self.show_consuming();
             let mut next_check = checked + usual_pause;
-            if !is_settled || self.member.lacks_topic() {
+            if !is_settled || self.member.topics.lacks_topic() {
                 next_check = next_check.min(checked + config.rebalance_backoff());
             }
             // A backoff of 0 must not flood the brokers with requests.
             next_check = next_check.max(checked + SHORTEST_BACKOFF);
             if next_check <= sync::now() {
-                match self.member.check_topics() {
+                match self.member.topics.check(&self.member.topic_count) {
                     Ok(TopicCheck::Changed(reason)) => return Some(reason),
                     found => is_settled = found.is_ok_and(|it| it == TopicCheck::Unchanged),
                 }

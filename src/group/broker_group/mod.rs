@@ -19,7 +19,8 @@
 //! | no other broker responds | the lease ends, and the member does not join until one responds |
 //!
 //! - `broker_rebalancer`: waits until the group has no members in ZooKeeper, decides when to rebalance, and retries
-//! - `broker_member`: the steps of one attempt, and the checks for changed topics
+//! - `broker_member`: the steps of one attempt
+//! - `member_topics`: the checks for changed topics
 //! - `awaited_topics`: the named topics that a follower has not found
 //! - `subscriptions`: the leader's assignment for all members
 //! - `membership`: member id, generation and lease, and how responses change them
@@ -49,6 +50,7 @@ mod broker_member;
 mod broker_rebalancer;
 mod broker_session;
 mod lease;
+mod member_topics;
 mod membership;
 mod subscriptions;
 

@@ -1,0 +1,307 @@
+//! Notices when the topics of a broker-coordinated group change.
+//!
+//! The coordinator does not watch topics, so the members poll the metadata. Suppose the group's leader has assigned 4
+//! partitions of a topic, and a later `check` finds 6. It then joins again, which makes the whole group rebalance.
+//!
+//! A [`Sighting`] is what one response shows of a topic: its partitions, or that it is missing, or denied by an ACL.
+//! We *record* sightings in the connector's topic history, which stops the partitions of a deleted topic.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::cluster::{TopicPartition, topic_names};
+use crate::config::AutoOffsetReset;
+use crate::coordination::TopicCount;
+use crate::error::Error;
+use crate::group::broker_group::awaited_topics::AwaitedTopics;
+use crate::group::broker_group::broker_session::BrokerSession;
+use crate::group::broker_group::membership::MemberStatus;
+use crate::group::broker_group::subscriptions::Partitions;
+use crate::group::delivery::Delivery;
+use crate::group::topic_checks::find_begun_topics;
+use crate::net::{CallEnd, Confirmation};
+use crate::offsets::GroupSession;
+use crate::sync;
+use crate::topics::{Sighting, Sightings, TopicChange, TopicHistory, TopicStamp, partition_lists};
+
+/// The topics as a member has found them at its last join.
+pub(super) struct MemberTopics {
+    session: Arc<BrokerSession>,
+    delivery: Arc<Delivery>,
+    /// The topics of the last JoinGroup, by name.
+    subscribed: TopicCount,
+    /// The topics for whose changes this member must start the rebalance, because it cannot rely on another member.
+    watched: Sightings,
+    /// The topics that a follower has not found. The leader starts the rebalance when they appear.
+    awaited: AwaitedTopics,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum TopicCheck {
+    Unchanged,
+    /// A topic is missing, but not yet for long enough to count as deleted.
+    Doubtful,
+    /// With the reason for a rebalance.
+    Changed(&'static str),
+}
+
+impl MemberTopics {
+    pub(super) fn new(session: Arc<BrokerSession>, delivery: Arc<Delivery>) -> Self {
+        Self {
+            session,
+            delivery,
+            subscribed: TopicCount::empty(),
+            watched: Sightings::new(),
+            awaited: AwaitedTopics::default(),
+        }
+    }
+
+    pub(super) fn subscribed(&self) -> &TopicCount {
+        &self.subscribed
+    }
+
+    // The steps of a join, in their order. `wanted` is always the application's list of topics, or its filter.
+
+    /// Chooses the topics for JoinGroup, and returns their names.
+    pub(super) fn subscribe(
+        &mut self,
+        wanted: &TopicCount,
+        end: &CallEnd,
+    ) -> Result<Vec<String>, Error> {
+        self.subscribed = self.resolve_filter(wanted, end)?;
+        Ok(self.subscribed.topics().map(str::to_owned).collect())
+    }
+
+    /// Records the partitions that exist before the first join, so that `largest` skips no messages of later ones.
+    pub(super) fn record_first_partitions(
+        &self,
+        topics: &[String],
+        end: &CallEnd,
+    ) -> Result<(), Error> {
+        let delivery = &self.delivery;
+        let is_largest = delivery.context.config.auto_offset_reset() == AutoOffsetReset::Largest;
+        if is_largest && !delivery.topics.with(|it| it.has_joined()) {
+            self.record_without_job(&self.look_up(topics, end)?);
+            delivery.topics.with(TopicHistory::on_join);
+        }
+        Ok(())
+    }
+
+    /// Records the topics that the group has read before. If `largest` skips messages in those, we report it.
+    pub(super) fn record_topics_with_offsets(
+        &self,
+        wanted: &TopicCount,
+        topics: &[String],
+        end: &CallEnd,
+    ) {
+        let has_filter = wanted.regex().is_some();
+        find_begun_topics(&self.delivery, has_filter, || self.look_up(topics, end));
+    }
+
+    /// Watches the `topics` that this member assigns as the leader, and returns their partitions.
+    pub(super) fn watch(&mut self, topics: &[String], end: &CallEnd) -> Result<Partitions, Error> {
+        self.watched = self.look_up(topics, end)?;
+        Ok(partition_lists(&self.watched))
+    }
+
+    /// Records and returns the named topics of which we have got no `partitions`: missing, denied, or read by others.
+    ///
+    /// The leader knows them from its assignment, and a follower requests them.
+    pub(super) fn track_unread(
+        &mut self,
+        wanted: &TopicCount,
+        partitions: &[TopicPartition],
+        end: &CallEnd,
+    ) -> Sightings {
+        let read = BTreeSet::from_iter(partitions.iter().map(TopicPartition::topic));
+        let mut unread = Sightings::new();
+        let mut unknown = Vec::new();
+        for topic in wanted.topics().filter(|it| !read.contains(it)) {
+            match self.watched.get(topic) {
+                Some(sighting) => _ = unread.insert(topic.to_owned(), sighting.clone()),
+                None => unknown.push(topic.to_owned()),
+            }
+        }
+        // A failed request must not fail the join. Its topics are awaited like missing ones.
+        unread.extend(self.look_up(&unknown, end).unwrap_or_default());
+        let mut awaited = Vec::new();
+        for topic in unknown {
+            match unread.get(&topic) {
+                None | Some(Sighting::Missing) => awaited.push(topic),
+                // The leader can have other rights, so the follower must notice a grant itself.
+                Some(Sighting::Denied) => _ = self.watched.insert(topic, Sighting::Denied),
+                Some(_) => {}
+            }
+        }
+        self.awaited = AwaitedTopics::new(awaited);
+        self.record_unread(&unread);
+        unread
+    }
+
+    fn record_unread(&self, unread: &Sightings) {
+        let delivery = &self.delivery;
+        // Forget the earlier denials. Those that still hold are in `unread`.
+        delivery.topics.with(TopicHistory::take_denied);
+        let (mut appeared, absent): (Sightings, Sightings) =
+            unread.clone().into_iter().partition(|(_, it)| it.exists());
+        // A lagging broker must not replace the id of a known topic by an old one.
+        appeared.retain(|topic, _| !delivery.topics.with(|it| it.is_present(topic)));
+        self.record_without_job(&appeared);
+        // An absent topic has no id that could be outdated, so a job may see these sightings too.
+        delivery.report_topics(&absent, delivery.context.config.rebalance_backoff());
+    }
+
+    // Between two joins.
+
+    /// Requests the metadata, and compares it with that of the last join.
+    pub(super) fn check(&mut self, wanted: &TopicCount) -> Result<TopicCheck, Error> {
+        // A silent broker must not delay a rebalance or the end of the lease.
+        let membership = Arc::clone(&self.session.membership);
+        let end = CallEnd::unless(&self.delivery.shutdown_begun, move || {
+            matches!(membership.status(), MemberStatus::Stable(_))
+        });
+        if self.check_removed_partitions(&end)? {
+            return Ok(TopicCheck::Changed("topics or partitions were added"));
+        }
+        self.check_awaited(&end)?;
+
+        // Also request the topics that the filter has lost, so that their deletion is recorded.
+        let matching = self.resolve_filter(wanted, &end)?;
+        let lost = self
+            .subscribed
+            .topics()
+            .filter(|it| matching.streams(it) == 0);
+        let mut topics = BTreeSet::from_iter(self.watched.keys().cloned());
+        topics.extend(lost.map(str::to_owned));
+        let mut found = self.look_up(&Vec::from_iter(topics), &end)?;
+        let has_changed = matching != self.subscribed
+            || partition_lists(&found) != partition_lists(&self.watched);
+
+        // A topic that was already absent at the join must not cause a rebalance at each check.
+        found.retain(|topic, _| !is_absent(&self.watched, topic));
+        self.record_without_job(&found);
+        Ok(if found.keys().any(|it| self.is_deleted_or_denied(it)) {
+            TopicCheck::Changed("a topic was deleted or denied")
+        } else if !found.values().all(Sighting::exists) {
+            TopicCheck::Doubtful
+        } else if has_changed {
+            TopicCheck::Changed("topics or partitions were added")
+        } else {
+            TopicCheck::Unchanged
+        })
+    }
+
+    fn is_deleted_or_denied(&self, topic: &str) -> bool {
+        let history = &self.delivery.topics;
+        let change = history.with(|it| it.change_since(topic, TopicStamp::Unknown));
+        change.is_some_and(|it| it.is_final() || it == TopicChange::Denied)
+    }
+
+    /// Records the awaited topics that exist, although the leader has started no rebalance for them.
+    fn check_awaited(&mut self, end: &CallEnd) -> Result<(), Error> {
+        let config = &self.delivery.context.config;
+        // The leader notices a new topic with its next metadata, and a heartbeat then announces the rebalance.
+        let delay = config.metadata_max_age() + config.session_timeout();
+        let found = self.look_up(&self.awaited.names(), end)?;
+        let accepted = self.awaited.accept(found, delay, sync::now());
+        self.record_without_job(&accepted);
+        Ok(())
+    }
+
+    /// Stops our partitions that a recreated topic lacks. Returns whether a stopped partition exists again.
+    ///
+    /// Suppose we own partition 3 of 4. The topic is created again with 2 partitions, and soon grows to 4. The leader
+    /// may see 4 at each check, so we must start the rebalance that restarts our partition.
+    fn check_removed_partitions(&self, end: &CallEnd) -> Result<bool, Error> {
+        if self.delivery.context.config.stop_at_end() {
+            return Ok(false);
+        }
+        let view = self.session.metadata.view();
+        let owned = self.delivery.owned();
+        let stopped = owned
+            .infos()
+            .filter(|it| it.with_state(|state| state.commits.is_deleted()));
+        let stopped = Vec::from_iter(stopped.map(|it| it.topic_partition()));
+        let removed = owned
+            .partitions
+            .keys()
+            .filter(|it| view.lacks(it.topic(), it.partition()));
+        let mut found = self.look_up(&topic_names(removed.chain(stopped.clone())), end)?;
+        found.retain(|_, it| it.exists());
+        self.record_without_job(&found);
+        let is_back = |partition: &TopicPartition| {
+            found
+                .get(partition.topic())
+                .is_some_and(|it| !it.lacks(partition.partition()))
+        };
+        Ok(stopped.into_iter().any(is_back))
+    }
+
+    /// Returns whether a topic or a partition is known to be missing. Sends no request.
+    pub(super) fn lacks_topic(&self) -> bool {
+        let view = self.session.metadata.view();
+        let is_missing = |partition: &TopicPartition| {
+            view.topic(partition.topic())
+                .is_some_and(|it| it.error.is_some())
+                || view.lacks(partition.topic(), partition.partition())
+        };
+        let is_incomplete = |(topic, at_join): (&String, &Sighting)| {
+            let last = at_join.partitions().last();
+            !at_join.exists() || last.is_some_and(|last| view.lacks(topic, *last))
+        };
+        self.watched.iter().any(is_incomplete)
+            || self.delivery.owned().partitions.keys().any(is_missing)
+    }
+
+    /// Stops the partitions of missing topics at once, because the commit before a join cannot wait for a second check.
+    pub(super) fn stop_deleted(&self) {
+        let owned = self.delivery.owned();
+        let topics = topic_names(owned.partitions.keys());
+        let session = Arc::clone(&self.session);
+        let session_id = owned.session;
+        let end = CallEnd::unless(&self.delivery.shutdown_begun, move || {
+            session_id.is_some_and(|session_id| session.is_leased(session_id))
+        });
+        // A failed request proves no deletion.
+        let _ = self.check_removed_partitions(&end);
+        let mut found = self.look_up(&topics, &end).unwrap_or_default();
+        found.retain(|_, it| !it.exists());
+        self.delivery.report_topics(&found, Duration::ZERO);
+    }
+
+    fn look_up(&self, topics: &[String], end: &CallEnd) -> Result<Sightings, Error> {
+        self.session
+            .metadata
+            .sightings(Some(topics), Confirmation::IfReachable, end)
+    }
+
+    /// Records sightings. A starting broker omits topics for a moment, so a deletion needs a second check.
+    ///
+    /// A batch job is not notified, and checks its topics itself. Otherwise a lagging broker could end the job by
+    /// sending the id of an earlier topic.
+    fn record_without_job(&self, sightings: &Sightings) {
+        let patience = self.delivery.context.config.rebalance_backoff();
+        self.delivery.topics.report(sightings, patience, None);
+    }
+
+    /// Returns the topics of this member by name.
+    fn resolve_filter(&self, wanted: &TopicCount, end: &CallEnd) -> Result<TopicCount, Error> {
+        if wanted.regex().is_none() {
+            return Ok(wanted.clone());
+        }
+        let all: Vec<String> = self
+            .session
+            .metadata
+            .sightings(None, Confirmation::IfReachable, end)?
+            .into_keys()
+            .collect();
+        let exclude_internal = self.delivery.context.config.exclude_internal_topics();
+        wanted.resolve_filter(&all, exclude_internal, &|| end.is_reached())
+    }
+}
+
+/// Returns whether `topic` was requested, and is missing or denied.
+pub(super) fn is_absent(sightings: &Sightings, topic: &str) -> bool {
+    sightings.get(topic).is_some_and(|it| !it.exists())
+}
