@@ -228,7 +228,7 @@ impl Delivery {
     /// A topic counts as deleted once it has been missing for `patience`.
     pub(crate) fn report_topics(&self, sightings: &Sightings, patience: Duration) {
         self.topics
-            .report(sightings, patience, self.job().as_deref());
+            .apply(sightings, patience, self.job().as_deref());
     }
 
     /// Returns whether the member commits by itself.

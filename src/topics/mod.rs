@@ -4,7 +4,7 @@
 //!  rebalancers, job, offset store --- Sighting ---> TopicHistory --- TopicChange ---> partitions, job
 //! ```
 //!
-//! All sightings pass through `TopicTracker::report`, which also ends the partitions of a deleted topic. The history
+//! All sightings pass through `TopicTracker::apply`, which also ends the partitions of a deleted topic. The history
 //! returns a change for as long as it holds, to each holder of an earlier stamp. So two threads can report the same
 //! sighting in any order, and a late change cannot end a partition of the next topic.
 //!

@@ -282,7 +282,7 @@ impl MemberTopics {
     /// sending the id of an earlier topic.
     fn record_without_job(&self, sightings: &Sightings) {
         let patience = self.delivery.context.config.rebalance_backoff();
-        self.delivery.topics.report(sightings, patience, None);
+        self.delivery.topics.apply(sightings, patience, None);
     }
 
     /// Returns the topics of this member by name.
