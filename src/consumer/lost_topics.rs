@@ -33,7 +33,7 @@ pub(super) fn report_lost_topics(
     });
     let mut reported = Vec::new();
     for topic in passing?.topics() {
-        if offsets.is_unmarked(topic)? {
+        if offsets.has_commit_since_deletion(topic)? {
             // Before the mark, because this run can be killed in between.
             let topic = topic.to_owned();
             reported.push(topic.clone());

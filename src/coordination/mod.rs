@@ -13,6 +13,7 @@
 //! ```
 //!
 //! - `group_registry`, `owner_registry`, `offset_registry`: the members of a group, its owners and its offsets
+//! - `fenced_write`: keeps a former owner from overwriting an offset
 //! - `broker_registry`, `broker_registration`: the live brokers, and the address of one
 //! - `topic_registry`: topics and their partitions
 //! - `topic_count`, `topic_filter`, `java_regex`: the subscriptions of a member, by name or by regular expression
@@ -39,6 +40,7 @@ mod round_robin_assignor;
 
 mod broker_registration;
 mod broker_registry;
+mod fenced_write;
 mod group_registry;
 mod offset_registry;
 mod owner_registry;
@@ -54,11 +56,10 @@ pub(crate) use broker_registration::ListenerChoice;
 pub(crate) use broker_registry::BrokerRegistry;
 pub use broker_registry::registered_brokers;
 pub(crate) use consumer_id::{ConsumerThreadId, member_id, utf16_order};
+pub(crate) use fenced_write::OwnedOffset;
 pub(crate) use foreign_client::ForeignClient;
 pub(crate) use group_registry::{GroupRegistry, RegisteredMember};
-pub(crate) use offset_registry::{
-    OffsetRegistry, OwnedOffset, SeenNode, SeenOffset, parse as parse_offset,
-};
+pub(crate) use offset_registry::{OffsetRegistry, SeenNode, SeenOffset, parse as parse_offset};
 pub(crate) use range_assignor::RangeAssignor;
 pub(crate) use round_robin_assignor::RoundRobinAssignor;
 pub(crate) use topic_count::{MAX_STREAMS, TopicCount, check_topic};

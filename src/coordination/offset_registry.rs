@@ -1,9 +1,16 @@
 //! The stored offsets of a group: `/consumers/<group>/offsets`.
+//!
+//! The node `offsets/orders/3` with the text `42` means that the group continues partition 3 of `orders` at offset 42.
+//!
+//! These nodes outlast their topic. But ZooKeeper numbers all its transactions, and each node has the numbers of its
+//! creation and last change. If the offset was `modified` in transaction 100, and the topic was `created` in 120, then
+//! the 42 belongs to an earlier topic of that name.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
+use crate::coordination::fenced_write::{FencedWrite, OwnedOffset, WrittenOffset, write_fenced};
 use crate::coordination::owner_registry::OwnerRegistry;
 use crate::coordination::redo::{create_all, redo, reread};
 use crate::coordination::topic_registry::{TopicRegistry, stamp_of};
@@ -17,8 +24,11 @@ const DELETED: &[u8] = b"deleted";
 /// The next offset to consume, or `None` if nothing is stored. The error describes an invalid value.
 pub(crate) type StoredOffset = Result<Option<i64>, String>;
 
+/// The result of reading a node. `None` if it does not exist.
+type NodeRead = Result<Option<Znode>, ZkError>;
+
 /// The most characters of an invalid value that an error shows.
-const SHOWN: usize = 40;
+const MAX_SHOWN_CHARS: usize = 40;
 
 /// The offset nodes of one group.
 pub(crate) struct OffsetRegistry {
@@ -28,13 +38,14 @@ pub(crate) struct OffsetRegistry {
     owners: Arc<OwnerRegistry>,
 }
 
-/// An offset node.
+/// An offset node, as a read has found it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SeenOffset {
     pub(crate) stored: StoredOffset,
     pub(crate) node: SeenNode,
     /// Whether it was stored for a deleted topic of the same name. For a missing node, whether its parent was.
     pub(crate) is_of_earlier_topic: bool,
+    /// Identifies the topic that had this name at the time of the read.
     pub(crate) topic: TopicStamp,
 }
 
@@ -47,24 +58,6 @@ pub(crate) enum SeenNode {
     Absent,
     /// The version of the node.
     Version(i32),
-}
-
-/// An offset to store for a partition that this member owns.
-#[derive(Clone, Debug)]
-pub(crate) struct OwnedOffset {
-    pub(crate) partition: TopicPartition,
-    pub(crate) offset: i64,
-    /// The node as this member last saw it.
-    pub(crate) node: SeenNode,
-}
-
-/// The result of storing an [`OwnedOffset`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct WrittenOffset {
-    /// The new version of the node.
-    pub(crate) version: i32,
-    /// The value that another client had stored in between.
-    pub(crate) replaced: Option<StoredOffset>,
 }
 
 impl OffsetRegistry {
@@ -102,26 +95,21 @@ impl OffsetRegistry {
     ) -> Result<HashMap<TopicPartition, SeenOffset>, Error> {
         let paths: Vec<String> = partitions.iter().map(|p| self.path_of(p)).collect();
         let topics: BTreeSet<&str> = partitions.iter().map(TopicPartition::topic).collect();
-        let topic_paths = topics.iter().map(|topic| TopicRegistry::path_of(topic));
-        let parent_paths = topics.iter().map(|topic| self.parent_of(topic));
+        let topic_paths = Vec::from_iter(topics.iter().map(|it| TopicRegistry::path_of(it)));
+        let parent_paths = Vec::from_iter(topics.iter().map(|it| self.parent_of(it)));
         // Read the topics after the offsets, or offsets could seem to belong to a topic that was created in between.
-        let all_paths: Vec<String> = paths
-            .iter()
-            .cloned()
-            .chain(parent_paths)
-            .chain(topic_paths)
-            .collect();
-        let mut nodes = self.zk.get_all(&all_paths).into_iter();
-        let mut found: Vec<_> = nodes.by_ref().take(paths.len()).collect();
+        let [mut found, parents, topic_nodes] =
+            self.get_lists([&paths, &parent_paths, &topic_paths]);
         reread(&self.zk, &paths, &mut found, |data| parse(data).is_ok());
-        let parents = by_topic(&topics, nodes.by_ref())?;
-        let topic_nodes = by_topic(&topics, nodes)?;
+        let parents = by_topic(&topics, parents)?;
+        let topic_nodes = by_topic(&topics, topic_nodes)?;
         let mut offsets = HashMap::with_capacity(partitions.len());
         for (partition, node) in partitions.iter().zip(found) {
             let topic = stamp_of(topic_nodes.get(partition.topic()));
             let mut seen = SeenOffset::of(node?.as_ref(), topic);
             if seen.node == SeenNode::Absent {
-                // The new topic can have more partitions, whose messages `largest` would skip.
+                // A recreated topic can have more partitions than the old one. They have no offset nodes, so only the
+                // parent shows that the group has read the old topic. Otherwise `largest` would skip their messages.
                 let parent = parents.get(partition.topic());
                 seen.is_of_earlier_topic =
                     parent.is_some_and(|it| topic.is_created_after(it.created));
@@ -131,30 +119,41 @@ impl OffsetRegistry {
         Ok(offsets)
     }
 
+    /// Reads several lists of nodes in their order, in one round trip.
+    fn get_lists<const N: usize>(&self, lists: [&[String]; N]) -> [Vec<NodeRead>; N] {
+        let mut nodes = self.zk.get_all(&lists.concat()).into_iter();
+        lists.map(|paths| nodes.by_ref().take(paths.len()).collect())
+    }
+
     /// Returns the `partitions` that were created after the group had stored its first offset of their topic.
     pub(crate) fn added(
         &self,
         partitions: Vec<TopicPartition>,
     ) -> Result<Vec<TopicPartition>, Error> {
-        let paths = |partition: &TopicPartition| {
-            [
-                self.parent_of(partition.topic()),
-                TopicRegistry::partition_path(partition),
-            ]
-        };
-        let paths: Vec<String> = partitions.iter().flat_map(paths).collect();
+        let mut paths = Vec::new();
+        for partition in &partitions {
+            paths.push(self.parent_of(partition.topic()));
+            paths.push(TopicRegistry::partition_path(partition));
+        }
         let nodes = self.zk.stat_all(&paths).into_iter();
-        let created = nodes.map(|node| node.map(|it| Some(it?.created)));
-        let created: Vec<_> = created.collect::<Result<_, _>>()?;
-        // The controller creates the node of a new partition a moment after the topic lists it.
-        let is_added = |nodes: &[Option<i64>]| matches!(nodes, [Some(offsets), log] if log.is_none_or(|it| it > *offsets));
-        let all = partitions.into_iter().zip(created.chunks(2));
-        Ok(all
-            .filter_map(|(partition, nodes)| is_added(nodes).then_some(partition))
-            .collect())
+        let nodes: Vec<Option<Znode>> = nodes.collect::<Result<_, _>>()?;
+        let (pairs, _) = nodes.as_chunks();
+        let mut added = Vec::new();
+        for (partition, [offsets_parent, partition_node]) in partitions.into_iter().zip(pairs) {
+            let is_added = match (offsets_parent, partition_node) {
+                (None, _) => false,
+                (Some(parent), Some(node)) => node.created > parent.created,
+                // The controller creates the node of a new partition a moment after the topic lists it.
+                (Some(_), None) => true,
+            };
+            if is_added {
+                added.push(partition);
+            }
+        }
+        Ok(added)
     }
 
-    /// Returns for each topic whether that with the `known` stamp is gone.
+    /// Returns for each topic whether it was deleted or recreated since it had the `known` stamp.
     ///
     /// Takes one round trip. Omits topics whose node cannot be read.
     pub(crate) fn are_deleted<'a>(
@@ -181,18 +180,18 @@ impl OffsetRegistry {
         Ok(self.zk.children(&self.path)?.unwrap_or_default())
     }
 
-    /// Returns whether `topic` has an offset that is later than its last [`mark_deleted`](Self::mark_deleted).
-    pub(crate) fn is_unmarked(&self, topic: &str) -> Result<bool, Error> {
+    /// Returns whether the group has committed in `topic` since the last [`mark_deleted`](Self::mark_deleted), if any.
+    pub(crate) fn has_commit_since_deletion(&self, topic: &str) -> Result<bool, Error> {
         let parent = self.parent_of(topic);
-        let marked = self
-            .zk
-            .get(&parent)?
-            .filter(|it| it.data == DELETED)
-            .map(|it| it.modified);
+        let mark = self.zk.get(&parent)?.filter(|it| it.data == DELETED);
         let children = self.zk.children(&parent)?.unwrap_or_default();
         let paths = Vec::from_iter(children.iter().map(|it| format!("{parent}/{it}")));
         let nodes: Result<Vec<_>, _> = self.zk.get_all(&paths).into_iter().collect();
-        Ok(nodes?.iter().flatten().any(|it| Some(it.modified) > marked))
+        let mut offsets = nodes?.into_iter().flatten();
+        Ok(match mark {
+            Some(mark) => offsets.any(|it| it.modified > mark.modified),
+            None => offsets.next().is_some(),
+        })
     }
 
     /// Records that the deletion of `topic` is reported. Its offsets stay, because they reveal a recreated topic.
@@ -207,10 +206,7 @@ impl OffsetRegistry {
     pub(crate) fn store(&self, offsets: &[(TopicPartition, i64)]) -> Vec<Result<i32, Error>> {
         let nodes = self.nodes_of(offsets);
         let mut stored = self.overwrite(&nodes);
-        redo(&nodes, &mut stored, is_missing, |new| {
-            let created = create_all(&self.zk, new, NodeLifetime::Persistent).into_iter();
-            created.map(first_version).collect()
-        });
+        redo(&nodes, &mut stored, is_missing, |new| self.create(new));
         // Another client has created the node in between.
         redo(&nodes, &mut stored, is_changed, |again| {
             self.overwrite(again)
@@ -238,106 +234,22 @@ impl OffsetRegistry {
         session: i64,
         offsets: &[OwnedOffset],
     ) -> Vec<Result<WrittenOffset, Error>> {
-        let owner = self.in_session(session);
-        let written = owner.write_over(offsets);
-        let changed = offsets
+        let zk = self.zk.in_session(session);
+        let writes = offsets
             .iter()
-            .zip(&written)
-            .filter(|(_, it)| is_changed(it));
-        let changed = Vec::from_iter(changed.map(|(offset, _)| offset));
-        let mut again = owner.store_over_found(session, &changed).into_iter();
-        let results = written.into_iter().map(|version| match version {
-            Err(ZkError::BadVersion { .. }) => again.next().unwrap_or(Err(Error::Closed)),
-            version => Ok(WrittenOffset {
-                version: version?,
-                replaced: None,
-            }),
-        });
-        results.collect()
+            .map(|it| FencedWrite::new(it, self.path_of(&it.partition)));
+        write_fenced(&zk, session, &self.owners, writes.collect())
     }
 
-    /// Reads the changed nodes, then their owners, and stores the offsets that the session still owns.
-    ///
-    /// The order matters. A new owner has written before the read, which then finds its value, or it finds
-    /// the node changed and writes its own offset over this one.
-    fn store_over_found(
-        &self,
-        session: i64,
-        offsets: &[&OwnedOffset],
-    ) -> Vec<Result<WrittenOffset, Error>> {
-        if offsets.is_empty() {
-            return Vec::new();
-        }
-        let paths: Vec<String> = offsets
-            .iter()
-            .map(|it| self.path_of(&it.partition))
-            .collect();
-        let mut found = self.zk.get_all(&paths);
-        reread(&self.zk, &paths, &mut found, |data| parse(data).is_ok());
-        let owner_paths = self.owners.paths_of(offsets.iter().map(|it| &it.partition));
-        let owners = self.zk.get_all(&owner_paths);
-        let checked = offsets
-            .iter()
-            .zip(found)
-            .zip(owners.into_iter().zip(&owner_paths));
-        let checked: Vec<Result<SeenOffset, Error>> = checked
-            .map(|((offset, found), (owner, path))| {
-                let found = SeenOffset::of(found?.as_ref(), TopicStamp::Unknown);
-                match owner? {
-                    Some(node) if node.ephemeral_owner == Some(session) => Ok(found),
-                    owner => Err(fenced(&offset.partition, path, owner.as_ref())),
-                }
-            })
-            .collect();
-        let still_owned = offsets.iter().zip(&checked).filter_map(|(&offset, found)| {
-            let node = found.as_ref().ok()?.node;
-            Some(OwnedOffset {
-                node,
-                ..offset.clone()
-            })
+    /// Creates nodes, and returns their versions. An existing node fails like any other unexpected version.
+    fn create(&self, nodes: &[(String, Vec<u8>)]) -> Vec<Result<i32, ZkError>> {
+        let outcomes = create_all(&self.zk, nodes, NodeLifetime::Persistent);
+        let all = nodes.iter().zip(outcomes);
+        let versions = all.map(|((path, _), outcome)| match outcome? {
+            CreateOutcome::Created => Ok(0),
+            CreateOutcome::Exists => Err(ZkError::BadVersion { path: path.clone() }),
         });
-        let mut results = self.write_over(&Vec::from_iter(still_owned)).into_iter();
-        let written = checked.into_iter().map(|checked| {
-            let found = checked?;
-            let version = results.next().unwrap_or(Err(ZkError::Cancelled))?;
-            Ok(WrittenOffset {
-                version,
-                replaced: Some(found.stored),
-            })
-        });
-        written.collect()
-    }
-
-    /// Writes the nodes that have not changed. The others fail with an error for [`is_changed`].
-    fn write_over(&self, offsets: &[OwnedOffset]) -> Vec<Result<i32, ZkError>> {
-        let mut sets = Vec::new();
-        let mut creates = Vec::new();
-        for it in offsets {
-            let (path, data) = (self.path_of(&it.partition), it.offset.to_string().into());
-            match it.node {
-                SeenNode::Version(version) => sets.push((path, data, Some(version))),
-                SeenNode::Absent => creates.push((path, data)),
-                SeenNode::Unknown => {}
-            }
-        }
-        let mut set = self.zk.set_all(&sets).into_iter();
-        let created = create_all(&self.zk, &creates, NodeLifetime::Persistent);
-        let mut created = created.into_iter().map(first_version);
-        let results = offsets.iter().map(|it| {
-            let result = match it.node {
-                SeenNode::Version(_) => set.next(),
-                SeenNode::Absent => created.next(),
-                SeenNode::Unknown => None,
-            };
-            match result {
-                // Deleted or created by another client.
-                None | Some(Err(ZkError::NoNode { .. } | ZkError::BadVersion { .. })) => {
-                    Err(changed(&self.path_of(&it.partition)))
-                }
-                Some(result) => result,
-            }
-        });
-        results.collect()
+        versions.collect()
     }
 
     fn overwrite(&self, nodes: &[(String, Vec<u8>)]) -> Vec<Result<i32, ZkError>> {
@@ -350,7 +262,7 @@ impl OffsetRegistry {
 }
 
 impl SeenOffset {
-    fn of(node: Option<&Znode>, topic: TopicStamp) -> Self {
+    pub(super) fn of(node: Option<&Znode>, topic: TopicStamp) -> Self {
         Self {
             stored: node.map_or(Ok(None), |it| parse(&it.data)),
             node: node.map_or(SeenNode::Absent, |it| SeenNode::Version(it.version)),
@@ -363,7 +275,7 @@ impl SeenOffset {
 /// Takes one node for each topic, and returns the existing nodes.
 fn by_topic<'a>(
     topics: &BTreeSet<&'a str>,
-    nodes: impl Iterator<Item = Result<Option<Znode>, ZkError>>,
+    nodes: Vec<NodeRead>,
 ) -> Result<HashMap<&'a str, Znode>, ZkError> {
     let mut existing = HashMap::with_capacity(topics.len());
     for (topic, node) in topics.iter().zip(nodes) {
@@ -380,27 +292,6 @@ fn is_changed(stored: &Result<i32, ZkError>) -> bool {
     matches!(stored, Err(ZkError::BadVersion { .. }))
 }
 
-fn changed(path: &str) -> ZkError {
-    ZkError::BadVersion { path: path.into() }
-}
-
-/// Returns 0 for a created node. An existing node counts as changed.
-fn first_version(created: Result<CreateOutcome, ZkError>) -> Result<i32, ZkError> {
-    match created? {
-        CreateOutcome::Created => Ok(0),
-        CreateOutcome::Exists => Err(changed("the node of an offset")),
-    }
-}
-
-fn fenced(partition: &TopicPartition, path: &str, owner: Option<&Znode>) -> Error {
-    let owner = owner.map(|node| String::from_utf8_lossy(&node.data).into_owned());
-    Error::OffsetFenced {
-        topic_partition: partition.clone(),
-        path: path.to_owned(),
-        owner: owner.unwrap_or_else(|| String::from("no member")),
-    }
-}
-
 /// Parses an offset. As in Kafka 0.8.2.2, -1 means that no offset is stored.
 ///
 /// Unlike there, other negative numbers are errors, and blanks are ignored because shells write them.
@@ -410,7 +301,7 @@ pub(crate) fn parse(node: &[u8]) -> StoredOffset {
         Ok(-1) => Ok(None),
         Ok(offset) if offset >= 0 => Ok(Some(offset)),
         _ => {
-            let shown: String = text.chars().take(SHOWN).collect();
+            let shown: String = text.chars().take(MAX_SHOWN_CHARS).collect();
             Err(format!(
                 "contains `{}`, which is not an offset",
                 shown.escape_debug()
