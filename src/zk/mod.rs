@@ -33,7 +33,7 @@
 //! Reconnection in that crate backs off without limit, cannot restore more than 128 KiB of watches,
 //! and ends sessions that the server still honours.
 //!
-//! This layer does not know groups, topics or brokers.
+//! This layer does not know topics or brokers. Only `access` knows the paths of groups, for their ACLs.
 //!
 //! Only a successful write or `sync` renews the lease, because a server that is cut off from the others still serves
 //! reads. A write whose connection breaks may have succeeded, so the call reads the node before it repeats the write.

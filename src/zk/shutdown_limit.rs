@@ -1,4 +1,11 @@
 //! The time limit of a shutdown, which also shortens the waits for one server.
+//!
+//! A shutdown must end even if ZooKeeper is down, but its last commit should succeed if any server works. The usual
+//! waits are fractions of the session timeout, so one silent server could use up all the time for that commit.
+//!
+//! Suppose the limit is 3 s away, and our server is silent. We drop its connection after 1 s, and allow 1.5 s to
+//! connect to the next one. If that server accepts a write at 2 s, the commit makes *progress*, and the limit moves to
+//! 5 s. Otherwise all calls are cancelled at 3 s.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -29,16 +36,15 @@ const _: () = assert!(
 );
 
 /// The time at which a shutdown cancels all calls.
-///
-/// The usual waits are parts of the session timeout, so one silent server would use up the time for the last commit.
 #[derive(Default)]
 pub(super) struct ShutdownLimit {
-    /// Rung by the first limit, so that a running member needs no timer.
+    /// Signals the first call of `set`. The waits poll only after that, so that a running member needs no timer.
     begun: Bell,
+    /// The limit as it was set, without the extension for progress.
     deadline: Mutex<Option<Instant>>,
     last_progress: Mutex<Option<Instant>>,
-    /// Whether the server has refused the last write.
-    is_refused: AtomicBool,
+    /// Whether the server has refused the last write of a commit. Conflicts leave this unchanged.
+    is_write_refused: AtomicBool,
 }
 
 impl ShutdownLimit {
@@ -53,17 +59,20 @@ impl ShutdownLimit {
         *self.last_progress.lock() = Some(sync::now());
     }
 
-    /// Records the response to a request of a commit. The reads of its retries after a rejection are no progress.
+    /// Records the response to a request of a commit. A success is progress, unless the server refuses our writes.
+    ///
+    /// A refused commit is retried, and the reads of each retry succeed. They must not move the limit again and again.
     pub(super) fn on_response(&self, request: &ZkRequest, outcome: &Outcome) {
-        // A commit continues after these errors.
-        let is_usual = matches!(
+        // These errors are no refusal: the commit creates or reads the node, and continues.
+        let is_conflict = matches!(
             outcome,
             Err(ZkError::NoNode { .. } | ZkError::BadVersion { .. })
         );
-        if request.is_write() && !is_usual {
-            self.is_refused.store(outcome.is_err(), Ordering::Relaxed);
+        if request.is_write() && !is_conflict {
+            self.is_write_refused
+                .store(outcome.is_err(), Ordering::Relaxed);
         }
-        if outcome.is_ok() && !self.is_refused.load(Ordering::Relaxed) {
+        if outcome.is_ok() && !self.is_write_refused.load(Ordering::Relaxed) {
             self.on_progress();
         }
     }
@@ -74,22 +83,25 @@ impl ShutdownLimit {
     }
 
     /// Returns when all calls are cancelled, unless there is more progress. `None` without a limit.
-    fn deadline(&self) -> Option<Instant> {
-        let moved = self.last_progress.lock().map(|it| it + SHUTDOWN_GRACE);
-        let deadline = *self.deadline.lock();
-        deadline.and(deadline.max(moved))
+    fn extended_deadline(&self) -> Option<Instant> {
+        let last_progress = *self.last_progress.lock();
+        let deadline = (*self.deadline.lock())?;
+        match last_progress {
+            Some(progress) => Some(deadline.max(progress + SHUTDOWN_GRACE)),
+            None => Some(deadline),
+        }
     }
 
     pub(super) fn has_passed(&self) -> bool {
-        self.deadline().is_some_and(|it| it <= sync::now())
+        self.extended_deadline().is_some_and(|it| it <= sync::now())
     }
 
     /// Waits until the limit has passed.
     pub(super) async fn end(&self) {
         while !self.has_passed() {
-            match self.deadline() {
+            match self.extended_deadline() {
                 Some(deadline) => _ = Timer::at(deadline).await,
-                None => self.when(|| true).await,
+                None => self.tick_under_limit().await,
             }
         }
     }
@@ -97,11 +109,17 @@ impl ShutdownLimit {
     /// Waits until the `deadline` of an attempt to connect, or for a shorter time under the limit.
     pub(super) async fn end_of_attempt(&self, began: Instant, deadline: Instant) {
         let usual = async { _ = Timer::at(deadline).await };
-        future::or(usual, self.when(|| began.elapsed() >= SHUTDOWN_ATTEMPT)).await;
+        let shortened = self.poll_under_limit(|| began.elapsed() >= SHUTDOWN_ATTEMPT);
+        future::or(usual, shortened).await;
     }
 
-    /// Waits until the limit is set and `is_due` holds, and at least for one check interval.
-    pub(super) async fn when(&self, is_due: impl Fn() -> bool) {
+    /// Waits until a limit is set, and at least for [`CHECK_INTERVAL`], so that a loop can call it.
+    pub(super) async fn tick_under_limit(&self) {
+        self.poll_under_limit(|| true).await;
+    }
+
+    /// Waits until `is_due` holds while a limit is set. Checks after each [`CHECK_INTERVAL`] of the shutdown.
+    pub(super) async fn poll_under_limit(&self, is_due: impl Fn() -> bool) {
         self.begun.listen().await;
         loop {
             Timer::after(CHECK_INTERVAL).await;

@@ -227,13 +227,15 @@ impl Supervisor {
     async fn probe_during_shutdown(&self, link: &SocketLink) {
         let limit = &self.session.shutdown_limit;
         loop {
-            limit.when(|| true).await;
+            limit.tick_under_limit().await;
             let sent = Instant::now();
             let responded = async { link.client.sync("/").await.is_ok() };
             let silent = async {
                 // The sync can wait for the requests of a large commit.
                 let since = || limit.or_last_progress(sent.max(self.session.last_response()));
-                limit.when(|| since().elapsed() >= SHUTDOWN_SILENCE).await;
+                limit
+                    .poll_under_limit(|| since().elapsed() >= SHUTDOWN_SILENCE)
+                    .await;
                 false
             };
             if !future::or(responded, silent).await {
@@ -387,7 +389,7 @@ impl Supervisor {
         future::or(check, late).await
     }
 
-    /// Restores the watches of the session on the link, then makes the link available to calls.
+    /// Starts to restore the watches of the session on the link, and makes the link available to calls at once.
     fn adopt(&self, owned: &OwnedLink) {
         let link = Arc::clone(&owned.link);
         // Without a sync, a lagging server could return older data than the session has read before.
