@@ -1,5 +1,12 @@
 //! Plans the next request of a fetcher.
 //!
+//! A partition with a *backlog* of unfetched messages needs *room* in the bounded queue of its stream, and in the
+//! response. If there is not enough for all partitions, they take *turns* of one message set each.
+//!
+//! Suppose that A, B and C have backlogs, their last message sets had 1 MiB each, and `fetch.max.bytes` is 2 MiB. We
+//! expect the same sizes again, so we request only A and B. Both then go to the back of the *line* of waiting
+//! partitions, and the next request has C and A.
+//!
 //! ```text
 //!  FetcherPartitions ---> Slots ---> Lines, one per queue ---> RequestBuilder ---> FetchRequest
 //!                           |
@@ -15,28 +22,39 @@
 //! - `failed_lookups`: when a lookup is repeated
 //! - `id_timer`: when topic ids need a check
 //!
-//! A request names as many backlogs as fit into `fetch.max.bytes`, by their last message sets. A backlog that the
-//! response passes over keeps its rank and its turn. If it was the first, its next request is a full one, which sets
-//! the order of the broker's session (KAFKA-12330). So it becomes the first of a response, as a message above the fetch
-//! size must. If it gets nothing even there, `GapChecks` finds the reason.
+//! The rest of this page explains why no partition starves. Skip it at a first reading.
 //!
-//! While a partition with a backlog waits for room, each other partition of its queue gets at most two turns: one that
-//! is under way, and one more. Four rules keep that true during a fault:
+//! # If a requested partition gets nothing
 //!
-//! - A fetcher keeps others waiting for one second at most. Then they pass its waiting partitions, and may use the room
-//!   that it has reserved. A partition that was passed may exceed `queued.max.message.chunks` when its fetcher returns,
-//!   and a late set that finds the queue full is fetched again.
-//! - A failed lookup waits for a fetch. The fetches get as much time as the failure took, as long as they return
-//!   messages.
-//! - A request keeps its room while the fetcher checks the topic ids after a long time without a request.
-//! - After a failed request, the partitions without messages come first, and the one at which it broke comes last.
+//! The broker may send messages for A and none for B. For example, it sends a message above the fetch size only at the
+//! start of a response. So only A goes to the back of the line, and B soon comes first.
 //!
-//! Three costs remain. The first fetch of a partition reserves a whole fetch size. A set that exceeds its reservation
-//! is fetched twice if its request has reserved the whole queue. And each time a queue fills, the requests for other
-//! queues begin with short waits, which double up to `fetch.wait.max.ms`.
+//! That may not suffice, because a broker's fetch session has its own order (KAFKA-12330). If B was first in our
+//! request and still got nothing, we begin a new session, which takes our order. If B gets nothing even then,
+//! `GapChecks` finds the reason.
 //!
-//! On a thin link, each 4 KiB of a response restart the socket timeout, and bytes that no earlier response had restart
-//! the timer of a job.
+//! # If a broker is slow or fails
+//!
+//! The fetchers of several brokers can share a queue. While a partition with a backlog waits for room, each other
+//! partition of its queue gets at most two turns: one that is under way, and one more. Four rules cover faults:
+//!
+//! - **A fetcher hangs.** After one second, the other fetchers stop waiting for its partitions, and may use the room
+//!   that it has reserved. When the fetcher returns, a partition that has missed its turn may exceed
+//!   `queued.max.message.chunks`. If its late message set finds the queue full, the set is fetched again.
+//! - **A lookup fails**, such as the request for a start offset. Lookups precede fetches, so retries could starve the
+//!   other partitions. We therefore fetch before the retry: at least once, and while messages arrive, for as long as
+//!   the failure took.
+//! - **Topic ids need a check**, after a long time without a request. The planned request keeps its room during that
+//!   check, so its partitions keep their turns.
+//! - **A response breaks off.** It may break at the same partition each time. So that partition comes last in the next
+//!   request, and the partitions without messages come first.
+//!
+//! # Costs
+//!
+//! - The first fetch of a partition reserves a whole fetch size, because no earlier set gives an estimate.
+//! - A set that exceeds its reservation is fetched twice if its request has reserved the whole queue.
+//! - Each time a queue fills, the requests for other queues get short waits, so that we soon notice new room. These
+//!   waits double up to `fetch.wait.max.ms`.
 
 mod failed_lookups;
 mod fetcher_partitions;
