@@ -1,13 +1,23 @@
 //! Decides whether a broker has one fetcher or several.
 //!
+//! In one round trip, a connection carries at most the broker's send buffer. So several connections can read a
+//! *backlog* of unfetched messages faster from a distant broker. We measure one connection, try several, and compare.
+//!
+//! Suppose that one connection carries 10 MiB a second, its *capacity*, while the streams wait and 500 MiB remain. We
+//! then open further connections. If all together carry 30 MiB a second, their *gain* is 3, and they stay. If they
+//! still carry 10, the limit is elsewhere, so we return to one fetcher and pause before the next attempt.
+//!
 //! ```text
 //!  One --- busy, streams wait, long backlog ---> Opening --- all open ---> Several
 //!   ^                                               |                         |
-//!   +------------------- a pause that depends on the `ScalingEnd` ----------------+
+//!   +--------------- a pause that depends on the `ScalingEnd` ----------------+
 //! ```
 //!
 //! Several fetchers end when one could carry their load. An empty backlog or a full queue would not show that: with a
 //! producer or a handler twice as fast as a connection, the fetchers would start and end forever.
+//!
+//! The fetchers call `on_request`, `on_chunk` and `on_response` for each fetch. The leader finder opens and closes the
+//! connections as `phase` demands, and calls `on_open` and `review`.
 
 use std::collections::HashSet;
 use std::mem;
@@ -16,40 +26,56 @@ use std::time::{Duration, Instant};
 use crate::fetch::scaling::backlog::BrokerBacklog;
 use crate::queue::QueueId;
 
-/// A smaller response is not limited by the broker's send buffer, nor is one with fewer bytes in a second.
+/// A *large* response has at least this many bytes. A smaller one is not limited by the broker's send buffer.
 ///
-/// On so thin a link, further fetchers would only discard the message sets that are under way.
+/// It must also carry this many bytes per second. On a slower link, further fetchers gain nothing, and each partition
+/// that moves to them discards a message set that has taken many seconds.
 const LARGE_RESPONSE: usize = 64 << 10;
 
 /// The limit for the first response of a backlog. One of `fetch.max.bytes` could delay the decision for many seconds.
-const FIRST_RESPONSE: usize = 3 << 20;
+const MAX_FIRST_RESPONSE: usize = 3 << 20;
 
 /// The shortest measurement of one fetcher.
-const SHORTEST_TRIAL: Duration = Duration::from_millis(100);
+const MIN_TRIAL_TIME: Duration = Duration::from_millis(100);
 
 /// The shortest measurement of several fetchers.
-const SHORTEST_REVIEW: Duration = Duration::from_secs(2);
+const MIN_REVIEW_TIME: Duration = Duration::from_secs(2);
 
 /// A backlog that one fetcher reads in less time is not worth the handshakes.
 const LONG_BACKLOG: Duration = Duration::from_secs(1);
 
-/// How long the first fetcher waits for the connections. Most of its next response would be for moved partitions.
-const LONGEST_DELAY: Duration = Duration::from_millis(500);
+/// How long the first fetcher waits for the further connections.
+///
+/// Most of its partitions are about to move to those, so most of its next response would be discarded.
+const MAX_FETCH_DELAY: Duration = Duration::from_millis(500);
 
 /// The longest time between an ending and the next attempt.
-const LONGEST_PAUSE: Duration = Duration::from_secs(600);
+const MAX_PAUSE: Duration = Duration::from_secs(600);
+
+/// The shortest time between a throttled response and the next attempt.
+const THROTTLE_PAUSE: Duration = Duration::from_secs(60);
+
+/// During a long backlog, several fetchers must have this gain to be worth their connections.
+const MIN_USEFUL_GAIN: f64 = 1.1;
+
+/// Without a long backlog, they end below this gain, at which one connection has capacity to spare.
+const CAUGHT_UP_GAIN: f64 = 0.8;
+
+/// From this gain on, an attempt counts as a success.
+const SUCCESSFUL_GAIN: f64 = 2.0;
 
 /// The state of one broker. It has no lock and reads no clock.
 pub(super) struct ScalingRule {
     phase: ScalingPhase,
     sample: Sample,
-    /// The bytes of consecutive large responses.
-    streak: usize,
+    /// The bytes of consecutive large responses. While it is 0, no backlog is being measured.
+    streak_bytes: usize,
     /// The most bytes per second that one connection has carried in this backlog.
     capacity: f64,
     /// The last measured size of a message, in bytes.
     message_size: f64,
     largest_chunk: usize,
+    /// The pause after the last attempt, which doubles if the next one fails too.
     pause: Duration,
     next_attempt: Instant,
 }
@@ -76,15 +102,16 @@ pub(super) enum ScalingEnd {
     NoConnection,
 }
 
-/// The chunks and responses since the last decision.
+/// The responses and their *chunks* (the pieces that go into the queues of the streams) since the last decision.
 struct Sample {
     since: Instant,
     bytes: usize,
     messages: u64,
     /// The duration of the requests.
     busy: Duration,
+    /// The queues that have received a chunk.
     queues: HashSet<QueueId>,
-    /// Without the first one of each queue, for which even a slow stream waits.
+    /// The number of chunks, except for the first of each queue, because even a slow stream waits for that one.
     chunks: usize,
     /// The number of those chunks for which the stream has waited.
     awaited: usize,
@@ -95,7 +122,7 @@ impl ScalingRule {
         Self {
             phase: ScalingPhase::One,
             sample: Sample::new(now),
-            streak: 0,
+            streak_bytes: 0,
             capacity: 0.0,
             message_size: 0.0,
             largest_chunk: 0,
@@ -110,18 +137,27 @@ impl ScalingRule {
 
     /// Whether the first fetcher must delay its next request.
     pub(super) fn delays_fetch(&self, now: Instant) -> bool {
-        self.phase == ScalingPhase::Opening && now < self.sample.since + LONGEST_DELAY
+        // Each decision begins a new sample, and so has the decision to open connections.
+        let decided_at = self.sample.since;
+        self.phase == ScalingPhase::Opening && now < decided_at + MAX_FETCH_DELAY
     }
 
-    /// Returns the most bytes for the response, if there is a limit. It doubles during a backlog.
+    /// Records that a request begins. Returns the size limit for its response, while a decision is pending.
+    ///
+    /// We decide only between responses, so the first ones must be short. The limit is the sum of the large responses
+    /// so far, and so grows as 3, 3, 6, 12 MiB.
     pub(super) fn on_request(&mut self, now: Instant) -> Option<usize> {
-        if self.phase == ScalingPhase::One && self.streak == 0 {
-            (self.sample, self.capacity, self.largest_chunk) = (Sample::new(now), 0.0, 0);
+        // This request may begin a new backlog, to which the old measurements do not apply.
+        if self.phase == ScalingPhase::One && self.streak_bytes == 0 {
+            self.sample = Sample::new(now);
+            self.capacity = 0.0;
+            self.largest_chunk = 0;
         }
         let is_undecided = self.phase != ScalingPhase::Several && self.next_attempt <= now;
-        is_undecided.then_some(self.streak.max(FIRST_RESPONSE))
+        is_undecided.then_some(self.streak_bytes.max(MAX_FIRST_RESPONSE))
     }
 
+    /// Records a chunk for `queue`. It `is_awaited` if the stream is waiting for messages.
     pub(super) fn on_chunk(
         &mut self,
         queue: QueueId,
@@ -132,7 +168,8 @@ impl ScalingRule {
         let sample = &mut self.sample;
         sample.bytes = sample.bytes.saturating_add(bytes);
         sample.messages = sample.messages.saturating_add(messages);
-        if !sample.queues.insert(queue) {
+        let is_first_of_queue = sample.queues.insert(queue);
+        if !is_first_of_queue {
             sample.chunks += 1;
             sample.awaited += usize::from(is_awaited);
         }
@@ -140,26 +177,31 @@ impl ScalingRule {
         self.largest_chunk = self.largest_chunk.max(bytes);
     }
 
-    /// Returns whether the only connection is the limit. The caller then reports the [backlog](Self::on_backlog).
+    /// Records a response, and returns whether the only connection limits the speed.
+    ///
+    /// The caller then reports the [backlog](Self::on_backlog).
     pub(super) fn on_response(&mut self, bytes: usize, took: Duration, now: Instant) -> bool {
         let is_small = (bytes as f64) < LARGE_RESPONSE as f64 * took.as_secs_f64().max(1.0);
         if is_small || now < self.next_attempt {
-            self.streak = 0;
+            self.streak_bytes = 0;
             return false;
         }
-        self.streak = self.streak.saturating_add(bytes);
+        self.streak_bytes = self.streak_bytes.saturating_add(bytes);
         self.capacity = self.capacity.max(bytes as f64 / took.as_secs_f64());
         self.sample.busy += took;
         let time = now - self.sample.since;
-        if self.phase != ScalingPhase::One || time < SHORTEST_TRIAL || self.sample.chunks < 2 {
+        let has_enough_data = time >= MIN_TRIAL_TIME && self.sample.chunks >= 2;
+        if self.phase != ScalingPhase::One || !has_enough_data {
             return false;
         }
         let sample = mem::replace(&mut self.sample, Sample::new(now));
-        // Several small chunks can arrive together, and even a fast stream waits only for the first.
-        sample.busy >= time * 3 / 4 && sample.awaited * 3 >= sample.chunks
+        let is_fetcher_busy = sample.busy >= time * 3 / 4;
+        // A third is enough: small chunks can arrive together, and even a fast stream waits only for the first.
+        let are_streams_waiting = sample.awaited * 3 >= sample.chunks;
+        is_fetcher_busy && are_streams_waiting
     }
 
-    /// Returns whether further connections must be opened.
+    /// Begins an attempt if the backlog is long and can be divided. Returns whether connections must be opened.
     pub(super) fn on_backlog(&mut self, backlog: BrokerBacklog) -> bool {
         if self.phase == ScalingPhase::One && backlog.partitions > 1 && self.is_long(backlog) {
             self.phase = ScalingPhase::Opening;
@@ -167,60 +209,70 @@ impl ScalingRule {
         self.phase == ScalingPhase::Opening
     }
 
+    /// Records that the further fetchers are running.
     pub(super) fn on_open(&mut self, now: Instant) {
         if self.phase == ScalingPhase::Opening {
-            (self.phase, self.sample) = (ScalingPhase::Several, Sample::new(now));
+            self.phase = ScalingPhase::Several;
+            self.sample = Sample::new(now);
         }
     }
 
     /// Ends several fetchers if one would suffice.
     pub(super) fn review(&mut self, backlog: BrokerBacklog, now: Instant) {
         let time = now - self.sample.since;
-        let of_one = self.capacity * time.as_secs_f64();
-        // Each fetcher can have a chunk under way, which the sample lacks.
-        let is_exact = time >= SHORTEST_REVIEW && of_one >= 4.0 * self.largest_chunk as f64;
-        if self.phase != ScalingPhase::Several || !is_exact {
+        let bytes_of_one_fetcher = self.capacity * time.as_secs_f64();
+        // Each of up to four fetchers can have a chunk under way, so a short sample would understate the gain.
+        let has_enough_data =
+            time >= MIN_REVIEW_TIME && bytes_of_one_fetcher >= 4.0 * self.largest_chunk as f64;
+        if self.phase != ScalingPhase::Several || !has_enough_data {
             return;
         }
-        let gain = mem::replace(&mut self.sample, Sample::new(now)).bytes as f64 / of_one;
-        if self.is_long(backlog) && gain < 1.1 {
+        let gain = self.sample.bytes as f64 / bytes_of_one_fetcher;
+        self.sample = Sample::new(now);
+        if self.is_long(backlog) && gain < MIN_USEFUL_GAIN {
             self.end(ScalingEnd::NoGain, now);
-        } else if gain < 0.8 {
+        } else if gain < CAUGHT_UP_GAIN {
             self.end(ScalingEnd::CaughtUp, now);
-        } else if gain >= 2.0 {
-            // The attempt has succeeded. Otherwise each renewal of a login would double the pause.
+        } else if gain >= SUCCESSFUL_GAIN {
+            // Even useful connections end as `Lost`, as when `connections.max.reauth.ms` expires their login. If each
+            // such end doubled the pause, a long backlog would have one fetcher most of the time.
             self.pause = Duration::ZERO;
         }
     }
 
+    /// Whether one connection would need more than `LONG_BACKLOG` to fetch `backlog`.
     pub(super) fn is_long(&self, backlog: BrokerBacklog) -> bool {
         backlog.messages as f64 * self.message_size > self.capacity * LONG_BACKLOG.as_secs_f64()
     }
 
-    /// Records a throttle time. One quota covers all connections of a client.
+    /// Records a throttle time. One quota covers all connections of a client, so further ones cannot help.
     pub(super) fn on_throttle(&mut self, now: Instant) {
         self.end(ScalingEnd::NoGain, now);
-        self.next_attempt = self.next_attempt.max(now + Duration::from_secs(60));
+        self.next_attempt = self.next_attempt.max(now + THROTTLE_PAUSE);
     }
 
     /// Returns to one fetcher. Each further attempt without success doubles the pause.
     pub(super) fn end(&mut self, ending: ScalingEnd, now: Instant) {
-        if mem::replace(&mut self.phase, ScalingPhase::One) == ScalingPhase::One {
+        if self.phase == ScalingPhase::One {
             return;
         }
-        self.streak = 0;
-        let doubled = |least| (self.pause * 2).clamp(Duration::from_secs(least), LONGEST_PAUSE);
+        self.phase = ScalingPhase::One;
+        self.streak_bytes = 0;
         self.pause = match ending {
             ScalingEnd::Postponed(time) => {
                 self.next_attempt = now + time;
                 return;
             }
             ScalingEnd::CaughtUp => Duration::ZERO,
-            ScalingEnd::NoGain => doubled(10),
-            ScalingEnd::Lost => doubled(60),
-            ScalingEnd::NoConnection => doubled(300),
+            ScalingEnd::NoGain => self.doubled_pause(Duration::from_secs(10)),
+            ScalingEnd::Lost => self.doubled_pause(Duration::from_secs(60)),
+            ScalingEnd::NoConnection => self.doubled_pause(Duration::from_secs(300)),
         };
         self.next_attempt = now + self.pause;
+    }
+
+    fn doubled_pause(&self, min: Duration) -> Duration {
+        (self.pause * 2).clamp(min, MAX_PAUSE)
     }
 }
 
