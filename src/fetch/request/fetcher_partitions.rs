@@ -387,7 +387,7 @@ impl FetcherPartitions {
     /// Treats idle partitions as missing if the response lacks them, so that `take_open_requests` returns them.
     ///
     /// Call it if the response had to name every partition.
-    pub(crate) fn require_idle(&mut self) {
+    pub(crate) fn mark_unconfirmed_idle_missing(&mut self) {
         let is_unconfirmed = |slot: &&Slot| match slot.state() {
             SlotState::Idle { confirmed, .. } => *confirmed != self.number,
             _ => false,

@@ -61,6 +61,19 @@ pub(crate) struct RequestedPartition {
     pub(crate) charge: Charge,
 }
 
+impl RequestedPartition {
+    /// Splits the request at the offset `next`. Returns the front with `bytes` of the room, and keeps the rest.
+    pub(crate) fn split_front(&mut self, next: i64, bytes: usize) -> Self {
+        let front = Self {
+            info: Arc::clone(&self.info),
+            charge: self.charge.split_off(bytes),
+            ..*self
+        };
+        self.ticket.offset = next;
+        front
+    }
+}
+
 impl<'a> RequestBuilder<'a> {
     pub(super) fn new(config: &'a ConsumerConfig, wake: &'a Sender<()>) -> Self {
         Self {

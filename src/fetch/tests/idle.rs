@@ -3,7 +3,7 @@
 use super::*;
 use crate::fetch::Fetcher;
 use crate::fetch::request::{FetcherPartitions, Plan, ResponseKind};
-use crate::fetch::response::ResponseValidator;
+use crate::fetch::response::ResponseHandler;
 use crate::net::{Absence, FetchSession};
 use crate::partition::SetSize;
 use crate::protocol::{Reader, response_frame};
@@ -283,9 +283,9 @@ impl Rounds {
         }
         let frame = response_frame(&response, 4, 0, Vec::new()).unwrap();
         let mut response = ReplayedResponse::new(4, usize::MAX, Reader::new(&frame[8..])).unwrap();
-        let mut validator = ResponseValidator::new(&self.partitions, &self.context, None);
-        Fetcher::receive(&mut response, &mut validator).unwrap();
-        validator.finish(Some(absence));
+        let mut handler = ResponseHandler::new(&self.partitions, &self.context, None);
+        Fetcher::receive(&mut response, &mut handler).unwrap();
+        handler.finish(&Ok(absence));
         self.partitions.lock().end_round(ResponseKind::Data);
     }
 

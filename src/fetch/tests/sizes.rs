@@ -110,9 +110,9 @@ fn a_large_fetch_does_not_change_the_largest_message() {
 fn an_empty_set_takes_no_buffer_from_the_pool() {
     let fetcher = ManualFetcher::new();
     drop(PooledBuffer::whole(vec![1; 1000], &fetcher.context.pool));
-    let sent = fetcher.plan().send(|_, validator| {
+    let sent = fetcher.plan().send(|_, handler| {
         let buffers = [0, 1].map(|size| {
-            validator.buffer(&ArrivingPartition {
+            handler.begin_partition(&ArrivingPartition {
                 topic_partition: TopicPartition::new(TOPIC, 0),
                 header: PartitionHeader::default(),
                 size,
@@ -196,11 +196,11 @@ impl ManualFetcher {
     /// Sends one request. Returns the size that it requested for its first partition.
     fn send(&self, plan: PlannedFetch) -> i32 {
         let mut size = 0;
-        let sent = plan.send(|request, validator| {
+        let sent = plan.send(|request, handler| {
             size = request.partitions[0].max_bytes;
             let mut session = FetchSession::new();
             let mut response = self.consumer.begin_fetch(&mut session, request)?;
-            Fetcher::receive(&mut *response, validator)
+            Fetcher::receive(&mut *response, handler)
         });
         assert!(matches!(sent, Ok(_) | Err(Error::Closed)), "{sent:?}");
         size

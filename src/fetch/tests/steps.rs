@@ -4,7 +4,7 @@ use super::*;
 use crate::config::OnBadMessage;
 use crate::fetch::fetcher_thread::Fetcher;
 use crate::fetch::request::{FetcherPartitions, Plan};
-use crate::fetch::response::ResponseValidator;
+use crate::fetch::response::ResponseHandler;
 use crate::net::{Absence, ArrivingResponse, FetchSession};
 use crate::partition::{Next, StoppedAt, Ticket, bad_messages};
 use crate::protocol::{ArrivingPartition, ArrivingSet, FetchDecoder, FullFetchRequest, Reader};
@@ -94,17 +94,17 @@ impl<'a> PlannedFetch<'a> {
 
     /// Returns the number of failed partitions, or the error.
     pub(crate) fn receive(self, response: &mut dyn ArrivingResponse) -> Result<usize, Error> {
-        self.send(|_, validator| Fetcher::receive(response, validator))
+        self.send(|_, handler| Fetcher::receive(response, handler))
     }
 
     /// As [`receive`](Self::receive), for the response that `exchange` checks.
     pub(crate) fn send(
         self,
-        exchange: impl FnOnce(&FetchRequest, &mut ResponseValidator) -> Result<Absence, Error>,
+        exchange: impl FnOnce(&FetchRequest, &mut ResponseHandler) -> Result<Absence, Error>,
     ) -> Result<usize, Error> {
-        let mut validator = ResponseValidator::new(&self.partitions, self.context, None);
-        let result = exchange(&self.request, &mut validator);
-        validator.finish(result.as_ref().ok().copied());
+        let mut handler = ResponseHandler::new(&self.partitions, self.context, None);
+        let result = exchange(&self.request, &mut handler);
+        handler.finish(&result);
         result.map(|_| self.partitions.lock().take_failed().len())
     }
 }
