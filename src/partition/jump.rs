@@ -2,8 +2,8 @@
 //!
 //! The fetcher reports a jump at once, and a commit reports any that is left, because no later run could find it.
 //!
-//! The first start of a group at the end of a log is no loss, and a `seek` can replace it, so `FirstStart` has that
-//! report.
+//! The first start of a group at the end of a log is no loss, and a `seek` can replace it, so `SkippedBacklog` has
+//! that report.
 
 use std::ops::Range;
 

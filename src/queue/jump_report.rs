@@ -1,4 +1,13 @@
-//! Reports the jumps of partitions, and the messages that `auto.offset.reset=largest` has skipped.
+//! Sends the events for messages that partitions have skipped, or will deliver again.
+//!
+//! A partition only records such a move, because no event may be sent under its lock. There are two kinds:
+//!
+//! - A *jump* is a move that the log has forced, say from 5 to 40 because retention has deleted the messages between.
+//!   `report_jumps` reports it at once.
+//! - A *skipped backlog* is the start of a partition without an offset at the end of its log, by
+//!   `auto.offset.reset=largest`. `report_skipped` waits a moment, so that 100 partitions cause one warning.
+//!
+//! A commit calls both functions first. Once an offset after the skip is stored, no later run could detect the skip.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -6,37 +15,45 @@ use std::time::{Duration, Instant};
 use crate::config::AutoOffsetReset;
 use crate::context::Context;
 use crate::events::Event;
-use crate::partition::{JumpCause, SkipReport};
+use crate::partition::{JumpCause, SkippedBacklog};
 use crate::queue::partition_topic_info::PartitionTopicInfo;
 
-/// Reports each jump once. A commit calls this too, because no later run could find a loss that it has passed.
+/// How long the report of a backlog waits for the lookups of other partitions, and for a seek that cancels it.
+const REPORT_DELAY: Duration = Duration::from_secs(1);
+
+/// Reports each jump once. All partitions of recreated topics share one event, which comes first.
 pub(crate) fn report_jumps<'a>(
     infos: impl IntoIterator<Item = &'a Arc<PartitionTopicInfo>>,
     context: &Context,
 ) {
-    let (mut partitions, mut events) = (Vec::new(), Vec::new());
+    let mut recreated = Vec::new();
+    // Each event has a flag for *evidence* of a loss that its own fields cannot show.
+    let mut events = Vec::new();
     for info in infos {
         for jump in info.with_state(|state| state.jumps.take_unreported()) {
             match jump.event(info.topic_partition().clone()) {
-                Event::TopicRecreated { partitions: more } => partitions.extend(more),
+                Event::TopicRecreated { partitions } => recreated.extend(partitions),
                 event => {
-                    let is_stored = jump.cause == JumpCause::PastEnd { is_stored: true };
-                    events.push((event, is_stored));
+                    // A stored offset past the end suggests that the log has shrunk. A seek can name any offset.
+                    let has_evidence = jump.cause == JumpCause::PastEnd { is_stored: true };
+                    events.push((event, has_evidence));
                 }
             }
         }
     }
-    partitions.sort();
-    if !partitions.is_empty() {
-        events.insert(0, (Event::TopicRecreated { partitions }, true));
+    if !recreated.is_empty() {
+        recreated.sort();
+        let event = Event::TopicRecreated {
+            partitions: recreated,
+        };
+        // A recreated topic is always a possible loss.
+        let has_evidence = true;
+        events.insert(0, (event, has_evidence));
     }
     context.events.send_all(events);
 }
 
-/// The time for the lookups of other leaders, and for a seek that replaces the start.
-const DELAY: Duration = Duration::from_secs(1);
-
-/// A moment at which the skipped messages can be reported.
+/// A moment at which skipped backlogs can be reported.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SkipOccasion {
     /// A commit makes the starts final, and the process can be killed after it.
@@ -47,7 +64,7 @@ pub(crate) enum SkipOccasion {
     End,
 }
 
-/// Reports the partitions that are not reported yet, if that is due.
+/// Reports all unreported backlogs in one event, if the report of any of them is due.
 pub(crate) fn report_skipped<'a>(
     infos: impl IntoIterator<Item = &'a Arc<PartitionTopicInfo>>,
     occasion: SkipOccasion,
@@ -56,40 +73,40 @@ pub(crate) fn report_skipped<'a>(
     if context.config.auto_offset_reset() != AutoOffsetReset::Largest {
         return;
     }
-    let (mut unreported, mut times, mut is_complete) = (Vec::new(), Vec::new(), true);
-    let mut may_be_old = false;
+    let mut unreported = Vec::new();
+    let mut awaits_counts = false;
     for info in infos {
-        let start = info
-            .with_state(|state| state.first_start)
-            .unwrap_or_default();
-        is_complete &= !start.needs_count();
-        if let Some((_, time)) = start.skipped {
-            unreported.push(info);
-            may_be_old |= matches!(
-                start.report,
-                Some(SkipReport::AsLoss | SkipReport::AtEnd { is_old: true })
-            );
-            let soon = start
-                .report
-                .filter(|it| !matches!(it, SkipReport::AtEnd { .. }));
-            times.extend(soon.map(|_| time));
+        if let Some(start) = info.with_state(|state| state.first_start) {
+            awaits_counts |= start.needs_count();
+            if start.backlog.is_unreported() {
+                unreported.push((info, start.backlog));
+            }
         }
     }
+    let backlogs = unreported.iter().map(|(_, backlog)| backlog);
+    let urgent_since = backlogs.filter_map(SkippedBacklog::urgent_since).min();
     let is_due = match occasion {
-        SkipOccasion::Commit => is_complete && !times.is_empty(),
-        SkipOccasion::Timer(now) => times.iter().any(|it| *it + DELAY <= now),
+        SkipOccasion::Commit => urgent_since.is_some() && !awaits_counts,
+        SkipOccasion::Timer(now) => urgent_since.is_some_and(|since| since + REPORT_DELAY <= now),
         SkipOccasion::End => true,
     };
-    if !is_due {
-        return;
+    if is_due {
+        send_backlogs(&unreported, context);
     }
-    let counts = Vec::from_iter(unreported.into_iter().filter_map(|info| {
-        let (count, _) = info.with_state(|state| state.first_start.as_mut()?.skipped.take())?;
-        Some((info.topic_partition().clone(), count))
-    }));
-    if counts.is_empty() {
-        return;
+}
+
+fn send_backlogs(unreported: &[(&Arc<PartitionTopicInfo>, SkippedBacklog)], context: &Context) {
+    let mut counts = Vec::new();
+    for (info, _) in unreported {
+        // Take the count under the lock, because a seek or the report of another thread may have outdated our copy.
+        let count = info.with_state(|state| state.first_start.as_mut()?.backlog.take_unreported());
+        if let Some(count) = count {
+            counts.push((info.topic_partition().clone(), count));
+        }
     }
-    let event = Event::BacklogSkipped { counts };
-    context.events.send_with_evidence(event, may_be_old);
+    if !counts.is_empty() {
+        let is_possible_loss = unreported.iter().any(|(_, it)| it.is_possible_loss());
+        let event = Event::BacklogSkipped { counts };
+        context.events.send_with_evidence(event, is_possible_loss);
+    }
 }

@@ -119,7 +119,7 @@ fn a_commit_reports_the_backlog_that_it_skips() {
     bench.own().with_state(|state| {
         *state = crate::partition::PartitionState::new(None);
         let first = state.first_start.insert(FirstStart::default());
-        first.report = Some(SkipReport::Soon);
+        first.backlog.set_report(Some(SkipReport::Soon), None);
         first.count(2..9, now());
         assert!(state.on_start(state.ticket(), 9));
     });
