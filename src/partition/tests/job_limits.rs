@@ -61,7 +61,7 @@ fn a_job_passes_only_the_gap_that_it_has_reported() {
     let late = state.ticket();
     state.on_new_leader();
     let ticket = state.ticket();
-    assert_eq!(jobs::limit_reset(&mut state, ticket, 7), None);
+    assert_eq!(jobs::choose_reset_or_stop(&mut state, ticket, 7), None);
     state.pass_gap(late, &(4..7));
     state.pass_gap(ticket, &(4..8));
     assert_eq!((state.next(), state.committable()), (Next::Wait, Some(2)));

@@ -20,7 +20,7 @@ fn a_skip_applies_to_no_message_after_a_seek_or_a_reset() {
         |it| assert!(it.on_start(it.ticket(), 9)),
         |it| {
             let ticket = it.ticket();
-            assert_eq!(jobs::limit_reset(it, ticket, 9), None);
+            assert_eq!(jobs::choose_reset_or_stop(it, ticket, 9), None);
             it.pass_gap(ticket, &(6..9));
         },
     ];
