@@ -10,8 +10,8 @@ pub(crate) use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
 
 /// Stores the next offset to read of each partition.
 ///
-/// The committer makes one call at a time, and holds its lock. A call must end soon after
-/// its [`stop`](OffsetCall::stop).
+/// The committer makes one commit at a time, under its lock. Other calls do not hold that lock. A call must end soon
+/// after its [`stop`](OffsetCall::stop).
 pub(crate) trait OffsetStore: Send + Sync {
     /// Returns the stored offsets of `partitions`, which were just assigned to this member.
     fn fetch(
