@@ -24,6 +24,9 @@ const IGNORED: [(&str, bool); 3] = [
     ("--timeout", true),
 ];
 
+/// Options that decide whether an action writes, and to which offsets.
+const WRITE_SCOPE: [&str; 3] = ["--topic", "--all-groups", "--execute"];
+
 /// Options that cannot work here, with their replacements.
 const UNSUPPORTED: [(&str, &str); 3] = [
     ("--state", "`kzc groups list` shows the number of members"),
@@ -84,15 +87,18 @@ pub(crate) fn with_subcommand(mut words: Vec<OsString>) -> Result<Vec<OsString>,
 
 /// Removes the action, and the ignored options with their values.
 fn remaining_options(action: &str, options: Vec<OsString>) -> Result<Vec<OsString>, String> {
+    let only_reads = matches!(action, "--list" | "--describe");
     let mut remaining = Vec::new();
-    let mut options = options.into_iter();
+    let mut options = options.into_iter().peekable();
     while let Some(word) = options.next() {
         match IGNORED.iter().find(|(it, _)| *it == name_of(&word)) {
             Some((option, true)) if word == *option => {
-                // An empty shell variable leaves the next option in place of the value. If we removed that option, such
-                // as `--topic=a`, a deletion would apply to all topics.
-                let value = options.next().unwrap_or_default();
-                if value.as_encoded_bytes().starts_with(b"--") {
+                // An empty shell variable leaves the next option in place of the value, so we keep that option. But we
+                // do not guess the scope of a write from such a line, because a deletion cannot be undone.
+                let Some(next) = options.peek() else { break };
+                if !next.as_encoded_bytes().starts_with(b"--") {
+                    options.next();
+                } else if !only_reads && WRITE_SCOPE.contains(&name_of(next)) {
                     return Err(format!("{option} requires a value"));
                 }
             }
@@ -175,6 +181,26 @@ mod tests {
     }
 
     #[test]
+    fn a_timeout_without_a_value_keeps_the_next_option() {
+        for line in [
+            "--timeout --list",
+            "--list --timeout --all-groups",
+            "--timeout --describe --group g",
+            "--describe --timeout --offsets --group g",
+            "--describe --timeout --group g",
+            "--describe --group g --timeout --topic=a",
+            "--timeout --delete --group g",
+            "--delete --group g --timeout --dry-run",
+            "--delete-offsets --timeout --group g --topic a",
+            "--reset-offsets --group g --all-topics --to-latest --timeout --verbose",
+        ] {
+            let line = format!("kzc groups {line}");
+            let expected = convert(&line.replace(" --timeout", "")).unwrap();
+            assert_eq!(convert(&line), Ok(expected), "{line}");
+        }
+    }
+
+    #[test]
     fn rejects_incomplete_and_unsupported_actions() {
         for (line, part) in [
             ("--delete --command-config f", "requires --group"),
@@ -184,6 +210,9 @@ mod tests {
                 "with --all-groups",
             ),
             ("--bootstrap-server b --group g", "no action"),
+            ("--delete-offsets --group g --timeout --topic=a", "a value"),
+            ("--delete --timeout --all-groups", "a value"),
+            ("--reset-offsets --group g --timeout --execute", "a value"),
             ("--list --delete", "cannot be used with"),
             ("--describe --group g --state", "`kzc groups list`"),
         ] {
