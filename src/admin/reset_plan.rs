@@ -205,6 +205,7 @@ impl ResetPlan {
         topology: &Topology,
         target: &ResetTarget,
         found: &BTreeMap<TopicPartition, i64>,
+        brokers_keep_old_offsets: bool,
     ) -> Result<(), Error> {
         for (name, log) in &topology.logs {
             let (start, end) = log.start.zip(log.end).ok_or_else(|| Error::NoLeader {
@@ -233,6 +234,10 @@ impl ResetPlan {
             };
             let may_skip = match target {
                 ResetTarget::Current | ResetTarget::Shift(_) => true,
+                // `is_outdated` describes only the znode, and these brokers delete their offsets with the topic.
+                ResetTarget::Stored(OffsetsStorage::Kafka) if !brokers_keep_old_offsets => {
+                    stored.is_some_and(|it| it.zookeeper_offset == Some(wanted))
+                }
                 ResetTarget::Stored(_) => wanted > 0,
                 _ => false,
             };

@@ -56,3 +56,36 @@ fn a_copy_from_either_storage_notes_a_recreated_topic() {
         assert_eq!(storages.map(has_note), [true, false]);
     });
 }
+
+#[test]
+fn a_copy_of_a_valid_offset_over_an_old_znode_has_no_note() {
+    // The old znode has offset 2.
+    for (label, version, in_kafka, expects_note) in [
+        ("an offset of the new topic", BrokerVersion::V4_4, 1, false),
+        ("the same as the znode", BrokerVersion::V4_4, 2, true),
+        ("brokers keep old offsets", BrokerVersion::V0_8_2, 1, true),
+    ] {
+        simulate(move || {
+            let cluster = start(modern().version(version), 1);
+            let earlier = connect(config(&cluster));
+            earlier.commit_offsets_for([(orders(0), 2)]).unwrap();
+            earlier.shutdown();
+            cluster.delete_topic(TOPIC).unwrap();
+            cluster.create_topic(TOPIC, 1, 1).unwrap();
+            cluster.produce(TOPIC, 0, ["a", "b", "c"]).unwrap();
+            let config = config(&cluster).offsets_storage(OffsetsStorage::Kafka);
+            let only_kafka = connect(config.clone().dual_commit_enabled(false));
+            only_kafka
+                .commit_offsets_for([(orders(0), in_kafka)])
+                .unwrap();
+
+            let admin = GroupAdmin::connect(&config.build().unwrap()).unwrap();
+            let target = ResetTarget::Stored(OffsetsStorage::Kafka);
+            let plan = admin.plan_reset(GROUP, &[], &target, false).unwrap();
+            let change = plan.changes[&orders(0)];
+            assert_eq!((change.current, change.new), (Some(2), in_kafka), "{label}");
+            let has_note = plan.notes.concat().contains("older than its topic");
+            assert_eq!(has_note, expects_note, "{label}");
+        });
+    }
+}
