@@ -170,6 +170,10 @@ impl GroupDescription {
         })
     }
 
+    pub(super) fn check_topics_stopped(&self, names: &BTreeSet<String>) -> Result<(), Error> {
+        names.iter().try_for_each(|it| self.check_stopped(Some(it)))
+    }
+
     /// Returns one line for each finding that the numbers do not show.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = self.problems.clone();

@@ -25,6 +25,7 @@
 //  Brokers (logs) ---+                                        +--> ResetPlan
 //
 // - `group_admin`: the application's handle
+// - `group_store`: the two kinds of groups, and their checks
 // - `zookeeper_groups`, `broker_groups`: read and delete the groups of each kind
 // - `brokers`: requests the ends of logs, and retries requests to coordinators
 // - `group_list`: the groups of all coordinators that respond
@@ -33,7 +34,7 @@
 // - `group_description`: members, owners, offsets and lag at one time
 // - `group_type`: the protocol of a group
 // - `group_monitor`: status and rates, from a series of descriptions
-// - `reset_plan`: finds, checks and writes new offsets
+// - `reset_planner`, `offset_choice`, `reset_plan`: read the facts for a reset, choose its offsets, and write them
 // - `former_offsets`: the offsets that a group of the brokers has left in ZooKeeper
 // - `topic_selection`: a topic or some of its partitions
 
@@ -46,8 +47,11 @@ mod group_description;
 mod group_list;
 mod group_logs;
 mod group_monitor;
+mod group_store;
 mod group_type;
+mod offset_choice;
 mod reset_plan;
+mod reset_planner;
 mod topic_selection;
 mod zookeeper_groups;
 

@@ -1,15 +1,18 @@
-//! Finds, checks and writes new offsets of a group.
+//! The new offsets of a group, and how a reset writes them. `reset_planner` builds the plan.
+//!
+//! A group in ZooKeeper can have offsets in Kafka too, so a reset writes to one storage or both.
+//!
+//! Beside an offset, Kafka stores a string, the *commit metadata*. Our members put a [`LogOrigin`] there, with the
+//! number of partitions for which the group has chosen a start. If that is 4 and the topic has grown to 6, the next
+//! member reads partitions 4 and 5 from their beginning. A reset overwrites the metadata, so it must write a count too.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use crate::admin::brokers::{Brokers, Topology};
-use crate::admin::group_description::{GroupDescription, GroupPartition};
-use crate::admin::topic_selection::TopicSelection;
-use crate::admin::zookeeper_groups::ZooKeeperGroups;
+use crate::admin::brokers::Brokers;
+use crate::admin::group_store::GroupStore;
 use crate::cluster::{LogOrigin, TopicPartition};
 use crate::config::OffsetsStorage;
-use crate::coordination::unknown_topic;
-use crate::error::{ArgumentFault, Error};
+use crate::error::Error;
 use crate::net::{CallEnd, OffsetChannel};
 use crate::offsets::Offsets;
 
@@ -50,9 +53,10 @@ pub struct ResetPlan {
     pub notes: Vec<String>,
     /// The topics that a copy from ZooKeeper to a group of the brokers omits, because they were created again.
     pub recreated_topics: Vec<String>,
-    writes_to_kafka: bool,
+    pub(super) writes_to_kafka: bool,
+    /// Whether members may run in ZooKeeper.
     pub(super) is_forced: bool,
-    /// The number of partitions of each topic. The commit stores it, so that a member recognises later ones.
+    /// The present number of partitions of each selected topic.
     pub(super) counts: BTreeMap<String, i32>,
 }
 
@@ -66,75 +70,6 @@ pub struct OffsetChange {
 }
 
 impl ResetPlan {
-    /// Creates a plan without changes.
-    pub(super) fn new(group: &GroupDescription, writes_to_kafka: bool, is_forced: bool) -> Self {
-        Self {
-            group: group.name.clone(),
-            changes: BTreeMap::new(),
-            notes: Vec::new(),
-            recreated_topics: Vec::new(),
-            writes_to_kafka,
-            is_forced,
-            counts: BTreeMap::new(),
-        }
-    }
-
-    /// Returns origins only where the group has this crate's text. Kafka Streams 2.4 to 3.1 crashes on it.
-    fn origins(
-        &self,
-        channel: &OffsetChannel,
-        end: &CallEnd,
-    ) -> Result<HashMap<TopicPartition, LogOrigin>, Error> {
-        let topics = topics_of(self.changes.keys());
-        let all = Vec::from_iter(topics.iter().flat_map(|topic| {
-            let count = self.counts.get(topic).copied().unwrap_or(0);
-            (0..count).map(move |number| TopicPartition::new(topic.as_str(), number))
-        }));
-        // For each topic with this crate's text, the number of partitions that the group has started.
-        let (mut started, mut foreign) = (HashMap::new(), BTreeSet::new());
-        for (partition, stored) in all
-            .iter()
-            .zip(channel.fetch_with_origins(&all, false, end)?)
-        {
-            match stored {
-                Ok(Some((_, origin))) if origin.metadata(None).is_empty() => {
-                    foreign.insert(partition);
-                }
-                Ok(Some((_, origin))) => {
-                    let count = origin.partitions.unwrap_or(i32::MAX);
-                    let least = started.entry(partition.topic()).or_insert(count);
-                    *least = count.min(*least);
-                }
-                // Kafka 0.8.2 responds so for a partition without an offset.
-                Err(error) if error.is_unknown_partition() => {}
-                Err(error) if error.is_retriable() => return Err(error),
-                // The commit reports other errors for each partition.
-                Ok(None) | Err(_) => {}
-            }
-        }
-        // An added partition that the reset omits must still count as added, or its first messages could be skipped.
-        let mut counts = self.counts.clone();
-        for partition in all.iter().filter(|it| !self.changes.contains_key(it)) {
-            if let Some(&count) = started
-                .get(partition.topic())
-                .filter(|it| partition.partition() >= **it)
-            {
-                counts.insert(partition.topic().to_owned(), count);
-            }
-        }
-        let origin = |partition: &TopicPartition| LogOrigin {
-            partitions: counts.get(partition.topic()).copied(),
-            ..LogOrigin::default()
-        };
-        let own = self.changes.keys();
-        let own = own.filter(|partition| {
-            started.contains_key(partition.topic()) && !foreign.contains(partition)
-        });
-        Ok(own
-            .map(|partition| (partition.clone(), origin(partition)))
-            .collect())
-    }
-
     /// Adds a note for each offset that an open transaction holds.
     pub(super) fn note_pending_offsets(&mut self, brokers: &Brokers) {
         let partitions: Vec<_> = self.changes.keys().cloned().collect();
@@ -147,188 +82,109 @@ impl ResetPlan {
         }));
     }
 
-    /// Stores the new offsets. `zookeeper` is `None` if brokers coordinate the group.
-    pub(super) fn write(
-        &self,
-        brokers: &Brokers,
-        zookeeper: Option<&ZooKeeperGroups>,
-    ) -> Result<(), Error> {
-        let mut committed: Offsets = self
-            .changes
-            .iter()
-            .map(|(name, it)| (name.clone(), it.new))
-            .collect();
-        let mut failed = Vec::new();
+    /// Stores the new offsets. If only some fail, [`Error::CommitFailed`] has the result of each partition.
+    pub(super) fn write(&self, brokers: &Brokers, store: &GroupStore) -> Result<(), Error> {
+        let new_offsets = self.changes.iter().map(|(name, it)| (name.clone(), it.new));
+        // After each storage, the partitions that it has rejected move from `offsets` to `failures`.
+        let mut offsets = Offsets::from_iter(new_offsets);
+        let mut failures = Vec::new();
         // Write to Kafka first, so that a rejection by the coordinator changes nothing.
-        if self.writes_to_kafka && !committed.is_empty() {
-            let result = brokers.with_coordinator(&self.group, "READ", |channel, end| {
-                let (origins, mut failed) = (self.origins(channel, end)?, Vec::new());
-                let committed = succeeded(
-                    &committed,
-                    channel.commit(&committed, &origins, &HashMap::new(), None, end)?,
-                    &mut failed,
-                );
-                outcome(committed, failed)
-            });
-            match result {
-                Err(Error::CommitFailed {
-                    committed: stored,
-                    failed: rejected,
-                }) => (committed, failed) = (stored, rejected),
+        if self.writes_to_kafka && !offsets.is_empty() {
+            match self.commit(brokers, &offsets) {
+                Err(Error::CommitFailed { committed, failed }) => {
+                    offsets = committed;
+                    failures = failed;
+                }
                 result => result?,
             }
         }
-        if let Some(zookeeper) = zookeeper {
-            let results = zookeeper.registry(&self.group)?.offsets.store(&committed);
-            committed = succeeded(&committed, results, &mut failed);
+        if let GroupStore::ZooKeeper(groups) = store {
+            let results = groups.registry(&self.group)?.offsets.store(&offsets);
+            offsets = succeeded(&offsets, results, &mut failures);
         }
-        outcome(committed, failed)
+        outcome(offsets, failures)
     }
 
-    pub(super) fn check_stopped<'a>(
-        &self,
-        group: &GroupDescription,
-        partitions: impl Iterator<Item = &'a TopicPartition>,
-    ) -> Result<(), Error> {
-        if self.is_forced {
-            return Ok(());
-        }
-        topics_of(partitions)
-            .iter()
-            .try_for_each(|topic| group.check_stopped(Some(topic)))
+    /// Writes to Kafka. A partial success is an error too, because `with_coordinator` retries only after an error.
+    fn commit(&self, brokers: &Brokers, offsets: &Offsets) -> Result<(), Error> {
+        brokers.with_coordinator(&self.group, "READ", |channel, end| {
+            let origins = self.origins_to_commit(&self.fetch_origins(channel, end)?);
+            let results = channel.commit(offsets, &origins, &HashMap::new(), None, end)?;
+            let mut failed = Vec::new();
+            let committed = succeeded(offsets, results, &mut failed);
+            outcome(committed, failed)
+        })
     }
 
-    /// `found` has the offsets at the time of the target, or the former offsets in ZooKeeper.
-    pub(super) fn add_changes(
-        &mut self,
-        group: &GroupDescription,
-        topology: &Topology,
-        target: &ResetTarget,
-        found: &BTreeMap<TopicPartition, i64>,
-        brokers_keep_old_offsets: bool,
-    ) -> Result<(), Error> {
-        for (name, log) in &topology.logs {
-            let (start, end) = log.start.zip(log.end).ok_or_else(|| Error::NoLeader {
-                topic_partition: name.clone(),
-            })?;
-            let stored = group.partitions.get(name);
-            let current = stored.and_then(GroupPartition::offset);
-            let wanted = match target {
-                ResetTarget::Earliest => Some(start),
-                ResetTarget::Latest => Some(end),
-                ResetTarget::Current => current.or(Some(end)),
-                ResetTarget::Time(_) => found.get(name).copied(),
-                ResetTarget::Offset(offset) => Some(*offset),
-                ResetTarget::Shift(by) => current.map(|it| it.saturating_add(*by)),
-                ResetTarget::Stored(OffsetsStorage::ZooKeeper) => found
-                    .get(name)
-                    .copied()
-                    .or_else(|| stored?.zookeeper_offset),
-                ResetTarget::Stored(OffsetsStorage::Kafka) => stored.and_then(|it| it.kafka_offset),
-                ResetTarget::Offsets(offsets) => offsets.get(name).copied(),
-            };
-            let Some(wanted) = wanted else {
-                self.notes
-                    .push(format!("{name}: skipped, because no offset is stored"));
+    /// Requests the commit metadata of all partitions of the changed topics. Omits partitions without an offset.
+    fn fetch_origins(&self, channel: &OffsetChannel, end: &CallEnd) -> Result<Origins, Error> {
+        let topics = topics_of(self.changes.keys());
+        let partitions = Vec::from_iter(topics.iter().flat_map(|topic| self.partitions(topic)));
+        let results = channel.fetch_with_origins(&partitions, false, end)?;
+        let mut origins = Origins::new();
+        for (partition, result) in partitions.into_iter().zip(results) {
+            match result {
+                Ok(Some((_, origin))) => _ = origins.insert(partition, origin),
+                // Kafka 0.8.2 responds so for a partition without an offset.
+                Err(error) if error.is_unknown_partition() => {}
+                Err(error) if error.is_retriable() => return Err(error),
+                // The commit reports other errors for each partition.
+                Ok(None) | Err(_) => {}
+            }
+        }
+        Ok(origins)
+    }
+
+    /// Returns the commit metadata for the changed partitions.
+    ///
+    /// Kafka Streams 2.4 to 3.1 crashes on our metadata. So we write it only to topics in which the group has it
+    /// already, and never over the commit of another client.
+    fn origins_to_commit(&self, stored: &Origins) -> Origins {
+        let mut origins = Origins::new();
+        for topic in &topics_of(self.changes.keys()) {
+            let of_topic = Vec::from_iter(self.partitions(topic).filter_map(|it| stored.get(&it)));
+            if !of_topic.iter().any(|it| is_ours(it)) {
                 continue;
+            }
+            let stored_count = of_topic.iter().filter_map(|it| it.partitions).min();
+            let origin = LogOrigin {
+                partitions: self.count_to_commit(topic, stored_count),
+                ..LogOrigin::default()
             };
-            let may_skip = match target {
-                ResetTarget::Current | ResetTarget::Shift(_) => true,
-                // `is_outdated` describes only the znode, and these brokers delete their offsets with the topic.
-                ResetTarget::Stored(OffsetsStorage::Kafka) if !brokers_keep_old_offsets => {
-                    stored.is_some_and(|it| it.zookeeper_offset == Some(wanted))
+            for partition in self.changes.keys().filter(|it| it.topic() == topic) {
+                if stored.get(partition).is_none_or(is_ours) {
+                    origins.insert(partition.clone(), origin);
                 }
-                ResetTarget::Stored(_) => wanted > 0,
-                _ => false,
-            };
-            if may_skip && stored.is_some_and(|it| it.is_outdated) {
-                self.notes.push(format!(
-                    "{name}: the offset is older than its topic; if that was created again, \
-                     this reset skips its first messages, so reset to the earliest offset instead"
-                ));
             }
-            let new = match target {
-                ResetTarget::Current => wanted,
-                _ => wanted.max(start).min(end),
-            };
-            if new != wanted {
-                self.notes.push(format!(
-                    "{name}: offset {wanted} is outside the log; using {new}"
-                ));
+        }
+        origins
+    }
+
+    /// Returns the number of partitions of `topic` that have a start after the reset.
+    fn count_to_commit(&self, topic: &str, stored_count: Option<i32>) -> Option<i32> {
+        if let Some(count) = stored_count {
+            // An added partition that the reset omits must still count as added, or a member could skip its messages.
+            let mut added = self.partitions(topic).filter(|it| it.partition() >= count);
+            if added.any(|it| !self.changes.contains_key(&it)) {
+                return Some(count);
             }
-            self.changes
-                .insert(name.clone(), OffsetChange { current, new });
         }
-        if self.changes.is_empty() && self.recreated_topics.is_empty() {
-            return Err(invalid("no selected partition has an offset to start from"));
-        }
-        Ok(())
+        self.counts.get(topic).copied()
+    }
+
+    /// Returns all partitions of `topic`, even if the reset omits them.
+    fn partitions(&self, topic: &str) -> impl Iterator<Item = TopicPartition> {
+        let count = self.counts.get(topic).copied().unwrap_or(0);
+        (0..count).map(move |number| TopicPartition::new(topic, number))
     }
 }
 
-/// Returns the partitions that the caller has named. All of them must exist.
-pub(super) fn select(
-    topics: &[TopicSelection],
-    target: &ResetTarget,
-    topology: &Topology,
-) -> Result<BTreeSet<TopicPartition>, Error> {
-    let mut selected = BTreeSet::new();
-    if let ResetTarget::Offsets(offsets) = target {
-        selected.extend(
-            offsets
-                .keys()
-                .filter(|it| TopicSelection::contains(topics, it))
-                .cloned(),
-        );
-    } else {
-        for TopicSelection { topic, partitions } in topics {
-            selected.extend(
-                partitions
-                    .iter()
-                    .map(|it| TopicPartition::new(topic.as_str(), *it)),
-            );
-            if partitions.is_empty() {
-                // Every topic has this partition, so its absence reveals an unknown topic.
-                selected.insert(TopicPartition::new(topic.as_str(), 0));
-                selected.extend(topology.partitions(topic));
-            }
-        }
-    }
-    match selected.iter().find(|it| !topology.logs.contains_key(it)) {
-        Some(it) if topology.partitions(it.topic()).is_empty() => {
-            Err(unknown_topic(it.topic(), &topology.topics()))
-        }
-        Some(it) => Err(invalid(&format!(
-            "partition {}",
-            ArgumentFault::MissingPartition(it)
-        ))),
-        None => Ok(selected),
-    }
-}
+/// The commit metadata of each partition.
+type Origins = HashMap<TopicPartition, LogOrigin>;
 
-/// Returns the partitions of a group that a reset without topics changes.
-pub(super) fn select_all(
-    group: &GroupDescription,
-    target: &ResetTarget,
-    topology: &Topology,
-) -> Vec<TopicPartition> {
-    let topics = topics_of(group.partitions.keys());
-    let all = topics.iter().flat_map(|it| topology.partitions(it));
-    let has_offset = |name: &TopicPartition| {
-        let partition = group.partitions.get(name);
-        partition.and_then(GroupPartition::offset).is_some()
-    };
-    match target {
-        // The end of the log would skip the messages of a partition that the group has never read.
-        ResetTarget::Current => all.filter(has_offset).collect(),
-        _ => all.collect(),
-    }
-}
-
-pub(super) fn topics_of<'a>(
-    partitions: impl Iterator<Item = &'a TopicPartition>,
-) -> BTreeSet<String> {
-    partitions.map(|it| it.topic().to_owned()).collect()
+/// Returns whether this crate wrote the commit metadata. The metadata of other clients is parsed as empty.
+fn is_ours(origin: &LogOrigin) -> bool {
+    !origin.metadata(None).is_empty()
 }
 
 /// Returns the offsets whose write succeeded, and adds the others to `failed`.
@@ -348,10 +204,14 @@ fn succeeded<T>(
 }
 
 fn outcome(committed: Offsets, failed: Vec<(TopicPartition, Error)>) -> Result<(), Error> {
-    failed
-        .is_empty()
-        .then_some(())
-        .ok_or(Error::CommitFailed { committed, failed })
+    if failed.is_empty() {
+        return Ok(());
+    }
+    Err(Error::CommitFailed { committed, failed })
+}
+
+pub(super) fn topics_of<'a>(names: impl Iterator<Item = &'a TopicPartition>) -> BTreeSet<String> {
+    names.map(|it| it.topic().to_owned()).collect()
 }
 
 pub(super) fn invalid(reason: &str) -> Error {

@@ -1,0 +1,103 @@
+//! Chooses the new offset of each partition of a reset. Sends no request.
+//!
+//! With offset 70 stored, `Shift(-30)` wants 40. If the log has the range 50..100, the new offset is 50, and a note
+//! reports that to the user.
+
+use std::collections::BTreeMap;
+
+use crate::admin::brokers::Topology;
+use crate::admin::group_description::{GroupDescription, GroupPartition};
+use crate::admin::reset_plan::{OffsetChange, ResetTarget};
+use crate::cluster::TopicPartition;
+use crate::config::OffsetsStorage;
+use crate::error::Error;
+
+/// A target, and the offsets to which it can refer.
+pub(super) struct OffsetChoice<'a> {
+    pub(super) target: &'a ResetTarget,
+    pub(super) group: &'a GroupDescription,
+    /// The offsets at the time of [`ResetTarget::Time`]. Empty for other targets.
+    pub(super) at_time: &'a BTreeMap<TopicPartition, i64>,
+    /// The offsets that a group of the brokers copies from ZooKeeper. Empty for other resets.
+    pub(super) former: &'a BTreeMap<TopicPartition, i64>,
+    /// Whether the offsets in Kafka outlast the deletion of their topic, as znodes do.
+    pub(super) brokers_keep_old_offsets: bool,
+}
+
+impl OffsetChoice<'_> {
+    /// Returns the changes of the `selected` partitions, and adds the warnings about them to `notes`.
+    pub(super) fn changes(
+        &self,
+        selected: &Topology,
+        notes: &mut Vec<String>,
+    ) -> Result<BTreeMap<TopicPartition, OffsetChange>, Error> {
+        let mut changes = BTreeMap::new();
+        for (name, log) in &selected.logs {
+            let (start, end) = log.start.zip(log.end).ok_or_else(|| Error::NoLeader {
+                topic_partition: name.clone(),
+            })?;
+            let Some(wanted) = self.wanted_offset(name, start, end) else {
+                notes.push(format!("{name}: skipped, because no offset is stored"));
+                continue;
+            };
+            let stored = self.group.partitions.get(name);
+            if stored.is_some_and(|it| self.may_skip_recreated_topic(it, wanted)) {
+                notes.push(format!(
+                    "{name}: the offset is older than its topic; if that was created again, \
+                     this reset skips its first messages, so reset to the earliest offset instead"
+                ));
+            }
+            let new = match self.target {
+                ResetTarget::Current => wanted,
+                _ => wanted.max(start).min(end),
+            };
+            if new != wanted {
+                notes.push(format!(
+                    "{name}: offset {wanted} is outside the log; using {new}"
+                ));
+            }
+            let current = stored.and_then(GroupPartition::offset);
+            changes.insert(name.clone(), OffsetChange { current, new });
+        }
+        Ok(changes)
+    }
+
+    /// Resolves the target for the log `start..end`. Returns `None` if it refers to an offset that is not stored.
+    fn wanted_offset(&self, partition: &TopicPartition, start: i64, end: i64) -> Option<i64> {
+        let stored = self.group.partitions.get(partition);
+        let current = stored.and_then(GroupPartition::offset);
+        match self.target {
+            ResetTarget::Earliest => Some(start),
+            ResetTarget::Latest => Some(end),
+            ResetTarget::Current => current.or(Some(end)),
+            ResetTarget::Time(_) => self.at_time.get(partition).copied(),
+            ResetTarget::Offset(offset) => Some(*offset),
+            ResetTarget::Shift(by) => current.map(|it| it.saturating_add(*by)),
+            ResetTarget::Stored(OffsetsStorage::ZooKeeper) => match self.former.get(partition) {
+                Some(former) => Some(*former),
+                None => stored?.zookeeper_offset,
+            },
+            ResetTarget::Stored(OffsetsStorage::Kafka) => stored?.kafka_offset,
+            ResetTarget::Offsets(offsets) => offsets.get(partition).copied(),
+        }
+    }
+
+    /// Returns whether `wanted` may derive from an offset of an earlier topic with the same name.
+    ///
+    /// Once the reset has written such an offset, it looks new, so the next member skips the messages before it.
+    fn may_skip_recreated_topic(&self, stored: &GroupPartition, wanted: i64) -> bool {
+        if !stored.is_outdated {
+            return false;
+        }
+        match self.target {
+            ResetTarget::Current | ResetTarget::Shift(_) => true,
+            // Here `is_outdated` describes only the znode. These brokers delete their offsets with the topic, so we
+            // suspect theirs only if it equals the old one.
+            ResetTarget::Stored(OffsetsStorage::Kafka) if !self.brokers_keep_old_offsets => {
+                stored.zookeeper_offset == Some(wanted)
+            }
+            ResetTarget::Stored(_) => wanted > 0,
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,303 @@
+//! Reads a group and its logs, and builds a [`ResetPlan`]. Writes nothing.
+//!
+//! To shift `orders:0` by -10, the planner checks that the partition exists, reads its stored offset of 70, checks
+//! that no member runs, and requests the range of the log. [`OffsetChoice`] then chooses 60.
+//!
+//! At a first reading, skip the *former* offsets. They matter only to a group that migrates from ZooKeeper to the
+//! brokers, and copies its offsets from there.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use crate::admin::broker_groups::BrokerGroups;
+use crate::admin::brokers::{Brokers, Topology};
+use crate::admin::former_offsets::FormerOffsets;
+use crate::admin::group_description::{GroupDescription, GroupPartition};
+use crate::admin::group_store::{GroupStore, unknown_among};
+use crate::admin::offset_choice::OffsetChoice;
+use crate::admin::reset_plan::{OffsetChange, ResetPlan, ResetTarget, invalid, topics_of};
+use crate::admin::topic_selection::TopicSelection;
+use crate::admin::zookeeper_groups::ZooKeeperGroups;
+use crate::cluster::{TopicPartition, partition_counts};
+use crate::config::OffsetsStorage;
+use crate::coordination::unknown_topic;
+use crate::error::{ArgumentFault, Error};
+use crate::net::FoundOffset;
+
+/// How long the plans of several groups use the same metadata. Leaders can move during a long import.
+const MAX_TOPOLOGY_AGE: Duration = Duration::from_secs(5);
+
+/// The inputs for the plan of one group.
+pub(super) struct ResetPlanner<'a> {
+    pub(super) brokers: &'a Brokers,
+    pub(super) store: &'a GroupStore,
+    /// The name of the group.
+    pub(super) name: &'a str,
+    /// The partitions to reset. Empty for all.
+    pub(super) topics: &'a [TopicSelection],
+    pub(super) target: &'a ResetTarget,
+    /// Whether members may run in ZooKeeper.
+    pub(super) is_forced: bool,
+    /// Whether the caller accepts an unknown group with any target.
+    pub(super) may_create: bool,
+}
+
+impl ResetPlanner<'_> {
+    pub(super) fn plan(&self, cache: &mut TopologyCache) -> Result<ResetPlan, Error> {
+        let brokers = self.brokers;
+        self.store.check_version(brokers)?;
+        let former_store = self.connect_to_former_store()?;
+        let topology = cache.get_or_request(brokers)?;
+        let mut selected = named_partitions(self.topics, self.target, topology)
+            .map_err(|it| brokers.or_denied(it))?;
+
+        // An import and a migration bring their own offsets, so they need no existing group.
+        let is_import = matches!(self.target, ResetTarget::Offsets(_));
+        let may_create = self.may_create || is_import || former_store.is_some();
+        let mut group = self.read_group(&selected, may_create, topology)?;
+        let former = match &former_store {
+            Some(store) => FormerOffsets::read(store, &mut group, self.topics, brokers, topology)?,
+            None => FormerOffsets::default(),
+        };
+
+        if self.topics.is_empty() && !is_import {
+            // The metadata omits a denied topic, so the reset would skip it as if it were deleted.
+            brokers.check_visible(&topology.absent(group.topics()))?;
+            selected.extend(partitions_of_group(&group, self.target, topology));
+        }
+        selected.retain(|it| former.recreated.iter().all(|topic| topic != it.topic()));
+        let topics = topics_of(selected.iter());
+        self.check_stopped(&group, &topics)?;
+
+        let mut notes = Vec::new();
+        let changes = self.find_changes(&group, &former, topology.only(&selected), &mut notes)?;
+        if changes.is_empty() && former.recreated.is_empty() {
+            return Err(invalid("no selected partition has an offset to start from"));
+        }
+        let all_partitions = Vec::from_iter(topics.iter().flat_map(|it| topology.partitions(it)));
+        let mut plan = ResetPlan {
+            group: group.name.clone(),
+            changes,
+            notes,
+            recreated_topics: former.recreated,
+            writes_to_kafka: self.writes_to_kafka(&group),
+            is_forced: self.is_forced,
+            counts: partition_counts(all_partitions.iter()),
+        };
+        // If a group uses only ZooKeeper, the search for its coordinator could create the offsets topic in a dry run.
+        if self.uses_coordinator(&group) {
+            plan.note_pending_offsets(brokers);
+        }
+        Ok(plan)
+    }
+
+    /// Connects to ZooKeeper if the target copies its offsets to a group of the brokers.
+    fn connect_to_former_store(&self) -> Result<Option<ZooKeeperGroups>, Error> {
+        let (ResetTarget::Stored(storage), GroupStore::Brokers { .. }) = (self.target, self.store)
+        else {
+            return Ok(None);
+        };
+        let config = &self.brokers.config;
+        if *storage == OffsetsStorage::Kafka || config.zookeeper_connect().is_none() {
+            return Err(invalid(
+                "a group without ZooKeeper has only one storage; \
+                 to copy its former offsets, pass --from-storage zookeeper, and set zookeeper.connect",
+            ));
+        }
+        let groups = ZooKeeperGroups::connect(config)?;
+        if !groups.exists(self.name)? {
+            return Err(unknown_among(self.name, groups.names()));
+        }
+        Ok(Some(groups))
+    }
+
+    /// Reads members and offsets. Unlike a description, this fails if the offsets in Kafka are unknown.
+    fn read_group(
+        &self,
+        named: &BTreeSet<TopicPartition>,
+        may_create: bool,
+        topology: &Topology,
+    ) -> Result<GroupDescription, Error> {
+        let Self { brokers, name, .. } = *self;
+        let found = match self.store {
+            GroupStore::ZooKeeper(groups) if !may_create && !groups.exists(name)? => None,
+            GroupStore::ZooKeeper(groups) => {
+                Some(groups.read(name, topics_of(named.iter()), brokers)?)
+            }
+            GroupStore::Brokers { .. } => BrokerGroups(brokers).read(name, "READ", topology)?,
+        };
+        let group = match found {
+            Some(group) => group,
+            None if may_create => GroupDescription::new(name),
+            None => return Err(self.store.unknown_group(brokers, name, topology)),
+        };
+        if let Some(reason) = group.kafka_failure {
+            return Err(Error::Coordinator {
+                group: group.name,
+                reason,
+                code: None,
+                source: None,
+            });
+        }
+        Ok(group)
+    }
+
+    /// Fails if members run, because their next commit would overwrite the reset.
+    fn check_stopped(
+        &self,
+        group: &GroupDescription,
+        topics: &BTreeSet<String>,
+    ) -> Result<(), Error> {
+        match self.store {
+            GroupStore::ZooKeeper(_) if self.is_forced => {}
+            GroupStore::ZooKeeper(_) => group.check_topics_stopped(topics)?,
+            // A coordinator rejects our commit while it has any member, so force cannot help.
+            GroupStore::Brokers { .. } => group.check_stopped(None)?,
+        }
+        if !self.is_forced {
+            self.store.check_migration(self.brokers, &group.name)?;
+        }
+        Ok(())
+    }
+
+    /// Requests the ranges of the `selected` logs, and chooses an offset in each.
+    fn find_changes(
+        &self,
+        group: &GroupDescription,
+        former: &FormerOffsets,
+        mut selected: Topology,
+        notes: &mut Vec<String>,
+    ) -> Result<BTreeMap<TopicPartition, OffsetChange>, Error> {
+        let at_time = match *self.target {
+            ResetTarget::Time(time) => self.find_time(time, &selected, notes)?,
+            _ => BTreeMap::new(),
+        };
+        if let Some((_, error)) = self.brokers.set_ends(&mut selected).pop() {
+            return Err(error);
+        }
+        let choice = OffsetChoice {
+            target: self.target,
+            group,
+            at_time: &at_time,
+            former: &former.offsets,
+            // Kafka 0.10.1 added both the cluster id and the deletion of offsets with their topic.
+            brokers_keep_old_offsets: self.brokers.cluster_id().is_none(),
+        };
+        choice.changes(&selected, notes)
+    }
+
+    /// Returns the offsets at `time`, and adds a note if they may be inexact.
+    fn find_time(
+        &self,
+        time: i64,
+        topology: &Topology,
+        notes: &mut Vec<String>,
+    ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
+        let mut offsets = BTreeMap::new();
+        let mut is_exact = true;
+        for (partition, found) in self.brokers.offsets_at(time.max(0), topology)? {
+            let warnings = [
+                found.future_timestamp(&partition),
+                found.time_before_log(&partition),
+            ];
+            notes.extend(warnings.iter().flatten().map(ToString::to_string));
+            is_exact &= found.is_exact;
+            offsets.insert(partition, found.offset);
+        }
+        if !is_exact {
+            notes.push(FoundOffset::TOO_EARLY.into());
+        }
+        Ok(offsets)
+    }
+
+    fn uses_coordinator(&self, group: &GroupDescription) -> bool {
+        let mut stored = group.partitions.values();
+        !self.store.is_zookeeper() || stored.any(|it| it.kafka_offset.is_some())
+    }
+
+    /// Members with dual commit start at the larger of both offsets, so they would ignore a rewind in ZooKeeper alone.
+    fn writes_to_kafka(&self, group: &GroupDescription) -> bool {
+        matches!(self.target, ResetTarget::Stored(_))
+            || self.uses_coordinator(group)
+            || self.brokers.config.offsets_storage() == OffsetsStorage::Kafka
+    }
+}
+
+/// The metadata of all topics, with the time of its arrival. The plans of several groups share it.
+#[derive(Default)]
+pub(super) struct TopologyCache(Option<(Topology, Instant)>);
+
+impl TopologyCache {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
+    fn get_or_request(&mut self, brokers: &Brokers) -> Result<&Topology, Error> {
+        let cached = self.0.take();
+        let entry = match cached.filter(|(_, at)| at.elapsed() < MAX_TOPOLOGY_AGE) {
+            Some(recent) => recent,
+            None => (brokers.confirmed_topology()?, Instant::now()),
+        };
+        let (topology, _) = self.0.insert(entry);
+        Ok(topology)
+    }
+}
+
+/// Returns the partitions that the caller has named. All of them must exist.
+fn named_partitions(
+    topics: &[TopicSelection],
+    target: &ResetTarget,
+    topology: &Topology,
+) -> Result<BTreeSet<TopicPartition>, Error> {
+    let mut selected = BTreeSet::new();
+    if let ResetTarget::Offsets(offsets) = target {
+        selected.extend(
+            offsets
+                .keys()
+                .filter(|it| TopicSelection::contains(topics, it))
+                .cloned(),
+        );
+    } else {
+        for TopicSelection { topic, partitions } in topics {
+            selected.extend(
+                partitions
+                    .iter()
+                    .map(|it| TopicPartition::new(topic.as_str(), *it)),
+            );
+            if partitions.is_empty() {
+                // Every topic has this partition, so its absence reveals an unknown topic.
+                selected.insert(TopicPartition::new(topic.as_str(), 0));
+                selected.extend(topology.partitions(topic));
+            }
+        }
+    }
+    match selected.iter().find(|it| !topology.logs.contains_key(it)) {
+        Some(it) if topology.partitions(it.topic()).is_empty() => {
+            Err(unknown_topic(it.topic(), &topology.topics()))
+        }
+        Some(it) => Err(invalid(&format!(
+            "partition {}",
+            ArgumentFault::MissingPartition(it)
+        ))),
+        None => Ok(selected),
+    }
+}
+
+/// Returns the partitions of a group that a reset without topics changes.
+fn partitions_of_group(
+    group: &GroupDescription,
+    target: &ResetTarget,
+    topology: &Topology,
+) -> Vec<TopicPartition> {
+    let topics = topics_of(group.partitions.keys());
+    let all = topics.iter().flat_map(|it| topology.partitions(it));
+    let has_offset = |name: &TopicPartition| {
+        let partition = group.partitions.get(name);
+        partition.and_then(GroupPartition::offset).is_some()
+    };
+    match target {
+        // The end of the log would skip the messages of a partition that the group has never read.
+        ResetTarget::Current => all.filter(has_offset).collect(),
+        _ => all.collect(),
+    }
+}
