@@ -1,4 +1,10 @@
 //! Converts the command lines of `kafka-consumer-groups`, whose actions are flags.
+//!
+//! This runs before clap, so that scripts for Kafka's tool keep their options:
+//!
+//! ```text
+//! kzc groups --group g --timeout 5000 --delete   ->   kzc groups delete --execute --group g
+//! ```
 
 use std::ffi::OsString;
 
@@ -17,12 +23,11 @@ const ACTIONS: [(&str, &[&str]); 5] = [
 const NO_ACTION: &str = "no action: pass a command such as `describe` directly after `groups`, \
                          or one of --list, --describe, --reset-offsets, --delete and --delete-offsets";
 
-/// Options without effect here, with whether each takes a value.
-const IGNORED: [(&str, bool); 3] = [
-    ("--new-consumer", false),
-    ("--offsets", false),
-    ("--timeout", true),
-];
+/// Flags without effect here.
+const IGNORED_FLAGS: [&str; 2] = ["--new-consumer", "--offsets"];
+
+/// The only option without effect that takes a value.
+const TIMEOUT: &str = "--timeout";
 
 /// Options that decide whether an action writes, and to which offsets.
 const WRITE_SCOPE: [&str; 3] = ["--topic", "--all-groups", "--execute"];
@@ -38,51 +43,56 @@ const UNSUPPORTED: [(&str, &str); 3] = [
 ];
 
 /// Converts `kzc groups --describe` and the like into a subcommand. Returns other command lines unchanged.
+///
+/// Also rejects the actions of `kafka-topics` that `kzc topics` lacks.
 pub(crate) fn with_subcommand(mut words: Vec<OsString>) -> Result<Vec<OsString>, Error> {
     let is_verbose = |word: &OsString| ["-v", "-vv", "-vvv", "--verbose"].contains(&name_of(word));
-    let mut commands = (1..).zip(&words).skip(1).filter(|(_, it)| !is_verbose(it));
-    let fail = |text: String| Err(invalid(text));
-    let start = match (commands.next(), commands.next()) {
-        (Some((_, command)), _) if command == "topics" => {
-            let mut options = words.iter().map(name_of).take_while(|it| *it != "--");
-            return match options.find(|it| ["--create", "--alter", "--delete"].contains(it)) {
-                Some(action) => fail(format!(
-                    "{action} is not supported, because `kzc topics` only reads; use kafka-topics"
-                )),
-                None => Ok(words),
-            };
-        }
-        (Some((end, command)), Some((_, next)))
-            if command == "groups" && name_of(next).starts_with("--") =>
-        {
-            end
-        }
-        _ => return Ok(words),
+    // The first word is the program, and `-v` can come before or after the command.
+    let arguments = words.iter().enumerate().skip(1);
+    let mut arguments = arguments.filter(|(_, word)| !is_verbose(word));
+    let Some((command_index, command)) = arguments.next() else {
+        return Ok(words);
     };
-    let options = words.split_off(start);
+    let next_word = arguments.next().map(|(_, word)| name_of(word));
+    if command == "topics" {
+        reject_topic_changes(&words).map_err(invalid)?;
+    } else if command == "groups" && next_word.is_some_and(|it| it.starts_with("--")) {
+        let options = words.split_off(command_index + 1);
+        words.extend(convert_options(options).map_err(invalid)?);
+    }
+    Ok(words)
+}
+
+fn reject_topic_changes(words: &[OsString]) -> Result<(), String> {
+    let mut options = words.iter().map(name_of).take_while(|it| *it != "--");
+    match options.find(|it| ["--create", "--alter", "--delete"].contains(it)) {
+        Some(action) => Err(format!(
+            "{action} is not supported, because `kzc topics` only reads; use kafka-topics"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Converts the words after `groups` into a subcommand and its options.
+fn convert_options(options: Vec<OsString>) -> Result<Vec<OsString>, String> {
     let has = |option: &str| has_option(&options, option);
     if let Some((option, replacement)) = UNSUPPORTED.iter().find(|(it, _)| has(it)) {
-        return fail(format!("{option} is not supported; {replacement}"));
+        return Err(format!("{option} is not supported; {replacement}"));
     }
     let mut actions = ACTIONS.iter().filter(|(it, _)| has(it));
-    let (action, subcommand) = match (actions.next(), actions.next()) {
-        (None, _) if has("--help") || has("-h") => {
-            return Ok([words, vec!["--help".into()]].concat());
+    let Some((action, subcommand)) = actions.next() else {
+        if has("--help") || has("-h") {
+            return Ok(vec!["--help".into()]);
         }
-        (None, _) => return fail(NO_ACTION.into()),
-        (Some((one, _)), Some((other, _))) => {
-            return fail(format!("{one} cannot be used with {other}"));
-        }
-        (Some(action), None) => *action,
+        return Err(NO_ACTION.into());
     };
-    words.extend(subcommand.iter().map(OsString::from));
-    words.extend(
-        implied_option(action, &options)
-            .map_err(invalid)?
-            .map(OsString::from),
-    );
-    words.extend(remaining_options(action, options).map_err(invalid)?);
-    Ok(words)
+    if let Some((other, _)) = actions.next() {
+        return Err(format!("{action} cannot be used with {other}"));
+    }
+    let mut converted = Vec::from_iter(subcommand.iter().map(OsString::from));
+    converted.extend(implied_option(action, &options)?.map(OsString::from));
+    converted.extend(remaining_options(action, options)?);
+    Ok(converted)
 }
 
 /// Removes the action, and the ignored options with their values.
@@ -91,19 +101,21 @@ fn remaining_options(action: &str, options: Vec<OsString>) -> Result<Vec<OsStrin
     let mut remaining = Vec::new();
     let mut options = options.into_iter().peekable();
     while let Some(word) = options.next() {
-        match IGNORED.iter().find(|(it, _)| *it == name_of(&word)) {
-            Some((option, true)) if word == *option => {
-                // An empty shell variable leaves the next option in place of the value, so we keep that option. But we
-                // do not guess the scope of a write from such a line, because a deletion cannot be undone.
-                let Some(next) = options.peek() else { break };
-                if !next.as_encoded_bytes().starts_with(b"--") {
-                    options.next();
-                } else if !only_reads && WRITE_SCOPE.contains(&name_of(next)) {
-                    return Err(format!("{option} requires a value"));
-                }
+        if word == TIMEOUT
+            && let Some(next) = options.peek()
+        {
+            // An empty shell variable leaves the next option in place of the value, so we keep that option. But we do
+            // not guess the scope of a write from such a line, because a deletion cannot be undone.
+            let is_value = !next.as_encoded_bytes().starts_with(b"--");
+            if is_value {
+                options.next();
+            } else if !only_reads && WRITE_SCOPE.contains(&name_of(next)) {
+                return Err(format!("{TIMEOUT} requires a value"));
             }
-            None if word != action => remaining.push(word),
-            _ => {}
+        }
+        let is_ignored = name_of(&word) == TIMEOUT || IGNORED_FLAGS.contains(&name_of(&word));
+        if !is_ignored && word != action {
+            remaining.push(word);
         }
     }
     Ok(remaining)
@@ -116,18 +128,26 @@ fn implied_option(action: &str, options: &[OsString]) -> Result<Option<&'static 
     let has_topic = has_option(options.iter().take_while(|it| *it != "--"), "--topic");
     // Kafka's tool never uses the group of a property file.
     let has_groups = has("--group") || has("--all-groups");
-    match action {
-        "--list" if !has_groups => Ok(Some("--all-groups")),
-        "--delete-offsets" if has("--all-groups") => Err(format!(
-            "{action} cannot be used with --all-groups; name each group with --group"
-        )),
-        "--delete" | "--delete-offsets" if !has_groups => Err(format!("{action} requires --group")),
-        "--delete-offsets" if !has_topic => Err(format!("{action} requires --topic")),
-        "--delete" | "--delete-offsets" if !has("--execute") && !has("--dry-run") => {
-            Ok(Some("--execute"))
-        }
-        _ => Ok(None),
+    if action == "--list" && !has_groups {
+        return Ok(Some("--all-groups"));
     }
+    if !matches!(action, "--delete" | "--delete-offsets") {
+        return Ok(None);
+    }
+    if action == "--delete-offsets" && has("--all-groups") {
+        return Err(format!(
+            "{action} cannot be used with --all-groups; name each group with --group"
+        ));
+    }
+    if !has_groups {
+        return Err(format!("{action} requires --group"));
+    }
+    if action == "--delete-offsets" && !has_topic {
+        return Err(format!("{action} requires --topic"));
+    }
+    // Kafka's tool deletes at once, whereas our subcommand is a dry run by default.
+    let has_mode = has("--execute") || has("--dry-run");
+    Ok(if has_mode { None } else { Some("--execute") })
 }
 
 fn has_option<'a>(words: impl IntoIterator<Item = &'a OsString>, option: &str) -> bool {
