@@ -1,4 +1,8 @@
 //! `kzc groups check`: verifies that each partition has a leader and a live owner.
+//!
+//! The command samples the groups once a second, until the result is final. With `--wait 30`, a pass is final at once,
+//! and a failure after 30 seconds. With `--progress`, a partition with lag is `Unknown` until its offset moves or the
+//! [`GroupMonitor`] reports a stall, so the command can run longer than `--wait`.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -25,8 +29,11 @@ const ONLY_OWNERS: &str =
 const UNKNOWN_PROGRESS: &str =
     "the progress is unknown, because another group has failed first; check this group alone";
 
-/// A group with the partitions that are not known to pass.
-type CheckedGroup = (GroupDescription, Vec<PartitionHealth>);
+struct CheckedGroup {
+    group: GroupDescription,
+    /// The partitions that are not known to be healthy. Without `--progress`, only the stopped ones.
+    suspects: Vec<PartitionHealth>,
+}
 
 pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), ExitError> {
     let (config, names) = arguments.groups.resolve()?;
@@ -35,70 +42,84 @@ pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), E
     let mut monitors = BTreeMap::new();
     let mut sample = |group: GroupDescription| {
         let new = GroupMonitor::new(config.auto_commit_interval(), Duration::ZERO);
-        let mut rows = monitors
-            .entry(group.name.clone())
-            .or_insert(new)
-            .sample(&group, Instant::now());
-        rows.retain(|it| {
-            it.status == PartitionStatus::Stop
-                || (arguments.progress && it.status != PartitionStatus::Ok)
-        });
-        (group, rows)
+        let monitor = monitors.entry(group.name.clone()).or_insert(new);
+        let mut suspects = monitor.sample(&group, Instant::now());
+        if arguments.progress {
+            suspects.retain(|it| it.status != PartitionStatus::Ok);
+        } else {
+            suspects.retain(|it| it.status == PartitionStatus::Stop);
+        }
+        CheckedGroup { group, suspects }
     };
     loop {
         let may_wait = start.elapsed().as_secs() < arguments.wait.into();
         let mut skipped = SkippedGroups::default();
-        match skipped.describe(&admin, &names) {
-            Ok(groups) if groups.is_empty() && !skipped.is_empty() && !skipped.is_transient => {
-                return skipped.after(&groups, || Ok(()));
-            }
-            Ok(_) if may_wait && skipped.is_transient => {}
+        // `None` after a transient failure, if there is time for another attempt.
+        let described = match skipped.describe(&admin, &names) {
+            Ok(_) if may_wait && skipped.is_transient() => None,
             Err(error) if may_wait && error.is_retriable() => {
-                warning!(WarningKind::Retry, "{}", error.chain())
+                warning!(WarningKind::Retry, "{}", error.chain());
+                None
             }
-            groups => {
-                let mut groups = groups?;
-                // Otherwise a check of all groups would fail on every cluster with Kafka Connect.
-                groups.retain(|it| it.group_type.has_offsets() || !names.is_empty());
-                let groups: Vec<CheckedGroup> = groups.into_iter().map(&mut sample).collect();
-                let has_failed =
-                    groups.is_empty() || groups.iter().any(|it| problem(it, arguments).is_some());
-                let is_certain = groups.iter().all(is_known);
-                if (has_failed && !may_wait) || (!has_failed && is_certain) {
-                    return skipped.after(&groups, || report(&groups, arguments));
-                }
+            result => Some(result?),
+        };
+        if let Some(mut groups) = described {
+            // No wait helps if all groups are skipped for a lasting reason, such as an ACL.
+            let is_hopeless = groups.is_empty() && !skipped.is_empty() && !skipped.is_transient();
+            if names.is_empty() {
+                // The groups of Kafka Connect read no partition, so they would fail each check of all groups.
+                groups.retain(|it| it.group_type.has_offsets());
+            }
+            let groups = Vec::from_iter(groups.into_iter().map(&mut sample));
+            if is_hopeless || is_final(&groups, arguments, may_wait) {
+                return skipped.run_then_report(groups.len(), || report(&groups, arguments));
             }
         }
         ending.pause(PAUSE);
     }
 }
 
-/// Returns whether the samples so far decide the status of each partition.
-fn is_known((_, rows): &CheckedGroup) -> bool {
-    rows.iter().all(|it| it.status != PartitionStatus::Unknown)
+/// Returns whether the command ends with this sample.
+fn is_final(groups: &[CheckedGroup], arguments: &CheckArguments, may_wait: bool) -> bool {
+    let has_failed = groups.is_empty() || groups.iter().any(|it| problem(it, arguments).is_some());
+    if has_failed {
+        return !may_wait;
+    }
+    groups.iter().all(is_known)
 }
 
-fn problem((group, rows): &CheckedGroup, arguments: &CheckArguments) -> Option<String> {
+/// Returns whether the samples so far decide the status of each partition.
+fn is_known(checked: &CheckedGroup) -> bool {
+    let mut suspects = checked.suspects.iter();
+    suspects.all(|it| it.status != PartitionStatus::Unknown)
+}
+
+fn problem(checked: &CheckedGroup, arguments: &CheckArguments) -> Option<String> {
+    let CheckedGroup { group, suspects } = checked;
     if let Some(member) = group.incompatible_members.first() {
         let member = encode_name(member);
         return Some(format!(
             "member {member} cannot share the group with the others"
         ));
     }
-    let bad = rows
-        .iter()
-        .filter(|it| it.status <= PartitionStatus::Stall)
-        .count();
-    match group.active_partitions().count() {
-        0 => Some("the group reads no partition".into()),
-        all if bad > 0 => Some(format!("{bad} of {all} partitions are unhealthy")),
-        _ if group.hides_members && !arguments.progress => {
-            Some("the owners are unknown; pass --progress".into())
-        }
-        _ => None,
+    let all = group.active_partitions().count();
+    if all == 0 {
+        return Some("the group reads no partition".into());
     }
+    let bad = suspects
+        .iter()
+        .filter(|it| matches!(it.status, PartitionStatus::Stop | PartitionStatus::Stall))
+        .count();
+    if bad > 0 {
+        return Some(format!("{bad} of {all} partitions are unhealthy"));
+    }
+    if group.hides_members && !arguments.progress {
+        return Some("the owners are unknown; pass --progress".into());
+    }
+    None
 }
 
+/// Prints the notes and the bad partitions, and fails if a group has a problem.
 fn report(groups: &[CheckedGroup], arguments: &CheckArguments) -> Result<(), ExitError> {
     if groups.is_empty() {
         return Err(ExitError::Unhealthy(
@@ -108,9 +129,10 @@ fn report(groups: &[CheckedGroup], arguments: &CheckArguments) -> Result<(), Exi
         ));
     }
     let (mut rows, mut problems) = (Vec::new(), Vec::new());
-    for checked @ (group, partitions) in groups {
+    for checked in groups {
+        let group = &checked.group;
         print_notes(&group.name, &group.notes());
-        for it in partitions.iter().filter(|it| it.reason.is_some()) {
+        for it in checked.suspects.iter().filter(|it| it.reason.is_some()) {
             rows.push(
                 JsonObject::new()
                     .with("group", group.name.as_str())
@@ -133,8 +155,8 @@ fn report(groups: &[CheckedGroup], arguments: &CheckArguments) -> Result<(), Exi
         let columns = "group topic partition status lag owner=CONSUMER-ID reason";
         print_table(columns, &rows, arguments.format)?;
     }
-    problems
-        .is_empty()
-        .then_some(())
-        .ok_or_else(|| ExitError::Unhealthy(problems.join("; ")))
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(ExitError::Unhealthy(problems.join("; ")))
 }

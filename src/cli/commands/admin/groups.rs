@@ -14,7 +14,7 @@ use crate::cli::commands::admin::arguments::{Format, GroupArguments, GroupsComma
 use crate::cli::commands::admin::changes::{print_changes, print_note, print_notes, result};
 use crate::cli::commands::admin::check::check;
 use crate::cli::commands::admin::reset_offsets::reset_offsets;
-use crate::cli::commands::admin::skipped_groups::SkippedGroups;
+use crate::cli::commands::admin::skipped_groups::{GroupAccess, SkippedGroups};
 use crate::cli::commands::admin::table::{print_lines, print_table};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
@@ -83,7 +83,7 @@ fn describe(
         group.select(topics);
         print_notes(&group.name, &group.notes());
     }
-    skipped.after(&groups, || {
+    skipped.run_then_report(groups.len(), || {
         print(&groups)?;
         check_visible(&admin, unseen)
     })
@@ -148,7 +148,7 @@ fn list_names(config: &ConsumerConfig, names: &[String]) -> Result<(), ExitError
                 .map(|it| it.name),
         )
     };
-    skipped.after(&found, || {
+    skipped.run_then_report(found.len(), || {
         print_lines(found.iter().map(|it| encode_name(it)))
     })
 }
@@ -281,7 +281,7 @@ fn export(arguments: &GroupArguments, csv: bool) -> Result<(), ExitError> {
     let gaps = Vec::from_iter(groups.iter().filter_map(gap_in_export));
     // A pipe hides the status, so `reset-offsets` would import a part of the named groups with success.
     let is_printed = names.is_empty() || (skipped.is_empty() && gaps.is_empty());
-    skipped.after(&groups, || {
+    skipped.run_then_report(groups.len(), || {
         if is_printed {
             print_offsets(&groups, csv)?;
         }
@@ -321,7 +321,7 @@ fn delete(
     execute: bool,
     format: Format,
 ) -> Result<(), ExitError> {
-    let mut skipped = SkippedGroups::default();
+    let mut skipped = SkippedGroups::new(GroupAccess::Delete);
     let (config, names) = arguments.require(&mut skipped)?;
     let admin = GroupAdmin::connect(&config)?;
     let mut topics = BTreeSet::from_iter(topics.iter().map(|it| Some(it.as_str())));
@@ -337,8 +337,7 @@ fn delete(
             }
         }
     }
-    skipped.advice = ", and DELETE for this command";
-    if skipped.has_mistake {
+    if skipped.aborts_all_changes() {
         groups.clear();
     }
     for &mut (ref mut group, topic) in &mut groups {
@@ -372,7 +371,7 @@ fn delete(
             .with("error", error.map(|it| it.chain()))
     });
     let columns = "group topic members offsets last_commit";
-    skipped.after(&groups, || {
+    skipped.run_then_report(groups.len(), || {
         print_changes(columns, &Vec::from_iter(rows), execute, format)
     })
 }

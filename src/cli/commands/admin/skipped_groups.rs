@@ -1,4 +1,6 @@
 //! Collects the groups that a command skips, and reports them after the others.
+//!
+//! If an ACL denies 2 of 50 groups, a command still handles the other 48. It then names the two, and exits with 1.
 
 use kafka_zk_consumer::Error;
 use kafka_zk_consumer::admin::{GroupAdmin, GroupDescription};
@@ -7,25 +9,37 @@ use kafka_zk_consumer::quoting::encode_name;
 use crate::cli::exit_error::ExitError;
 
 /// The most denied groups that the report names.
-const NAMED: usize = 20;
+const MAX_NAMES: usize = 20;
 
 /// The failures of single groups and coordinators.
 #[derive(Default)]
 pub(super) struct SkippedGroups {
+    access: GroupAccess,
+    /// All failures except denials.
     failures: Vec<ExitError>,
-    /// The encoded name and the text of each denied group.
+    /// The encoded name and the error text of each denied group.
     denied: Vec<(String, String)>,
-    /// Whether the command needs READ on the groups, instead of DESCRIBE.
-    pub(super) needs_read: bool,
-    /// The end of the cure for the denied groups.
-    pub(super) advice: &'static str,
-    /// Whether the command itself may be wrong, as with an unknown or a running group. It must change nothing then.
-    pub(super) has_mistake: bool,
-    /// Whether a later attempt may find more groups.
-    pub(super) is_transient: bool,
+    aborts_all_changes: bool,
+    is_transient: bool,
+}
+
+/// The kind of a command. It decides which ACLs the report advises for denied groups.
+#[derive(Clone, Copy, Default)]
+pub(super) enum GroupAccess {
+    #[default]
+    Describe,
+    Reset,
+    Delete,
 }
 
 impl SkippedGroups {
+    pub(super) fn new(access: GroupAccess) -> Self {
+        Self {
+            access,
+            ..Self::default()
+        }
+    }
+
     /// Returns the groups of all coordinators that respond.
     pub(super) fn list(&mut self, admin: &GroupAdmin) -> Result<Vec<String>, Error> {
         let (names, failures) = admin.reachable_groups()?;
@@ -59,10 +73,10 @@ impl SkippedGroups {
         Ok(groups)
     }
 
-    /// Skips `group` because of `error`, which `failure` describes.
+    /// Skips `group` because of `error`, which the report shows as `failure`.
     pub(super) fn add(&mut self, group: &str, error: &Error, failure: ExitError) {
         use Error::{GroupRunning, InvalidArgument, UnknownGroup, UnknownTopic};
-        self.has_mistake |= matches!(
+        self.aborts_all_changes |= matches!(
             error,
             GroupRunning { .. }
                 | InvalidArgument { .. }
@@ -72,7 +86,8 @@ impl SkippedGroups {
         // The first member of a new group may still be starting.
         self.is_transient |= error.is_retriable() || matches!(error, UnknownGroup { .. });
         let name = encode_name(group);
-        let named = |text| match error {
+        let with_group = |text| match error {
+            // These errors name their group already, or are the same for all groups.
             GroupRunning { .. }
             | UnknownGroup { .. }
             | UnknownTopic { .. }
@@ -80,8 +95,8 @@ impl SkippedGroups {
             _ => format!("group {name}: {text}"),
         };
         match failure {
-            ExitError::GroupDenied(text) => self.denied.push((name.clone(), named(text))),
-            ExitError::Runtime(text) => self.failures.push(ExitError::Runtime(named(text))),
+            ExitError::GroupDenied(text) => self.denied.push((name.clone(), with_group(text))),
+            ExitError::Runtime(text) => self.failures.push(ExitError::Runtime(with_group(text))),
             failure => self.failures.push(failure),
         }
     }
@@ -96,38 +111,55 @@ impl SkippedGroups {
         self.failures.is_empty() && self.denied.is_empty()
     }
 
-    /// Runs `work`, unless failures have left nothing `good`. Then fails with its error and all skipped groups.
-    pub(super) fn after<T>(
-        self,
-        good: &[T],
-        work: impl FnOnce() -> Result<(), ExitError>,
-    ) -> Result<(), ExitError> {
-        let result = if good.is_empty() && !self.is_empty() {
-            Ok(())
-        } else {
-            work()
-        };
-        let denial = self.denial().map(ExitError::GroupDenied);
-        ExitError::all(result.err().into_iter().chain(self.failures).chain(denial))
+    /// Returns whether the command line may be a mistake, as with an unknown or a running group.
+    pub(super) fn aborts_all_changes(&self) -> bool {
+        self.aborts_all_changes
     }
 
-    /// Returns one line, because a shared cluster can deny thousands of groups.
-    fn denial(&self) -> Option<String> {
-        let ((_, first), count) = (self.denied.first()?, self.denied.len());
-        let advice = self.advice;
-        if count == 1 {
-            return Some(format!("{first}{advice}"));
+    /// Returns whether a later attempt may find more groups.
+    pub(super) fn is_transient(&self) -> bool {
+        self.is_transient
+    }
+
+    /// Runs `work` for the `remaining` groups, and then fails with its error, followed by all skipped groups.
+    ///
+    /// If every group was skipped, `work` does not run, because its output would suggest that no group exists.
+    pub(super) fn run_then_report(
+        mut self,
+        remaining: usize,
+        work: impl FnOnce() -> Result<(), ExitError>,
+    ) -> Result<(), ExitError> {
+        let are_all_skipped = remaining == 0 && !self.is_empty();
+        if !are_all_skipped && let Err(error) = work() {
+            self.failures.insert(0, error);
         }
-        let right = if self.needs_read {
-            "READ on the group"
-        } else {
-            "DESCRIBE on the group (READ on the group before Kafka 1.0)"
+        self.report()
+    }
+
+    /// Fails with the skipped groups, if there are any.
+    pub(super) fn report(self) -> Result<(), ExitError> {
+        let denial = self.denial().map(ExitError::GroupDenied);
+        ExitError::all(self.failures.into_iter().chain(denial))
+    }
+
+    /// Returns one line for all denied groups, because a shared cluster can deny thousands of groups.
+    fn denial(&self) -> Option<String> {
+        let (_, first_error) = self.denied.first()?;
+        let count = self.denied.len();
+        let describe = "DESCRIBE on the group (READ on the group before Kafka 1.0)";
+        let (acl, advice) = match self.access {
+            GroupAccess::Describe => (describe, ""),
+            GroupAccess::Delete => (describe, ", and DELETE for this command"),
+            GroupAccess::Reset => ("READ on the group", ""),
         };
-        let names =
-            Vec::from_iter(self.denied.iter().take(NAMED).map(|it| it.0.as_str())).join(", ");
-        let link = if count > NAMED { ", such as" } else { ":" };
+        if count == 1 {
+            return Some(format!("{first_error}{advice}"));
+        }
+        let names = self.denied.iter().map(|(name, _)| name.as_str());
+        let names = Vec::from_iter(names.take(MAX_NAMES)).join(", ");
+        let link = if count > MAX_NAMES { ", such as" } else { ":" };
         Some(format!(
-            "the brokers deny access to {count} groups{link} {names}; for each, grant {right} to the user of this \
+            "the brokers deny access to {count} groups{link} {names}; for each, grant {acl} to the user of this \
              client{advice}"
         ))
     }
