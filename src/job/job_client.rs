@@ -40,7 +40,7 @@ impl JobClient {
         }
         let mut found = self.logs.topics(topics, stop)?;
         (self.report_topics)(&found, &self.job);
-        self.job.update(|job| {
+        self.job.with_lock(|job| {
             found.retain(|topic, it| {
                 !it.exists() || TopicStamp::differ(it.stamp(), job.stamp(topic))
             })
@@ -63,11 +63,12 @@ impl JobClient {
             (mem::replace(known, offset) != offset).then_some(partition)
         });
         // A new offset can belong to the next topic of the same name.
-        let doubted = self.check_topics(&topic_names(changed), stop)?;
+        let possibly_recreated = self.check_topics(&topic_names(changed), stop)?;
         ticket
             .offsets
-            .retain(|partition, _| !doubted.contains(partition.topic()));
-        self.job.update(|job| job.on_offsets(&ticket, sync::now()));
+            .retain(|partition, _| !possibly_recreated.contains(partition.topic()));
+        self.job
+            .with_lock(|job| job.on_offsets(&ticket, sync::now()));
         Ok(())
     }
 }
