@@ -1,0 +1,87 @@
+//! Finds what a worker of a batch job has read, and what it can leave to other workers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use crate::cluster::TopicPartition;
+use crate::job::job_state::JobState;
+use crate::job::locked_job::LockedJob;
+use crate::partition::{Progress, jobs};
+
+/// A partition that a worker owns or has owned.
+pub(crate) struct WorkerPartition {
+    /// The offset where the worker stops reading. `None` while it is unknown.
+    pub(crate) limit: Option<i64>,
+    pub(crate) progress: Progress,
+    /// Whether the last assignment has it.
+    pub(crate) is_owned: bool,
+    pub(crate) is_deleted: bool,
+}
+
+/// Returns the partitions that this worker owns or has owned.
+pub(super) fn worker_partitions(job: &JobState) -> BTreeMap<TopicPartition, WorkerPartition> {
+    let mut own = BTreeMap::new();
+    for (name, partition) in &job.partitions {
+        if partition.is_in_latest_assignment() || partition.progress != Progress::default() {
+            let copy = WorkerPartition {
+                limit: partition.log.ends().map(|ends| ends.limit),
+                progress: partition.progress.clone(),
+                is_owned: partition.is_in_latest_assignment(),
+                is_deleted: partition.log.is_deleted(),
+            };
+            own.insert(name.clone(), copy);
+        }
+    }
+    own
+}
+
+/// Returns the ranges that this worker has consumed in all its assignments, sorted.
+pub(super) fn ranges_read(job: &LockedJob) -> Vec<(TopicPartition, Range<i64>)> {
+    let mut all = Vec::new();
+    for (name, partition) in &job.state.partitions {
+        let mut infos = Vec::from_iter(job.released_in_flight(name));
+        if !partition.log.is_deleted() {
+            // A commit can already cover messages of a starting assignment.
+            infos.extend(job.assignments.starting().and_then(|it| it.info(name)));
+            infos.extend(job.assignments.latest().info(name));
+        }
+        let mut read = partition.consumed().clone();
+        for info in infos {
+            read.extend(info.with_state(|state| jobs::ranges_read(state)).iter());
+        }
+        all.extend(read.iter().map(|range| (name.clone(), range)));
+    }
+    all
+}
+
+/// Whether all streams have ended, and the application has nothing left to commit.
+pub(super) fn is_over(job: &LockedJob) -> bool {
+    !job.state.streams.is_any_open() && left_to_commit(job).next().is_none()
+}
+
+/// Returns the topics whose own streams have ended, and in which the application has nothing left to commit.
+pub(super) fn finished_topics(job: &LockedJob) -> BTreeSet<String> {
+    let mut topics = job.state.streams.ended_topics();
+    if !topics.is_empty() {
+        for partition in left_to_commit(job) {
+            topics.remove(partition.topic());
+        }
+    }
+    // We can be assigned a topic that an ACL hid at our start. We will not read it, but other workers may wait for it.
+    for topic in &job.state.denied_at_start {
+        let mut owned = job.assignments.latest().partitions.keys();
+        if owned.any(|it| it.topic() == topic && !job.state.partitions.contains_key(it)) {
+            topics.insert(topic.clone());
+        }
+    }
+    topics
+}
+
+/// Returns the owned partitions that the application may still commit. A job that waits for its group has none.
+fn left_to_commit(job: &LockedJob) -> impl Iterator<Item = &TopicPartition> {
+    let may_commit = !job.state.awaits_group();
+    let infos = job.assignments.latest().infos();
+    infos
+        .filter(move |info| may_commit && info.with_state(|it| !Progress::of(it).is_committed))
+        .map(|info| info.topic_partition())
+}
