@@ -51,7 +51,7 @@ pub(super) fn check_idle_stream(
         job.refresh_for(stream);
     }
 
-    // A seek has outdated `is_drained`. The stream could otherwise end for a bad message that it has not reached yet.
+    // After a seek, `is_drained` is outdated, and the stream could end for a bad message that it has not reached yet.
     let was_interrupted = queue.map(|it| it.interruptions()) != interruptions;
     job.state
         .decide(stream, is_drained && !was_interrupted, now)
