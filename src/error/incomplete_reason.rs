@@ -56,14 +56,14 @@ pub(crate) enum Shortfall {
     /// With the offsets that a reset has passed, because the group's offset was after the end of the log.
     Restarted(Range<i64>),
     /// With the offsets that the log has deleted during the job.
-    Overtaken(Range<i64>),
-    /// As `Overtaken`, but the job has continued after these offsets.
+    RetentionGap(Range<i64>),
+    /// As `RetentionGap`, but the job has continued after these offsets.
     GapPassed(Range<i64>),
     /// With the start of a log that begins after the time window does, for `fail.on.data.loss`.
     LateStart(i64),
     Truncated,
     /// The position has moved back, because the log was truncated during the job.
-    CutBack,
+    TruncatedDuringJob,
     Deleted,
     Withheld,
     Paused,
@@ -130,8 +130,8 @@ impl Shortfall {
                 | Self::NoOffset
                 | Self::UnusableOffset
                 | Self::Expired
-                | Self::Overtaken(_)
-                | Self::CutBack
+                | Self::RetentionGap(_)
+                | Self::TruncatedDuringJob
                 | Self::Deleted
                 | Self::Abandoned(_)
         )
@@ -140,7 +140,7 @@ impl Shortfall {
     /// Whether the job has passed the same gap at which `earlier` had stopped it. Both then describe one loss.
     pub(crate) fn replaces(&self, earlier: &Self) -> bool {
         match (self, earlier) {
-            (Self::GapPassed(passed), Self::Overtaken(gap)) => {
+            (Self::GapPassed(passed), Self::RetentionGap(gap)) => {
                 passed.start < gap.end && gap.start < passed.end
             }
             _ => false,
@@ -169,7 +169,7 @@ impl fmt::Display for Shortfall {
                  to read them, run kzc groups reset-offsets --to-earliest",
                 offsets(passed)
             ),
-            Self::Overtaken(lost) => write!(
+            Self::RetentionGap(lost) => write!(
                 f,
                 "{LOST} {} during the job; a later run of the same group continues after them",
                 offsets(lost)
@@ -184,7 +184,7 @@ impl fmt::Display for Shortfall {
                 "{LOST} the offsets before {start}, and begins after the start time; choose a later one"
             ),
             Self::Truncated => write!(f, "{LOST} its last messages"),
-            Self::CutBack => write!(
+            Self::TruncatedDuringJob => write!(
                 f,
                 "{LOST} its last messages during the job; the next run reads the newer ones at their offsets"
             ),
@@ -245,11 +245,11 @@ mod tests {
             (Shortfall::UnusableOffset, Reason::NoOffset),
             (Shortfall::Expired, Reason::MissingMessages),
             (Shortfall::Skipped(2..6), Reason::MissingMessages),
-            (Shortfall::Overtaken(2..6), Reason::MissingMessages),
+            (Shortfall::RetentionGap(2..6), Reason::MissingMessages),
             (Shortfall::GapPassed(2..6), Reason::MissingMessages),
             (Shortfall::LateStart(2), Reason::MissingMessages),
             (Shortfall::Truncated, Reason::MissingMessages),
-            (Shortfall::CutBack, Reason::MissingMessages),
+            (Shortfall::TruncatedDuringJob, Reason::MissingMessages),
             (Shortfall::Deleted, Reason::TopicDeleted),
             (Shortfall::Withheld, Reason::Stalled),
             (Shortfall::Paused, Reason::Stalled),

@@ -66,7 +66,7 @@ impl Stoppage {
     /// Returns the offsets whose deletion during a job has stopped the partition.
     pub(crate) fn gap(&self) -> Option<Range<i64>> {
         match self.reason? {
-            StopReason::Overtaken { start, end } => Some(start..end),
+            StopReason::RetentionGap { start, end } => Some(start..end),
             _ => None,
         }
     }
@@ -91,7 +91,7 @@ pub(super) enum StopReason {
     /// There is no usable offset, and `auto.offset.reset=none` chooses none.
     NoOffset,
     /// The log has deleted these offsets of a job during the job.
-    Overtaken { start: i64, end: i64 },
+    RetentionGap { start: i64, end: i64 },
     /// The topic of a job was deleted.
     Deleted,
 }

@@ -47,7 +47,7 @@ fn a_job_after_its_limit_ends_at_a_response_until_a_seek() {
 
 #[test]
 fn a_reset_backwards_fails_a_job_only_within_its_offsets() {
-    for (from, obstacle) in [(10, Some(Shortfall::CutBack)), (11, None)] {
+    for (from, obstacle) in [(10, Some(Shortfall::TruncatedDuringJob)), (11, None)] {
         let mut state = PartitionState::new(Some(from)).with_limit(Some(10));
         assert!(state.on_start(state.ticket(), 2));
         assert_eq!(Progress::of(&state).obstacle, obstacle);
