@@ -39,7 +39,8 @@ pub(super) fn worker_partitions(job: &JobState) -> BTreeMap<TopicPartition, Work
 pub(super) fn ranges_read(job: &LockedJob) -> Vec<(TopicPartition, Range<i64>)> {
     let mut all = Vec::new();
     for (name, partition) in &job.state.partitions {
-        let mut infos = Vec::from_iter(job.released_in_flight(name));
+        let released = job.released_in_flight().iter();
+        let mut infos = Vec::from_iter(released.filter(|it| it.topic_partition() == name));
         if !partition.log.is_deleted() {
             // A commit can already cover messages of a starting assignment.
             infos.extend(job.assignments.starting().and_then(|it| it.info(name)));

@@ -26,7 +26,8 @@ pub(super) fn check_idle_stream(
     let now = sync::now();
     // Each seek interrupts the queue, so this count reveals a seek during the next steps.
     let interruptions = queue.map(|it| it.interruptions());
-    let is_drained = queue.is_some_and(|it| is_drained(job, stream, it));
+    let is_drained =
+        queue.is_some_and(|it| is_queue_exhausted(job, stream, it) && !it.in_flight().delays_end());
     let waits_for = if job.state.phase == JobPhase::Assigned && !is_drained {
         WaitsFor::Messages
     } else {
@@ -55,11 +56,6 @@ pub(super) fn check_idle_stream(
     let was_interrupted = queue.map(|it| it.interruptions()) != interruptions;
     job.state
         .decide(stream, is_drained && !was_interrupted, now)
-}
-
-/// Whether the stream has nothing left to fetch, in its queue, or in flight.
-fn is_drained(job: &mut LockedJob, stream: usize, queue: &Arc<ChunkQueue>) -> bool {
-    is_queue_exhausted(job, stream, queue) && !queue.in_flight().delays_end()
 }
 
 /// Whether the stream has taken all messages of its partitions from the queue.
