@@ -103,12 +103,14 @@ impl MetadataRound<'_> {
             let response = match response {
                 Ok(response) => response,
                 Err(Error::Closed) => return Err(Error::Closed),
-                // A login at each further broker could lock the account.
-                Err(error) if self.is_background && error.is_rejection() => {
-                    self.order.put_last(broker.id);
-                    return Err(error);
-                }
                 Err(error) => {
+                    if self.is_background && error.is_rejection() {
+                        self.order.put_last(broker.id);
+                        // A login at each further broker could lock the account. A failed TLS handshake cannot.
+                        if matches!(error, Error::Authentication { .. }) {
+                            return Err(error);
+                        }
+                    }
                     self.has_timed_out |= is_timeout(&error);
                     guarded_log(|| {
                         log::debug!("no metadata from broker {broker}: {}", error.chain())

@@ -236,6 +236,26 @@ fn a_rejected_search_rests_and_does_not_warn() {
 }
 
 #[test]
+#[cfg(feature = "security")]
+fn bad_certificates_of_other_brokers_do_not_stop_the_search() {
+    simulate(|| {
+        let with_tls = || over(SecurityProtocol::Ssl).version(V2_3);
+        let with_other_ca = SimulatedCluster::start(with_tls());
+        let cluster = replicated(with_tls().brokers(8));
+        let (_connector, mut stream) = caught_up(config(&cluster));
+        for broker in 2..8 {
+            let route = cluster.route_to(broker);
+            let redirect = NetworkFault::Redirect(with_other_ca.bootstrap()[0].port);
+            network(|it| it.disturb(route, redirect, FOREVER));
+            cluster.cut_connections(broker).unwrap();
+        }
+        assert_eq!(warnings_of(|| sleep(seconds(15))), "");
+        cut_off(&cluster);
+        assert_follows(&mut stream);
+    });
+}
+
+#[test]
 fn an_offset_past_the_log_of_a_cut_off_leader_is_not_reset() {
     simulate(|| {
         let cluster =
