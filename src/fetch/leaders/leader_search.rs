@@ -70,8 +70,10 @@ struct SearchState {
     /// Whether a request for the lag has missed its leader since the last search began.
     is_doubted: bool,
     next_lag_search: Instant,
-    /// The end of the rest after a broker has rejected a request for the lag.
+    /// The end of the rest of searches and lookups, after a leader has rejected a request for the lag.
     rest_end: Instant,
+    /// The end of the rest after a rejected search. The lookups continue, because their leaders may still accept us.
+    search_rest_end: Instant,
 }
 
 #[derive(Clone, Copy)]
@@ -116,7 +118,9 @@ impl LeaderSearch {
         let stop = stop.clone();
         let body = move |_| match cause {
             SearchCause::QuietLeader => leaders.search_for_successors(&topics, &stop),
-            SearchCause::Lag => leaders.search_for_lag(&topics, &stop),
+            SearchCause::Lag => {
+                leaders.search(&topics, &stop);
+            }
         };
         // If the system has no thread left, the cause recurs.
         self.thread = ShutdownableThread::start("leader-search", body).ok();
@@ -172,7 +176,13 @@ impl SearchedLeaders {
 
     /// Records that a whole request for the ends of logs has failed at `leader`.
     pub(super) fn on_failed_lookup(&self, leader: &Broker, error: &Error) {
-        self.record_lag_failure(error);
+        let level = if error.is_rejection() {
+            self.state.lock().rest_end = sync::now() + REST_AFTER_REJECTION;
+            log::Level::Warn
+        } else {
+            log::Level::Debug
+        };
+        guarded_log(|| log::log!(level, "the lag is not renewed: {}", error.chain()));
         self.own_metadata.put_last(leader.id);
         self.doubt();
     }
@@ -184,50 +194,37 @@ impl SearchedLeaders {
 
     fn search_for_successors(&self, topics: &[String], stop: &StopSignal) {
         let result = self.search(topics, stop);
+        // A cancelled search stays due, so that the next assignment repeats it at once.
+        if result.is_none() && stop.is_stopped() {
+            return;
+        }
         let partitions = self.member_metadata.view().count_partitions(topics);
-        let mut wait = quiet_interval(partitions, self.max_interval);
-        if let Err(error) = &result {
-            // A cancelled search stays due, so that the next assignment repeats it at once.
-            if stop.is_stopped() {
-                return;
-            }
-            // The member works, so we do not warn. The lag therefore must not rest too, or it would age in silence.
-            if error.is_rejection() {
-                wait = wait.max(REST_AFTER_REJECTION);
-            }
-            guarded_log(|| log::debug!("quiet leaders not checked: {}", error.chain()));
-        }
-        let next = sync::now() + wait;
-        self.state.lock().end_quiet_search(result.ok(), next);
+        let next = sync::now() + quiet_interval(partitions, self.max_interval);
+        self.state.lock().end_quiet_search(result, next);
     }
 
-    fn search_for_lag(&self, topics: &[String], stop: &StopSignal) {
-        if let Err(error) = self.search(topics, stop) {
-            self.record_lag_failure(&error);
-        }
-    }
-
-    /// Requests the leaders of `topics`. After a failure, the known ones stay.
-    fn search(&self, topics: &[String], stop: &StopSignal) -> Result<Arc<ClusterView>, Error> {
+    /// Requests the leaders of `topics`. After a failure, the known ones stay, and the member works without a warning.
+    fn search(&self, topics: &[String], stop: &StopSignal) -> Option<Arc<ClusterView>> {
         let member_view = self.member_metadata.view();
         // A former leader that is cut off would name itself, so one response is not enough.
-        let found = self
+        match self
             .own_metadata
-            .confirm(topics, Confirmation::IfReachable, stop)?;
-        let mut state = self.state.lock();
-        state.found = Arc::clone(&found);
-        state.member_view = member_view;
-        Ok(found)
-    }
-
-    fn record_lag_failure(&self, error: &Error) {
-        let level = if error.is_rejection() {
-            self.state.lock().rest_end = sync::now() + REST_AFTER_REJECTION;
-            log::Level::Warn
-        } else {
-            log::Level::Debug
-        };
-        guarded_log(|| log::log!(level, "the lag is not renewed: {}", error.chain()));
+            .confirm(topics, Confirmation::IfReachable, stop)
+        {
+            Ok(found) => {
+                let mut state = self.state.lock();
+                state.found = Arc::clone(&found);
+                state.member_view = member_view;
+                Some(found)
+            }
+            Err(error) => {
+                if error.is_rejection() {
+                    self.state.lock().search_rest_end = sync::now() + REST_AFTER_REJECTION;
+                }
+                guarded_log(|| log::debug!("cannot search for leaders: {}", error.chain()));
+                None
+            }
+        }
     }
 }
 
@@ -241,12 +238,13 @@ impl SearchState {
             is_doubted: false,
             next_lag_search: now,
             rest_end: now,
+            search_rest_end: now,
         }
     }
 
     /// Returns the cause of the search that is due. A quiet leader comes first, because its search serves the lag too.
     fn due(&self, has_quiet_leader: bool, now: Instant) -> Option<SearchCause> {
-        if now < self.rest_end {
+        if now < self.rest_end.max(self.search_rest_end) {
             None
         } else if has_quiet_leader && now >= self.next_quiet_search {
             Some(SearchCause::QuietLeader)

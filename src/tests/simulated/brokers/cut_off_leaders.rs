@@ -256,6 +256,36 @@ fn bad_certificates_of_other_brokers_do_not_stop_the_search() {
 }
 
 #[test]
+#[cfg(feature = "security")]
+fn a_rejected_search_for_the_lag_does_not_stop_its_lookups() {
+    simulate(|| {
+        let cluster = replicated(
+            over(SecurityProtocol::SaslPlaintext)
+                .version(V2_3)
+                .brokers(3),
+        );
+        let (connector, _stream) = caught_up(config(&cluster));
+        connector.pause(&[orders(0)]).unwrap();
+        sleep(seconds(15));
+        cluster.set_password("alice", "changed");
+        for broker in [0, 2] {
+            cluster.cut_connections(broker).unwrap();
+        }
+        let fault = ResponseFault::Error(ErrorCode::NotLeaderOrFollower);
+        cluster
+            .spoil_response(LEADER, Api::ListOffsets, fault)
+            .unwrap();
+        cluster.take_requests();
+        assert_eq!(warnings_of(|| sleep(seconds(15))), "");
+        assert_eq!(requests(&cluster, Api::SaslHandshake), 1);
+
+        cluster.produce(TOPIC, 0, ["new"]).unwrap();
+        sleep(seconds(15));
+        assert_eq!(connector.stats().partitions[0].current_lag(), Some(1));
+    });
+}
+
+#[test]
 fn an_offset_past_the_log_of_a_cut_off_leader_is_not_reset() {
     simulate(|| {
         let cluster =
