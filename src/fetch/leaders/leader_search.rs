@@ -198,7 +198,9 @@ impl SearchedLeaders {
         if result.is_none() && stop.is_stopped() {
             return;
         }
-        let partitions = self.member_metadata.view().count_partitions(topics);
+        // While one of our topics is marked for deletion, which can last forever, a response has the whole cluster.
+        let ours = self.member_metadata.view().count_partitions(topics);
+        let partitions = ours.max(self.own_metadata.response_partitions());
         let next = sync::now() + quiet_interval(partitions, self.max_interval);
         self.state.lock().end_quiet_search(result, next);
     }

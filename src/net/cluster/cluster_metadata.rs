@@ -103,6 +103,8 @@ struct RefreshState {
     last_success: Option<Instant>,
     /// When we requested the view, if it came from `adopt`. `None` after a successful refresh.
     first_confirmed: Option<Instant>,
+    /// The number of partitions in the last response, also those of unwanted topics.
+    response_partitions: usize,
     /// Whether a refresh is running.
     in_flight: bool,
     /// Wakes the threads that wait for a refresh. Each refresh ends by calling its `stop`, and installs a new one.
@@ -184,6 +186,11 @@ impl ClusterMetadata {
             is_background: true,
             ..Self::new(Arc::clone(&self.directory), options)
         }
+    }
+
+    /// Returns the number of partitions in the response of the last refresh, as a measure of its cost.
+    pub(crate) fn response_partitions(&self) -> usize {
+        self.state.lock().response_partitions
     }
 
     /// The options of requests whose failure must not affect the member.
@@ -575,6 +582,8 @@ impl ClusterMetadata {
                 ..MetadataQuery::new(&existing, confirmation)
             };
             let (mut registered, mut response, _) = self.request(query, &CallEnd::at(stop))?;
+            let counts = response.basic.topics.iter().map(|it| it.partitions.len());
+            self.state.lock().response_partitions = counts.sum();
             // A response for all topics also has unwanted ones, which would stay in the view forever.
             let wanted: BTreeSet<&String> = existing.iter().collect();
             response

@@ -2,6 +2,7 @@
 
 use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
+use crate::embedded::CreateMode;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulated::harness::*;
 use crate::{ConsumerConfig, StreamError};
@@ -124,6 +125,42 @@ fn an_idle_member_of_a_large_cluster_keeps_its_connections() {
         assert!((2 * 10..=2 * 12).contains(&sent), "{sent}");
         assert!(connections() <= before + 2, "{before}, {}", connections());
     });
+}
+
+#[test]
+fn a_response_with_all_topics_lengthens_the_interval() {
+    simulate(|| {
+        let cluster = replicated(brokers(V0_8_2, 3));
+        cluster.create_topic("unrelated", 2500, 1).unwrap();
+        let _member = caught_up(config(&cluster).fetch_wait_max(seconds(1)));
+        let mark = format!("/admin/delete_topics/{TOPIC}");
+        let session = cluster.zookeeper().local_session();
+        session.create(&mark, b"", CreateMode::Persistent).unwrap();
+        // One search, at two brokers, after 10 seconds. The next is due 25 seconds later.
+        assert_eq!(metadata_requests(&cluster, || sleep(seconds(30))), 2);
+    });
+}
+
+#[test]
+fn a_search_does_not_create_a_deleted_topic() {
+    for version in [V0_8_2, V4_4] {
+        simulate(move || {
+            let cluster = replicated(brokers(version, 3).auto_create_topics(1, 1));
+            cluster.create_topic("deleted", 1, 1).unwrap();
+            let connector = connect(config(&cluster).fetch_wait_max(seconds(1)));
+            let _streams = connector
+                .create_message_streams([(TOPIC, 1), ("deleted", 1)])
+                .unwrap();
+            // No fetch reveals the deletion of a paused topic, so the searches still include it.
+            connector
+                .pause(&[crate::TopicPartition::new("deleted", 0)])
+                .unwrap();
+            sleep(seconds(9));
+            cluster.delete_topic("deleted").unwrap();
+            assert!(metadata_requests(&cluster, || sleep(BOUND)) >= 4);
+            assert!(cluster.describe().partition("deleted", 0).is_none());
+        });
+    }
 }
 
 #[test]
