@@ -17,7 +17,7 @@ pub(crate) fn build_or_restart(
     file: Option<&Path>,
 ) -> Result<ConsumerConfig, ExitError> {
     let jaas_file = builder.resolve("java.security.auth.login.config");
-    let has_pipe = file.is_some_and(|it| !it.is_file())
+    let has_pipe = file.is_some_and(is_pipe)
         || matches!(jaas_file, Ok(Some(value)) if is_pipe(jaas_path(&value)));
     builder.build().map_err(|error| match &error {
         // A pipe would be empty at the second start.
@@ -30,8 +30,9 @@ pub(crate) fn build_or_restart(
     })
 }
 
+/// `/dev/null` is no regular file either, but has the same contents at each read.
 fn is_pipe(path: &Path) -> bool {
-    path.metadata().is_ok_and(|it| !it.is_file())
+    path != Path::new("/dev/null") && path.metadata().is_ok_and(|it| !it.is_file())
 }
 
 /// Removes the prefixes that Java allows before the path of a JAAS file.
@@ -60,4 +61,21 @@ fn restart(variables: &[(&str, String)]) -> std::io::Error {
                 .exec()
         },
     )
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::os::fd::AsRawFd;
+
+    use super::*;
+
+    #[test]
+    fn a_pipe_prevents_the_restart_but_dev_null_does_not() {
+        let (reader, _writer) = std::io::pipe().unwrap();
+        assert!(is_pipe(Path::new(&format!(
+            "/dev/fd/{}",
+            reader.as_raw_fd()
+        ))));
+        assert!(!is_pipe(Path::new("/dev/null")));
+    }
 }
