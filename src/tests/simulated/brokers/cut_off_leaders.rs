@@ -153,7 +153,7 @@ fn a_search_does_not_create_a_deleted_topic() {
                 .unwrap();
             // No fetch reveals the deletion of a paused topic, so the searches still include it.
             connector
-                .pause(&[crate::TopicPartition::new("deleted", 0)])
+                .pause(&[TopicPartition::new("deleted", 0)])
                 .unwrap();
             sleep(seconds(9));
             cluster.delete_topic("deleted").unwrap();
@@ -308,7 +308,8 @@ fn a_rejected_search_for_the_lag_does_not_stop_its_lookups() {
         for broker in [0, 2] {
             cluster.cut_connections(broker).unwrap();
         }
-        let fault = ResponseFault::Error(ErrorCode::NotLeaderOrFollower);
+        let fault =
+            crate::embedded::ResponseFault::Error(crate::error::ErrorCode::NotLeaderOrFollower);
         cluster
             .spoil_response(LEADER, Api::ListOffsets, fault)
             .unwrap();
