@@ -106,8 +106,7 @@ fn remaining_options(action: &str, options: Vec<OsString>) -> Result<Vec<OsStrin
         {
             // An empty shell variable leaves the next option in place of the value, so we keep that option. But we do
             // not guess the scope of a write from such a line, because a deletion cannot be undone.
-            let is_value = !next.as_encoded_bytes().starts_with(b"--");
-            if is_value {
+            if !is_option(next) {
                 options.next();
             } else if !only_reads && WRITE_SCOPE.contains(&name_of(next)) {
                 return Err(format!("{TIMEOUT} requires a value"));
@@ -148,6 +147,11 @@ fn implied_option(action: &str, options: &[OsString]) -> Result<Option<&'static 
     // Kafka's tool deletes at once, whereas our subcommand is a dry run by default.
     let has_mode = has("--execute") || has("--dry-run");
     Ok(if has_mode { None } else { Some("--execute") })
+}
+
+/// A negative number, such as `-1`, is a value.
+fn is_option(word: &OsString) -> bool {
+    matches!(word.as_encoded_bytes(), [b'-', second, ..] if !second.is_ascii_digit())
 }
 
 fn has_option<'a>(words: impl IntoIterator<Item = &'a OsString>, option: &str) -> bool {
@@ -211,6 +215,7 @@ mod tests {
             "--describe --group g --timeout --topic=a",
             "--timeout --delete --group g",
             "--delete --group g --timeout --dry-run",
+            "--delete --group g --timeout -h",
             "--delete-offsets --timeout --group g --topic a",
             "--reset-offsets --group g --all-topics --to-latest --timeout --verbose",
         ] {
