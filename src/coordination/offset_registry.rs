@@ -43,7 +43,7 @@ pub(crate) struct OffsetRegistry {
 pub(crate) struct SeenOffset {
     pub(crate) stored: StoredOffset,
     pub(crate) node: SeenNode,
-    /// Whether it was stored for a deleted topic of the same name. For a missing node, whether its parent was.
+    /// Whether it was stored for a deleted topic of the same name. For a missing node, whether its parent is that old.
     pub(crate) is_of_earlier_topic: bool,
     /// Identifies the topic that had this name at the time of the read.
     pub(crate) topic: TopicStamp,
@@ -100,6 +100,7 @@ impl OffsetRegistry {
         // Read the topics after the offsets, or offsets could seem to belong to a topic that was created in between.
         let [mut found, parents, topic_nodes] =
             self.get_lists([&paths, &parent_paths, &topic_paths]);
+        // A response can be damaged, so read an invalid value again before we report it.
         reread(&self.zk, &paths, &mut found, |data| parse(data).is_ok());
         let parents = by_topic(&topics, parents)?;
         let topic_nodes = by_topic(&topics, topic_nodes)?;
@@ -206,6 +207,7 @@ impl OffsetRegistry {
     pub(crate) fn store(&self, offsets: &[(TopicPartition, i64)]) -> Vec<Result<i32, Error>> {
         let nodes = self.nodes_of(offsets);
         let mut stored = self.overwrite(&nodes);
+        // `redo` makes another request for the nodes with a certain result, and replaces that result.
         redo(&nodes, &mut stored, is_missing, |new| self.create(new));
         // Another client has created the node in between.
         redo(&nodes, &mut stored, is_changed, |again| {
@@ -219,6 +221,25 @@ impl OffsetRegistry {
         let node =
             |(partition, offset): &(_, i64)| (self.path_of(partition), offset.to_string().into());
         offsets.iter().map(node).collect()
+    }
+
+    fn overwrite(&self, nodes: &[(String, Vec<u8>)]) -> Vec<Result<i32, ZkError>> {
+        let nodes: Vec<(String, Vec<u8>, Option<i32>)> = nodes
+            .iter()
+            .map(|(path, data)| (path.clone(), data.clone(), None))
+            .collect();
+        self.zk.set_all(&nodes)
+    }
+
+    /// Creates nodes, and returns their versions. An existing node fails like any other unexpected version.
+    fn create(&self, nodes: &[(String, Vec<u8>)]) -> Vec<Result<i32, ZkError>> {
+        let outcomes = create_all(&self.zk, nodes, NodeLifetime::Persistent);
+        let all = nodes.iter().zip(outcomes);
+        let versions = all.map(|((path, _), outcome)| match outcome? {
+            CreateOutcome::Created => Ok(0),
+            CreateOutcome::Exists => Err(ZkError::BadVersion { path: path.clone() }),
+        });
+        versions.collect()
     }
 
     /// Stores offsets of partitions that `session` owns, and returns the results in the same order.
@@ -239,25 +260,6 @@ impl OffsetRegistry {
             .iter()
             .map(|it| FencedWrite::new(it, self.path_of(&it.partition)));
         write_fenced(&zk, session, &self.owners, writes.collect())
-    }
-
-    /// Creates nodes, and returns their versions. An existing node fails like any other unexpected version.
-    fn create(&self, nodes: &[(String, Vec<u8>)]) -> Vec<Result<i32, ZkError>> {
-        let outcomes = create_all(&self.zk, nodes, NodeLifetime::Persistent);
-        let all = nodes.iter().zip(outcomes);
-        let versions = all.map(|((path, _), outcome)| match outcome? {
-            CreateOutcome::Created => Ok(0),
-            CreateOutcome::Exists => Err(ZkError::BadVersion { path: path.clone() }),
-        });
-        versions.collect()
-    }
-
-    fn overwrite(&self, nodes: &[(String, Vec<u8>)]) -> Vec<Result<i32, ZkError>> {
-        let nodes: Vec<(String, Vec<u8>, Option<i32>)> = nodes
-            .iter()
-            .map(|(path, data)| (path.clone(), data.clone(), None))
-            .collect();
-        self.zk.set_all(&nodes)
     }
 }
 

@@ -42,15 +42,15 @@ const MAX_COOLDOWN: Duration = Duration::from_secs(2);
 /// Pause between two requests for the offsets of a topic that an ACL hides.
 const DENIED_TOPIC_PAUSE: Duration = Duration::from_secs(2);
 
-/// The duration of a slow join. With the default session timeout, the join has succeeded or failed before.
+/// We report a first rebalance that an owner blocks for this long. With the default session timeout, it ends earlier.
 const SLOW_JOIN: Duration = Duration::from_secs(10);
 
-/// Two ends of a lease within this many session timeouts probably have a lasting cause.
+/// A *lease* is the time for which the session is certainly alive. If two leases end within this many session
+/// timeouts, they probably have a lasting cause.
 const REPEAT_TIMEOUTS: u32 = 20;
 
-/// The usual cause of such ends.
-const FULL_LINK: &str = "the lease has ended repeatedly; if ZooKeeper is up, and fetches fill the link and delay \
-    its responses, lower socket.receive.buffer.bytes or raise zookeeper.session.timeout.ms";
+const LOST_LEASES_WARNING: &str = "the lease has ended repeatedly; if ZooKeeper is up, and fetches fill the link \
+    and delay its responses, lower socket.receive.buffer.bytes or raise zookeeper.session.timeout.ms";
 
 /// Turns ZooKeeper events into rebalances.
 pub(crate) struct ZooKeeperRebalancer {
@@ -267,6 +267,7 @@ impl ZooKeeperRebalancer {
         };
         let group = &self.member.group;
         match group.owners.watch(path) {
+            // The node still exists. If its owner is a member that has crashed, it disappears within `expiry`.
             Ok(true) => Retry::AfterChangeOf {
                 path: path.clone(),
                 expiry: self
@@ -428,12 +429,12 @@ impl ZooKeeperRebalancer {
         self.lost_leases = Some(LostLeases { count, last: now });
         // One lost lease can be an outage. The second suggests a lasting cause, which needs only one warning.
         if count == 2 {
-            log::warn!("{FULL_LINK}");
+            log::warn!("{LOST_LEASES_WARNING}");
         }
         self.trigger(if count == 1 {
             "zookeeper was out of reach"
         } else {
-            FULL_LINK
+            LOST_LEASES_WARNING
         });
     }
 

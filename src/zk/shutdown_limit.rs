@@ -6,6 +6,8 @@
 //! Suppose the limit is 3 s away, and our server is silent. We drop its connection after 1 s, and allow 1.5 s to
 //! connect to the next one. If that server accepts a write at 2 s, the commit makes *progress*, and the limit moves to
 //! 5 s. Otherwise all calls are cancelled at 3 s.
+//!
+//! *Under the limit* means while a limit is set.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -77,7 +79,7 @@ impl ShutdownLimit {
         }
     }
 
-    /// Returns the later of `time` and the last progress.
+    /// Returns the later of `time` and the last progress. A server that is busy with our commit is not silent.
     pub(super) fn or_last_progress(&self, time: Instant) -> Instant {
         self.last_progress.lock().map_or(time, |it| it.max(time))
     }

@@ -36,7 +36,7 @@ use crate::topics::{Sighting, Sightings};
 /// After a longer join, the cached leaders of the partitions may be outdated, so we request them again.
 const LONG_JOIN: Duration = Duration::from_secs(1);
 
-/// The duration of a slow join. By default, a coordinator delays members that start together for 6 s.
+/// We report only joins that take longer. By default, a coordinator delays members that start together for 6 s.
 const SLOW_JOIN: Duration = Duration::from_secs(7);
 
 /// The time that a live member may take to rejoin after its heartbeat, without a warning.
@@ -93,6 +93,7 @@ impl BrokerMember {
     pub(super) fn rebalance(&mut self) -> Result<(), Error> {
         let is_stable = self.is_stable();
         let owned = self.delivery.owned();
+        // A *spare* member got no partitions in its last rebalance.
         let was_spare = owned.generation > 0 && owned.partitions.is_empty();
         let began = sync::now();
         let joined = match self.unstarted.take() {
@@ -170,6 +171,7 @@ impl BrokerMember {
             self.assignor = assignor(strategy);
         }
         // Only the leader receives the list of members. A follower's list is empty, so it assigns nothing.
+        // Thus a length of 1 means a leader that is alone, while a follower always has the leader as its peer.
         let has_peers = joined.members.len() != 1;
         self.release.on_join(&self.delivery, has_peers);
         let subscriptions = Subscriptions::of(&joined.members);

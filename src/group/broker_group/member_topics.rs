@@ -73,7 +73,9 @@ impl MemberTopics {
         Ok(self.subscribed.topics().map(str::to_owned).collect())
     }
 
-    /// Records the partitions that exist before the first join, so that `largest` skips no messages of later ones.
+    /// Records the partitions that exist before the first join, if `auto.offset.reset` is `largest`.
+    ///
+    /// That rule must not skip the messages of partitions that are added later.
     pub(super) fn record_first_partitions(
         &self,
         topics: &[String],
