@@ -62,7 +62,7 @@ struct OwnerProgress {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LogExtent {
     pub(super) start: i64,
-    /// With `read_committed`, the first open transaction.
+    /// The end that we can read. With `read_committed`, an open transaction keeps it below the high watermark.
     pub(super) end: i64,
     pub(super) high_watermark: i64,
 }
@@ -201,6 +201,7 @@ impl Backlog {
                 }
                 report.lost.push(lost);
             }
+            // A *reminder* is a file that makes the next run report the loss, unless we remove it after our report.
             report.reminders.push(self.chain.reminder(receipt));
         }
         let position = ArchivePosition {

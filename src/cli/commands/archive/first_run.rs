@@ -98,6 +98,7 @@ fn option_offset(
     match (requested, log) {
         (Some(&offset), Some(log)) => Some(offset.min(log.end)),
         (Some(&offset), None) => Some(offset),
+        // There is no start option, or the group has no offset of this partition.
         (None, Some(log)) if from_time.is_none() => Some(log.start),
         (None, _) => None,
     }

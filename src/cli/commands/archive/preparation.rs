@@ -78,6 +78,7 @@ impl<'a> Preparation<'a> {
         for (topic, error) in prepare_folder(self.root, &names).map_err(failure)? {
             self.fail(topic, error_text(error));
         }
+        // A topic that has just failed has lost its start, and must not be reported as new.
         new.retain(|it| self.topic_starts.contains_key(it));
         report.new_topics.extend(new);
         announce(arguments, &starts, &report.new_topics);
@@ -136,7 +137,21 @@ impl<'a> Preparation<'a> {
         ExitError::Runtime(Vec::from_iter(self.failed.values().cloned()).join("\n"))
     }
 
-    /// Fails the missing and denied topics. A misspelt name must not begin a new archive.
+    fn read_receipts(&mut self, topic: &str) -> io::Result<()> {
+        let topics = &self.source.topics;
+        let count: usize = topics.values().map(|it| it.partitions.len()).sum();
+        let recent = CHECKED_RECEIPTS / count.max(1) as u64;
+        let open = |partition: &TopicPartition| {
+            let backlog = Backlog::open(self.root, partition.clone())?;
+            backlog.chain.check_recent(recent).map(|()| backlog)
+        };
+        let partitions = topics.get(topic).into_iter().flat_map(|it| &it.partitions);
+        let backlogs = partitions.map(open).collect::<io::Result<_>>()?;
+        self.backlogs.insert(topic.to_owned(), backlogs);
+        Ok(())
+    }
+
+    /// Fails the missing and denied topics. In a new archive, a missing name may be misspelt, so it fails the run.
     fn check_absent(&mut self, is_new: bool, filter: Option<&str>) -> Result<(), ExitError> {
         let is_missing = |it: &Error| matches!(it, Error::UnknownTopic { .. });
         for (topic, error) in &self.source.absent {
@@ -154,43 +169,8 @@ impl<'a> Preparation<'a> {
         Ok(())
     }
 
-    /// Reports the omitted topics, with the positions and losses that their receipts still show.
-    fn report_omitted(&self, report: &mut RunReport) {
-        report.errors.extend(self.failed.values().cloned());
-        report.topic_errors = report.errors.len();
-        let absent = self.source.absent.keys();
-        for topic in absent.filter(|it| !self.failed.contains_key(*it)) {
-            warning!(
-                WarningKind::DeletedTopic,
-                "topic {topic} was deleted, with any messages since the last run; its files stay"
-            );
-            report.deleted_topics.push(topic.clone());
-        }
-        for topic in folders(&self.root.join(STATE)).unwrap_or_default() {
-            if self.failed.contains_key(&topic) || self.source.absent.contains_key(&topic) {
-                let partitions = chains(self.root, &topic).into_iter().flatten();
-                let backlogs = partitions.flat_map(|it| Backlog::open(self.root, it.partition));
-                backlogs.for_each(|it| it.close(None, report));
-            }
-        }
-    }
-
     fn backlogs_of(&self, topic: &str) -> impl Iterator<Item = &Backlog> {
         self.backlogs.get(topic).into_iter().flatten()
-    }
-
-    fn read_receipts(&mut self, topic: &str) -> io::Result<()> {
-        let topics = &self.source.topics;
-        let count: usize = topics.values().map(|it| it.partitions.len()).sum();
-        let recent = CHECKED_RECEIPTS / count.max(1) as u64;
-        let open = |partition: &TopicPartition| {
-            let backlog = Backlog::open(self.root, partition.clone())?;
-            backlog.chain.check_recent(recent).map(|()| backlog)
-        };
-        let partitions = topics.get(topic).into_iter().flat_map(|it| &it.partitions);
-        let backlogs = partitions.map(open).collect::<io::Result<_>>()?;
-        self.backlogs.insert(topic.to_owned(), backlogs);
-        Ok(())
     }
 
     /// Reads the stored start of `topic`. Finds none if the topic is new, or its folders were moved away.
@@ -203,6 +183,7 @@ impl<'a> Preparation<'a> {
             self.topic_starts.insert(topic.to_owned(), start);
             return Ok(());
         }
+        // Without a topic file, we use the start in a run file, unless the user has moved the topic away.
         let Some(listed) = starts.listed(topic) else {
             return Ok(());
         };
@@ -278,6 +259,27 @@ impl<'a> Preparation<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Reports the omitted topics, with the positions and losses that their receipts still show.
+    fn report_omitted(&self, report: &mut RunReport) {
+        report.errors.extend(self.failed.values().cloned());
+        report.topic_errors = report.errors.len();
+        let absent = self.source.absent.keys();
+        for topic in absent.filter(|it| !self.failed.contains_key(*it)) {
+            warning!(
+                WarningKind::DeletedTopic,
+                "topic {topic} was deleted, with any messages since the last run; its files stay"
+            );
+            report.deleted_topics.push(topic.clone());
+        }
+        for topic in folders(&self.root.join(STATE)).unwrap_or_default() {
+            if self.failed.contains_key(&topic) || self.source.absent.contains_key(&topic) {
+                let partitions = chains(self.root, &topic).into_iter().flatten();
+                let backlogs = partitions.flat_map(|it| Backlog::open(self.root, it.partition));
+                backlogs.for_each(|it| it.close(None, report));
+            }
+        }
     }
 }
 

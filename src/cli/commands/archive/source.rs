@@ -158,6 +158,8 @@ impl<'a> Source<'a> {
     }
 
     /// Adds the ends that open transactions hide. They are only reported, so a failed request is no error.
+    ///
+    /// If a log has 100..175 and a transaction is open from 160, `read_committed` gives 100..160, and we add the 175.
     fn with_high_watermarks(&self, mut logs: BTreeMap<TopicPartition, Range<i64>>) -> LogRanges {
         let mut hidden = BTreeMap::new();
         if self.config.isolation_level() == IsolationLevel::ReadCommitted {

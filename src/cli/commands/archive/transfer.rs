@@ -90,6 +90,7 @@ impl<'a> Transfer<'a> {
         plan: &FetchPlan,
     ) -> Self {
         let mut stage = Stage::new(chain, context.rules, plan.position, plan.log.clone());
+        // If the range begins after the position, the messages in between have expired.
         stage.lose_until(plan.range.start);
         Self {
             context,
@@ -117,6 +118,7 @@ impl<'a> Transfer<'a> {
             Err(EarlyEnd::Keep(setback)) => self.commit_early().and(Err(setback)),
             Err(EarlyEnd::Discard(setback)) => Err(setback),
         };
+        // This deletes only the files that no commit has taken.
         self.stage.discard(self.chain);
         result
     }

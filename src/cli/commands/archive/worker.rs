@@ -5,6 +5,9 @@
 //!
 //! Suppose 40 of 50 partitions have new messages. The first round reads them in waves of 32 and 8, and only checks the
 //! last archived message of the other 10. If another process has locked 3 partitions, they wait for a later round.
+//!
+//! A topic with a new creation time and no id may have been replaced. Its `require_proof` then fails until we have
+//! found the last archived message in the log.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -25,17 +28,16 @@ use crate::cli::status_line::print_status;
 use crate::cli::warning_kind::{WarningKind, warning};
 
 /// The partitions of one connector. Each needs memory for a fetch, and each connector its own connections.
-const WAVE: usize = 32;
+const WAVE_SIZE: usize = 32;
 
-/// Pause between two rounds.
-const PAUSE: Duration = Duration::from_millis(100);
+const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
 /// Time without work before the note that other workers have the rest.
 const QUIET_WAIT: Duration = Duration::from_secs(2);
 
 /// The longest first wait for a silent partition. It doubles with each attempt, because an attempt that ends early
 /// commits its files, however small they are.
-const GRACE: Duration = Duration::from_secs(2);
+const MAX_FIRST_GRACE: Duration = Duration::from_secs(2);
 
 type Attempt = (Backlog, FetchPlan);
 
@@ -94,12 +96,13 @@ impl Worker<'_> {
         let began = Instant::now();
         let mut has_printed = false;
         let stop_wait = self.source.config.stop_wait();
-        let mut pause = PAUSE;
+        let mut pause = ROUND_PAUSE;
         if waiting.iter().all(|it| it.unreachable_since.is_some()) {
             pause = pause.max(self.source.config.refresh_leader_backoff());
         }
         while !waiting.is_empty() && self.context.ending.pause(pause) {
             let available = Vec::from_iter(waiting.extract_if(.., |backlog| {
+                // This only tests the lock. The wave takes it again.
                 backlog.lock().is_some() || backlog.take_over_if_stalled(stop_wait)
             }));
             if !available.is_empty() {
@@ -168,7 +171,7 @@ impl Worker<'_> {
         // We stop after a timeout, because each further wave could wait for the same dead broker.
         let mut has_timed_out = false;
         while !attempts.is_empty() && !has_timed_out && !self.context.ending.is_due() {
-            let size = WAVE.max(self.threads).min(attempts.len());
+            let size = WAVE_SIZE.max(self.threads).min(attempts.len());
             let wave = self.wave(attempts.drain(..size).collect());
             has_timed_out = wave
                 .iter()
@@ -181,6 +184,27 @@ impl Worker<'_> {
             attempts.extend(silent);
         }
         attempts
+    }
+
+    /// Archives some partitions with one connector, which has a stream for each.
+    fn wave(&self, attempts: Vec<Attempt>) -> Vec<Outcome> {
+        let count = attempts
+            .iter()
+            .filter(|(_, plan)| !plan.range.is_empty())
+            .count();
+        let (connector, mut streams) = match self.source.fetch(ranges(&attempts), count.max(1)) {
+            Ok(fetched) => fetched,
+            Err(setback) => return fail_topic(attempts, &setback),
+        };
+        let outcomes = run_wave(
+            &self.context,
+            &connector,
+            attempts,
+            &mut streams,
+            self.threads,
+        );
+        drop(connector);
+        outcomes
     }
 
     /// Completes the writes that earlier runs have left open, checks the log, and returns the offsets to fetch.
@@ -225,7 +249,7 @@ impl Worker<'_> {
     /// Returns how long a partition may be silent: at first a small part of `stop.wait.ms`, but at least one poll.
     fn grace(&self, silences: u32) -> Duration {
         let stop_wait = self.source.config.stop_wait();
-        let first = GRACE.min(stop_wait / 8).max(BATCH.wait);
+        let first = MAX_FIRST_GRACE.min(stop_wait / 8).max(BATCH.wait);
         first.saturating_mul(2_u32.saturating_pow(silences))
     }
 
@@ -305,27 +329,6 @@ impl Worker<'_> {
             }
         }
         Ok(setbacks)
-    }
-
-    /// Archives some partitions with one connector, which has a stream for each.
-    fn wave(&self, attempts: Vec<Attempt>) -> Vec<Outcome> {
-        let count = attempts
-            .iter()
-            .filter(|(_, plan)| !plan.range.is_empty())
-            .count();
-        let (connector, mut streams) = match self.source.fetch(ranges(&attempts), count.max(1)) {
-            Ok(fetched) => fetched,
-            Err(setback) => return fail_topic(attempts, &setback),
-        };
-        let outcomes = run_wave(
-            &self.context,
-            &connector,
-            attempts,
-            &mut streams,
-            self.threads,
-        );
-        drop(connector);
-        outcomes
     }
 }
 
