@@ -39,6 +39,7 @@ pub(super) fn check_topic_ids(wanted: &Wanted<LookupTicket>, lookups: &Lookups<'
     // A confirmation costs requests and is rarely needed. So the first partition that needs it requests it for all.
     let mut confirmed_view = None;
     let mut restarted = Vec::new();
+    // The closure handles one partition, and its error fails only that one. A failed request fails all.
     let failures = lookups.apply(&wanted, reported, |info, ticket, reported| {
         let id = match reported {
             ReportedId::Id(id) => id,

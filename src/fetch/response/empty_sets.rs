@@ -62,7 +62,7 @@ impl EmptySets {
         steps
     }
 
-    /// Returns what the empty set at `index` shows. `Crowded` is no sign of a gap.
+    /// Returns what the empty set at `index` shows. `BeforeData` and `Complete` can mean a gap, unlike `Crowded`.
     fn meaning(&self, index: usize, is_cut_short: bool) -> EmptyResponse {
         if self.before_data.is_some_and(|count| index < count) {
             EmptyResponse::BeforeData

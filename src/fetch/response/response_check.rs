@@ -223,6 +223,7 @@ impl<'a> ResponseHandler<'a> {
         let (outline, hints) = arrival.finish(entries);
         let aborted = AbortedTransactions::new(self.aborted(header).to_vec());
         self.record_memory(&requested.info, hints.bytes() + aborted.bytes());
+        // The `outline` has the last offset and the size of the valid entries, and the reason why they end.
         let Some(last) = outline.last_offset else {
             self.on_no_valid_entry(&requested, outline.end, entries);
             return None;
@@ -230,11 +231,68 @@ impl<'a> ResponseHandler<'a> {
         let next = last.saturating_add(1);
         self.sizes.on_set(&requested, self.parts.size());
         bad_entry::record_if_misplaced(&requested, &outline.end, next);
-        // The next fetch begins with the entry that is cut off here.
+        // The chunk omits the bytes after the valid entries. The next fetch requests them again.
         let valid = set.range.start + begin..set.range.start + begin + outline.valid_bytes;
         let entries = PooledBuffer::new(set.bytes, valid, &self.context.pool);
         let chunk = chunk(requested, entries.with_checked(hints), header, next);
         self.claim_room(Chunk { aborted, ..chunk })
+    }
+
+    /// As in Kafka, an offset out of range leads to a reset. Any other error sends the partition to the leader finder.
+    fn on_error_code(&self, requested: &RequestedPartition, code: ErrorCode) {
+        let RequestedPartition { info, ticket, .. } = requested;
+        if code == ErrorCode::OffsetOutOfRange {
+            return self.set_result(info, PartitionResult::OutOfRange(*ticket));
+        }
+        let topic = info.topic_partition().topic();
+        let hint = self.context.authorization_hint(code, topic);
+        let reason = describe_error(code) + &hint;
+        self.fail(info, self.context.broker_failure(code, reason));
+    }
+
+    /// Handles a message set that does not begin with a complete and valid entry.
+    fn on_no_valid_entry(&mut self, requested: &RequestedPartition, end: SetEnd, set: &[u8]) {
+        // Earlier parts had valid entries. The next fetch begins after them, and meets any damage again.
+        if self.parts.is_split() {
+            return;
+        }
+        let RequestedPartition { info, ticket, .. } = requested;
+        match end {
+            SetEnd::Whole | SetEnd::Filler => {
+                // A filler is padding, which a broker adds after converting messages to an older format. It counts as a
+                // delivery, or a partition that gets only fillers would stay first in each request forever.
+                if !set.is_empty() {
+                    self.set_result(info, PartitionResult::Delivered);
+                }
+                self.empty_sets.add(Arc::clone(info), *ticket);
+            }
+            SetEnd::TooShort { size, least, .. } => {
+                self.on_corrupt(requested, set, &CorruptReason::EntrySize { size, least });
+            }
+            SetEnd::Corrupt(reason) => self.on_corrupt(requested, set, &reason),
+            SetEnd::Cut { needed, .. } => {
+                let fetch_size = self.context.config().fetch_message_max_bytes();
+                if let Some(reason) = bad_entry::corrupt_size(set, needed, fetch_size) {
+                    self.on_corrupt(requested, set, &reason);
+                } else {
+                    self.sizes.report(info, SetSize::Failed);
+                    bad_entry::stop_as_too_large(requested, set, needed, fetch_size);
+                }
+            }
+        }
+    }
+
+    fn on_corrupt(&self, requested: &RequestedPartition, set: &[u8], reason: &CorruptReason) {
+        let RequestedPartition { info, ticket, .. } = requested;
+        // A race on the broker can look like damage, so only a second such response at this offset stops the partition.
+        let is_repeated =
+            info.with_state(|state| bad_messages::on_corrupt_response(state, *ticket));
+        if is_repeated {
+            bad_entry::stop_as_corrupt(info, *ticket, set, reason.to_string());
+        } else {
+            // The leader finder returns the partition after a backoff, and we fetch it again.
+            self.fail(info, reason.to_string().into());
+        }
     }
 
     /// Converts the reservation of `chunk` into the room that it needs. Drops the chunk if it does not fit.
@@ -311,6 +369,7 @@ impl<'a> ResponseHandler<'a> {
     /// Frees the room of the requested partitions that the response lacks, and records their results.
     fn handle_missing(&mut self, result: &Result<Absence, Error>) {
         let mut partitions = self.partitions.lock();
+        // `Failed` does not mean that this request has failed, but that its response had to name every partition.
         let must_name_all = matches!(result, Ok(Absence::Failed));
         if must_name_all {
             partitions.mark_unconfirmed_idle_missing();
@@ -398,63 +457,6 @@ impl<'a> ResponseHandler<'a> {
                 header.aborted_transactions.as_deref().unwrap_or_default()
             }
             IsolationLevel::ReadUncommitted => &[],
-        }
-    }
-
-    /// As in Kafka, an offset out of range leads to a reset. Any other error sends the partition to the leader finder.
-    fn on_error_code(&self, requested: &RequestedPartition, code: ErrorCode) {
-        let RequestedPartition { info, ticket, .. } = requested;
-        if code == ErrorCode::OffsetOutOfRange {
-            return self.set_result(info, PartitionResult::OutOfRange(*ticket));
-        }
-        let topic = info.topic_partition().topic();
-        let hint = self.context.authorization_hint(code, topic);
-        let reason = describe_error(code) + &hint;
-        self.fail(info, self.context.broker_failure(code, reason));
-    }
-
-    /// Handles a message set that does not begin with a complete and valid entry.
-    fn on_no_valid_entry(&mut self, requested: &RequestedPartition, end: SetEnd, set: &[u8]) {
-        // Earlier parts had valid entries. The next fetch begins after them, and meets any damage again.
-        if self.parts.is_split() {
-            return;
-        }
-        let RequestedPartition { info, ticket, .. } = requested;
-        match end {
-            SetEnd::Whole | SetEnd::Filler => {
-                // A filler is padding, which a broker adds after converting messages to an older format. It counts as a
-                // delivery, or a partition that gets only fillers would stay first in each request forever.
-                if !set.is_empty() {
-                    self.set_result(info, PartitionResult::Delivered);
-                }
-                self.empty_sets.add(Arc::clone(info), *ticket);
-            }
-            SetEnd::TooShort { size, least, .. } => {
-                self.on_corrupt(requested, set, &CorruptReason::EntrySize { size, least });
-            }
-            SetEnd::Corrupt(reason) => self.on_corrupt(requested, set, &reason),
-            SetEnd::Cut { needed, .. } => {
-                let fetch_size = self.context.config().fetch_message_max_bytes();
-                if let Some(reason) = bad_entry::corrupt_size(set, needed, fetch_size) {
-                    self.on_corrupt(requested, set, &reason);
-                } else {
-                    self.sizes.report(info, SetSize::Failed);
-                    bad_entry::stop_as_too_large(requested, set, needed, fetch_size);
-                }
-            }
-        }
-    }
-
-    fn on_corrupt(&self, requested: &RequestedPartition, set: &[u8], reason: &CorruptReason) {
-        let RequestedPartition { info, ticket, .. } = requested;
-        // A race on the broker can look like damage, so only a second such response at this offset stops the partition.
-        let is_repeated =
-            info.with_state(|state| bad_messages::on_corrupt_response(state, *ticket));
-        if is_repeated {
-            bad_entry::stop_as_corrupt(info, *ticket, set, reason.to_string());
-        } else {
-            // The leader finder returns the partition after a backoff, and we fetch it again.
-            self.fail(info, reason.to_string().into());
         }
     }
 

@@ -137,7 +137,7 @@ impl ScalingRule {
 
     /// Whether the first fetcher must delay its next request.
     pub(super) fn delays_fetch(&self, now: Instant) -> bool {
-        // Each decision begins a new sample, and so has the decision to open connections.
+        // `on_response` began a new sample just before the decision to open connections.
         let decided_at = self.sample.since;
         self.phase == ScalingPhase::Opening && now < decided_at + MAX_FETCH_DELAY
     }
@@ -181,6 +181,7 @@ impl ScalingRule {
     ///
     /// The caller then reports the [backlog](Self::on_backlog).
     pub(super) fn on_response(&mut self, bytes: usize, took: Duration, now: Instant) -> bool {
+        // Up to one second, this tests the size of the response. After that, it tests the bytes per second.
         let is_small = (bytes as f64) < LARGE_RESPONSE as f64 * took.as_secs_f64().max(1.0);
         if is_small || now < self.next_attempt {
             self.streak_bytes = 0;
