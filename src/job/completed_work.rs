@@ -39,6 +39,7 @@ pub(super) fn worker_partitions(job: &JobState) -> BTreeMap<TopicPartition, Work
 pub(super) fn ranges_read(job: &LockedJob) -> Vec<(TopicPartition, Range<i64>)> {
     let mut all = Vec::new();
     for (name, partition) in &job.state.partitions {
+        // `consumed` grows only at a release, so add the assignments that can have advanced since then.
         let released = job.released_in_flight().iter();
         let mut infos = Vec::from_iter(released.filter(|it| it.topic_partition() == name));
         if !partition.log.is_deleted() {
