@@ -27,7 +27,7 @@ pub(crate) fn report_jumps<'a>(
     context: &Context,
 ) {
     let mut recreated = Vec::new();
-    // Each event has a flag for *evidence* of a loss that its own fields cannot show.
+    // Some events count as a loss only with *evidence* that their own fields lack, so each is paired with that flag.
     let mut events = Vec::new();
     for info in infos {
         for jump in info.with_state(|state| state.jumps.take_unreported()) {
@@ -86,6 +86,7 @@ pub(crate) fn report_skipped<'a>(
     let backlogs = unreported.iter().map(|(_, backlog)| backlog);
     let urgent_since = backlogs.filter_map(SkippedBacklog::urgent_since).min();
     let is_due = match occasion {
+        // While a partition still looks up its start, even a commit leaves the report to a later occasion.
         SkipOccasion::Commit => urgent_since.is_some() && !awaits_counts,
         SkipOccasion::Timer(now) => urgent_since.is_some_and(|since| since + REPORT_DELAY <= now),
         SkipOccasion::End => true,
