@@ -90,7 +90,7 @@ impl ResetPlan {
         let mut failures = Vec::new();
         // Write to Kafka first, so that a rejection by the coordinator changes nothing.
         if self.writes_to_kafka && !offsets.is_empty() {
-            match self.commit(brokers, &offsets) {
+            match self.write_to_kafka(brokers, &offsets) {
                 Err(Error::CommitFailed { committed, failed }) => {
                     offsets = committed;
                     failures = failed;
@@ -100,18 +100,19 @@ impl ResetPlan {
         }
         if let GroupStore::ZooKeeper(groups) = store {
             let results = groups.registry(&self.group)?.offsets.store(&offsets);
-            offsets = succeeded(&offsets, results, &mut failures);
+            offsets = split_off_failures(&offsets, results, &mut failures);
         }
         outcome(offsets, failures)
     }
 
-    /// Writes to Kafka. A partial success is an error too, because `with_coordinator` retries only after an error.
-    fn commit(&self, brokers: &Brokers, offsets: &Offsets) -> Result<(), Error> {
+    /// Fails after a partial success too, because `with_coordinator` retries only after an error.
+    fn write_to_kafka(&self, brokers: &Brokers, offsets: &Offsets) -> Result<(), Error> {
+        // A commit needs the ACL right READ, which the error of a denial names.
         brokers.with_coordinator(&self.group, "READ", |channel, end| {
             let origins = self.origins_to_commit(&self.fetch_origins(channel, end)?);
             let results = channel.commit(offsets, &origins, &HashMap::new(), None, end)?;
             let mut failed = Vec::new();
-            let committed = succeeded(offsets, results, &mut failed);
+            let committed = split_off_failures(offsets, results, &mut failed);
             outcome(committed, failed)
         })
     }
@@ -120,7 +121,8 @@ impl ResetPlan {
     fn fetch_origins(&self, channel: &OffsetChannel, end: &CallEnd) -> Result<Origins, Error> {
         let topics = topics_of(self.changes.keys());
         let partitions = Vec::from_iter(topics.iter().flat_map(|topic| self.partitions(topic)));
-        let results = channel.fetch_with_origins(&partitions, false, end)?;
+        let require_stable = false;
+        let results = channel.fetch_with_origins(&partitions, require_stable, end)?;
         let mut origins = Origins::new();
         for (partition, result) in partitions.into_iter().zip(results) {
             match result {
@@ -188,7 +190,7 @@ fn is_ours(origin: &LogOrigin) -> bool {
 }
 
 /// Returns the offsets whose write succeeded, and adds the others to `failed`.
-fn succeeded<T>(
+fn split_off_failures<T>(
     offsets: &Offsets,
     results: Vec<Result<T, Error>>,
     failed: &mut Vec<(TopicPartition, Error)>,

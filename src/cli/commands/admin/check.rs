@@ -31,7 +31,8 @@ const UNKNOWN_PROGRESS: &str =
 
 struct CheckedGroup {
     group: GroupDescription,
-    /// The partitions that are not known to be healthy. Without `--progress`, only the stopped ones.
+    /// The partitions that are not known to be healthy. Without `--progress`, only the stopped ones,
+    /// which lack their topic, a leader or a live owner.
     suspects: Vec<PartitionHealth>,
 }
 
@@ -41,7 +42,8 @@ pub(super) fn check(arguments: &CheckArguments, ending: &Ending) -> Result<(), E
     let start = Instant::now();
     let mut monitors = BTreeMap::new();
     let mut sample = |group: GroupDescription| {
-        let new = GroupMonitor::new(config.auto_commit_interval(), Duration::ZERO);
+        let owner_grace = Duration::ZERO;
+        let new = GroupMonitor::new(config.auto_commit_interval(), owner_grace);
         let monitor = monitors.entry(group.name.clone()).or_insert(new);
         let mut suspects = monitor.sample(&group, Instant::now());
         if arguments.progress {
@@ -94,6 +96,7 @@ fn is_known(checked: &CheckedGroup) -> bool {
     suspects.all(|it| it.status != PartitionStatus::Unknown)
 }
 
+/// Returns why a group fails the check. A partition whose status is still `Unknown` does not fail it.
 fn problem(checked: &CheckedGroup, arguments: &CheckArguments) -> Option<String> {
     let CheckedGroup { group, suspects } = checked;
     if let Some(member) = group.incompatible_members.first() {

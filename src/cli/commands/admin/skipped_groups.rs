@@ -51,7 +51,7 @@ impl SkippedGroups {
         Ok(names)
     }
 
-    /// Returns those of `names`, or with an empty list of all groups, that can be described.
+    /// Describes the groups `names`, or all if that list is empty, and skips those that fail.
     pub(super) fn describe(
         &mut self,
         admin: &GroupAdmin,
@@ -111,7 +111,7 @@ impl SkippedGroups {
         self.failures.is_empty() && self.denied.is_empty()
     }
 
-    /// Returns whether the command line may be a mistake, as with an unknown or a running group.
+    /// Returns whether no group may change, because an error such as an unknown group suggests a wrong command line.
     pub(super) fn aborts_all_changes(&self) -> bool {
         self.aborts_all_changes
     }
