@@ -51,7 +51,7 @@ impl SkippedGroups {
         Ok(names)
     }
 
-    /// Describes the groups `names`, or all if that list is empty, and skips those that fail.
+    /// Describes the groups `names`, or all if that list is empty. Skips each group that fails.
     pub(super) fn describe(
         &mut self,
         admin: &GroupAdmin,
