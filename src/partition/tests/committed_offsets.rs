@@ -97,3 +97,19 @@ fn skip_to(state: &mut PartitionState, resume: i64) {
     confirm_damage(state, at, 10);
     assert_eq!(state.skip(), Some(at));
 }
+
+#[test]
+fn an_unanswered_commit_from_a_truncated_log_is_overwritten() {
+    // The store may have 10, which would skip the new messages 6 to 9.
+    let position = Some(6);
+    let mut commits = crate::partition::commits::CommitHistory::new(position);
+    commits.replace_until(Some(10));
+    assert!(commits.covers(position));
+    commits
+        .begin_explicit_commit(&partition(), 10, position, position)
+        .unwrap();
+    assert!(!commits.covers(position));
+    assert_eq!(commits.begin_commit(position), position);
+    commits.set_stored(6);
+    assert!(commits.covers(position));
+}
