@@ -76,7 +76,7 @@ pub use crate::producer::for_kzc;
 pub use crate::producer::{OutgoingMessage, Partitioner, TopicProducer};
 pub(crate) use broker::canceller::CallEnd;
 pub(crate) use broker::cluster_identity::ForeignBroker;
-pub(crate) use broker::connection_pool::{ConnectionPool, Tenure};
+pub(crate) use broker::connection_pool::{CheckoutMode, ConnectionPool};
 pub(crate) use broker::fetch_session::FetchSession;
 pub(crate) use broker::open_fetch::{Absence, ArrivingResponse};
 pub use broker::protocol_version::ProtocolVersion;

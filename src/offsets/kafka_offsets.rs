@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use crate::cluster::{LogOrigin, TopicPartition, topic_names};
 use crate::context::Context;
 use crate::error::Error;
-use crate::net::{BrokerDirectory, CallEnd, CoordinatorOptions, OffsetChannel, Tenure};
+use crate::net::{BrokerDirectory, CallEnd, CheckoutMode, CoordinatorOptions, OffsetChannel};
 use crate::offsets::group_session::GroupSession;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::stats::Stats;
@@ -69,7 +69,7 @@ impl KafkaOffsets {
             // Commits and heartbeats share any sign that another broker has become the coordinator.
             doubts: session.coordinator_doubts(),
             // The connection pool keeps ours open, because the last commit of a shutdown cannot wait for a new one.
-            tenure: Tenure::Reserved,
+            checkout: CheckoutMode::Reserved,
             ..CoordinatorOptions::of(&context.config)
         };
         let (mut channel, of_channel) =

@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::net::broker::canceller::Canceller;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection::{Connection, Throttle};
-use crate::net::broker::connection_pool::{ConnectionPool, PoolUser, Tenure};
+use crate::net::broker::connection_pool::{CheckoutMode, ConnectionPool, PoolUser};
 use crate::net::broker::dialer::Dialer;
 use crate::net::broker::node_api_versions::NodeApiVersions;
 use crate::net::broker::optional_connections::OptionalConnections;
@@ -89,11 +89,16 @@ impl RequestChannel {
     }
 
     /// Takes connections to `broker` from `pool`, and accepts only its cluster. An open connection must lead there.
-    pub(crate) fn use_pool(&mut self, pool: &ConnectionPool, broker: &Broker, tenure: Tenure) {
+    pub(crate) fn use_pool(
+        &mut self,
+        pool: &ConnectionPool,
+        broker: &Broker,
+        checkout: CheckoutMode,
+    ) {
         self.dialer.cluster = pool.cluster.clone();
         self.dialer.handshake_time = pool.handshake_time;
         self.dialer.all_optional = pool.optional.clone();
-        self.pool_user = Some(PoolUser::new(pool, broker, tenure));
+        self.pool_user = Some(PoolUser::new(pool, broker, checkout));
         if let Some(connection) = &mut self.connection {
             connection.cluster = pool.cluster.id();
         }
@@ -105,7 +110,7 @@ impl RequestChannel {
     pub(crate) fn use_only_spare_connections(&mut self) {
         self.dialer.all_optional = OptionalConnections::default();
         if let Some(pool_user) = &mut self.pool_user {
-            pool_user.tenure = Tenure::Spare;
+            pool_user.checkout = CheckoutMode::Background;
         }
     }
 
@@ -114,10 +119,11 @@ impl RequestChannel {
         if self.is_stale() || self.has_expired() {
             self.disconnect();
         }
-        if let (None, Some(pool_user)) = (&self.connection, &mut self.pool_user)
-            && pool_user.tenure != Tenure::Kept
+        if self.connection.is_none()
+            && let Some(pool_user) = &mut self.pool_user
+            && pool_user.is_borrower()
         {
-            self.connection = pool_user.take(&self.dialer, pool_user.tenure == Tenure::Reserved);
+            self.connection = pool_user.try_acquire(&self.dialer);
         }
         self.connection.is_some()
     }
@@ -136,10 +142,8 @@ impl RequestChannel {
 
     /// Returns a borrowed connection to the pool.
     pub(crate) fn release(&mut self) {
-        if let Some(pool_user) = self
-            .pool_user
-            .as_mut()
-            .filter(|it| it.tenure != Tenure::Kept)
+        if let Some(pool_user) = &mut self.pool_user
+            && pool_user.is_borrower()
         {
             pool_user.give_back(self.connection.take(), &self.dialer);
         }

@@ -7,7 +7,7 @@ use crate::config::ConsumerConfig;
 use crate::error::Error;
 use crate::net::broker::canceller::Canceller;
 use crate::net::broker::cluster_identity::ForeignBroker;
-use crate::net::broker::connection_pool::{ConnectionPool, Tenure};
+use crate::net::broker::connection_pool::{CheckoutMode, ConnectionPool};
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
@@ -170,7 +170,7 @@ fn first_pool(
     pool.cluster.learn(response.cluster_id.as_deref());
     pool.cluster.on_listed(server, &response.brokers);
     if let Some(broker) = response.brokers.iter().find(|it| it.address == *server) {
-        channel.use_pool(&pool, broker, Tenure::Borrowed);
+        channel.use_pool(&pool, broker, CheckoutMode::Borrowed);
     }
     pool
 }

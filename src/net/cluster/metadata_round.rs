@@ -140,10 +140,10 @@ impl MetadataRound<'_> {
         if order.first().is_some_and(Broker::is_bootstrap) {
             // All brokers count as silent, perhaps for one fetch each. A bootstrap server would need a new connection.
             let listed = Vec::from_iter(order.iter().filter(|it| !it.is_bootstrap()).cloned());
-            order.sort_by_cached_key(|it| (!pool.has(it), pool.cluster.is_alias(it, &listed)));
+            order.sort_by_cached_key(|it| (!pool.has_idle(it), pool.cluster.is_alias(it, &listed)));
         } else if self.is_background {
             // An idle member repeats these rounds forever. In a random order, it would connect to every broker.
-            order.sort_by_cached_key(|it| (self.order.is_last(it.id), !pool.has(it)));
+            order.sort_by_cached_key(|it| (self.order.is_last(it.id), !pool.has_idle(it)));
         }
         order.into()
     }

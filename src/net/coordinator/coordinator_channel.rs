@@ -11,7 +11,7 @@ use crate::config::ConsumerConfig;
 use crate::error::{AFTER_KRAFT, Error, ErrorCode, NO_LISTENER, coordinator_cure};
 use crate::net::broker::canceller::{CallEnd, Canceller};
 use crate::net::broker::cluster_identity::ForeignBroker;
-use crate::net::broker::connection_pool::{COORDINATOR_RESPONSE, ConnectionPool, Tenure};
+use crate::net::broker::connection_pool::{COORDINATOR_RESPONSE, CheckoutMode, ConnectionPool};
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
@@ -37,7 +37,7 @@ pub(crate) struct CoordinatorOptions {
     /// Shared with the other channels of the member.
     pub(crate) doubts: Arc<CoordinatorDoubts>,
     /// `Reserved` for the heartbeats and commits of a member, and `Borrowed` otherwise.
-    pub(crate) tenure: Tenure,
+    pub(crate) checkout: CheckoutMode,
 }
 
 impl CoordinatorOptions {
@@ -50,7 +50,7 @@ impl CoordinatorOptions {
             backoff: config.offsets_channel_backoff(),
             rounds: config.commit_attempts(),
             doubts: Arc::default(),
-            tenure: Tenure::Borrowed,
+            checkout: CheckoutMode::Borrowed,
         }
     }
 
@@ -146,7 +146,7 @@ impl CoordinatorChannel {
         let mut coordinator = self.current(slot.take(), end)?;
         let (broker, channel) = (coordinator.broker.clone(), &mut coordinator.channel);
         // A cancelled request closes its connection, which the last commit and LeaveGroup need.
-        if self.options.tenure == Tenure::Reserved && timeout.is_none() {
+        if self.options.checkout == CheckoutMode::Reserved && timeout.is_none() {
             self.observe(end, COORDINATOR_RESPONSE);
         }
         let response = channel.common_version::<Q>(versions).and_then(|version| {
@@ -194,7 +194,7 @@ impl CoordinatorChannel {
         let options = self.connection_options(version);
         let mut channel =
             RequestChannel::new(broker.address.clone(), options, self.canceller.clone());
-        channel.use_pool(&self.pool, &broker, self.options.tenure);
+        channel.use_pool(&self.pool, &broker, self.options.checkout);
         Ok(Coordinator {
             channel,
             broker,

@@ -80,7 +80,7 @@ impl CoordinatorCheck {
         others.retain(|it| !it.is_bootstrap() && it.id != coordinator.id);
         // The first choice stays random, because a connected broker may be cut off together with the coordinator.
         if let Some((_, rest)) = others.split_first_mut() {
-            rest.sort_by_cached_key(|it| !self.channel.pool.has(it));
+            rest.sort_by_cached_key(|it| !self.channel.pool.has_idle(it));
         }
         let mut failure = None;
         for broker in &others {

@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::error::{Error, ErrorCode};
 use crate::events::{Event, EventSender};
 use crate::net::broker::canceller::CallEnd;
-use crate::net::broker::connection_pool::Tenure;
+use crate::net::broker::connection_pool::CheckoutMode;
 use crate::net::broker::transport::is_timeout;
 use crate::net::cluster::broker_directory::BrokerDirectory;
 use crate::net::coordinator::coordinator_channel::{
@@ -56,7 +56,7 @@ impl GroupChannel {
         options.rounds = 1;
         // After three silent brokers, the fourth can still confirm the coordinator within the lease.
         let of_check = options.clone().within(config.heartbeat_lease() / 5);
-        options.tenure = Tenure::Reserved;
+        options.checkout = CheckoutMode::Reserved;
         Self {
             check: CoordinatorCheck::new(Arc::clone(&directory), of_check),
             replacements: Arc::default(),

@@ -88,7 +88,7 @@ fn a_slow_call_delays_no_other_and_ends_at_its_stop() {
 #[test]
 fn keeps_only_the_latest_connections_until_the_close() {
     let (broker, pool, options) = (responding(), ConnectionPool::default(), options());
-    let kept = || Vec::from_iter((-1..20).filter(|id| pool.has(&broker.as_broker(*id))));
+    let kept = || Vec::from_iter((-1..20).filter(|id| pool.has_idle(&broker.as_broker(*id))));
     for id in (0..20).chain([-1]) {
         request(&pool, &broker.as_broker(id), &options).unwrap();
     }
@@ -115,7 +115,7 @@ fn a_silent_connection_also_closes_the_other_one() {
     assert_eq!(pool.state.lock().idle.len(), 2);
     options.socket_timeout = Duration::from_millis(50);
     request(&pool, broker, &options).unwrap_err();
-    assert!(!pool.has(broker));
+    assert!(!pool.has_idle(broker));
 }
 
 #[test]
@@ -124,20 +124,20 @@ fn a_channel_keeps_a_recent_connection_and_can_cancel_it() {
     let (broker, canceller) = (&fake.as_broker(1), Canceller::new());
     let supplied = || {
         let mut channel = RequestChannel::new(fake.address(), options.clone(), canceller.clone());
-        channel.use_pool(&pool, broker, Tenure::Kept);
+        channel.use_pool(&pool, broker, CheckoutMode::Owned);
         metadata(&mut channel).unwrap();
         channel
     };
     request(&pool, broker, &options).unwrap();
     let mut channel = supplied();
-    assert_eq!((fake.connections(), pool.has(broker)), (1, false));
+    assert_eq!((fake.connections(), pool.has_idle(broker)), (1, false));
     canceller.cancel();
     assert!(channel.is_stale());
 }
 
 #[test]
 fn a_channel_leaves_connections_that_it_cannot_take_over() {
-    for (receive_buffer_bytes, idle) in [(65536, Duration::ZERO), (0, LONGEST_SPARE)] {
+    for (receive_buffer_bytes, idle) in [(65536, Duration::ZERO), (0, MAX_IDLE_AT_HANDOVER)] {
         let (fake, pool, options) = (responding(), ConnectionPool::default(), options());
         let broker = &fake.as_broker(1);
         request(&pool, broker, &options).unwrap();
@@ -147,9 +147,9 @@ fn a_channel_leaves_connections_that_it_cannot_take_over() {
             ..options
         };
         let mut channel = RequestChannel::new(fake.address(), options, Canceller::new());
-        channel.use_pool(&pool, broker, Tenure::Kept);
+        channel.use_pool(&pool, broker, CheckoutMode::Owned);
         metadata(&mut channel).unwrap();
-        assert_eq!((fake.connections(), pool.has(broker)), (2, true));
+        assert_eq!((fake.connections(), pool.has_idle(broker)), (2, true));
     }
 }
 

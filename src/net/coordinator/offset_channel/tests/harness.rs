@@ -52,7 +52,7 @@ impl ChannelHarness {
             backoff: Duration::from_millis(10),
             rounds: 3,
             doubts: Arc::default(),
-            tenure: crate::net::Tenure::Reserved,
+            checkout: crate::net::CheckoutMode::Reserved,
         };
         let shared: Arc<dyn BrokerDirectory> = directory.clone();
         Self {
