@@ -1,8 +1,14 @@
 //! Opens connections to one broker.
 //!
-//! `Dialer::open` runs the whole handshake, one request at a time, and only then does a `Connection` exist. Pipelining
-//! two requests would save a round trip, but over TLS, Kafka 2.5 to 3.3 leave the second unread for 300 ms
-//! (KAFKA-13559).
+//! `connect` calls `try_addresses`, which calls `open` for each IP address of the broker's name. If the first of two
+//! addresses is silent, it gets 3 s of a timeout of 30 s, and then we try the second.
+//!
+//! `open` runs the whole handshake, one request at a time, and only then does a `Connection` exist. Pipelining two
+//! requests would save a round trip, but over TLS, Kafka 2.5 to 3.3 leave the second unread for 300 ms (KAFKA-13559).
+//!
+//! A distant broker can get further fetchers, which only add speed. Their connections are *optional*, and all others
+//! are *necessary*. A broker can limit the connections of a client, so if a necessary one fails to open, we close the
+//! optional ones and retry. Skip this at a first reading.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -35,13 +41,13 @@ use crate::thread::guarded_log;
 /// The first version of Metadata with the id of the cluster (0.10.1, KIP-78).
 const FIRST_WITH_CLUSTER_ID: i16 = 2;
 
-/// The time for the first byte of an optional connection. A longer wait would log a warning.
+/// The time for the first byte if optional connections are involved. After a longer wait, `RequestStream` would warn.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The pause in which a broker can notice that optional connections are closed.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
 
-const AT_LIMIT: &str =
+const LIMIT_HINT: &str =
     "also check the broker's max.connections.per.ip and connection_creation_rate";
 
 /// A broker's address, with everything that a new connection to it needs.
@@ -54,11 +60,13 @@ pub(super) struct Dialer {
     pub(super) cluster: ClusterIdentity,
     /// The time for TLS and the login together, if it exceeds the socket timeout. That still limits each wait.
     pub(super) handshake_time: Duration,
-    /// The result of the last [probe](ProtocolVersion::Probe), until a failure makes it doubtful.
-    pub(super) probed: Option<(SocketAddr, ProtocolVersion)>,
+    /// The optional connections of the whole client.
     pub(super) all_optional: OptionalConnections,
-    /// Set if the only connection of this dialer is one of those.
+    /// Our entry in `all_optional`, if this dialer belongs to a further fetcher.
     pub(super) optional: Option<Arc<OptionalConnection>>,
+    /// The address and the version of the last handshake. They save the next connection a probe, which is a request
+    /// that detects the version.
+    pub(super) probed: Option<(SocketAddr, ProtocolVersion)>,
 }
 
 impl Dialer {
@@ -66,26 +74,30 @@ impl Dialer {
     ///
     /// After a failure, as at `max.connections.per.ip`, closes the optional ones and retries.
     pub(super) fn connect(&mut self, timeout: Duration) -> Result<Connection, Error> {
+        // A further fetcher gets one connection, from `connect_optionally`. If it reconnected here, it would compete
+        // with the necessary connections.
         if self.optional.is_some() {
             return Err(Error::Closed);
         }
+        // Fails during the pause that follows a rejected login.
         #[cfg(feature = "security")]
         self.options.security.pauses().admit(&self.address)?;
         let deadline = sync::now() + timeout;
         loop {
             let began = sync::now();
-            // At `max.connections`, or at the limit of a proxy, a connection waits or is refused.
-            let has_rivals = self.all_optional.leads_to(&self.address);
-            let most = if has_rivals {
+            // At `max.connections`, or at the limit of a proxy, a new connection can wait in silence. If our optional
+            // connections may be the cause, end the attempt early, so that time remains for a retry without them.
+            let has_optional = self.all_optional.leads_to(&self.address);
+            let limit = if has_optional {
                 OPTIONAL_TIMEOUT
             } else {
                 timeout
             };
-            let error = match self.try_addresses(most.min(deadline - began)) {
+            let error = match self.try_addresses(limit.min(deadline - began)) {
                 Ok(connection) => return Ok(connection),
                 Err(error) => error,
             };
-            if !self.make_room(&error, began, has_rivals) || sync::now() >= deadline {
+            if !self.make_room(&error, began, has_optional) || sync::now() >= deadline {
                 return Err(self.give_up(error));
             }
         }
@@ -100,19 +112,26 @@ impl Dialer {
     }
 
     /// Closes the optional connections that can explain the failure of an attempt. Returns whether to retry.
-    fn make_room(&self, error: &Error, began: Instant, has_rivals: bool) -> bool {
+    ///
+    /// `had_optional` is whether one of them led to this broker when the attempt `began`.
+    fn make_room(&self, error: &Error, began: Instant, had_optional: bool) -> bool {
         if is_final(error) || !self.all_optional.existed_since(began) {
             return false;
         }
-        let is_down =
-            matches!(error, Error::Broker { source, .. } if is_unreachable(source.kind()));
-        // A broker can have several names, and a proxy or this process can have one limit for all brokers.
-        self.all_optional
-            .close(|it| !is_down || *it == self.address);
-        (has_rivals || !is_down) && self.canceller.pause(YIELD_PAUSE)
+        if matches!(error, Error::Broker { source, .. } if is_unreachable(source.kind())) {
+            // The broker may just be down, which is no reason to slow the fetchers of other brokers.
+            self.all_optional.close(|it| *it == self.address);
+            if !had_optional {
+                return false;
+            }
+        } else {
+            // A broker can have several names, and a proxy or this process can have one limit for all brokers.
+            self.all_optional.close(|_| true);
+        }
+        self.canceller.pause(YIELD_PAUSE)
     }
 
-    /// Tries the addresses of the broker's name, or of its replacement.
+    /// Tries the IP addresses of the broker's name, or of its replacement in `broker.address.map`.
     fn try_addresses(&mut self, timeout: Duration) -> Result<Connection, Error> {
         let deadline = sync::now() + timeout;
         let reachable = self.options.address_map.reachable(&self.address);
@@ -133,37 +152,19 @@ impl Dialer {
 
     /// Connects to one address: TCP, TLS, the probe, the login or ApiVersions, and the check of the cluster.
     fn open(&mut self, attempt: AddressAttempt) -> Result<Connection, Error> {
-        let (target, cluster, began) = (attempt.target, self.cluster.id(), sync::now());
-        let probed = self.probed.take().filter(|it| it.0 == target);
-        let mut version = probed.map_or(self.configured_version(), |it| it.1);
-        let has_login = self.options.security.protocol().has_login();
-        // An old broker has no handshake. The caller's request may not be repeatable at the next address.
-        let needs_response = !attempt.is_last && !has_login && !address_order::has_worked(target);
-        let mut stream = self.dial(target, attempt.timeout)?;
-        if version == Probe || version != V0_10 && needs_response {
-            let found = self.probe(&mut stream)?;
-            if self.options.broker_version == Probe {
-                version = found;
-            }
-            // An old broker has not understood the probe, and a login must come first.
-            if found != V0_10 || has_login {
-                drop(stream);
-                stream = self.dial(target, self.options.socket_timeout)?;
-            }
-        }
-        let (supported, renewal) = self.greet(&mut stream, version)?;
-        // A login requests the versions even if the options demand older ones.
-        let supported = NodeApiVersions::fixed(version).unwrap_or(supported);
+        let target = attempt.target;
+        let cluster = self.cluster.id();
+        let began = sync::now();
+        let (mut stream, version) = self.dial_and_probe(attempt)?;
+        let (reported, renewal) = self.greet(&mut stream, version)?;
+        // A login always requests the broker's versions. If the options demand older ones, those apply.
+        let supported = NodeApiVersions::fixed(version).unwrap_or(reported);
         if cluster.is_some() {
             self.check_cluster(&mut stream, &supported)?;
         }
-        // Without a handshake, only a response shows that the broker's limit has allowed the connection.
-        if !stream.has_responded && !has_login && self.all_optional.existed_since(began) {
-            let empty = FetchRequest {
-                max_wait: Duration::ZERO,
-                ..FetchRequest::default()
-            };
-            self.call(&mut stream, &empty, 0)?;
+        let is_accepted = stream.has_responded || self.has_login();
+        if !is_accepted && self.all_optional.existed_since(began) {
+            self.check_accepted(&mut stream)?;
         }
         self.probed = Some((target, version));
         Ok(Connection {
@@ -191,16 +192,20 @@ impl Dialer {
         if self.canceller.is_cancelled() {
             return Error::Closed;
         }
-        // Brokers close idle connections, so that is no failure of the address.
-        let is_suspect = connection.used.is_none() || !matches!(error, Error::Broker { .. });
-        if is_suspect || is_timeout(&error) {
+        // Brokers close idle connections. So a socket error on a connection that has worked is no failure of the
+        // address, unless it is a timeout.
+        let is_ordinary_loss = connection.used.is_some() && matches!(error, Error::Broker { .. });
+        if !is_ordinary_loss || is_timeout(&error) {
             address_order::put_last(connection.target);
         }
-        // The broker may have another version now.
-        self.probed.take_if(|_| is_suspect);
+        if !is_ordinary_loss {
+            // The broker may have restarted with another version.
+            self.probed = None;
+        }
         if connection.stream.has_responded || self.optional.is_some() {
             return error;
         }
+        // No request has had a response, so this counts as a failure to connect.
         self.give_up(self.explain(error))
     }
 
@@ -210,46 +215,80 @@ impl Dialer {
         Error::Refused { address, api, code }
     }
 
+    fn has_login(&self) -> bool {
+        self.options.security.protocol().has_login()
+    }
+
+    /// Returns a stream that is ready for the login or ApiVersions, and the version to use on it.
+    fn dial_and_probe(
+        &mut self,
+        attempt: AddressAttempt,
+    ) -> Result<(RequestStream, ProtocolVersion), Error> {
+        let target = attempt.target;
+        let mut version = match self.probed.take() {
+            Some((address, version)) if address == target => version,
+            _ => self.configured_version(),
+        };
+        // The probe has a second use. Before 0.10, a handshake without a login has no request, so only the caller's
+        // request would show that an address is dead. That request may not be safe to repeat at the next address.
+        let is_untested =
+            !attempt.is_last && !self.has_login() && !address_order::has_worked(target);
+        let needs_address_test = is_untested && version != V0_10;
+
+        let mut stream = self.dial(target, attempt.timeout)?;
+        if version != Probe && !needs_address_test {
+            return Ok((stream, version));
+        }
+        let detected = self.probe(&mut stream)?;
+        if self.options.broker_version == Probe {
+            version = detected;
+        }
+        // Use a new socket if an old broker has misread the probe, or for a login, which must come first on its socket.
+        if detected != V0_10 || self.has_login() {
+            drop(stream);
+            stream = self.dial(target, self.options.socket_timeout)?;
+        }
+        Ok((stream, version))
+    }
+
     fn configured_version(&self) -> ProtocolVersion {
-        let security = &self.options.security;
         match self.options.broker_version {
-            // Older brokers support none of the other mechanisms.
-            Probe if security.protocol().has_login() && !security.uses_kerberos() => V0_10,
+            // Kerberos is the only login before 0.10, so any other mechanism makes the probe needless.
+            Probe if self.has_login() && !self.options.security.uses_kerberos() => V0_10,
             configured => configured,
         }
     }
 
     /// Connects, and runs the TLS handshake. `first_byte` limits only the wait for the first byte.
+    ///
+    /// The canceller watches one socket at a time, and from here on that is the new one.
     fn dial(&self, target: SocketAddr, first_byte: Duration) -> Result<RequestStream, Error> {
-        let (began, timeout) = (sync::now(), self.options.socket_timeout);
+        let began = sync::now();
+        let timeout = self.options.socket_timeout;
         let socket = connect(
             target,
             self.options.receive_buffer_bytes,
             first_byte,
             &self.canceller,
         );
-        let handshake = sync::now() - began;
+        let round_trip = sync::now() - began;
         let socket = Arc::new(socket.map_err(|source| self.not_connected(source))?);
         let mut socket = DeadlineSocket::new(socket, began + first_byte);
-        socket.extend_after_each(1, timeout, Some(began + timeout.max(self.handshake_time)));
+        // Each byte shows that the broker is alive, and restarts the timeout.
+        let handshake_deadline = began + timeout.max(self.handshake_time);
+        socket.extend_after_each(1, timeout, Some(handshake_deadline));
         if !socket.pass_to(&self.canceller, &self.silence) {
             return Err(Error::Closed);
         }
         guarded_log(|| log::debug!("connected to {}", self.address));
+        let address = self.address.clone();
         #[cfg(feature = "security")]
         if let Some(tls) = &self.options.security.credentials().tls {
             let transport = start_tls(socket, tls, &self.address, &self.options)?;
-            return Ok(RequestStream::new(
-                self.address.clone(),
-                transport,
-                handshake,
-            ));
+            return Ok(RequestStream::new(address, transport, round_trip));
         }
-        Ok(RequestStream::new(
-            self.address.clone(),
-            Transport::Plain(socket),
-            handshake,
-        ))
+        let transport = Transport::Plain(socket);
+        Ok(RequestStream::new(address, transport, round_trip))
     }
 
     fn probe(&self, stream: &mut RequestStream) -> Result<ProtocolVersion, Error> {
@@ -260,7 +299,9 @@ impl Dialer {
         probe(stream, &self.address, &self.options.client_id)
     }
 
-    /// Returns the broker's versions, and when to renew the login. Old brokers get no ApiVersions, which harms 0.9.
+    /// Logs in, or sends ApiVersions. Returns the broker's versions, and when to renew the login.
+    ///
+    /// Old brokers get no ApiVersions, because it makes 0.9 drop the requests of other clients.
     fn greet(
         &self,
         stream: &mut RequestStream,
@@ -287,7 +328,7 @@ impl Dialer {
         }
     }
 
-    /// Fails if the broker belongs to another cluster, before any request could affect that.
+    /// Fails if the broker belongs to another cluster, before any request could affect that cluster.
     fn check_cluster(
         &self,
         stream: &mut RequestStream,
@@ -303,6 +344,19 @@ impl Dialer {
         self.cluster.check(&self.address, id.as_deref())
     }
 
+    /// Fails if the broker has closed the new connection because of a limit.
+    ///
+    /// TCP connects even at that limit, so only a response shows that the broker has accepted us. `connect` must know
+    /// that, to close the optional connections. A Fetch without partitions is harmless, and old brokers support it.
+    fn check_accepted(&self, stream: &mut RequestStream) -> Result<(), Error> {
+        let empty = FetchRequest {
+            max_wait: Duration::ZERO,
+            ..FetchRequest::default()
+        };
+        self.call(stream, &empty, 0).map(drop)
+    }
+
+    /// Sends a request of the handshake. The first one keeps the deadline that `dial` has set.
     fn call<Q: Request>(
         &self,
         stream: &mut RequestStream,
@@ -318,7 +372,7 @@ impl Dialer {
         stream.receive::<Q, _>(MAX_RESPONSE_BYTES, |it| Q::Response::decode(version, it))
     }
 
-    /// Finds the cause of a failure before the first response.
+    /// Adds the likely cause to a failure before the first response.
     fn explain(&self, mut error: Error) -> Error {
         if self.canceller.is_cancelled() {
             return Error::Closed;
@@ -326,7 +380,7 @@ impl Dialer {
         if let Error::Broker { source, .. } = &mut error
             && is_closed(source)
         {
-            *source = io::Error::new(source.kind(), format!("{source}; {AT_LIMIT}"));
+            *source = io::Error::new(source.kind(), format!("{source}; {LIMIT_HINT}"));
         }
         #[cfg(feature = "security")]
         if let Some(tls) = &self.options.security.credentials().tls {
@@ -335,7 +389,7 @@ impl Dialer {
         error
     }
 
-    /// Pauses further connections if `error` is a rejection.
+    /// Returns `error`, and pauses further connections if the TLS handshake or the login has failed.
     fn give_up(&self, error: Error) -> Error {
         #[cfg(feature = "security")]
         self.options.security.on_failure(&self.address, &error);
@@ -347,8 +401,8 @@ impl Dialer {
         let source = match self.options.address_map.reachable(&self.address) {
             Some(reachable) => io::Error::new(kind, format!("at {reachable}: {source}")),
             None if is_unreachable(kind) => {
-                let cure = "check the address; if this host reaches the broker at another one, set broker.address.map";
-                io::Error::new(kind, format!("{source}; {cure}"))
+                let hint = "check the address; if this host reaches the broker at another one, set broker.address.map";
+                io::Error::new(kind, format!("{source}; {hint}"))
             }
             None => source,
         };
