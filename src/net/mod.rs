@@ -80,7 +80,7 @@ pub(crate) use broker::connection_pool::{CheckoutMode, ConnectionPool};
 pub(crate) use broker::fetch_session::FetchSession;
 pub(crate) use broker::open_fetch::{Absence, ArrivingResponse};
 pub use broker::protocol_version::ProtocolVersion;
-pub(crate) use broker::request_channel::PATIENCE;
+pub(crate) use broker::request_channel::FIRST_BYTE_TIMEOUT;
 pub use broker::simple_consumer::SimpleConsumer;
 pub(crate) use broker::simple_consumer::{
     FoundOffset, FoundOffsets, LeaderConnection, OffsetMap, TimeBound, TimeLookup,

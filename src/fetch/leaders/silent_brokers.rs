@@ -11,14 +11,14 @@ use crate::events::Event;
 use crate::fetch::fetch_context::FetchContext;
 use crate::fetch::fetch_failure::record_cause;
 use crate::fetch::fetcher_thread::FetcherThread;
-use crate::net::PATIENCE;
+use crate::net::FIRST_BYTE_TIMEOUT;
 use crate::queue::PartitionTopicInfo;
 use crate::sync;
 use crate::thread::StopSignal;
 
 /// How long a broker may send nothing after the response was due.
 const TOLERANCE: Duration = Duration::from_secs(3);
-const _: () = assert!(PATIENCE.as_millis() < TOLERANCE.as_millis());
+const _: () = assert!(FIRST_BYTE_TIMEOUT.as_millis() < TOLERANCE.as_millis());
 
 /// The time between two checks. Each check requests the leaders of a silent broker's partitions.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -12,7 +12,7 @@ use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::group::broker_group::lease::Lease;
 use crate::group::rebalance_schedule::SHORTEST_BACKOFF;
-use crate::net::{CallEnd, CoordinatorDoubts, Generation, GroupChannel, PATIENCE};
+use crate::net::{CallEnd, CoordinatorDoubts, FIRST_BYTE_TIMEOUT, Generation, GroupChannel};
 use crate::protocol::Request;
 use crate::protocol::group::consumer_protocol::{PROTOCOL_TYPE, encode_subscription};
 use crate::protocol::group::{
@@ -24,7 +24,7 @@ use crate::thread::{StopSignal, Stopper};
 
 /// Time limit for leaving. After a failure, the other members wait for the session timeout.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(1500);
-const _: () = assert!(PATIENCE.as_millis() < LEAVE_TIMEOUT.as_millis());
+const _: () = assert!(FIRST_BYTE_TIMEOUT.as_millis() < LEAVE_TIMEOUT.as_millis());
 
 /// The longest pause between two checks. The pool would replace an idle connection, which needs a valid password.
 const LONGEST_CHECK_PAUSE: Duration = Duration::from_secs(60);

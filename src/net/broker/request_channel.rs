@@ -1,11 +1,15 @@
 //! Sends requests to one broker, one at a time, over a connection that it opens on demand.
 //!
-//! When a heartbeat or a lookup gets no byte for a second after an idle time, the client repeats it on a new
-//! connection. Before a commit or a join, the client tests an idle connection in the same way, from Kafka 0.10.0 on.
+//! Begin with [`RequestChannel::call`]. Its steps are `begin_response`, which sends the request, `read` and
+//! `end_response`. A fetcher calls them itself, to handle a response while it arrives.
 //!
-//! A broker may hold a fetch or a join for long, so their silence proves nothing. A fetch on a dropped connection is
-//! reported as `BrokerSilent`, and repeated after `socket.timeout.ms`. A JoinGroup that was under way is repeated after
-//! `rebalance.timeout.ms`.
+//! A NAT can drop an idle connection without notice to either side. How we detect that depends on the request:
+//!
+//! - A heartbeat or a lookup is *prompt*: the broker responds at once, and a repetition does no harm. If a reused
+//!   connection is silent for 1 s, we repeat the request on a new one, instead of waiting for a timeout of 30 s.
+//! - A commit or a join must not be sent twice. So its caller first tests the connection, with `check_if_idle`.
+//! - A broker may hold a fetch or a join for long, so their silence proves nothing. Their callers repeat them after
+//!   `socket.timeout.ms` and `rebalance.timeout.ms`.
 
 use std::mem;
 use std::ops::RangeInclusive;
@@ -32,17 +36,16 @@ use crate::thread::guarded_log;
 /// How often a wait for a quota checks whether the broker has closed the connection.
 const QUOTA_CHECK: Duration = Duration::from_millis(250);
 
-/// How long a reused connection may take for its first byte before a new one is tried.
-///
-/// A third of the socket timeout applies if that is shorter, but at least half of this time.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
+/// How long a reused connection may usually take for the first byte of a prompt response, before we try a new one.
+pub(crate) const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The wait for a silent connection once its replacement is open.
 const LAST_CHANCE: Duration = Duration::from_millis(1);
 
 /// The bytes of a response that restart the socket timeout.
 ///
-/// A thin link needs any time for a large response. But a response that trickles in must end.
+/// On a slow link, a large response can outlast any fixed timeout. But if each byte restarted the timeout, a response
+/// that trickles in could block the call almost forever.
 const MIN_PROGRESS: usize = 4096;
 
 /// The requests of one client to one broker.
@@ -51,12 +54,16 @@ const MIN_PROGRESS: usize = 4096;
 /// The throttle time of a quota does not count towards the socket timeout of the next request.
 pub(crate) struct RequestChannel {
     pub(super) dialer: Dialer,
+    /// `None` if the channel opens all its connections itself.
     pool_user: Option<PoolUser>,
+    /// A method that needs both the channel and the connection takes it out, and puts it back if it stays usable.
     connection: Option<Connection>,
-    /// The number of connections so far.
+    /// Rises with each change of the connection, so that a fetch session notices it.
     pub(super) connections: u64,
+    /// The delay that a quota has demanded in the last response. This copy outlives the connection. The connection has
+    /// its own copy for its next borrower, which would otherwise mistake the delay for silence.
     throttle: Throttle,
-    /// The last request's frame, kept for its memory.
+    /// The last request, encoded. `send_again` repeats it, and the next request reuses its memory.
     frame: Vec<u8>,
 }
 
@@ -88,7 +95,9 @@ impl RequestChannel {
         }
     }
 
-    /// Takes connections to `broker` from `pool`, and accepts only its cluster. An open connection must lead there.
+    /// Takes connections to `broker` from `pool`, and accepts only the pool's cluster.
+    ///
+    /// If a connection is open already, the caller must know that it leads to that cluster.
     pub(crate) fn use_pool(
         &mut self,
         pool: &ConnectionPool,
@@ -114,7 +123,7 @@ impl RequestChannel {
         }
     }
 
-    /// Returns whether the next request needs no new connection. Closes one that is stale or has expired.
+    /// Keeps the open connection if it is usable, or else borrows an idle one. Returns whether the channel has one.
     pub(crate) fn reuse(&mut self) -> bool {
         if self.is_stale() || self.has_expired() {
             self.disconnect();
@@ -179,11 +188,13 @@ impl RequestChannel {
     }
 
     /// Replaces a connection that was dropped while it was idle. For requests that must not be sent twice.
+    ///
+    /// The test is ApiVersions, which is prompt, so `replace_if_silent` applies. Brokers before 0.10 lack that request.
     pub(crate) fn check_if_idle(&mut self) -> Result<(), Error> {
-        let is_doubtful = |it: &Connection| {
-            it.version == ProtocolVersion::V0_10 && it.idle_time() >= PATIENCE / 2
-        };
-        if self.connection.as_ref().is_some_and(is_doubtful) {
+        if let Some(connection) = &self.connection
+            && connection.version == ProtocolVersion::V0_10
+            && connection.idle_time() >= FIRST_BYTE_TIMEOUT / 2
+        {
             self.call(&ApiVersionsRequest, 0)?;
         }
         Ok(())
@@ -261,21 +272,28 @@ impl RequestChannel {
         version: i16,
         max_response_bytes: usize,
     ) -> Result<Reader<'static>, Error> {
-        let mut deadline = self.send(request, version)?;
+        let deadline = self.send(request, version)?;
         let mut connection = self.connection.take().ok_or(Error::Closed)?;
-        let mut begin = || {
-            if Q::IS_PROMPT && connection.used.is_some() {
-                deadline = self.replace_if_silent(&mut connection, deadline)?;
-            }
-            let timeout = self.dialer.options.socket_timeout + self.throttle.delay();
-            let socket = connection.stream.socket();
-            socket.set_deadline(deadline);
-            socket.extend_after_each(MIN_PROGRESS, timeout, None);
-            connection.stream.begin_response::<Q>(max_response_bytes)
-        };
-        let body = begin();
+        let body = self.await_response::<Q>(&mut connection, deadline, max_response_bytes);
         self.connection = Some(connection);
-        body.map_err(|error| self.lost(error))
+        body.map_err(|error| self.fail(error))
+    }
+
+    fn await_response<Q: Request>(
+        &mut self,
+        connection: &mut Connection,
+        mut deadline: Instant,
+        max_response_bytes: usize,
+    ) -> Result<Reader<'static>, Error> {
+        let is_reused = connection.used.is_some();
+        if Q::IS_PROMPT && is_reused {
+            deadline = self.replace_if_silent(connection, deadline)?;
+        }
+        let timeout = self.dialer.options.socket_timeout + self.throttle.delay();
+        let socket = connection.stream.socket();
+        socket.set_deadline(deadline);
+        socket.extend_after_each(MIN_PROGRESS, timeout, None);
+        connection.stream.begin_response::<Q>(max_response_bytes)
     }
 
     /// Reads the next fields of `body` with `decode`.
@@ -286,7 +304,7 @@ impl RequestChannel {
     ) -> Result<T, Error> {
         let connection = self.connection.as_mut().ok_or(Error::Closed)?;
         let result = connection.stream.read::<Q, _>(body, decode);
-        result.map_err(|error| self.lost(error))
+        result.map_err(|error| self.fail(error))
     }
 
     /// Skips the rest of `body`, and records what the response has shown about the broker.
@@ -296,12 +314,15 @@ impl RequestChannel {
         };
         connection.stream.end_response::<Q>(body);
         let throttle_time = body.throttle_time();
-        if connection.used.replace(sync::now()).is_none() {
+        let is_first_response = connection.used.is_none();
+        connection.used = Some(sync::now());
+        if is_first_response {
             self.dialer.on_success(connection.target);
         }
         if Q::IS_PROMPT {
-            connection.latency =
-                (sync::now() - connection.stream.sent).max(connection.latency * 7 / 8);
+            // A slow response raises the estimate at once, and each quick one lowers it by an eighth.
+            let elapsed = sync::now() - connection.stream.sent;
+            connection.latency = elapsed.max(connection.latency * 7 / 8);
         }
         if let Some(pool_user) = &self.pool_user {
             pool_user.record_distance(connection.stream.distance);
@@ -313,7 +334,10 @@ impl RequestChannel {
             log::debug!("broker {address} throttles this client for {throttle_time:?}");
             self.dialer.silence.record_throttle(throttle_time);
         }
-        self.connection = Some(connection).filter(|it| !it.stream.has_surplus);
+        // If the rest was not skipped, the next request would read it as its own response.
+        if !connection.stream.has_unread_body {
+            self.connection = Some(connection);
+        }
     }
 
     /// Sends `request` without waiting for a response. Returns the deadline for that.
@@ -327,13 +351,16 @@ impl RequestChannel {
         connection.stream.socket().set_deadline(deadline);
         let sent = connection.stream.send(&mut self.frame);
         self.connection = Some(connection);
-        sent.map(|()| deadline).map_err(|error| self.lost(error))
+        sent.map(|()| deadline).map_err(|error| self.fail(error))
     }
 
     /// Waits until the broker reads from the connection again. Ends early if it is closed or the call is cancelled.
     pub(crate) fn await_quota(&mut self) {
-        if let Some(reused) = self.connection.as_ref().filter(|it| it.used.is_some()) {
-            self.throttle = reused.throttle;
+        // A connection from the pool brings the throttle of its last borrower.
+        if let Some(connection) = &self.connection
+            && connection.used.is_some()
+        {
+            self.throttle = connection.throttle;
         }
         loop {
             let pause = self.throttle.wait().min(QUOTA_CHECK);
@@ -347,48 +374,52 @@ impl RequestChannel {
         }
     }
 
-    /// Sends the last request again over a new connection, if the broker responds only there. Returns the deadline.
+    /// Replaces `connection` and repeats the last request, if no response begins soon. Returns the response's deadline.
     ///
-    /// A NAT drops connections in silence. But the broker may just be slow, and a new connection can fail, for example
-    /// after a change of the password. So the `old` one stays open until then.
+    /// A NAT may have dropped the connection. But the broker may just be slow, and a new connection can fail, for
+    /// example after a change of the password. So the old one stays open until the new one works.
     fn replace_if_silent(
         &mut self,
-        old: &mut Connection,
+        connection: &mut Connection,
         deadline: Instant,
     ) -> Result<Instant, Error> {
-        let patience = self.patience(old);
-        let due = sync::now() + patience;
-        if deadline <= due || old.stream.responds_by(due)? {
+        let wait = self.first_byte_timeout(connection);
+        let due = sync::now() + wait;
+        if deadline <= due || connection.stream.responds_by(due)? {
             return Ok(deadline);
         }
-        // The rest of a short timeout would not suffice for a distant name with several addresses.
-        let timeout = (deadline - due).min(3 * patience).max(PATIENCE);
-        let new = self.dialer.connect(timeout);
-        let has_responded = old.stream.responds_by(sync::now() + LAST_CHANCE);
+
+        // We do not read the old connection while we dial, so keep that short. But the rest of a short timeout would
+        // not suffice for a distant broker with several addresses.
+        let dial_timeout = (deadline - due).min(3 * wait).max(FIRST_BYTE_TIMEOUT);
+        let new = self.dialer.connect(dial_timeout);
+        let has_responded = connection.stream.responds_by(sync::now() + LAST_CHANCE);
         let is_silent = !matches!(has_responded, Ok(true));
-        // The request is encoded for the versions of the old connection.
-        if let Some(new) = new
-            .ok()
-            .filter(|it| is_silent && it.supported == old.supported)
-        {
-            *old = new;
-            return self.send_again(old);
+        match new {
+            // The request is encoded for the versions of the old connection, so the new one must have the same.
+            Ok(new) if is_silent && new.supported == connection.supported => {
+                *connection = new;
+                return self.send_again(connection);
+            }
+            unused => drop(unused),
         }
-        // The attempt has taken over the canceller.
-        let socket = old.stream.socket();
+
+        // We keep the old connection. The canceller watches one socket, and dialing has pointed it at the new one.
+        let socket = connection.stream.socket();
         if !socket.pass_to(&self.dialer.canceller, &self.dialer.silence) {
             return Err(Error::Closed);
         }
-        Ok(if has_responded? {
-            self.deadline()
-        } else {
-            deadline
-        })
+        if has_responded? {
+            // Dialing may have used up the time for reading the response.
+            return Ok(self.deadline());
+        }
+        Ok(deadline)
     }
 
-    /// Returns how long a reused connection may take for its first byte.
-    fn patience(&self, connection: &Connection) -> Duration {
-        let usual = (self.dialer.options.socket_timeout / 3).clamp(PATIENCE / 2, PATIENCE);
+    /// Adapts [`FIRST_BYTE_TIMEOUT`]: shorter for a short socket timeout, and longer for a slow or throttling broker.
+    fn first_byte_timeout(&self, connection: &Connection) -> Duration {
+        let third = self.dialer.options.socket_timeout / 3;
+        let usual = third.clamp(FIRST_BYTE_TIMEOUT / 2, FIRST_BYTE_TIMEOUT);
         usual.max(2 * connection.latency) + self.throttle.delay()
     }
 
@@ -407,8 +438,10 @@ impl RequestChannel {
         if self.dialer.canceller.is_cancelled() {
             return Err(Error::Closed);
         }
-        let has_expired = self.has_expired();
-        if let Some(open) = self.connection.take().filter(|_| !has_expired) {
+        if self.has_expired() {
+            self.disconnect();
+        }
+        if let Some(open) = self.connection.take() {
             return Ok(open);
         }
         self.connections += 1;
@@ -431,12 +464,13 @@ impl RequestChannel {
         sync::now() + self.throttle.delay() + self.dialer.options.socket_timeout
     }
 
-    fn lost(&mut self, error: Error) -> Error {
+    /// Closes the connection after a failed request, and returns the error for the caller.
+    fn fail(&mut self, error: Error) -> Error {
         let Some(connection) = self.connection.take() else {
             return error;
         };
         let error = self.dialer.on_failure(connection, error);
-        // After a silent connection, each further one would take another timeout.
+        // If one connection is silent, the pool's others to this broker may be too. Each would cost another timeout.
         if is_timeout(&error) {
             self.pool_user.iter().for_each(PoolUser::close_idle);
         }
@@ -450,7 +484,9 @@ impl Drop for RequestChannel {
     }
 }
 
-/// Keeps other threads from a channel, and measures the broker's silence. Its drop closes an unread response.
+/// The lock on a shared channel for one call, during which we measure the broker's silence.
+///
+/// Dropping it in the middle of a response closes the connection.
 pub(super) struct Call<'a> {
     pub(super) channel: MutexGuard<'a, RequestChannel>,
 }
@@ -482,7 +518,9 @@ impl<'a> Call<'a> {
 impl Drop for Call<'_> {
     fn drop(&mut self) {
         self.channel.dialer.silence.stop();
-        self.channel.connection.take_if(|it| it.stream.has_surplus);
+        self.channel
+            .connection
+            .take_if(|it| it.stream.has_unread_body);
     }
 }
 

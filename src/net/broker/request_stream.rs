@@ -44,7 +44,7 @@ pub(super) struct RequestStream {
     /// Whether the client has logged in, or the broker has served a request that would need a login.
     pub(super) is_admitted: bool,
     /// Whether a part of the last response is unread.
-    pub(super) has_surplus: bool,
+    pub(super) has_unread_body: bool,
 }
 
 impl RequestStream {
@@ -60,7 +60,7 @@ impl RequestStream {
             },
             has_responded: false,
             is_admitted: false,
-            has_surplus: false,
+            has_unread_body: false,
         }
     }
 
@@ -79,7 +79,7 @@ impl RequestStream {
 
     /// Sends a frame from [`encode`] with the next correlation id.
     pub(super) fn send(&mut self, frame: &mut [u8]) -> Result<(), Error> {
-        if self.has_surplus {
+        if self.has_unread_body {
             return Err(self.lost(RECEIVING, ErrorKind::InvalidData.into()));
         }
         self.correlation_id = self.correlation_id.checked_add(1).unwrap_or(0);
@@ -140,7 +140,7 @@ impl RequestStream {
             open_frame(&mut self.reader, self.correlation_id, max_bytes).map(Reader::suspend);
         let body = body.map_err(|error| self.failed(Q::API, error))?;
         self.distance.response = self.distance.response.min(sync::now() - self.sent);
-        self.has_surplus = true;
+        self.has_unread_body = true;
         Ok(body)
     }
 
@@ -155,7 +155,7 @@ impl RequestStream {
     }
 
     pub(super) fn end_response<Q: Request>(&mut self, body: &mut Reader<'static>) {
-        self.has_surplus = body.remaining() > MAX_SKIPPED
+        self.has_unread_body = body.remaining() > MAX_SKIPPED
             || body.resume(&mut self.reader, |it| it.skip_rest()).is_err();
         self.has_responded = true;
         self.is_admitted |= Q::KEY != ApiVersionsRequest::KEY;

@@ -32,7 +32,7 @@ use crate::net::broker::canceller::CallEnd;
 use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection_pool::ConnectionPool;
 use crate::net::broker::protocol_version::ProtocolVersion;
-use crate::net::broker::request_channel::PATIENCE;
+use crate::net::broker::request_channel::FIRST_BYTE_TIMEOUT;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
@@ -46,8 +46,8 @@ use crate::topics::{Sighting, Sightings};
 
 /// How long the first request to each broker may take.
 pub(super) const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
-// We replace a reused connection that is silent for `PATIENCE`. The request must not time out before that.
-const _: () = assert!(PATIENCE.as_millis() < FIRST_TIMEOUT.as_millis());
+// We replace a reused connection that is silent for `FIRST_BYTE_TIMEOUT`. The request must not time out before that.
+const _: () = assert!(FIRST_BYTE_TIMEOUT.as_millis() < FIRST_TIMEOUT.as_millis());
 
 /// The options of [`ClusterMetadata`].
 #[derive(Clone, Debug)]
