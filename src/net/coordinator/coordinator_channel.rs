@@ -1,4 +1,11 @@
 //! Finds the coordinator of a group, and sends requests to it.
+//!
+//! Any broker can name the coordinator. A channel searches once, and keeps the result until a request fails.
+//!
+//! A member has one channel for its offsets, and without ZooKeeper another for joins and heartbeats. They share a
+//! counter of *doubts*: signs that the coordinator has moved. Say that both have found broker 2, at 0 doubts. Broker 2
+//! is then cut off from its cluster, so it fails a commit, but still responds to heartbeats. The commit raises the
+//! counter to 1. Both channels then search again, and try broker 2 last, because it would name itself.
 
 use std::io::ErrorKind;
 use std::ops::RangeInclusive;
@@ -27,7 +34,7 @@ use crate::thread::guarded_log;
 pub(crate) struct CoordinatorOptions {
     /// `group.id`.
     pub(crate) group: String,
-    /// The right on the group that the caller needs, for the error after a denial.
+    /// The ACL operation that the caller needs on the group, such as `READ`, for the error after a denial.
     pub(crate) right: &'static str,
     pub(crate) connection: SimpleConsumerOptions,
     /// `offsets.channel.backoff.ms`: between two rounds of the search for the coordinator.
@@ -75,18 +82,22 @@ pub(super) struct CoordinatorChannel {
     /// For lookups, and for the connection to the coordinator.
     pub(super) pool: ConnectionPool,
     canceller: Canceller,
-    /// The result of the last search. Unlike `coordinator`, it can be read during a call.
-    pub(super) found: Mutex<Option<Broker>>,
+    /// A copy of the broker in `coordinator`, which outlives a failed call.
+    ///
+    /// A JoinGroup can hold that lock for minutes. During that time, `GroupChannel` reads this copy to confirm it with
+    /// another broker, and clears it if the coordinator has moved.
+    pub(super) target: Mutex<Option<Broker>>,
     /// Whether the coordinator of the last call reports a topic that an ACL hides as unknown.
     pub(super) hides_topics: AtomicBool,
-    /// Held for a whole call.
+    /// Locked for a whole call. A call takes the value out, and puts it back only after a response.
     pub(super) coordinator: Mutex<Option<Coordinator>>,
 }
 
+/// The result of a search, with the channel to that broker.
 pub(super) struct Coordinator {
     broker: Broker,
-    /// The number of doubts before the search.
-    doubts: u64,
+    /// The number of doubts before the search. Once the shared counter is higher, `broker` may be outdated.
+    doubt_count: u64,
     pub(super) channel: RequestChannel,
 }
 
@@ -97,7 +108,7 @@ impl CoordinatorChannel {
             directory,
             options,
             canceller: Canceller::with_reason(|| false),
-            found: Mutex::new(None),
+            target: Mutex::new(None),
             hides_topics: AtomicBool::new(false),
             coordinator: Mutex::new(None),
         }
@@ -116,79 +127,106 @@ impl CoordinatorChannel {
         *self.coordinator.lock() = None;
     }
 
-    /// Makes `end` cancel the requests of this channel. Its stop signal does so only after `grace`.
-    fn observe(&self, end: &CallEnd, grace: Duration) {
-        let (end, due) = (end.clone(), sync::now() + grace);
+    /// Makes `end` cancel the requests of this channel. A stop signal has no effect for the next `grace`.
+    fn cancel_at(&self, end: &CallEnd, grace: Duration) {
+        let end = end.clone();
+        let grace_end = sync::now() + grace;
         self.canceller.replace_reason(move || {
-            !(end.is_entitled)() || (end.stop.is_stopped() && due <= sync::now())
+            !(end.is_entitled)() || (end.stop.is_stopped() && grace_end <= sync::now())
         });
     }
 
     /// Searches for the coordinator, unless it is known.
     pub(super) fn locate(&self, end: &CallEnd) -> Result<(), Error> {
         let mut slot = self.coordinator.lock();
-        *slot = Some(self.current(slot.take(), end)?);
+        *slot = Some(self.prepare(slot.take(), end)?);
         Ok(())
     }
 
-    /// Returns the coordinator and its response. `timeout` replaces the socket timeout for this response.
+    /// Sends `request` to the coordinator. Returns that broker and its response.
+    ///
+    /// The coordinator holds JoinGroup and SyncGroup until other members are ready. Only these two requests have a
+    /// `rebalance_wait`, which replaces the socket timeout.
     pub(super) fn call<Q: Request>(
         &self,
         request: &Q,
         versions: RangeInclusive<i16>,
-        timeout: Option<Duration>,
+        rebalance_wait: Option<Duration>,
         end: &CallEnd,
     ) -> Result<(Broker, Q::Response), Error> {
         let mut slot = self.coordinator.lock();
         if end.is_reached() {
             return Err(Error::Closed);
         }
-        let mut coordinator = self.current(slot.take(), end)?;
-        let (broker, channel) = (coordinator.broker.clone(), &mut coordinator.channel);
-        // A cancelled request closes its connection, which the last commit and LeaveGroup need.
-        if self.options.checkout == CheckoutMode::Reserved && timeout.is_none() {
-            self.observe(end, COORDINATOR_RESPONSE);
+        let mut coordinator = self.prepare(slot.take(), end)?;
+        // Cancelling a request closes its connection, and the last commit and LeaveGroup need the reserved one. So a
+        // shutdown gives a heartbeat or a commit time for its response. A held request would not end in that time.
+        let is_held = rebalance_wait.is_some();
+        if self.options.checkout == CheckoutMode::Reserved && !is_held {
+            self.cancel_at(end, COORDINATOR_RESPONSE);
         }
-        let response = channel.common_version::<Q>(versions).and_then(|version| {
-            self.hides_topics
-                .store(channel.hides_topics(), Ordering::Relaxed);
-            // A copy of a commit could arrive after the next one.
-            if !Q::IS_PROMPT {
-                channel.check_if_idle()?;
-            }
-            guarded_log(|| log::debug!("sending {} v{version} to coordinator {broker}", Q::API));
-            let timeout = timeout.unwrap_or(self.options.connection.socket_timeout);
-            channel.call_within(request, version, timeout)
-        });
-        channel.release();
-        let doubts = &self.options.doubts;
-        match &response {
-            Err(error) if is_timeout(error) => doubts.raise(broker.id),
-            // A response must not clear a doubt that another channel has raised during the call.
-            _ if coordinator.doubts == doubts.count() => doubts.order.note(broker.id, &response),
-            _ => {}
-        }
-        let response = response?;
+        let timeout = rebalance_wait.unwrap_or(self.options.connection.socket_timeout);
+        let result = self.send(&mut coordinator, request, versions, timeout);
+        coordinator.channel.release();
+        self.update_doubts(&coordinator, &result);
+        let response = result?;
+        let broker = coordinator.broker.clone();
         *slot = Some(coordinator);
         Ok((broker, response))
     }
 
-    /// Returns `known` with a usable connection, or searches if there is a doubt about it.
-    fn current(&self, known: Option<Coordinator>, end: &CallEnd) -> Result<Coordinator, Error> {
-        self.observe(end, Duration::ZERO);
-        let doubts = self.options.doubts.count();
+    fn send<Q: Request>(
+        &self,
+        coordinator: &mut Coordinator,
+        request: &Q,
+        versions: RangeInclusive<i16>,
+        timeout: Duration,
+    ) -> Result<Q::Response, Error> {
+        let channel = &mut coordinator.channel;
+        let version = channel.common_version::<Q>(versions)?;
+        self.hides_topics
+            .store(channel.hides_topics(), Ordering::Relaxed);
+        // If a connection is silent, the channel repeats a heartbeat on a new one. It must not repeat a commit, because
+        // the first copy could arrive late, and overwrite a newer offset. So test the connection first.
+        if !Q::IS_PROMPT {
+            channel.check_if_idle()?;
+        }
+        let broker = &coordinator.broker;
+        guarded_log(|| log::debug!("sending {} v{version} to coordinator {broker}", Q::API));
+        channel.call_within(request, version, timeout)
+    }
+
+    /// Raises a doubt after a timeout. After a response, searches need not try this broker last.
+    fn update_doubts<T>(&self, coordinator: &Coordinator, result: &Result<T, Error>) {
+        let doubts = &self.options.doubts;
+        if result.as_ref().is_err_and(is_timeout) {
+            doubts.raise(coordinator.broker.id);
+        } else if coordinator.doubt_count == doubts.count() {
+            // If another channel had raised a doubt during the call, the broker would have to stay last.
+            doubts.order.note(coordinator.broker.id, result);
+        }
+    }
+
+    /// Returns the coordinator for the next request: the `known` one, unless a doubt requires a search.
+    fn prepare(&self, known: Option<Coordinator>, end: &CallEnd) -> Result<Coordinator, Error> {
+        self.cancel_at(end, Duration::ZERO);
+        let doubt_count = self.options.doubts.count();
         let broker = match &known {
-            Some(known) if known.doubts == doubts => known.broker.clone(),
-            _ => self
-                .find_or_adopt(doubts, end)
-                .inspect(|it| *self.found.lock() = Some(it.clone()))?,
+            Some(known) if known.doubt_count == doubt_count => known.broker.clone(),
+            _ => {
+                let broker = self.find_or_adopt(doubt_count, end)?;
+                *self.target.lock() = Some(broker.clone());
+                broker
+            }
         };
-        // Also after a doubt, because another login could outlast the lease.
+        // Keep the connection even after a doubt, if the search has found the same broker. A new login at a distant
+        // broker could delay the heartbeats until the member must give up its partitions.
         if let Some(mut known) = known
             && known.broker == broker
             && known.channel.reuse()
         {
-            return Ok(Coordinator { doubts, ..known });
+            known.doubt_count = doubt_count;
+            return Ok(known);
         }
         let version = self.directory.version_of(broker.id, &end.stop)?;
         let options = self.connection_options(version);
@@ -196,19 +234,27 @@ impl CoordinatorChannel {
             RequestChannel::new(broker.address.clone(), options, self.canceller.clone());
         channel.use_pool(&self.pool, &broker, self.options.checkout);
         Ok(Coordinator {
-            channel,
             broker,
-            doubts,
+            doubt_count,
+            channel,
         })
     }
 
-    /// Searches for the coordinator. The first call takes the result of another channel, unless a doubt has followed.
-    fn find_or_adopt(&self, count: u64, end: &CallEnd) -> Result<Broker, Error> {
-        let (doubts, is_first) = (&self.options.doubts, self.found.lock().is_none());
-        match doubts.found_after(count).filter(|_| is_first) {
-            Some(broker) => Ok(broker),
-            None => self.find(end).inspect(|it| doubts.on_found(it, count)),
+    /// Searches for the coordinator, and shares the result with the member's other channel.
+    ///
+    /// A channel without a target adopts the shared result instead, which saves a request at the first join. A channel
+    /// with a target must search, because the shared result can be the broker at which it has just failed.
+    fn find_or_adopt(&self, doubt_count: u64, end: &CallEnd) -> Result<Broker, Error> {
+        let doubts = &self.options.doubts;
+        let has_target = self.target.lock().is_some();
+        if let Some(shared) = doubts.found_after(doubt_count)
+            && !has_target
+        {
+            return Ok(shared);
         }
+        let broker = self.find(end)?;
+        doubts.on_found(&broker, doubt_count);
+        Ok(broker)
     }
 
     /// Searches for the coordinator in rounds.
@@ -236,12 +282,12 @@ impl CoordinatorChannel {
         }
     }
 
-    /// Sends the request to one broker after the other until one responds. An error code is a response, too.
+    /// Runs one round: sends FindCoordinator to one broker after the other until one responds, even with an error code.
     fn request_from_any(&self, end: &CallEnd) -> Result<Broker, Error> {
         let registered = self.directory.brokers(&end.stop)?;
-        let may_be_old = registered.versions.values().all(|version| *version <= 1);
         let order = &self.options.doubts.order;
         let mut brokers = order.sort(&registered.brokers);
+        // Brokers that were silent for a request for metadata or offsets go last, too.
         brokers.sort_by_key(|it| order.is_last(it.id) || self.pool.order.is_last(it.id));
         let mut failures = Vec::new();
         for broker in &brokers {
@@ -255,10 +301,13 @@ impl CoordinatorChannel {
                 Err(error) => failures.push(error),
             }
         }
-        // A member without partitions requests no metadata. Its next search then finds the new cluster.
+        // A new cluster may have replaced ours at these addresses. A request for metadata would notice that, but a
+        // member without partitions sends none. So change the cluster here, for the next search.
         let foreign = ForeignBroker::among(failures.iter());
         self.directory.follow_successor(&foreign, &end.stop);
         let last = failures.pop();
+        // All 0.8 brokers register with version 1. Those before 0.8.2 close the connection at FindCoordinator.
+        let may_be_old = registered.versions.values().all(|version| *version <= 1);
         let reason = match &last {
             None if registered.lacks_listener() => NO_LISTENER,
             None => &format!("no usable broker is registered in ZooKeeper; {AFTER_KRAFT}"),
@@ -271,7 +320,9 @@ impl CoordinatorChannel {
         Err(self.not_found(reason.into(), None, last.map(Box::new)))
     }
 
-    /// Requests the coordinator from one broker. The inner error is the broker's.
+    /// Sends FindCoordinator to one broker.
+    ///
+    /// The outer error means that no response has arrived, and the inner one that the response names no coordinator.
     pub(super) fn request_from(
         &self,
         broker: &Broker,
@@ -297,7 +348,7 @@ impl CoordinatorChannel {
         })
     }
 
-    /// Sends `request` to any broker, over a connection of the pool.
+    /// Sends `request` to `broker`, which need not be the coordinator, over a connection of the pool.
     pub(super) fn look_up<Q: Request>(
         &self,
         broker: &Broker,

@@ -85,7 +85,7 @@ impl GroupChannel {
 
     /// Returns the broker that gets the requests, even if it has not responded yet.
     pub(crate) fn target(&self) -> Option<Broker> {
-        self.channel.found.lock().clone()
+        self.channel.target.lock().clone()
     }
 
     /// Returns a time at which the rest of the cluster still had `target` as the coordinator.
@@ -101,7 +101,7 @@ impl GroupChannel {
         let error = self.channel.not_found(reason, code, None);
         let is_current = self
             .channel
-            .found
+            .target
             .lock()
             .take_if(|it| it == target)
             .is_some();
