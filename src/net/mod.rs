@@ -53,8 +53,8 @@
 //! | list the brokers that are registered in ZooKeeper | [`registered_brokers`] |
 //! | end a call from another thread | [`SimpleConsumer::close`], [`SyncProducer::close`] |
 //!
-//! Every call blocks, and has a deadline for the whole response. No thread outlives a call, except one that resolves a
-//! host name, and the ZooKeeper session of a [`TopicProducer`].
+//! Every call blocks, and has a timeout, which restarts after each 4 KiB of the response. No thread outlives a call,
+//! except one that resolves a host name, and the ZooKeeper session of a [`TopicProducer`].
 
 //  coordinator ---> cluster ---> broker
 //

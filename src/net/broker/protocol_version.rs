@@ -11,7 +11,7 @@ use crate::net::broker::cluster_identity::ClusterIdentity;
 /// | request | registration 1: Kafka 0.8 | 2: 0.9, or an old `inter.broker.protocol.version` | 3 or higher: the highest common version |
 /// |---|---|---|---|
 /// | ApiVersions | | | 0, first on each connection |
-/// | Fetch | 0 | 1 | up to 11 |
+/// | Fetch | 0 | 1 | up to 11, and 13 in the fetchers of a consumer if the topics have ids |
 /// | ListOffsets | 0 | 0 | up to 5, and up to 8 for the largest timestamp and for tiered storage |
 /// | Metadata | 0 | 0 | 4 to 10 from 0.11 on, otherwise 0; 2 or higher for the cluster id |
 /// | OffsetForLeaderEpoch | | | up to 3 |

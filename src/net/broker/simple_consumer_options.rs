@@ -10,7 +10,7 @@ use crate::security::Security;
 /// The options of a [`SimpleConsumer`](crate::net::SimpleConsumer).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SimpleConsumerOptions {
-    /// Limits connecting, and each request with its whole response. Default 30 s.
+    /// Limits connecting, and each request. It restarts after each 4 KiB of the response. Default 30 s.
     pub socket_timeout: Duration,
     /// `SO_RCVBUF` in bytes. With 0, the kernel adapts it to the connection. Default 0.
     pub receive_buffer_bytes: usize,

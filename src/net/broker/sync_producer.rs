@@ -24,7 +24,7 @@ const FIRST_WITH_ZSTD: i16 = 7;
 /// The options of a [`SyncProducer`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncProducerOptions {
-    /// Limits connecting, and each request with its whole response. Default 10 s.
+    /// Limits connecting, and each request. It restarts after each 4 KiB of the response. Default 10 s.
     pub socket_timeout: Duration,
     /// Names this client in the broker's logs, quotas and metrics. Default empty.
     ///
