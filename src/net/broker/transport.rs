@@ -83,7 +83,7 @@ pub(crate) fn is_timeout(error: &Error) -> bool {
 }
 
 /// Whether no broker of the cluster listens at the address, so that it cannot lead or coordinate.
-pub(crate) fn is_refused(error: &Error) -> bool {
+pub(crate) fn is_connection_refused(error: &Error) -> bool {
     matches!(error, Error::Broker { source, .. } if source.kind() == ErrorKind::ConnectionRefused)
 }
 

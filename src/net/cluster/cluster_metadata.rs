@@ -38,7 +38,9 @@ use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::cluster::cluster_metadata::elected_leaders::ElectedLeaders;
 use crate::net::cluster::cluster_view::ClusterView;
-use crate::net::cluster::metadata_round::{Confirmation, MetadataQuery, MetadataRound};
+use crate::net::cluster::metadata_round::{
+    Confirmation, MetadataQuery, MetadataRound, RoundOutcome,
+};
 use crate::protocol::{FullMetadata, MetadataResponse};
 use crate::sync;
 use crate::thread::{StopSignal, Stopper};
@@ -633,7 +635,7 @@ impl ClusterMetadata {
         let mut has_followed = false;
         loop {
             let registered = self.directory.brokers(stop)?;
-            let mut round = MetadataRound {
+            let round = MetadataRound {
                 directory: &*self.directory,
                 options: self.options.connection.with_timeout(timeout),
                 end,
@@ -641,27 +643,31 @@ impl ClusterMetadata {
                 query,
                 hides_topics: &self.hides_topics,
                 is_background: self.is_background,
-                has_timed_out: false,
-                is_confirmed: false,
-                foreign: Vec::new(),
             };
             match round.run(&registered) {
-                result if self.is_background => {
-                    return Ok((registered, result?, round.is_confirmed));
+                RoundOutcome::Accepted {
+                    response,
+                    is_confirmed,
+                } => {
+                    if !self.is_background {
+                        self.directory.update(&response.basic.brokers);
+                    }
+                    return Ok((registered, response, is_confirmed));
                 }
-                Err(_) if round.has_timed_out && timeout < longest => {
-                    timeout = (timeout * 4).min(longest);
-                }
-                // Our addresses may now lead to another cluster. If the directory switches to that cluster, retry.
-                Err(_)
-                    if !has_followed && self.directory.follow_successor(&round.foreign, stop) =>
-                {
-                    has_followed = true;
-                }
-                Err(error) => return Err(error),
-                Ok(response) => {
-                    self.directory.update(&response.basic.brokers);
-                    return Ok((registered, response, round.is_confirmed));
+                RoundOutcome::Failed { error, .. } if self.is_background => return Err(error),
+                RoundOutcome::Failed {
+                    error,
+                    has_timed_out,
+                    foreign,
+                } => {
+                    if has_timed_out && timeout < longest {
+                        timeout = (timeout * 4).min(longest);
+                    } else if !has_followed && self.directory.follow_successor(&foreign, stop) {
+                        // Our addresses lead to another cluster, and the directory has switched to it, so retry.
+                        has_followed = true;
+                    } else {
+                        return Err(error);
+                    }
                 }
             }
         }

@@ -1,4 +1,12 @@
 //! Requests metadata from one broker after the other.
+//!
+//! The first response often suffices. But a broker that is cut off from its cluster responds with old metadata, so a
+//! response can need a [`Confirmation`] by other brokers.
+//! Say that we know leader epoch 5 of a partition, and broker 1 reports epoch 4. That response is *doubtful*, so the
+//! round continues. Brokers 2 and 3 report epoch 5, and the [`Quorum`] chooses their response.
+//!
+//! A broker is *registered* if the [`BrokerDirectory`] has it, and *listed* if a response names it as alive. A
+//! *bootstrap server* is only an address from `bootstrap.servers`, and can be another name of any broker.
 
 mod quorum;
 
@@ -13,7 +21,7 @@ use crate::net::broker::cluster_identity::ForeignBroker;
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_channel::RequestChannel;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
-use crate::net::broker::transport::{is_refused, is_timeout};
+use crate::net::broker::transport::{is_connection_refused, is_timeout};
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::cluster::metadata_round::quorum::{Opinion, Quorum};
@@ -31,11 +39,11 @@ const FIRST_WITHOUT_CREATION: i16 = 4;
 /// Whether metadata needs the response of a second broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Confirmation {
-    /// Only if it contradicts what the client knows.
+    /// Accept the first response, unless it contradicts what the client knows.
     IfDoubtful,
-    /// Unless no other broker responds.
+    /// Try a second broker, but accept a single response if no other broker responds.
     IfReachable,
-    /// Unless ZooKeeper lists the only broker that responds, or the others refuse connections.
+    /// Accept a single response only if ZooKeeper lists its broker, or the other brokers refuse connections.
     Required,
 }
 
@@ -46,7 +54,7 @@ pub(super) struct MetadataQuery<'a> {
     pub(super) topics: &'a [String],
     /// Whether to request all topics instead, which never creates one.
     pub(super) finds_all: bool,
-    /// Whether later brokers may create missing topics too.
+    /// Whether brokers from 0.11 on may create missing topics too.
     pub(super) may_create: bool,
     /// Limits the first request to each broker, if it is shorter than the usual time.
     pub(super) first_timeout: Duration,
@@ -79,39 +87,61 @@ pub(super) struct MetadataRound<'a> {
     pub(super) hides_topics: &'a AtomicBool,
     /// Whether the member works without the result. The round then uses only spare connections, and opens few.
     pub(super) is_background: bool,
-    /// Whether a broker did not respond in time.
-    pub(super) has_timed_out: bool,
-    /// Whether the result would also have passed [`Confirmation::Required`].
-    pub(super) is_confirmed: bool,
-    /// The brokers of other clusters, if none of ours has responded.
-    pub(super) foreign: Vec<ForeignBroker>,
+}
+
+pub(super) enum RoundOutcome {
+    Accepted {
+        response: FullMetadata,
+        /// Whether the response would also have passed [`Confirmation::Required`].
+        is_confirmed: bool,
+    },
+    Failed {
+        error: Error,
+        /// Whether a broker did not respond in time, so that a longer timeout may help.
+        has_timed_out: bool,
+        /// The brokers of other clusters, if none of ours has responded.
+        foreign: Vec<ForeignBroker>,
+    },
+}
+
+impl RoundOutcome {
+    /// The outcome of a round that `error` has ended before its last broker.
+    fn aborted(error: Error, failures: &[(Broker, Error)]) -> Self {
+        Self::Failed {
+            error,
+            has_timed_out: has_timeout(failures),
+            foreign: Vec::new(),
+        }
+    }
 }
 
 impl MetadataRound<'_> {
-    /// Returns the response that the [`Quorum`] chooses, or the first one that needs no confirmation.
-    pub(super) fn run(&mut self, registered: &RegisteredBrokers) -> Result<FullMetadata, Error> {
+    /// Accepts the first response that needs no confirmation, or else the response that the [`Quorum`] chooses.
+    pub(super) fn run(&self, registered: &RegisteredBrokers) -> RoundOutcome {
         let mut queue = self.first_order(&registered.brokers);
-        let (mut tried, mut failures) = (Vec::new(), Vec::new());
+        let mut tried = Vec::new();
+        let mut failures = Vec::new();
         let mut quorum = Quorum::default();
-        while let Some(broker) = queue.pop_front().filter(|_| !quorum.is_complete()) {
+        while let Some(broker) = queue.pop_front()
+            && !quorum.is_complete()
+        {
             if self.end.is_reached() {
-                return Err(Error::Closed);
+                return RoundOutcome::aborted(Error::Closed, &failures);
             }
-            let response = self.request(&broker, self.version_of(&broker, registered));
-            self.order.note(broker.id, &response);
+            let result = self.request(&broker, self.version_of(&broker, registered));
+            self.order.note(broker.id, &result);
             tried.push(broker.address.clone());
-            let response = match response {
+            let response = match result {
                 Ok(response) => response,
-                Err(Error::Closed) => return Err(Error::Closed),
+                Err(Error::Closed) => return RoundOutcome::aborted(Error::Closed, &failures),
                 Err(error) => {
                     if self.is_background && error.is_rejection() {
                         self.order.put_last(broker.id);
                         // A login at each further broker could lock the account. A failed TLS handshake cannot.
                         if matches!(error, Error::Authentication { .. }) {
-                            return Err(error);
+                            return RoundOutcome::aborted(error, &failures);
                         }
                     }
-                    self.has_timed_out |= is_timeout(&error);
                     guarded_log(|| {
                         log::debug!("no metadata from broker {broker}: {}", error.chain())
                     });
@@ -121,29 +151,34 @@ impl MetadataRound<'_> {
             };
             let is_doubtful = (self.query.is_doubtful)(&response);
             if !is_doubtful && self.query.confirmation == Confirmation::IfDoubtful {
-                return Ok(response);
+                return RoundOutcome::Accepted {
+                    response,
+                    is_confirmed: false,
+                };
             }
             self.learn_brokers(&broker, &response.basic.brokers, &mut queue);
-            quorum.add(Opinion::new(
-                real_id(&broker, &response),
-                response,
-                is_doubtful,
-            ));
-            self.keep_witnesses(&mut queue, &tried, &quorum);
+            let sender = real_id(&broker, &response);
+            quorum.add(Opinion::new(sender, response, is_doubtful));
+            self.prune_queue(&mut queue, &tried, &quorum);
         }
         self.conclude(quorum, failures, registered)
     }
 
+    /// Returns the order in which to try `brokers`: usually at random, then bootstrap servers, then silent brokers.
     fn first_order(&self, brokers: &[Broker]) -> VecDeque<Broker> {
         let mut order = self.order.sort(brokers);
         let pool = self.directory.connections();
+        let needs_connection = |broker: &Broker| !pool.has_idle(broker);
         if order.first().is_some_and(Broker::is_bootstrap) {
-            // All brokers count as silent, perhaps for one fetch each. A bootstrap server would need a new connection.
-            let listed = Vec::from_iter(order.iter().filter(|it| !it.is_bootstrap()).cloned());
-            order.sort_by_cached_key(|it| (!pool.has_idle(it), pool.cluster.is_alias(it, &listed)));
+            // A bootstrap server comes first only if every known broker counts as silent. One silent fetch is enough
+            // for that, so those brokers may well respond. Prefer an open connection to them, because a bootstrap
+            // server needs a new one for each request. Another name of the only broker comes last.
+            let known = Vec::from_iter(order.iter().filter(|it| !it.is_bootstrap()).cloned());
+            order
+                .sort_by_cached_key(|it| (needs_connection(it), pool.cluster.is_alias(it, &known)));
         } else if self.is_background {
             // An idle member repeats these rounds forever. In a random order, it would connect to every broker.
-            order.sort_by_cached_key(|it| (self.order.is_last(it.id), !pool.has_idle(it)));
+            order.sort_by_cached_key(|it| (self.order.is_last(it.id), needs_connection(it)));
         }
         order.into()
     }
@@ -155,8 +190,12 @@ impl MetadataRound<'_> {
             cluster.on_listed(&source.address, listed);
         }
         queue.retain(|it| !cluster.is_alias(it, listed));
-        // A directory without ZooKeeper may have its list from a broker that is cut off.
-        for broker in listed.iter().filter(|_| !self.directory.is_authoritative()) {
+        if self.directory.is_authoritative() {
+            return;
+        }
+        // A directory without ZooKeeper may have its list from a broker that is cut off, so add the listed brokers.
+        // A bootstrap server at a listed address gets its real id.
+        for broker in listed {
             match queue.iter_mut().find(|it| it.address == broker.address) {
                 Some(queued) => queued.clone_from(broker),
                 None => queue.push_back(broker.clone()),
@@ -164,13 +203,8 @@ impl MetadataRound<'_> {
         }
     }
 
-    /// Keeps the brokers that can add an opinion, the listed ones first.
-    fn keep_witnesses(
-        &self,
-        queue: &mut VecDeque<Broker>,
-        tried: &[BrokerAddress],
-        quorum: &Quorum,
-    ) {
+    /// Keeps the brokers that can still confirm or contradict the responses, the listed ones first.
+    fn prune_queue(&self, queue: &mut VecDeque<Broker>, tried: &[BrokerAddress], quorum: &Quorum) {
         let is_done = |it: &Broker| quorum.has_heard(it.id) || tried.contains(&it.address);
         // A silent address that no broker lists would delay each request.
         let is_hopeless = |it: &Broker| !quorum.lists(it.id) && self.order.is_last(it.id);
@@ -181,57 +215,72 @@ impl MetadataRound<'_> {
     }
 
     fn conclude(
-        &mut self,
+        &self,
         quorum: Quorum,
         mut failures: Vec<(Broker, Error)>,
         registered: &RegisteredBrokers,
-    ) -> Result<FullMetadata, Error> {
+    ) -> RoundOutcome {
         // By id, so that the error does not depend on the random order.
         failures.sort_by_key(|(broker, _)| broker.id);
-        let brokers = if registered.lacks_listener() {
-            vec![format!("the cluster, because {NO_LISTENER}")]
-        } else if quorum.is_empty() {
-            let errors = failures.iter().map(|(_, error)| error);
-            self.foreign = ForeignBroker::among(errors);
-            let addresses = registered.brokers.iter().map(|it| it.address.to_string());
-            addresses.collect()
-        } else {
-            // A broker that may be running can have replaced the responding one as leader.
-            failures.retain(|(broker, error)| quorum.lists(broker.id) && !is_refused(error));
-            self.is_confirmed = self.directory.is_authoritative() || failures.is_empty();
-            let accepts_single =
-                self.is_confirmed || self.query.confirmation != Confirmation::Required;
-            if let Some(response) = quorum.decide(accepts_single) {
-                return Ok(response);
-            }
-            vec![String::from("a second broker that confirms the metadata")]
+        let has_timed_out = has_timeout(&failures);
+        let failed = |error, foreign| RoundOutcome::Failed {
+            error,
+            has_timed_out,
+            foreign,
         };
-        let source = failures.into_iter().next();
-        Err(Error::Metadata {
+        if registered.lacks_listener() {
+            let cluster = format!("the cluster, because {NO_LISTENER}");
+            return failed(self.no_metadata_from(vec![cluster], failures), Vec::new());
+        }
+        if quorum.is_empty() {
+            let foreign = ForeignBroker::among(failures.iter().map(|(_, error)| error));
+            let addresses = registered.brokers.iter().map(|it| it.address.to_string());
+            return failed(
+                self.no_metadata_from(addresses.collect(), failures),
+                foreign,
+            );
+        }
+
+        // A listed broker that has failed may still be running, unless it refuses connections. It can then have
+        // replaced the responding broker as leader. With ZooKeeper, a broker that is cut off is not registered.
+        failures.retain(|(broker, error)| quorum.lists(broker.id) && !is_connection_refused(error));
+        let is_confirmed = self.directory.is_authoritative() || failures.is_empty();
+        let accepts_single = is_confirmed || self.query.confirmation != Confirmation::Required;
+        if let Some(response) = quorum.decide(accepts_single) {
+            return RoundOutcome::Accepted {
+                response,
+                is_confirmed,
+            };
+        }
+        let second = String::from("a second broker that confirms the metadata");
+        failed(self.no_metadata_from(vec![second], failures), Vec::new())
+    }
+
+    /// Creates the error of a round, with the first failure as its cause. `brokers` are addresses, or a description.
+    fn no_metadata_from(&self, brokers: Vec<String>, failures: Vec<(Broker, Error)>) -> Error {
+        let first = failures.into_iter().next();
+        Error::Metadata {
             topics: self.query.topics.to_vec(),
             brokers,
-            source: source.map(|(_, error)| Box::new(error)),
-        })
+            source: first.map(|(_, error)| Box::new(error)),
+        }
     }
 
     fn version_of(&self, broker: &Broker, registered: &RegisteredBrokers) -> ProtocolVersion {
-        // A broker that only a response lists counts as old as the oldest registered one.
+        let mut registration = registered.versions.get(&broker.id);
         let is_registered = registered.brokers.iter().any(|it| it.id == broker.id);
-        let oldest = || {
-            registered
-                .versions
-                .values()
-                .min()
-                .filter(|_| !is_registered)
-        };
-        let registration = registered.versions.get(&broker.id).or_else(oldest);
+        // A broker that only a response lists counts as old as the oldest registered one.
+        if registration.is_none() && !is_registered {
+            registration = registered.versions.values().min();
+        }
         let version = ProtocolVersion::of_registration(registration.copied());
         version.without_needless_probe(&self.directory.identity(), self.options.security.protocol())
     }
 
     fn request(&self, broker: &Broker, version: ProtocolVersion) -> Result<FullMetadata, Error> {
         let options = self.options.with_version(version);
-        let (query, pool) = (self.query, self.directory.connections());
+        let query = self.query;
+        let pool = self.directory.connections();
         pool.call(broker, options, self.end, |channel| {
             if self.is_background {
                 channel.use_only_spare_connections();
@@ -241,7 +290,8 @@ impl MetadataRound<'_> {
                 common @ FIRST_WITHOUT_CREATION.. => common,
                 _ => OLDEST,
             };
-            // The list of all topics omits denied ones, so it replaces names only if those could create topics.
+            // An old broker can create a missing topic that a request names. We then request all topics, with an
+            // empty list, and filter the response. Otherwise we prefer names, because that response omits denied ones.
             let avoids_names =
                 version == OLDEST && !query.may_create && self.directory.may_create_topics();
             let topics = if query.finds_all || avoids_names {
@@ -259,13 +309,19 @@ impl MetadataRound<'_> {
                     .topics
                     .retain(|it| query.topics.contains(&it.topic));
             }
-            // The client may not have had an id before.
+            // The handshake has checked the cluster only if the client already knew its cluster's id.
             let found = response.basic.cluster_id.as_deref();
-            let checked = pool.cluster.check(&broker.address, found);
-            checked.inspect_err(|_| channel.disconnect())?;
+            if let Err(error) = pool.cluster.check(&broker.address, found) {
+                channel.disconnect();
+                return Err(error);
+            }
             Ok(response)
         })
     }
+}
+
+fn has_timeout(failures: &[(Broker, Error)]) -> bool {
+    failures.iter().any(|(_, error)| is_timeout(error))
 }
 
 /// Returns the id of the broker that sent `response`. `None` for a bootstrap server that it does not list.

@@ -7,7 +7,7 @@ use crate::cluster::Broker;
 use crate::error::Error;
 use crate::net::broker::canceller::CallEnd;
 use crate::net::broker::protocol_version::ProtocolVersion::V0_10;
-use crate::net::broker::transport::is_refused;
+use crate::net::broker::transport::is_connection_refused;
 use crate::net::cluster::broker_directory::BrokerDirectory;
 use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::coordinator::coordinator_channel::{CoordinatorChannel, CoordinatorOptions};
@@ -95,7 +95,7 @@ impl CoordinatorCheck {
                     }));
                 }
                 Err(Error::Closed) => return Err(Error::Closed),
-                Err(error) if is_refused(&error) => {}
+                Err(error) if is_connection_refused(&error) => {}
                 Err(error) => failure = Some(error),
             }
         }
