@@ -144,7 +144,7 @@ impl<'a> TimeLookup<'a> {
         searched: &OffsetMap,
     ) -> Result<FoundOffsets, Error> {
         let mut listed = lookup.find(times.clone(), bound == TimeBound::End)?;
-        mark_file_times(times, &mut listed);
+        mark_file_times(lookup, times, &mut listed);
         let exact =
             times
                 .iter()
@@ -276,11 +276,27 @@ impl<'a> TimeLookup<'a> {
     }
 }
 
-/// Marks the results that the broker has found without timestamps. No offset is too early for the time 0.
-fn mark_file_times(times: &Times, listed: &mut FoundOffsets) {
+/// Marks the results that can be too early, because the broker has found them without timestamps.
+///
+/// No offset is too early for the time 0. Neither is the end of a log, which is also the result for an empty one.
+fn mark_file_times(lookup: &OffsetLookup<'_>, times: &Times, listed: &mut FoundOffsets) {
+    let mut inexact = Vec::new();
     for (partition, time) in times {
-        if let (OffsetTime::Timestamp(1..), Some(found)) = (time, listed.get_mut(partition)) {
-            found.is_by_file_times = !found.is_exact;
+        if let OffsetTime::Timestamp(1..) = time
+            && let Some(found) = listed.get_mut(partition)
+            && !found.is_exact
+        {
+            found.is_by_file_times = true;
+            inexact.push(partition);
+        }
+    }
+    // The marks only cause a warning. So if an end is unknown, the mark stays, and the lookup still succeeds.
+    let Ok(ends) = lookup.ends(inexact.iter().copied(), OffsetTime::Latest) else {
+        return;
+    };
+    for (partition, end) in inexact.into_iter().zip(ends) {
+        if let (Some(found), Ok(end)) = (listed.get_mut(partition), end) {
+            found.is_by_file_times = found.offset < end;
         }
     }
 }

@@ -23,6 +23,31 @@ fn repeated_lookups_warn_once_of_a_log_without_timestamps() {
 }
 
 #[test]
+fn the_end_of_a_log_without_timestamps_is_not_too_early() {
+    // Partition 0 has two messages, and partition 1 is empty. The last lookup is the only one that precedes a message.
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V0_8_2), 1);
+        cluster.add_partitions(TOPIC, 2).unwrap();
+        let connector = connect(config(&cluster));
+        sleep(seconds(10));
+        let past = OffsetTime::Timestamp(1);
+        let future = OffsetTime::Timestamp(i64::from(u32::MAX) * 1000);
+        for (partition, time, offset, warnings) in [
+            (1, past, 0, 0),
+            (1, future, 0, 0),
+            (0, future, 2, 0),
+            (0, past, 0, 1),
+        ] {
+            let lines = warnings_with("a whole segment too early", || {
+                let found = connector.offsets_for_times([(orders(partition), time)]);
+                assert_eq!(found.unwrap(), [(orders(partition), offset)]);
+            });
+            assert_eq!(lines.len(), warnings, "{partition} at {time:?}: {lines:?}");
+        }
+    });
+}
+
+#[test]
 fn a_reset_by_duration_warns_of_a_log_without_timestamps() {
     for (version, expected) in [(BrokerVersion::V0_8_2, 1), (BrokerVersion::V4_4, 0)] {
         simulate(move || {
