@@ -1,4 +1,12 @@
-//! Finds offsets in the logs of brokers.
+//! Sends ListOffsets requests, which find the start of a log, its end, or the offset of a time.
+//!
+//! A broker stores a log in *files*, which Kafka calls segments. Suppose the file with the offsets 0 to 49 was last
+//! written at 8:00, and that with 50 to 99 at 10:00. The message at 70 is the first of 9:00. The result for 9:00 is:
+//!
+//! - 0 in version 0, which returns the start of the newest file that was not written after the time.
+//! - 70 from version 1 on (KIP-79), which compares the timestamps of the records.
+//!
+//! This module returns the broker's results. `TimeLookup` checks them against the messages in the log.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
@@ -10,7 +18,7 @@ use crate::error::{Error, ErrorCode};
 use crate::net::broker::request_channel::{Call, RequestChannel};
 use crate::net::broker::simple_consumer::SimpleConsumer;
 use crate::net::broker::simple_consumer::found_offset::{FoundOffset, FoundOffsets};
-use crate::net::broker::simple_consumer::time_evidence::FileTimes;
+use crate::net::broker::simple_consumer::time_evidence::{FileTimes, TimeBound};
 use crate::protocol::{ListOffsetsRequest, OffsetTime, PartitionOffsets, Request};
 
 /// Maximum error of a file's time on a broker. Java before 10 truncates it to seconds (JDK-8177809).
@@ -19,8 +27,8 @@ const FILE_TIME_ERROR_MS: i64 = 1000;
 /// The version of ListOffsets that uses the times of files.
 const VERSION_OF_FILES: i16 = 0;
 
-/// All versions that find times and the ends of logs.
-const ANY_VERSION: RangeInclusive<i16> = ListOffsetsRequest::USUAL_VERSIONS;
+/// The first version of ListOffsets that uses the timestamps of records.
+const VERSION_OF_TIMESTAMPS: i16 = 1;
 
 /// Offsets by partition.
 pub(crate) type OffsetMap = BTreeMap<TopicPartition, i64>;
@@ -39,7 +47,20 @@ pub(crate) struct OffsetLookup<'a> {
     leader_epochs: HashMap<TopicPartition, i32>,
 }
 
-/// The result of a lookup by time.
+/// The purpose of a request, which limits its version.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Listing {
+    /// An end of the log, or a time, as exactly as the broker can find it.
+    Any,
+    /// A time by the timestamps of the records. Needs Kafka 0.10.1.
+    ByTimestamps,
+    /// The start of a file. Here, the time `Latest` means the last file, and not the end of the log.
+    FileStart,
+    LocalStart,
+    LargestTimestamp,
+}
+
+/// The broker's result for one partition.
 enum LogPosition {
     /// An end of the log.
     At(i64),
@@ -75,33 +96,33 @@ impl<'a> OffsetLookup<'a> {
     }
 
     /// Requests the start or the end of each log. Returns the results in the order of `partitions`.
-    pub(crate) fn ends<'p>(
+    pub(crate) fn offsets<'p>(
         &self,
         partitions: impl Iterator<Item = &'p TopicPartition>,
         time: OffsetTime,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
-        self.offsets_at(partitions, time, ANY_VERSION)
+        self.offsets_at(partitions, time, Listing::Any)
     }
 
-    /// Like [`ends`](Self::ends), for the first offsets that are not only in tiered storage.
+    /// Like [`offsets`](Self::offsets), for the first offsets that are not only in tiered storage.
     pub(crate) fn local_starts<'p>(
         &self,
         partitions: impl Iterator<Item = &'p TopicPartition>,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
         let time = OffsetTime::EARLIEST_LOCAL;
-        self.offsets_at(partitions, time, ListOffsetsRequest::LOCAL_VERSIONS)
+        self.offsets_at(partitions, time, Listing::LocalStart)
     }
 
     fn offsets_at<'p>(
         &self,
         partitions: impl Iterator<Item = &'p TopicPartition>,
         time: OffsetTime,
-        ours: RangeInclusive<i16>,
+        listing: Listing,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
         let wanted = partitions
             .map(|partition| (partition.clone(), time))
             .collect();
-        let found = self.request(wanted, ours)?.into_iter();
+        let found = self.request(wanted, listing)?.into_iter();
         let offsets = found.map(|(partition, _, position)| match position? {
             LogPosition::At(offset) | LogPosition::File(offset) | LogPosition::Record(offset) => {
                 Ok(offset)
@@ -111,63 +132,80 @@ impl<'a> OffsetLookup<'a> {
         Ok(offsets.collect())
     }
 
-    /// Returns the broker's offset for each time. `is_end` rejects the times of files, which give earlier offsets.
-    pub(super) fn find(&self, wanted: Times, is_end: bool) -> Result<FoundOffsets, Error> {
+    /// Returns the broker's offset for each time.
+    ///
+    /// One request is enough if the broker finds an offset in each log. The other logs need further requests.
+    /// For the `bound` of an end, this fails if only files have times, because an early end would omit messages.
+    pub(super) fn find(&self, wanted: Times, bound: TimeBound) -> Result<FoundOffsets, Error> {
+        let has_timestamp = wanted
+            .iter()
+            .any(|(_, time)| matches!(time, OffsetTime::Timestamp(_)));
+        let needs_timestamps = bound == TimeBound::End && has_timestamp;
+        let positions = if needs_timestamps {
+            self.request_by_timestamps(wanted)?
+        } else {
+            self.request(wanted, Listing::Any)?
+        };
+
         let mut found = FoundOffsets::new();
-        let (mut starts, mut after_all, mut by_files) = (Vec::new(), Vec::new(), Vec::new());
-        let is_exact = is_end
-            && wanted
-                .iter()
-                .any(|(_, it)| matches!(it, OffsetTime::Timestamp(_)));
-        let versions = VERSION_OF_FILES + i16::from(is_exact)..=*ANY_VERSION.end();
-        let positions = self
-            .request(wanted, versions)
-            .map_err(|error| match error {
-                Error::UnsupportedVersion { .. } if is_exact => {
-                    no_timestamps(format!("broker {}", self.leader.address()))
-                }
-                error => error,
-            })?;
-        for (topic_partition, time, position) in positions {
+        let mut before_all = Vec::new();
+        let mut after_all = Times::new();
+        let mut files_only = Times::new();
+        for (partition, time, position) in positions {
             match position? {
-                LogPosition::FilesOnly if is_exact => {
-                    return Err(no_timestamps(topic_partition.to_string()));
-                }
                 LogPosition::At(offset) => {
-                    _ = found.insert(topic_partition, FoundOffset::at(offset))
+                    found.insert(partition, FoundOffset::at(offset));
                 }
                 LogPosition::File(start) => {
-                    _ = found.insert(topic_partition, FoundOffset::at_older_file(start))
+                    found.insert(partition, FoundOffset::at_older_file(start));
                 }
                 LogPosition::Record(offset) => {
-                    _ = found.insert(topic_partition, FoundOffset::listed(offset, false))
+                    found.insert(partition, FoundOffset::listed(offset, false));
                 }
-                LogPosition::BeforeAll => starts.push(topic_partition),
-                LogPosition::AfterAll => after_all.push((topic_partition, time)),
-                LogPosition::FilesOnly => by_files.push((topic_partition, time)),
+                LogPosition::BeforeAll => before_all.push(partition),
+                LogPosition::AfterAll => after_all.push((partition, time)),
+                LogPosition::FilesOnly if needs_timestamps => {
+                    return Err(no_timestamps(partition.to_string()));
+                }
+                LogPosition::FilesOnly => files_only.push((partition, time)),
             }
         }
-        let files = self.file_starts(by_files.clone())?.unwrap_or_default();
-        starts.extend(
-            by_files
-                .into_iter()
-                .map(|it| it.0)
-                .filter(|topic_partition| !files.contains_key(topic_partition)),
-        );
-        found.extend(
-            files
-                .into_iter()
-                .map(|(topic_partition, it)| (topic_partition, FoundOffset::at_older_file(it))),
-        );
-        found.extend(self.log_starts(starts)?);
-        let ends = || after_all.iter().map(|(topic_partition, _)| topic_partition);
-        for (topic_partition, end) in ends().zip(self.ends(ends(), OffsetTime::Latest)?) {
-            found.insert(topic_partition.clone(), FoundOffset::listed(end?, true));
+
+        let older_files = self.file_starts(files_only.clone())?.unwrap_or_default();
+        for (partition, _) in files_only {
+            if let Some(start) = older_files.get(&partition) {
+                found.insert(partition, FoundOffset::at_older_file(*start));
+            } else {
+                before_all.push(partition);
+            }
         }
-        // Before the time is repeated. Otherwise a new message would look like one that the broker has missed.
-        let largest = self.largest_timestamps(ends())?;
-        // Request the time again. Otherwise a message that arrived before the end was read would be missed.
-        for (partition, time, position) in self.request(after_all, ANY_VERSION)? {
+        found.extend(self.log_starts(before_all)?);
+        found.extend(self.confirmed_ends(after_all)?);
+        Ok(found)
+    }
+
+    fn request_by_timestamps(&self, wanted: Times) -> Result<Vec<Found>, Error> {
+        match self.request(wanted, Listing::ByTimestamps) {
+            Err(Error::UnsupportedVersion { .. }) => {
+                Err(no_timestamps(format!("broker {}", self.leader.address())))
+            }
+            positions => positions,
+        }
+    }
+
+    /// Returns the ends of logs in which the broker has found no record of the time, unless one has arrived since.
+    ///
+    /// The last of the three requests repeats the time. Otherwise a record that has just arrived could be before the
+    /// returned end, and its timestamp would look like one that the broker has missed.
+    fn confirmed_ends(&self, wanted: Times) -> Result<FoundOffsets, Error> {
+        let partitions = || wanted.iter().map(|(partition, _)| partition);
+        let mut found = FoundOffsets::new();
+        let ends = self.offsets(partitions(), OffsetTime::Latest)?;
+        for (partition, end) in partitions().zip(ends) {
+            found.insert(partition.clone(), FoundOffset::listed(end?, true));
+        }
+        let largest = self.largest_timestamps(partitions())?;
+        for (partition, time, position) in self.request(wanted, Listing::Any)? {
             if let LogPosition::Record(offset) = position? {
                 found.insert(partition, FoundOffset::listed(offset, false));
             } else if let OffsetTime::Timestamp(time) = time
@@ -188,7 +226,7 @@ impl<'a> OffsetLookup<'a> {
         if wanted.is_empty() {
             return Ok(HashMap::new());
         }
-        let (_, results) = match self.send(&wanted, &ListOffsetsRequest::MAX_TIMESTAMP_VERSIONS) {
+        let (_, results) = match self.send(&wanted, Listing::LargestTimestamp) {
             Err(Error::UnsupportedVersion { .. }) => return Ok(HashMap::new()),
             response => response?,
         };
@@ -207,29 +245,28 @@ impl<'a> OffsetLookup<'a> {
         let latest = wanted
             .iter()
             .map(|(partition, _)| (partition.clone(), OffsetTime::Latest));
-        let files = self
-            .file_starts(latest.collect())?
-            .zip(self.file_starts(wanted.clone())?);
-        let times = |partition| match files
-            .as_ref()
-            .map(|(last, older)| (last.get(partition), older.get(partition)))
-        {
-            None => FileTimes::Unknown,
-            Some((_, None)) => FileTimes::AllNewer,
-            Some((Some(last), Some(older))) if older >= last => FileTimes::AllOlder,
-            Some((_, Some(older))) => FileTimes::SomeOlder(*older),
+        let last_files = self.file_starts(latest.collect())?;
+        let older_files = self.file_starts(wanted.clone())?;
+        let partitions = wanted.into_iter().map(|(partition, _)| partition);
+        let (Some(last_files), Some(older_files)) = (last_files, older_files) else {
+            return Ok(partitions.map(|it| (it, FileTimes::Unknown)).collect());
         };
-        Ok(wanted
-            .iter()
-            .map(|(partition, _)| (partition.clone(), times(partition)))
-            .collect())
+        let compared = partitions.map(|partition| {
+            let times = match (older_files.get(&partition), last_files.get(&partition)) {
+                (None, _) => FileTimes::AllNewer,
+                (Some(older), Some(last)) if older >= last => FileTimes::AllOlder,
+                (Some(older), _) => FileTimes::SomeOlder(*older),
+            };
+            (partition, times)
+        });
+        Ok(compared.collect())
     }
 
     /// Returns the start of the newest file that was not written after each time, for the logs that have one.
     ///
-    /// `None` from Kafka 4.0 on, which has removed that version.
+    /// `None` from Kafka 4.0 on, which has removed version 0.
     fn file_starts(&self, wanted: Times) -> Result<Option<OffsetMap>, Error> {
-        let positions = match self.request(wanted, VERSION_OF_FILES..=VERSION_OF_FILES) {
+        let positions = match self.request(wanted, Listing::FileStart) {
             Err(Error::UnsupportedVersion { .. }) => return Ok(None),
             positions => positions?,
         };
@@ -246,30 +283,26 @@ impl<'a> OffsetLookup<'a> {
         &self,
         partitions: Vec<TopicPartition>,
     ) -> Result<FoundOffsets, Error> {
-        let starts = self.ends(partitions.iter(), OffsetTime::Earliest)?;
+        let starts = self.offsets(partitions.iter(), OffsetTime::Earliest)?;
         let starts = partitions.into_iter().zip(starts);
         starts
             .map(|(partition, start)| Ok((partition, FoundOffset::at(start?))))
             .collect()
     }
 
-    /// Sends one request, in one of the versions `ours`.
-    ///
-    /// Version 0 uses the times at which files were last written. It returns the start of the newest file that was not
-    /// written after the time. No message of that time is before this offset. From version 1 on (KIP-79), it returns
-    /// the first record of that time.
-    fn request(&self, wanted: Times, ours: RangeInclusive<i16>) -> Result<Vec<Found>, Error> {
+    /// Sends one request, unless `wanted` is empty. Returns the results in the order of `wanted`.
+    fn request(&self, wanted: Times, listing: Listing) -> Result<Vec<Found>, Error> {
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
-        let (version, results) = self.send(&wanted, &ours)?;
+        let (version, results) = self.send(&wanted, listing)?;
         let found = results.into_iter();
         let mut found: HashMap<TopicPartition, PartitionOffsets> =
             found.map(|it| (it.topic_partition.clone(), it)).collect();
         let positions = wanted.into_iter().map(|(partition, time)| {
             let position = match found.remove(&partition) {
                 Some(mut found) => {
-                    if wants_last_file(time, &ours) {
+                    if listing.wants_last_file(time) {
                         found.offsets.reverse();
                     }
                     self.position(&found, time, version)
@@ -285,10 +318,10 @@ impl<'a> OffsetLookup<'a> {
     fn send(
         &self,
         wanted: &Times,
-        ours: &RangeInclusive<i16>,
+        listing: Listing,
     ) -> Result<(i16, Vec<PartitionOffsets>), Error> {
         let attempt = |channel: &mut RequestChannel| {
-            let version = channel.common_version::<ListOffsetsRequest>(ours.clone())?;
+            let version = channel.common_version::<ListOffsetsRequest>(listing.versions())?;
             let request = ListOffsetsRequest {
                 isolation: self.isolation,
                 ..ListOffsetsRequest::default()
@@ -296,9 +329,12 @@ impl<'a> OffsetLookup<'a> {
             let mut request = wanted.iter().fold(request, |request, (partition, time)| {
                 request.list(partition.clone(), requested_time(*time, version))
             });
-            for it in &mut request.partitions {
-                it.max_offsets += i32::from(wants_last_file(it.time, ours));
-                it.current_leader_epoch = self.leader_epochs.get(&it.topic_partition).copied();
+            for entry in &mut request.partitions {
+                if listing.wants_last_file(entry.time) {
+                    entry.max_offsets += 1;
+                }
+                entry.current_leader_epoch =
+                    self.leader_epochs.get(&entry.topic_partition).copied();
             }
             Ok((version, channel.call(&request, version)?.partitions))
         };
@@ -312,13 +348,14 @@ impl<'a> OffsetLookup<'a> {
         version: i16,
     ) -> Result<LogPosition, Error> {
         let is_time = matches!(time, OffsetTime::Timestamp(_));
+        let is_by_timestamps = is_time && version >= VERSION_OF_TIMESTAMPS;
         match (found.error, found.offset()) {
-            (None, Some(offset)) if is_time && version > 0 => Ok(LogPosition::Record(offset)),
+            (None, Some(offset)) if is_by_timestamps => Ok(LogPosition::Record(offset)),
             (None, Some(offset)) if is_time => Ok(LogPosition::File(offset)),
             (None, Some(offset)) => Ok(LogPosition::At(offset)),
             (None, None) if version == VERSION_OF_FILES => Ok(LogPosition::BeforeAll),
             (None, None) => Ok(LogPosition::AfterAll),
-            (Some(ErrorCode::UnsupportedForMessageFormat), _) if is_time && version > 0 => {
+            (Some(ErrorCode::UnsupportedForMessageFormat), _) if is_by_timestamps => {
                 Ok(LogPosition::FilesOnly)
             }
             (Some(code), _) => Err(Error::Partition {
@@ -330,6 +367,7 @@ impl<'a> OffsetLookup<'a> {
         }
     }
 
+    /// Returns the error for a response without `what`.
     pub(super) fn lacks(&self, what: String) -> Error {
         Error::Incomplete {
             address: self.leader.address().clone(),
@@ -339,21 +377,37 @@ impl<'a> OffsetLookup<'a> {
     }
 }
 
-pub(super) fn no_timestamps(of: String) -> Error {
+impl Listing {
+    fn versions(self) -> RangeInclusive<i16> {
+        match self {
+            Self::Any => ListOffsetsRequest::USUAL_VERSIONS,
+            Self::ByTimestamps => VERSION_OF_TIMESTAMPS..=*ListOffsetsRequest::USUAL_VERSIONS.end(),
+            Self::FileStart => VERSION_OF_FILES..=VERSION_OF_FILES,
+            Self::LocalStart => ListOffsetsRequest::LOCAL_VERSIONS,
+            Self::LargestTimestamp => ListOffsetsRequest::MAX_TIMESTAMP_VERSIONS,
+        }
+    }
+
+    /// For `Latest`, version 0 lists the end of the log, and then the start of the last file. So a request for that
+    /// file allows two offsets, and uses the last one.
+    fn wants_last_file(self, time: OffsetTime) -> bool {
+        self == Self::FileStart && time == OffsetTime::Latest
+    }
+}
+
+/// Returns the error for an end time that `source`, a broker or a partition, cannot find exactly.
+pub(super) fn no_timestamps(source: String) -> Error {
     Error::InvalidConfig {
         key: String::from("stop.at.time"),
         reason: format!(
-            "{of} cannot find a message by its time, which needs Kafka 0.10.1 and message format 1, also from the producer; read ranges of offsets instead"
+            "{source} cannot find a message by its time, which needs Kafka 0.10.1 and message format 1, also from the producer; read ranges of offsets instead"
         ),
     }
 }
 
-/// For the latest time, version 0 lists the end of the log, and then the start of the last file.
-fn wants_last_file(time: OffsetTime, versions: &RangeInclusive<i16>) -> bool {
-    *versions.end() == VERSION_OF_FILES && time == OffsetTime::Latest
-}
-
-/// Returns the time to request. One second earlier for brokers that use the times of files.
+/// Returns the time to request.
+///
+/// A file can seem a second older than it is, so version 0 gets an earlier time. Otherwise it could miss messages.
 fn requested_time(time: OffsetTime, version: i16) -> OffsetTime {
     match time {
         OffsetTime::Timestamp(time) if version == VERSION_OF_FILES => {

@@ -73,7 +73,7 @@ impl<'a> TimeLookup<'a> {
                 .map(|(topic_partition, _)| *topic_partition)
         };
         if !matches!(time, OffsetTime::Timestamp(_)) {
-            return lookup.ends(names(), time);
+            return lookup.offsets(names(), time);
         }
         let times = names()
             .map(|topic_partition| (topic_partition.clone(), time))
@@ -143,7 +143,7 @@ impl<'a> TimeLookup<'a> {
         bound: TimeBound,
         searched: &OffsetMap,
     ) -> Result<FoundOffsets, Error> {
-        let mut listed = lookup.find(times.clone(), bound == TimeBound::End)?;
+        let mut listed = lookup.find(times.clone(), bound)?;
         mark_file_times(lookup, times, &mut listed);
         let exact =
             times
@@ -226,7 +226,7 @@ impl<'a> TimeLookup<'a> {
         }
         let shortened = with(all, TimeDecision::NeedsOldest);
         let times = shortened.map(|(partition, _)| (partition.clone(), OffsetTime::Timestamp(0)));
-        for (partition, oldest) in lookup.find(times.collect(), false)? {
+        for (partition, oldest) in lookup.find(times.collect(), TimeBound::Start)? {
             all.entry(partition)
                 .and_modify(|it| it.oldest = Some(oldest.offset));
         }
@@ -291,7 +291,7 @@ fn mark_file_times(lookup: &OffsetLookup<'_>, times: &Times, listed: &mut FoundO
         }
     }
     // The marks only cause a warning. So if an end is unknown, the mark stays, and the lookup still succeeds.
-    let Ok(ends) = lookup.ends(inexact.iter().copied(), OffsetTime::Latest) else {
+    let Ok(ends) = lookup.offsets(inexact.iter().copied(), OffsetTime::Latest) else {
         return;
     };
     for (partition, end) in inexact.into_iter().zip(ends) {
