@@ -1,4 +1,16 @@
 //! The result of a lookup in one log.
+//!
+//! *The time* is the argument of the lookup, and a message *of the time* has that timestamp or a later one.
+//! These are the usual results for 9:00 in a log with the offsets 20 to 99:
+//!
+//! | the log | `offset` | fields that are set |
+//! |---|---|---|
+//! | has 8:59 at 69, and 9:01 at 70 | 70 | `is_exact`, `has_older`, `timestamp` |
+//! | ends at 8:30 | 100 | `is_exact`, `has_older`, `is_log_end` |
+//! | begins at 9:30 | 20 | `is_exact`, `late_start`, `timestamp` |
+//! | is on Kafka 0.8, and its last file (segment) before 9:00 begins at 50 | 50 | `is_by_file_times`, `has_older` |
+//!
+//! A lookup of `Earliest` or `Latest` sets only the offset.
 
 use std::collections::BTreeMap;
 
@@ -16,28 +28,37 @@ pub(crate) type FoundOffsets = BTreeMap<TopicPartition, FoundOffset>;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FoundOffset {
     pub(crate) offset: i64,
-    /// Whether the readable log has no message of the time, and ends at the offset.
-    pub(crate) is_log_end: bool,
-    /// Whether timestamps have decided. Otherwise the offset for a time is the start of a file or of the log.
-    pub(crate) is_exact: bool,
-    /// Whether the offset can be too early, because the broker knows only the times of the files of this log.
-    pub(crate) is_by_file_times: bool,
-    /// Whether the last messages of the log only count as older than the time, because their times are unknown.
-    pub(crate) is_assumed: bool,
-    /// Whether the log is known to reach back before the time.
-    pub(crate) has_older: bool,
-    /// Whether the log has no entry.
-    pub(crate) is_empty: bool,
-    /// Whether the broker finds no record of the time, although the largest timestamp of the log reaches it.
-    pub(super) is_contradicted: bool,
+
+    // What is at the offset?
     /// The timestamp of the message at the offset. `None` if none was read.
     pub(crate) timestamp: Option<i64>,
-    /// Whether that timestamp is long after the time, and older messages follow.
+    /// Whether that timestamp is probably wrong: it is long after the time, and older messages follow.
     pub(super) precedes_older: bool,
-    /// The broker's result for a timestamp. `None` if an older message follows it, or only files have times.
-    pub(super) first_newer: Option<i64>,
-    /// The first offset of the log, if deleted messages before it may be of the time or later.
+    /// Whether the readable log has no message of the time, and ends at the offset.
+    pub(crate) is_log_end: bool,
+    /// Whether the log has no entry. Only with `is_log_end`.
+    pub(crate) is_empty: bool,
+
+    // How reliable is the offset?
+    /// Whether timestamps have decided. Otherwise the offset for a time is the start of a file or of the log.
+    pub(crate) is_exact: bool,
+    /// Whether the offset can be too early, because the broker knows only the times of files. Never with `is_exact`.
+    pub(crate) is_by_file_times: bool,
+    /// Whether the last messages have unknown times, and only count as older than the time. Only with `is_log_end`.
+    pub(crate) is_assumed: bool,
+
+    // Can retention have deleted messages of the time? At most one of these is set.
+    /// Whether the log is known to reach back before the time.
+    pub(crate) has_older: bool,
+    /// The first offset of the log, if deleted messages before it may be of the time.
     pub(crate) late_start: Option<i64>,
+
+    // What must `TimeEvidence` check?
+    /// The offset at which the broker claims that the records of the time begin. It is before `offset` if it has a
+    /// transaction marker or an aborted message. `None` if an older message follows it, or only files have times.
+    pub(super) claimed_offset: Option<i64>,
+    /// Whether the broker finds no record of the time, although the largest timestamp of the log reaches it.
+    pub(super) is_contradicted: bool,
 }
 
 impl FoundOffset {
@@ -45,6 +66,7 @@ impl FoundOffset {
     pub(crate) const TOO_EARLY: &str =
         "the log has no timestamps, so offsets can be a whole segment too early";
 
+    /// An offset without any evidence.
     pub(super) fn at(offset: i64) -> Self {
         Self {
             offset,
@@ -57,7 +79,7 @@ impl FoundOffset {
         Self {
             is_log_end,
             is_exact: true,
-            first_newer: Some(offset),
+            claimed_offset: Some(offset),
             ..Self::at(offset)
         }
     }

@@ -142,7 +142,7 @@ impl SearchedLog {
                 (self.found.offset, self.found.timestamp) = (offset, Some(timestamp));
                 return self.cancel();
             }
-            (self.found.offset, self.found.first_newer) = (offset.saturating_add(1), None);
+            (self.found.offset, self.found.claimed_offset) = (offset.saturating_add(1), None);
             self.passed = Some(timestamp);
         }
     }

@@ -2,20 +2,27 @@
 //!
 //! The result of ListOffsets is only a claim, and the message before it shows whether it holds:
 //!
-//! - A broker searches one file. If that has no match, it responds that no message is late enough (KAFKA-6662).
-//! - It passes all messages without a timestamp, as producers before 0.10 write them.
+//! - A broker searches one file (segment). If compaction has emptied it, the broker finds no message (KAFKA-6662).
+//! - A broker passes all messages without a timestamp, as producers before 0.10 write them.
 //!
-//! A late event at the end of the log hides the first fault. From Kafka 3.0 on, the largest timestamp still shows it.
+//! Suppose the result for 9:00 is offset 70. If the message at 69 is of 8:59, the result holds. If it is of 9:30, we
+//! must search the log ourselves. If it has no timestamp, the times at which the files were last written decide.
+//!
+//! This module sends no requests. `decide` names the evidence that it lacks, and `TimeLookup` adds it.
 
 use crate::net::broker::simple_consumer::found_offset::FoundOffset;
 
 /// The use of the offset of a time.
+///
+/// A *window* is the messages between a start time and an end time. An early start only adds older messages to it,
+/// but an early end omits messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TimeBound {
     /// A start without an end time. It can be too early.
     Start,
-    /// The start of a job with an end time.
+    /// The start of a window.
     WindowStart,
+    /// The end of a window. It must not be too early.
     End,
 }
 
@@ -30,7 +37,7 @@ pub(super) struct TimeEvidence {
     pub(super) preceding: Preceding,
     /// `None` until it is requested.
     pub(super) files: Option<FileTimes>,
-    /// The broker's result for the time 0. `None` until it is requested.
+    /// The offset of the first record that has a timestamp. `None` until it is requested.
     pub(super) oldest: Option<i64>,
 }
 
@@ -39,7 +46,9 @@ pub(super) struct TimeEvidence {
 pub(super) enum Preceding {
     /// There is none, or it is unreadable.
     Absent,
+    /// It has no timestamp.
     Untimed,
+    /// It has this timestamp.
     At(i64),
 }
 
@@ -62,7 +71,9 @@ pub(super) enum TimeDecision {
     Refused,
     /// The broker's result is too late, so the log must be read from its start.
     NeedsSearch,
+    /// The caller must set `TimeEvidence::files`.
     NeedsFiles,
+    /// The caller must set `TimeEvidence::oldest`.
     NeedsOldest,
 }
 
@@ -83,45 +94,89 @@ impl TimeEvidence {
     pub(super) fn on_search(&mut self, found: FoundOffset, last_passed: Option<i64>) {
         self.found = FoundOffset {
             is_exact: true,
-            first_newer: Some(found.offset),
+            claimed_offset: Some(found.offset),
             ..found
         };
         self.preceding = Preceding::of(last_passed);
     }
 
     pub(super) fn decide(&self) -> TimeDecision {
-        // Without a readable message, a search could not correct the broker.
-        if self.found.is_contradicted && self.preceding != Preceding::Absent {
+        if self.has_broker_missed_messages() {
             return TimeDecision::NeedsSearch;
         }
-        let (mut found, is_end) = (self.found, self.bound == TimeBound::End);
-        let (first_newer, is_at_time) = (found.first_newer, found.timestamp == Some(self.time));
-        match (self.preceding, self.files) {
-            (Preceding::At(time), _) if time < self.time => found.has_older = true,
-            (Preceding::At(_), _) if first_newer.is_some() => return TimeDecision::NeedsSearch,
-            (Preceding::At(_) | Preceding::Absent, _) => {}
-            (Preceding::Untimed, None) => return TimeDecision::NeedsFiles,
-            (_, Some(FileTimes::AllOlder)) => found.has_older = true,
-            // Otherwise one quiet partition would prevent all windows of its topic.
-            (_, Some(FileTimes::Unknown)) if found.is_log_end && self.bound != TimeBound::Start => {
-                found.is_assumed = true;
-            }
-            _ if is_end => return TimeDecision::Refused,
-            (_, Some(FileTimes::SomeOlder(start))) => {
-                found = FoundOffset::at_older_file(start.min(found.offset));
-            }
-            _ => found = FoundOffset::at(self.log_start.min(found.offset)),
+        let mut found = self.found;
+        match self.preceding {
+            Preceding::Absent => {}
+            Preceding::At(timestamp) => found.has_older |= timestamp < self.time,
+            Preceding::Untimed => return self.decide_by_files(),
         }
-        let is_covered = found.has_older || found.is_assumed || is_at_time || first_newer.is_none();
-        if !is_end && !is_covered && self.log_start > 0 {
-            // An older marker or an unreadable message also shows that retention has not reached the time.
-            match self.oldest {
-                None => return TimeDecision::NeedsOldest,
-                oldest if oldest < first_newer => found.has_older = true,
-                _ => found.late_start = Some(self.log_start),
+        self.check_retention(found)
+    }
+
+    /// Returns whether a message of the time seems to precede the broker's result.
+    ///
+    /// Timestamps need not rise, so an old one at the end of the log can hide the broker's fault. From Kafka 3.0 on,
+    /// the largest timestamp of the log still contradicts the result.
+    fn has_broker_missed_messages(&self) -> bool {
+        match self.preceding {
+            // Without a readable message, a search could not correct the broker.
+            Preceding::Absent => false,
+            Preceding::Untimed => self.found.is_contradicted,
+            Preceding::At(timestamp) => {
+                // Without a claim, the preceding message can be an aborted one that our own search has passed.
+                let refutes_claim = timestamp >= self.time && self.found.claimed_offset.is_some();
+                refutes_claim || self.found.is_contradicted
             }
         }
-        TimeDecision::Found(found)
+    }
+
+    /// Decides if the message before the result has no timestamp, and so can be of any time.
+    fn decide_by_files(&self) -> TimeDecision {
+        let Some(files) = self.files else {
+            return TimeDecision::NeedsFiles;
+        };
+        let mut found = self.found;
+        let is_window = self.bound != TimeBound::Start;
+        if files == FileTimes::AllOlder {
+            // The log was not written since the time, so the result holds.
+            found.has_older = true;
+        } else if files == FileTimes::Unknown && found.is_log_end && is_window {
+            // We assume that the partition has been quiet since its producers were upgraded. Otherwise one such
+            // partition would prevent all windows of its topic.
+            found.is_assumed = true;
+        } else if self.bound == TimeBound::End {
+            // The remaining cases move the offset back, which is safe only for a start.
+            return TimeDecision::Refused;
+        } else if let FileTimes::SomeOlder(file_start) = files {
+            found = FoundOffset::at_older_file(file_start.min(found.offset));
+        } else {
+            found = FoundOffset::at(self.log_start.min(found.offset));
+        }
+        self.check_retention(found)
+    }
+
+    /// Adds to the result for a start whether retention may have deleted messages of the time.
+    fn check_retention(&self, mut result: FoundOffset) -> TimeDecision {
+        let is_shortened = self.log_start > 0;
+        let is_at_time = self.found.timestamp == Some(self.time);
+        let reaches_time = result.has_older || result.is_assumed || is_at_time;
+        if self.bound == TimeBound::End || !is_shortened || reaches_time {
+            return TimeDecision::Found(result);
+        }
+        // A search drops the claim when it passes an older message, so the log reaches the time in that case too.
+        let Some(claimed_offset) = self.found.claimed_offset else {
+            return TimeDecision::Found(result);
+        };
+        let Some(oldest) = self.oldest else {
+            return TimeDecision::NeedsOldest;
+        };
+        if oldest < claimed_offset {
+            // The broker has passed an older record, such as a transaction marker or a message that we cannot read.
+            result.has_older = true;
+        } else {
+            result.late_start = Some(self.log_start);
+        }
+        TimeDecision::Found(result)
     }
 }
 
@@ -201,7 +256,7 @@ mod tests {
     #[test]
     fn a_passed_aborted_message_contradicts_no_broker() {
         let mut evidence = evidence(9);
-        (evidence.found.first_newer, evidence.preceding) = (None, At(500));
+        (evidence.found.claimed_offset, evidence.preceding) = (None, At(500));
         assert_eq!(describe(&evidence), "9 exact");
     }
 

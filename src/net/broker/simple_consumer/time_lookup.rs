@@ -158,7 +158,7 @@ impl<'a> TimeLookup<'a> {
         let search = |partition: &TopicPartition, time, from| {
             let mut log = SearchedLog::new(from, time..=i64::MAX);
             match bound {
-                TimeBound::End if from.first_newer.is_none() => log.skip_damage(),
+                TimeBound::End if from.claimed_offset.is_none() => log.skip_damage(),
                 TimeBound::End => {}
                 _ => log.stop_at_damage(),
             }
@@ -236,7 +236,7 @@ impl<'a> TimeLookup<'a> {
     /// Reads the message before each result.
     fn read_preceding(&self, all: &mut Evidence) -> Result<(), Error> {
         // Aborted messages between the broker's result and the found one would hide the message before them.
-        let end = |it: &FoundOffset| it.offset.min(it.first_newer.unwrap_or(i64::MAX));
+        let end = |it: &FoundOffset| it.offset.min(it.claimed_offset.unwrap_or(i64::MAX));
         let unread = all
             .iter()
             .map(|(partition, it)| (partition.clone(), it.log_start..end(&it.found)));
