@@ -121,7 +121,7 @@ impl MessageSearch<'_> {
             // ListOffsets needs only the right to describe the topic. Such a client gets the broker's result.
             Some(ErrorCode::TopicAuthorizationFailed) => {
                 log.is_denied = true;
-                log.cancel();
+                log.finish();
             }
             // Retention may have passed the position.
             Some(code @ ErrorCode::OffsetOutOfRange) => {

@@ -1,12 +1,15 @@
-//! Finds the first message of a time.
+//! Finds the first message of a time, which is the first with that timestamp or a later one.
 //!
-//! ListOffsets also returns transaction markers, which have the broker's time, and aborted messages. So its result is
-//! only the start of a search in the log.
+//! The broker's result can be too early, because ListOffsets also returns aborted messages, and transaction markers,
+//! which have the broker's time. It can also be too late; see `time_evidence`. So a lookup of 9:00 has three steps:
 //!
-//! This module collects the evidence for each result, and `TimeEvidence` decides.
+//! 1. Request the offset. The broker *claims* that it is 70.
+//! 2. Read the log from there. Offset 70 is a marker, and 71 is a message of 9:01, so the result is 71.
+//! 3. Collect the evidence with which `TimeEvidence` checks the claim. The message at 69 is of 8:59, so it holds.
+//!
+//! Read `find` first. A broker before Kafka 0.10.1 knows only the times of files (segments), and gets only step 1.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem;
 use std::ops::Range;
 
 use crate::cluster::TopicPartition;
@@ -21,7 +24,7 @@ use crate::net::broker::simple_consumer::message_search::{MessageSearch, Searche
 use crate::net::broker::simple_consumer::offset_lookup::{
     OffsetLookup, OffsetMap, Times, no_timestamps,
 };
-use crate::net::broker::simple_consumer::searched_log::SearchedLog;
+use crate::net::broker::simple_consumer::searched_log::{OnDamage, SearchedLog};
 use crate::net::broker::simple_consumer::time_evidence::{
     FileTimes, Preceding, TimeBound, TimeDecision, TimeEvidence,
 };
@@ -37,6 +40,22 @@ type Evidence = BTreeMap<TopicPartition, TimeEvidence>;
 pub(crate) struct TimeLookup<'a> {
     leader: &'a SimpleConsumer,
     isolation: IsolationLevel,
+}
+
+/// A result for which the broker has compared timestamps.
+struct TimeClaim<'a> {
+    partition: &'a TopicPartition,
+    time: i64,
+    listed: FoundOffset,
+}
+
+/// Decides where the searches of one lookup begin, and what they do at a damaged message.
+///
+/// Such a message can be of any time. A start stops at it and an end passes it, so that the reader reports it.
+struct SearchRules<'a> {
+    bound: TimeBound,
+    /// The offsets up to which earlier lookups of the same end have searched.
+    searched: &'a OffsetMap,
 }
 
 impl<'a> TimeLookup<'a> {
@@ -67,23 +86,17 @@ impl<'a> TimeLookup<'a> {
         time: OffsetTime,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
         let lookup = OffsetLookup::new(self.leader, self.isolation).with_epochs(partitions);
-        let names = || {
-            partitions
-                .iter()
-                .map(|(topic_partition, _)| *topic_partition)
-        };
+        let names = || partitions.iter().map(|(partition, _)| *partition);
         if !matches!(time, OffsetTime::Timestamp(_)) {
             return lookup.offsets(names(), time);
         }
-        let times = names()
-            .map(|topic_partition| (topic_partition.clone(), time))
-            .collect();
+        let times = names().map(|partition| (partition.clone(), time)).collect();
         let found = self.find(&lookup, &times, TimeBound::Start, &OffsetMap::new())?;
         let early = found.iter().filter(|(_, it)| it.is_by_file_times);
         warn_of_file_times(&Vec::from_iter(early.map(|(partition, _)| partition)));
-        let offset = |topic_partition| {
-            let offset = found.get(topic_partition).map(|it| it.offset);
-            offset.ok_or_else(|| lookup.lacks(format!("an offset of {topic_partition}")))
+        let offset = |partition| {
+            let offset = found.get(partition).map(|it| it.offset);
+            offset.ok_or_else(|| lookup.lacks(format!("an offset of {partition}")))
         };
         Ok(names().map(offset).collect())
     }
@@ -97,16 +110,14 @@ impl<'a> TimeLookup<'a> {
         let mut logs = SearchedLogs::new();
         for (partition, range) in ranges.into_iter().filter(|(_, it)| !it.is_empty()) {
             let older = i64::MIN..=time.saturating_sub(1);
-            let mut log = SearchedLog::new(FoundOffset::at(range.start), older);
-            log.limit_to(range.end);
-            logs.insert(partition, log);
+            logs.insert(partition, SearchedLog::within(range, older));
         }
         self.read(&mut logs, IsolationLevel::ReadUncommitted)?;
         logs.retain(|_, log| !log.result().is_log_end);
         Ok(logs.into_keys().collect())
     }
 
-    /// Returns for each log whether all its files were written after `time`. `false` on Kafka 4, which has no such times.
+    /// Returns for each log whether all its files were written after `time`. `false` on Kafka 4, which hides that.
     pub(crate) fn has_only_newer_files(
         &self,
         partitions: &[TopicPartition],
@@ -124,8 +135,8 @@ impl<'a> TimeLookup<'a> {
     pub(crate) fn first_messages(&self, from: OffsetMap) -> Result<FoundOffsets, Error> {
         let mut logs = SearchedLogs::new();
         for (partition, offset) in from {
-            let mut log = SearchedLog::new(FoundOffset::at(offset), i64::MIN..=i64::MAX);
-            log.stop_at_damage();
+            let any_time = i64::MIN..=i64::MAX;
+            let mut log = SearchedLog::new(FoundOffset::at(offset), any_time, OnDamage::Stop);
             log.stop_at_loss();
             logs.insert(partition, log);
         }
@@ -143,115 +154,70 @@ impl<'a> TimeLookup<'a> {
         bound: TimeBound,
         searched: &OffsetMap,
     ) -> Result<FoundOffsets, Error> {
-        let mut listed = lookup.find(times.clone(), bound)?;
-        mark_file_times(lookup, times, &mut listed);
-        let exact =
-            times
-                .iter()
-                .filter_map(|(partition, time)| match (*time, listed.get(partition)) {
-                    (OffsetTime::Timestamp(time), Some(it)) if it.is_exact => {
-                        Some((partition, time, *it))
-                    }
-                    _ => None,
-                });
-        let searched = |partition: &TopicPartition| searched.get(partition).copied().unwrap_or(0);
-        let search = |partition: &TopicPartition, time, from| {
-            let mut log = SearchedLog::new(from, time..=i64::MAX);
-            match bound {
-                TimeBound::End if from.claimed_offset.is_none() => log.skip_damage(),
-                TimeBound::End => {}
-                _ => log.stop_at_damage(),
-            }
-            log.skip_to(searched(partition));
-            (partition.clone(), log)
-        };
-        let records = exact.clone().filter(|(_, _, it)| !it.is_log_end);
-        let mut logs = records
-            .map(|(partition, time, it)| search(partition, time, it))
-            .collect();
-        self.read(&mut logs, self.isolation)?;
-        let mut found = listed.clone();
-        found.extend(
-            logs.into_iter()
-                .map(|(partition, log)| (partition, log.result())),
-        );
+        let mut found = lookup.find(times.clone(), bound)?;
+        mark_file_times(lookup, times, &mut found);
+        let claims = claims(times, &found);
 
-        // No message was written at a future time, and an earlier call has checked the offsets that it has searched.
-        let now = unix_millis();
-        let is_new = |partition| {
-            bound != TimeBound::End
-                || found
-                    .get(partition)
-                    .is_some_and(|it| it.offset > searched(partition))
-        };
-        let open =
-            Vec::from_iter(exact.filter(|(partition, time, _)| *time < now && is_new(partition)));
-        let starts = lookup.log_starts(open.iter().map(|it| it.0.clone()).collect())?;
-        let evidence = open.into_iter().filter_map(|(partition, time, listed)| {
-            let (mut found, log_start) = (*found.get(partition)?, starts.get(partition)?.offset);
-            found.is_empty = listed.is_log_end && listed.offset <= log_start;
-            Some((
-                partition.clone(),
-                TimeEvidence::new(time, bound, found, log_start),
-            ))
-        });
-        let mut evidence = evidence.collect();
-        self.collect(lookup, &mut evidence, search)?;
+        let rules = SearchRules { bound, searched };
+        let mut logs = SearchedLogs::new();
+        for claim in claims.iter().filter(|it| !it.listed.is_log_end) {
+            logs.insert(claim.partition.clone(), rules.search_from_claim(claim));
+        }
+        self.read(&mut logs, self.isolation)?;
+        for (partition, log) in logs {
+            found.insert(partition, log.result());
+        }
+
+        let mut evidence = first_evidence(lookup, claims, &found, &rules)?;
+        self.read_preceding(&mut evidence)?;
+        self.search_whole_logs(&mut evidence, &rules)?;
+        add_file_times(lookup, &mut evidence)?;
+        add_oldest_offsets(lookup, &mut evidence)?;
         found.extend(results(evidence)?);
         Ok(found)
     }
 
-    /// Adds the evidence that each decision needs. `search` prepares the search for a time from an offset on.
-    fn collect(
-        &self,
-        lookup: &OffsetLookup<'_>,
-        all: &mut Evidence,
-        search: impl Fn(&TopicPartition, i64, FoundOffset) -> (TopicPartition, SearchedLog),
-    ) -> Result<(), Error> {
-        self.read_preceding(all)?;
-        let wrong = with(all, TimeDecision::NeedsSearch);
-        let logs =
-            wrong.map(|(partition, it)| search(partition, it.time, FoundOffset::at(it.log_start)));
-        let mut logs = logs.collect();
+    /// Replaces each result that is too late by that of a search from the start of its log.
+    fn search_whole_logs(&self, all: &mut Evidence, rules: &SearchRules<'_>) -> Result<(), Error> {
+        let mut logs = SearchedLogs::new();
+        for (partition, evidence) in with_decision(all, TimeDecision::NeedsSearch) {
+            let log = rules.search_from_log_start(partition, evidence);
+            logs.insert(partition.clone(), log);
+        }
         self.read(&mut logs, self.isolation)?;
         for (partition, log) in logs {
             all.entry(partition)
                 .and_modify(|it| it.on_search(log.result(), log.last_passed()));
         }
-        let untimed = with(all, TimeDecision::NeedsFiles);
-        let times =
-            untimed.map(|(partition, it)| (partition.clone(), OffsetTime::Timestamp(it.time)));
-        for (partition, files) in lookup.file_times(times.collect())? {
-            all.entry(partition).and_modify(|it| it.files = Some(files));
-        }
-        let shortened = with(all, TimeDecision::NeedsOldest);
-        let times = shortened.map(|(partition, _)| (partition.clone(), OffsetTime::Timestamp(0)));
-        for (partition, oldest) in lookup.find(times.collect(), TimeBound::Start)? {
-            all.entry(partition)
-                .and_modify(|it| it.oldest = Some(oldest.offset));
-        }
         Ok(())
     }
 
     /// Reads the message before each result.
+    ///
+    /// A fetch only reads forward, and the offsets before a result can be markers, or gaps of compaction. So this reads
+    /// the last offset, then the 16 before it, then 256, until it finds a message or reaches the start of the log.
     fn read_preceding(&self, all: &mut Evidence) -> Result<(), Error> {
-        // Aborted messages between the broker's result and the found one would hide the message before them.
-        let end = |it: &FoundOffset| it.offset.min(it.claimed_offset.unwrap_or(i64::MAX));
-        let unread = all
-            .iter()
-            .map(|(partition, it)| (partition.clone(), it.log_start..end(&it.found)));
-        let mut unread = Vec::from_iter(unread.filter(|(_, it)| !it.is_empty()));
+        let mut unread = Vec::new();
+        for (partition, evidence) in all.iter() {
+            // Aborted messages between the broker's result and the found one would hide the message before them.
+            let end = match evidence.found.claimed_offset {
+                Some(claimed) => claimed.min(evidence.found.offset),
+                None => evidence.found.offset,
+            };
+            if evidence.log_start < end {
+                unread.push((partition.clone(), evidence.log_start..end));
+            }
+        }
         let mut width = 1;
         while !unread.is_empty() {
             let mut logs = SearchedLogs::new();
             for (partition, range) in &mut unread {
                 let from = range.end.saturating_sub(width).max(range.start);
-                let mut log = SearchedLog::new(FoundOffset::at(from), i64::MAX..=i64::MAX);
-                log.limit_to(mem::replace(&mut range.end, from));
-                logs.insert(partition.clone(), log);
+                logs.insert(partition.clone(), SearchedLog::passing(from..range.end));
+                range.end = from;
             }
             match self.read(&mut logs, IsolationLevel::ReadUncommitted) {
-                // Damage outside a window must not make it unreadable.
+                // The caller does not want these messages, so damage in them must not fail the lookup.
                 Err(error @ Error::Incomplete { .. }) => warn_of_unchecked(&logs, Some(&error)),
                 Err(error) => return Err(error),
                 Ok(()) => warn_of_unchecked(&logs, None),
@@ -273,6 +239,43 @@ impl<'a> TimeLookup<'a> {
     fn read(&self, logs: &mut SearchedLogs, isolation: IsolationLevel) -> Result<(), Error> {
         let leader = self.leader;
         MessageSearch { leader, isolation }.run(logs)
+    }
+}
+
+impl SearchRules<'_> {
+    fn search_from_claim(&self, claim: &TimeClaim<'_>) -> SearchedLog {
+        let on_damage = match self.bound {
+            TimeBound::Start | TimeBound::WindowStart => OnDamage::Stop,
+            // The broker has found the time in the record at its result, so the end need not pass that one.
+            TimeBound::End => OnDamage::StopUpTo(claim.listed.offset),
+        };
+        let mut log = SearchedLog::new(claim.listed, claim.time..=i64::MAX, on_damage);
+        log.skip_to(self.searched_until(claim.partition));
+        log
+    }
+
+    fn search_from_log_start(
+        &self,
+        partition: &TopicPartition,
+        evidence: &TimeEvidence,
+    ) -> SearchedLog {
+        let on_damage = match self.bound {
+            TimeBound::Start | TimeBound::WindowStart => OnDamage::Stop,
+            TimeBound::End => OnDamage::Skip,
+        };
+        let from = FoundOffset::at(evidence.log_start);
+        let mut log = SearchedLog::new(from, evidence.time..=i64::MAX, on_damage);
+        log.skip_to(self.searched_until(partition));
+        log
+    }
+
+    /// Returns whether an earlier lookup has already checked the log up to this result.
+    fn is_checked(&self, partition: &TopicPartition, found: &FoundOffset) -> bool {
+        self.bound == TimeBound::End && found.offset <= self.searched_until(partition)
+    }
+
+    fn searched_until(&self, partition: &TopicPartition) -> i64 {
+        self.searched.get(partition).copied().unwrap_or(0)
     }
 }
 
@@ -301,7 +304,70 @@ fn mark_file_times(lookup: &OffsetLookup<'_>, times: &Times, listed: &mut FoundO
     }
 }
 
-fn with(
+/// Selects the results that messages can confirm. The others are final.
+fn claims<'a>(times: &'a Times, found: &FoundOffsets) -> Vec<TimeClaim<'a>> {
+    let mut claims = Vec::new();
+    for (partition, time) in times {
+        if let OffsetTime::Timestamp(time) = *time
+            && let Some(&listed) = found.get(partition)
+            && listed.is_exact
+        {
+            claims.push(TimeClaim {
+                partition,
+                time,
+                listed,
+            });
+        }
+    }
+    claims
+}
+
+/// Requests the start of each log whose claim needs a check, and begins its evidence.
+fn first_evidence(
+    lookup: &OffsetLookup<'_>,
+    mut claims: Vec<TimeClaim<'_>>,
+    found: &FoundOffsets,
+    rules: &SearchRules<'_>,
+) -> Result<Evidence, Error> {
+    // No message was written at a future time, so the broker cannot have missed one.
+    let now = unix_millis();
+    claims.retain(|claim| {
+        let result = found.get(claim.partition);
+        claim.time < now && result.is_some_and(|it| !rules.is_checked(claim.partition, it))
+    });
+    let starts = lookup.log_starts(claims.iter().map(|it| it.partition.clone()).collect())?;
+    let all = claims.into_iter().filter_map(|claim| {
+        let log_start = starts.get(claim.partition)?.offset;
+        let mut result = *found.get(claim.partition)?;
+        result.is_empty = claim.listed.is_log_end && claim.listed.offset <= log_start;
+        let evidence = TimeEvidence::new(claim.time, rules.bound, result, log_start);
+        Some((claim.partition.clone(), evidence))
+    });
+    Ok(all.collect())
+}
+
+/// Requests the times of the files, where the message before the result has no timestamp.
+fn add_file_times(lookup: &OffsetLookup<'_>, all: &mut Evidence) -> Result<(), Error> {
+    let times = with_decision(all, TimeDecision::NeedsFiles)
+        .map(|(partition, it)| (partition.clone(), OffsetTime::Timestamp(it.time)));
+    for (partition, files) in lookup.file_times(times.collect())? {
+        all.entry(partition).and_modify(|it| it.files = Some(files));
+    }
+    Ok(())
+}
+
+/// Requests the first record that has a timestamp, where retention may have passed the time.
+fn add_oldest_offsets(lookup: &OffsetLookup<'_>, all: &mut Evidence) -> Result<(), Error> {
+    let times = with_decision(all, TimeDecision::NeedsOldest)
+        .map(|(partition, _)| (partition.clone(), OffsetTime::Timestamp(0)));
+    for (partition, oldest) in lookup.find(times.collect(), TimeBound::Start)? {
+        all.entry(partition)
+            .and_modify(|it| it.oldest = Some(oldest.offset));
+    }
+    Ok(())
+}
+
+fn with_decision(
     all: &Evidence,
     decision: TimeDecision,
 ) -> impl Iterator<Item = (&TopicPartition, &TimeEvidence)> {
