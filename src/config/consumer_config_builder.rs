@@ -1,4 +1,10 @@
 //! Collects properties and checks them.
+//!
+//! The builder keeps each value as text. `build` replaces the variables, translates the keys of other clients, parses
+//! the values, and reports the keys that it ignores.
+//!
+//! Our keys are those of Kafka's old consumer, but a group without ZooKeeper also accepts a file for Java's later
+//! `KafkaConsumer`. For example, `fetch.max.wait.ms=500` becomes `fetch.wait.max.ms=500`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,6 +17,7 @@ use crate::config::key_table::trimmed;
 use crate::config::keys::{KEYS, Values};
 use crate::config::pipe_cache::PipeCache;
 use crate::config::providers::ConfigProviders;
+use crate::config::unknown_keys::{is_known, unrecognised_keys};
 use crate::config::value::invalid;
 use crate::config::{java_keys, nearest_key, property_file, reset_duration};
 use crate::error::{Error, did_you_mean};
@@ -162,9 +169,15 @@ impl ConsumerConfigBuilder {
             let list = providers.replace(&list);
             self = self.bootstrap_servers(list.map_err(|reason| invalid(BROKER_LIST, reason))?);
         }
-        let values = self.check()?;
-        let unrecognised_keys = self.unrecognised_keys()?;
-        // Before the log: the lines of a private key without their backslashes would appear as unknown keys.
+        self.remove_invalid_idle_time();
+        let values = if self.is_in_zookeeper() {
+            checked_values(&self.properties)?
+        } else {
+            self.apply_java_keys()?
+        };
+        let unrecognised_keys = unrecognised_keys(&self.properties)?;
+        // If the lines of a private key lack their backslashes, each one becomes an unknown key. So we must fail for
+        // the broken private key before we log the unknown keys, or the log would reveal it.
         let security = values.security(
             &self.properties,
             self.token_callback.clone(),
@@ -201,7 +214,7 @@ impl ConsumerConfigBuilder {
         }
     }
 
-    /// Skips the keys of other programs, whose variables need not exist here.
+    /// Replaces variables such as `${env:NAME}`. Skips the keys of other programs, whose variables need not exist here.
     fn replace_variables(&mut self, providers: &ConfigProviders) -> Result<(), Error> {
         for (key, value) in &mut self.properties {
             if is_known(key) || JavaKey::named(key).and_then(JavaKey::equivalent).is_some() {
@@ -218,48 +231,41 @@ impl ConsumerConfigBuilder {
         Ok(())
     }
 
-    /// Applies the keys of `KafkaConsumer` to a group without ZooKeeper, and checks all values.
-    fn check(&mut self) -> Result<Values, Error> {
-        // No error, because releases accept any value.
-        let idle = "connections.max.idle.ms";
-        if self
-            .get(idle)
-            .is_some_and(|it| trimmed(it).parse::<i64>().is_err())
-        {
-            log::warn!("property {idle} is ignored; set it to a number of milliseconds");
-            self.properties.remove(idle);
+    /// Only warns, because earlier releases of this crate accept any value, and their files must keep working.
+    fn remove_invalid_idle_time(&mut self) {
+        let key = "connections.max.idle.ms";
+        if self.get(key).is_some_and(|it| !is_number(it)) {
+            log::warn!("property {key} is ignored; set it to a number of milliseconds");
+            self.properties.remove(key);
         }
-        if self.is_in_zookeeper() {
-            return Values::parse(&self.properties)?.consistent();
-        }
+    }
+
+    /// Renames the keys of `KafkaConsumer` to ours, and returns the checked values.
+    ///
+    /// Java has wider limits for its times and sizes, and none between them. Its files must work here too, so we drop
+    /// a number that breaks one of our limits. To find it, we remove all renamed numbers, and restore them one by one.
+    fn apply_java_keys(&mut self) -> Result<Values, Error> {
         let renamed = java_keys::rename(&mut self.properties)?;
-        let checked = |properties: &_| Values::parse(properties).and_then(Values::consistent);
-        if let Ok(values) = checked(&self.properties) {
+        if let Ok(values) = checked_values(&self.properties) {
             return Ok(values);
         }
-        // Java has wider limits for its times and sizes, and none between them. Keep each number that fits.
         let mut numbers = Vec::new();
         for key in &renamed {
-            if self
-                .get(key.own)
-                .is_some_and(|it| trimmed(it).parse::<i64>().is_ok())
-                && key.own != "auto.commit.enable"
+            // `enable.auto.commit=0` must stay an error, because dropping it would switch commits on.
+            if key.own != "auto.commit.enable"
+                && self.get(key.own).is_some_and(is_number)
+                && let Some(number) = self.remove(key.own)
             {
-                numbers.extend(self.properties.remove(key.own).map(|value| (key, value)));
+                numbers.push((key, number));
             }
         }
-        let mut values = checked(&self.properties).map_err(|mut error| {
-            if let Error::InvalidConfig { key, .. } = &mut error
-                && let Some(RenamedKey { java, .. }) = renamed.iter().find(|it| it.own == key)
-            {
-                *key = (*java).to_owned();
-            }
-            error
-        })?;
-        // In reverse, the timeout of a request comes before the wait that it limits.
+        let mut values =
+            checked_values(&self.properties).map_err(|error| with_java_name(error, &renamed))?;
+        // A long `fetch.max.wait.ms` is valid only with a longer `request.timeout.ms`, so we must restore the timeout
+        // first. `rename` returns the keys in alphabetical order, so we go backwards.
         for (RenamedKey { java, own }, number) in numbers.into_iter().rev() {
             self.properties.insert((*own).to_owned(), number);
-            match checked(&self.properties) {
+            match checked_values(&self.properties) {
                 Ok(with_number) => values = with_number,
                 Err(error) => {
                     log::warn!("property {java} is ignored, because it causes an {error}");
@@ -278,79 +284,14 @@ impl ConsumerConfigBuilder {
                 "JVM members in ZooKeeper do not recognize this {STRATEGY}; write `roundrobin`"
             );
         }
-        for (key, cure) in [
+        for (key, hint) in [
             ("bootstrap.servers", "group.coordination=kafka to use it"),
             ("session.timeout.ms", "zookeeper.session.timeout.ms"),
         ] {
             if self.get(key).is_some() {
-                log::warn!("property {key} has no effect on a group in ZooKeeper; set {cure}");
+                log::warn!("property {key} has no effect on a group in ZooKeeper; set {hint}");
             }
         }
-    }
-
-    /// Rejects misspelled keys for TLS or logins, because a consumer without them could connect in clear text.
-    fn unrecognised_keys(&self) -> Result<Vec<String>, Error> {
-        let known = || KEYS.iter().map(|(key, _)| *key).chain(security_keys::all());
-        let keys: Vec<String> = self
-            .properties
-            .keys()
-            .filter(|key| !is_known(key) && !key.starts_with("external"))
-            .cloned()
-            .collect();
-        for key in self.properties.keys() {
-            self.check_prefixed_protocol(key)?;
-        }
-        for key in keys.iter().filter(|key| !self.is_harmless_copy(key)) {
-            let nearest = nearest_key::equivalent(key).or_else(|| nearest_key::find(key, known()));
-            if security_keys::affects_security(key)
-                || nearest.is_some_and(security_keys::affects_security)
-            {
-                return Err(invalid(
-                    key,
-                    format!("is not a known security key{}", did_you_mean(nearest)),
-                ));
-            }
-        }
-        Ok(keys)
-    }
-
-    /// Returns whether a key such as `consumer.ssl.key.password` can be ignored without a loss of protection.
-    fn is_harmless_copy(&self, key: &str) -> bool {
-        let mut splits = key.match_indices('.').map(|(at, _)| key.split_at(at + 1));
-        let is_security_key = |key| security_keys::is_known(key) || key == "security.protocol";
-        let Some((prefix, copied)) = splits.find(|(_, copied)| is_security_key(copied)) else {
-            return false;
-        };
-        if security_keys::affects_security(key)
-            || nearest_key::find(prefix, ["zookeeper."]).is_some()
-        {
-            return false;
-        }
-        // If only the copy names a trust store, the consumer would trust all public CAs.
-        let stores = [
-            "ssl.truststore.location",
-            "ssl.truststore.certificates",
-            "ssl.ca.location",
-            "ssl.ca.pem",
-        ];
-        let loses_store =
-            stores.contains(&copied) && stores.iter().all(|it| self.get(it).is_none());
-        ["producer.", "admin."].contains(&prefix)
-            || (self.get("security.protocol").is_some() && !loses_store)
-    }
-
-    /// Rejects a key such as Kafka Connect's `consumer.security.protocol` unless `security.protocol` is set.
-    fn check_prefixed_protocol(&self, key: &str) -> Result<(), Error> {
-        let is_secure = |value| !trimmed(value).eq_ignore_ascii_case("PLAINTEXT");
-        if (key.ends_with(".security.protocol") || key == "security.inter.broker.protocol")
-            && !key.starts_with("external")
-            && self.get(key).is_some_and(is_secure)
-            && self.get("security.protocol").is_none()
-        {
-            let reason = "has no effect on this consumer; set security.protocol";
-            return Err(invalid(key, reason));
-        }
-        Ok(())
     }
 
     /// Logs which keys are set, with the values that cannot be secrets.
@@ -409,8 +350,23 @@ impl ConsumerConfigBuilder {
     }
 }
 
-fn is_known(key: &str) -> bool {
-    KEYS.iter().any(|(known, _)| *known == key) || security_keys::is_known(key)
+/// Parses each value, and checks the limits between them.
+fn checked_values(properties: &BTreeMap<String, String>) -> Result<Values, Error> {
+    Values::parse(properties)?.consistent()
+}
+
+fn is_number(text: &str) -> bool {
+    trimmed(text).parse::<i64>().is_ok()
+}
+
+/// Makes an error name the key that the user has written, instead of our equivalent.
+fn with_java_name(mut error: Error, renamed: &[RenamedKey]) -> Error {
+    if let Error::InvalidConfig { key, .. } = &mut error
+        && let Some(RenamedKey { java, .. }) = renamed.iter().find(|it| it.own == key)
+    {
+        *key = (*java).to_owned();
+    }
+    error
 }
 
 /// Shows only the keys, because a value can be a secret.

@@ -152,6 +152,8 @@ pub(super) fn names<'a>() -> impl Iterator<Item = &'a str> {
 }
 
 /// Moves the values of Java's keys to their equivalents, unless those are set.
+///
+/// Returns the moved keys in the alphabetical order of the table, on which the builder relies.
 pub(super) fn rename(properties: &mut BTreeMap<String, String>) -> Result<Vec<RenamedKey>, Error> {
     let mut renamed = Vec::new();
     for &(java, effect) in KEYS {

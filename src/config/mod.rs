@@ -16,6 +16,7 @@
 //! - `pipe_cache`: the contents of files that can be read only once
 //! - `providers`: variables in values
 //! - `assignors`, `connect_string`, `broker_address_map`, `reset_duration`: values with a syntax of their own
+//! - `unknown_keys`: which unknown keys are errors
 //! - `nearest_key`: suggestions for mistyped keys
 
 mod assignors;
@@ -34,6 +35,7 @@ mod property_file;
 mod providers;
 mod reset_duration;
 mod text_file;
+mod unknown_keys;
 mod value;
 
 pub(crate) use connect_string::ConnectString;
