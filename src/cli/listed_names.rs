@@ -1,4 +1,7 @@
 //! Accepts the names of groups in the form that `kzc groups list` prints.
+//!
+//! The list prints the group `a b` as `a%20b`, and a script can pass that line to another command. But a group can also
+//! have the name `a%20b` itself, so we cannot just decode it. We compare it with the groups that exist.
 
 use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::quoting::encode_name;
@@ -15,28 +18,31 @@ pub(crate) fn exact_names(
         return Ok(names);
     }
     let admin = GroupAdmin::connect(config)?;
-    let (groups, mut failures) = match admin.reachable_groups() {
+    let (groups, failures) = match admin.reachable_groups() {
         Err(error) if !error.is_retriable() => (Vec::new(), vec![error]),
         listed => listed?,
     };
-    for name in names
-        .iter_mut()
-        .filter(|it| has_escape(it) && !groups.contains(it))
-    {
-        // An unreachable coordinator may have the exact name, and a deletion must not hit another group.
-        if !failures.is_empty() {
-            match admin.describe(name) {
-                Err(Error::UnknownGroup { .. }) => {}
-                Err(error) if error.is_retriable() => return Err(error),
-                _ => continue,
-            }
+    let is_list_complete = failures.is_empty();
+    let (retriable, permanent): (Vec<_>, Vec<_>) =
+        failures.into_iter().partition(Error::is_retriable);
+    let outage = retriable.into_iter().next();
+
+    for name in names.iter_mut().filter(|it| has_escape(it)) {
+        // An incomplete list may lack the exact name, and a deletion must not hit another group because of that.
+        let is_exact = groups.contains(name) || (!is_list_complete && may_exist(&admin, name)?);
+        if is_exact {
+            continue;
         }
         if let Some(exact) = groups.iter().find(|it| encode_name(it) == *name) {
             name.clone_from(exact);
-        } else if let Some(error) = failures.extract_if(.., |it| it.is_retriable()).next() {
-            // The command would create a second group beside one that is missing in the list.
+            continue;
+        }
+        // No group matches, so the name is new, unless the list lacks `a b`. Then the command would create a second
+        // group beside it. We fail if a retry can complete the list, and warn if it cannot.
+        if let Some(error) = outage {
             return Err(error);
-        } else if let Some(error) = failures.first() {
+        }
+        if let Some(error) = permanent.first() {
             warning!(
                 WarningKind::Setting,
                 "group {name} is taken as an exact name: {}",
@@ -47,6 +53,16 @@ pub(crate) fn exact_names(
     Ok(names)
 }
 
+/// Returns `false` only if the cluster confirms that no group has exactly this name.
+fn may_exist(admin: &GroupAdmin, name: &str) -> Result<bool, Error> {
+    match admin.describe(name) {
+        Err(Error::UnknownGroup { .. }) => Ok(false),
+        Err(error) if error.is_retriable() => Err(error),
+        Ok(_) | Err(_) => Ok(true),
+    }
+}
+
+/// Returns whether `name` contains a `%` before two hexadecimal digits.
 fn has_escape(name: &str) -> bool {
     name.as_bytes()
         .windows(3)
