@@ -1,4 +1,10 @@
 //! Builds the consumer's configuration from file, properties and flags.
+//!
+//! Each source overrides the one before it. If the file of `--config` has `consumer.timeout.ms=1000`, then
+//! `--property consumer.timeout.ms=2000` replaces that value, and `--timeout-ms 3000` replaces both.
+//!
+//! The file often belongs to an application, because it has the address and the login. So we also override the keys
+//! that suit only that application, such as `consumed.on=ack`.
 
 use std::env;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -22,9 +28,9 @@ use crate::cli::value_parsers::OffsetArgument;
 use crate::cli::warning_kind::{WarningKind, warning};
 
 const ZOOKEEPER: &str = "zookeeper.connect";
-const AUTO_COMMIT: &str = "auto.commit.enable";
 const BOOTSTRAP: &str = "bootstrap.servers";
 const BROKER_LIST: &str = "metadata.broker.list";
+const AUTO_COMMIT: &str = "auto.commit.enable";
 const COMMIT_INTERVAL: &str = "auto.commit.interval.ms";
 const CONSUMED_ON: &str = "consumed.on";
 const GROUP: &str = "group.id";
@@ -33,14 +39,22 @@ const STOP_AT_TIME: &str = "stop.at.time";
 const STRATEGY: &str = "partition.assignment.strategy";
 const TIMEOUT: &str = "consumer.timeout.ms";
 
+/// The kind of group that a run uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum GroupMode {
+    /// The group of `--group` or `group.id`. Its offsets outlast the run.
+    Named,
+    /// A group with a random name, which is deleted after the run. Its rebalances find new partitions.
+    Temporary,
+    /// The run reads the partitions that exist at its start, and stores nothing. Its random `group.id` is not joined.
+    NoGroup,
+}
+
 /// The configuration of one run.
 #[derive(Debug)]
 pub(crate) struct Settings {
     pub(crate) config: ConsumerConfig,
-    /// The group is temporary, and is deleted after the run.
-    pub(crate) is_temporary: bool,
-    /// `false` for a run that reads chosen partitions, and stores nothing.
-    pub(crate) joins_group: bool,
+    pub(crate) group: GroupMode,
     /// The run has `--from-beginning`, but the offsets of its group take precedence.
     pub(crate) may_ignore_start: bool,
     /// A filter selects the topics, so it can match those of other users.
@@ -51,65 +65,39 @@ pub(crate) struct Settings {
 impl Settings {
     pub(crate) fn for_consume(arguments: &ConsumeArguments) -> Result<Self, ExitError> {
         check_offset(arguments)?;
-        let has_ranges = arguments.topics.ranges.is_some();
-        let has_start = arguments.from_time.is_some() || arguments.offset().is_some();
-        let uses_group = arguments.partition.is_none() && !has_start && !has_ranges;
         let common = CommonArguments {
             properties: arguments
                 .console
                 .consumer_properties(&arguments.common.properties),
             ..arguments.common.clone()
         };
-        let (mut builder, is_temporary) = for_reading(&common, "console-consumer", uses_group)?;
-        if arguments.until_time.is_some() {
-            builder = builder.stop_at_time(arguments.until_time);
+        let (builder, mut group_name) = merge_sources(&common)?;
+        if has_own_start(arguments) || arguments.chooses_partitions() {
+            // Such a run does not continue at the offsets of the configured group, so it must not move them.
+            group_name = None;
         }
-        let has_end_time = has_end_time(&builder)?;
-        if is_temporary && has_end_time {
-            // No later run continues at an open transaction.
-            builder = builder.stop_await_transactions(true);
-        }
-        // A run that starts after the newest message would have nothing before its end.
-        let default = if has_end_time {
-            AutoOffsetReset::Smallest
-        } else {
-            AutoOffsetReset::Largest
-        };
-        builder = reset(builder, &common, start_flag(arguments), default)?;
-        if arguments.from_time.is_some()
-            || matches!(arguments.offset(), Some(OffsetArgument::Last(_)))
-        {
-            // Partitions created during the run are read from their first message.
-            builder = builder.auto_offset_reset(AutoOffsetReset::Smallest);
-        }
-        if let Some(timeout) = arguments.timeout_ms {
-            builder = builder.consumer_timeout(timeout);
-        }
-        // Without offsets, each rebalance of a temporary group would repeat or skip messages.
-        if arguments.no_commit && !is_temporary {
-            builder = builder.auto_commit_enable(false);
-        }
-        if arguments.exit_at_end || arguments.until_time.is_some() || has_ranges {
-            builder = builder.stop_at_end(true);
-        }
-        if arguments.fail_on_data_loss {
-            builder = fail_on_data_loss(builder)?;
-        }
-        if choice(&builder, CONSUMED_ON)? == Some(ConsumedOn::Return) {
-            // A commit would cover messages that are not written yet.
-            builder = builder.consumed_on(ConsumedOn::Next);
-        }
-        let mut settings = Self::build(builder, &arguments.common, is_temporary)?;
+        let (builder, group) = with_reading_group(builder, group_name, "console-consumer")?;
+        let builder = with_consume_flags(builder, arguments, &common, group)?;
+        let mut settings = Self::build_or_restart(builder, &arguments.common, group)?;
+        // `--quiet` hides the warnings of possible losses, unless the run must fail for a loss.
         pass_losses(settings.config.fail_on_data_loss());
+
         // A temporary group only finds later partitions, which a window with an end does not read.
-        let is_window = has_start && settings.config.stop_at_end();
-        settings.joins_group = !(arguments.chooses_partitions() || is_window);
-        settings.may_ignore_start = arguments.from_beginning && !is_temporary;
+        let is_window = has_own_start(arguments) && settings.config.stop_at_end();
+        if is_window || arguments.chooses_partitions() {
+            debug_assert_eq!(group, GroupMode::Temporary);
+            settings.group = GroupMode::NoGroup;
+        }
+        settings.may_ignore_start = arguments.from_beginning && settings.has_named_group();
         settings.has_filter =
             arguments.topics.whitelist.is_some() || arguments.topics.blacklist.is_some();
         settings.check_end(arguments)?;
         settings.warn_if_window_is_empty(arguments);
         Ok(settings)
+    }
+
+    pub(crate) fn has_named_group(&self) -> bool {
+        self.group == GroupMode::Named
     }
 
     /// Fails if the run ends before it starts, or lacks the end that `--ranges-out` requires.
@@ -147,7 +135,7 @@ impl Settings {
 
     /// Returns whether `--exit-at-end` leaves nothing to read, because the run starts at the end.
     pub(crate) fn starts_at_end(&self, arguments: &ConsumeArguments) -> bool {
-        self.is_temporary
+        !self.has_named_group()
             && self.config.stop_at_end()
             && self.config.auto_offset_reset() == AutoOffsetReset::Largest
             && matches!(arguments.offset(), None | Some(OffsetArgument::Latest))
@@ -155,11 +143,12 @@ impl Settings {
     }
 
     pub(crate) fn for_perf(arguments: &PerfArguments) -> Result<Self, ExitError> {
-        let (mut builder, is_temporary) = for_reading(&arguments.common, "perf-consumer", true)?;
+        let (builder, group_name) = merge_sources(&arguments.common)?;
+        let (mut builder, group) = with_reading_group(builder, group_name, "perf-consumer")?;
         let wanted = arguments
             .from_latest
             .then_some((AutoOffsetReset::Largest, "--from-latest"));
-        builder = reset(
+        builder = with_offset_reset(
             builder,
             &arguments.common,
             wanted,
@@ -171,14 +160,14 @@ impl Settings {
         if let Some(bytes) = arguments.fetch_size {
             builder = builder.fetch_message_max_bytes(bytes);
         }
-        if !is_temporary {
+        if group == GroupMode::Named {
             // With an application's property file, a commit would make the application skip the measured messages.
             builder = builder.auto_commit_enable(false);
         }
         // With --from-latest, the run measures messages that are written during it.
         builder = builder.stop_at_end(!arguments.from_latest);
         builder = builder.fail_on_data_loss(false);
-        Self::build(builder, &arguments.common, is_temporary)
+        Self::build_or_restart(builder, &arguments.common, group)
     }
 
     /// The group counts as temporary if none is configured. The `defaults` apply to keys that are not set.
@@ -186,7 +175,8 @@ impl Settings {
         arguments: &CommonArguments,
         defaults: &[(&str, &str)],
     ) -> Result<Self, ExitError> {
-        let (mut builder, is_temporary) = common(arguments, "kzc", true)?;
+        let (builder, group_name) = merge_sources(arguments)?;
+        let (mut builder, group) = with_group(builder, group_name, "kzc");
         for &(key, value) in defaults {
             if builder.get(key).is_none() {
                 builder = builder.set(key, value);
@@ -196,41 +186,43 @@ impl Settings {
             // The file must not redirect a deletion to the brokers' group of the same name.
             builder = builder.group_coordination(GroupCoordination::ZooKeeper);
         }
-        Self::build(builder, arguments, is_temporary)
+        Self::build_or_restart(builder, arguments, group)
     }
 
-    fn build(
+    /// Applies the overrides that all commands need, and checks the configuration.
+    ///
+    /// Restarts the process if Kerberos needs another environment. Contacts the cluster only for a `--group` such as
+    /// `a%20b`, which can be the listed form of another name.
+    fn build_or_restart(
         mut builder: ConsumerConfigBuilder,
         arguments: &CommonArguments,
-        is_temporary: bool,
+        group: GroupMode,
     ) -> Result<Self, ExitError> {
         let is_unset = value(&builder, CONSUMED_ON)?.is_none();
-        if is_unset || choice(&builder, CONSUMED_ON)? == Some(ConsumedOn::Ack) {
+        if is_unset || parsed_value(&builder, CONSUMED_ON)? == Some(ConsumedOn::Ack) {
             // The file can belong to an application that acknowledges messages. This tool does not, and without the
             // key the library would advise calls of its API.
             builder = builder.consumed_on(ConsumedOn::Next);
         }
-        if is_temporary {
+        if group == GroupMode::Temporary {
             builder = with_commits(builder);
         }
         let broker_wait = BrokerWait::of(&builder);
         let build = |builder| build_or_restart(builder, arguments.config.as_deref());
         let mut config = build(builder.clone())?;
-        // A signal still ends the process at once, so the wait needs no end.
-        if let Some(group) = &arguments.group
-            && let [exact] = broker_wait
-                .retry(&Ending::default(), || {
-                    exact_names(&config, vec![group.clone()])
-                })?
-                .as_slice()
-            && exact != group
-        {
-            config = build(builder.group_id(exact))?;
+        if let Some(name) = &arguments.group {
+            let look_up = || exact_names(&config, vec![name.clone()]);
+            // A signal still ends the process at once, so the wait needs no shared `Ending`.
+            let found = broker_wait.retry(&Ending::default(), look_up)?;
+            if let [exact] = found.as_slice()
+                && exact != name
+            {
+                config = build(builder.group_id(exact))?;
+            }
         }
         Ok(Self {
             config,
-            is_temporary,
-            joins_group: true,
+            group,
             may_ignore_start: false,
             has_filter: false,
             broker_wait,
@@ -238,15 +230,68 @@ impl Settings {
     }
 }
 
+/// Returns whether the command line gives a time or an offset to start at.
+fn has_own_start(arguments: &ConsumeArguments) -> bool {
+    arguments.from_time.is_some() || arguments.offset().is_some()
+}
+
+/// Translates the flags of `consume` into keys. `common` includes the properties from Kafka's console options.
+fn with_consume_flags(
+    mut builder: ConsumerConfigBuilder,
+    arguments: &ConsumeArguments,
+    common: &CommonArguments,
+    group: GroupMode,
+) -> Result<ConsumerConfigBuilder, ExitError> {
+    if arguments.until_time.is_some() {
+        builder = builder.stop_at_time(arguments.until_time);
+    }
+    let has_end_time = has_end_time(&builder)?;
+    if group == GroupMode::Temporary && has_end_time {
+        // A named group can stop at an open transaction, because its next run continues there. This group has none.
+        builder = builder.stop_await_transactions(true);
+    }
+    // A run that starts after the newest message would have nothing before its end.
+    let default = if has_end_time {
+        AutoOffsetReset::Smallest
+    } else {
+        AutoOffsetReset::Largest
+    };
+    builder = with_offset_reset(builder, common, start_flag(arguments), default)?;
+    if arguments.from_time.is_some() || matches!(arguments.offset(), Some(OffsetArgument::Last(_)))
+    {
+        // Partitions created during the run are read from their first message.
+        builder = builder.auto_offset_reset(AutoOffsetReset::Smallest);
+    }
+    if let Some(timeout) = arguments.timeout_ms {
+        builder = builder.consumer_timeout(timeout);
+    }
+    // Without offsets, each rebalance of a temporary group would repeat or skip messages.
+    if arguments.no_commit && group == GroupMode::Named {
+        builder = builder.auto_commit_enable(false);
+    }
+    if arguments.exit_at_end || arguments.until_time.is_some() || arguments.topics.ranges.is_some()
+    {
+        builder = builder.stop_at_end(true);
+    }
+    if arguments.fail_on_data_loss {
+        builder = fail_on_data_loss(builder)?;
+    }
+    if parsed_value(&builder, CONSUMED_ON)? == Some(ConsumedOn::Return) {
+        // A commit would cover messages that are not printed yet. Only `consume` prints, so the others keep `return`.
+        builder = builder.consumed_on(ConsumedOn::Next);
+    }
+    Ok(builder)
+}
+
 /// Overrides the keys that switch commits off, which are meant for the application's group.
 ///
 /// Without offsets, a rebalance of a temporary group would repeat or skip messages.
 fn with_commits(mut builder: ConsumerConfigBuilder) -> ConsumerConfigBuilder {
     builder.remove("enable.auto.commit");
-    if matches!(choice(&builder, AUTO_COMMIT), Ok(Some(false))) {
+    if matches!(parsed_value(&builder, AUTO_COMMIT), Ok(Some(false))) {
         builder.remove(AUTO_COMMIT);
-        // Without commits, even 0 is valid.
-        if matches!(choice(&builder, COMMIT_INTERVAL), Ok(Some(0))) {
+        // An interval of 0 is valid without commits, but can be an error with them.
+        if matches!(parsed_value(&builder, COMMIT_INTERVAL), Ok(Some(0))) {
             builder.remove(COMMIT_INTERVAL);
         }
     }
@@ -261,15 +306,6 @@ fn fail_on_data_loss(builder: ConsumerConfigBuilder) -> Result<ConsumerConfigBui
         )));
     }
     Ok(builder.fail_on_data_loss(true))
-}
-
-/// Returns the value of `key` without blanks and variables. A key that `get` finds can still have its default.
-pub(crate) fn value(
-    builder: &ConsumerConfigBuilder,
-    key: &str,
-) -> Result<Option<String>, ExitError> {
-    let text = builder.resolve(key).map_err(|it| ExitError::usage(&it))?;
-    Ok(text.map(|it| it.trim().to_owned()))
 }
 
 fn has_end_time(builder: &ConsumerConfigBuilder) -> Result<bool, ExitError> {
@@ -289,20 +325,6 @@ fn time_text(millis: i64) -> String {
     time.map_or_else(|_| millis.to_string(), |time| time.to_string())
 }
 
-/// Returns whether `key` is missing, or set to its `default`.
-fn is_default<T: FromStr + PartialEq>(
-    builder: &ConsumerConfigBuilder,
-    key: &str,
-    default: T,
-) -> Result<bool, ExitError> {
-    Ok(builder.get(key).is_none() || choice(builder, key)? == Some(default))
-}
-
-/// Returns `None` for an invalid value too, which `build` reports.
-fn choice<T: FromStr>(builder: &ConsumerConfigBuilder, key: &str) -> Result<Option<T>, ExitError> {
-    Ok(value(builder, key)?.and_then(|it| it.to_ascii_lowercase().parse().ok()))
-}
-
 /// Fails for an `--offset` that only makes sense in one partition, without `--partition`.
 fn check_offset(arguments: &ConsumeArguments) -> Result<(), ExitError> {
     match (arguments.offset(), arguments.partition) {
@@ -313,34 +335,48 @@ fn check_offset(arguments: &ConsumeArguments) -> Result<(), ExitError> {
     }
 }
 
-/// As [`common`]. A temporary group in ZooKeeper keeps its offsets there, because old brokers cannot delete any.
-fn for_reading(
-    arguments: &CommonArguments,
-    group_prefix: &str,
-    uses_group: bool,
-) -> Result<(ConsumerConfigBuilder, bool), ExitError> {
-    let (mut builder, is_temporary) = common(arguments, group_prefix, uses_group)?;
-    if is_temporary && choice(&builder, "offsets.storage")? == Some(OffsetsStorage::Kafka) {
+/// Sets `group.id` to `name`, or else to a temporary name that begins with `prefix`.
+fn with_group(
+    builder: ConsumerConfigBuilder,
+    name: Option<String>,
+    prefix: &str,
+) -> (ConsumerConfigBuilder, GroupMode) {
+    match name {
+        Some(name) => (builder.group_id(name), GroupMode::Named),
+        None => (
+            builder.group_id(temporary_name(prefix)),
+            GroupMode::Temporary,
+        ),
+    }
+}
+
+/// As [`with_group`], but also adjusts the keys that a temporary group needs in order to read.
+fn with_reading_group(
+    builder: ConsumerConfigBuilder,
+    name: Option<String>,
+    prefix: &str,
+) -> Result<(ConsumerConfigBuilder, GroupMode), ExitError> {
+    let (mut builder, group) = with_group(builder, name, prefix);
+    if group == GroupMode::Named {
+        return Ok((builder, group));
+    }
+    if parsed_value(&builder, "offsets.storage")? == Some(OffsetsStorage::Kafka) {
+        // Old brokers cannot delete offsets, so a temporary group in ZooKeeper keeps them there.
         builder = builder.offsets_storage(OffsetsStorage::ZooKeeper);
     }
-    if is_temporary
-        && let Some(list) = value(&builder, STRATEGY)?
+    if let Some(list) = value(&builder, STRATEGY)?
         && list.parse::<PartitionAssignmentStrategy>().is_err()
     {
         // The list is for the application's group, and may have no supported assignor.
         builder = builder.set(STRATEGY, format!("{list},range"));
     }
-    Ok((builder, is_temporary))
+    Ok((builder, group))
 }
 
-/// Applies the file, then properties, then flags. Also returns whether the group is temporary.
-///
-/// Without `uses_group` it always is.
-fn common(
+/// Applies the file, then the properties, then the address. Also returns the name of the configured group.
+fn merge_sources(
     arguments: &CommonArguments,
-    group_prefix: &str,
-    uses_group: bool,
-) -> Result<(ConsumerConfigBuilder, bool), ExitError> {
+) -> Result<(ConsumerConfigBuilder, Option<String>), ExitError> {
     let mut builder = ConsumerConfig::builder();
     if let Some(path) = &arguments.config {
         builder = builder
@@ -363,17 +399,14 @@ fn common(
     if let Some(group) = &arguments.group {
         groups.push((String::from("--group"), group.clone()));
     }
-    let group = configured_group(&builder, &groups)?.filter(|_| uses_group);
-    let is_temporary = group.is_none();
-    let builder = address(builder, arguments)?;
-    let group = group.unwrap_or_else(|| temporary_name(group_prefix));
-    Ok((builder.group_id(group), is_temporary))
+    let group_name = configured_group(&builder, &groups)?;
+    Ok((with_address(builder, arguments)?, group_name))
 }
 
 /// Sets the cluster's address from the flag, property, file or environment variable, in this order.
 ///
 /// The variable comes last, because it must not redirect a run whose `--config` names another cluster.
-fn address(
+fn with_address(
     builder: ConsumerConfigBuilder,
     arguments: &CommonArguments,
 ) -> Result<ConsumerConfigBuilder, ExitError> {
@@ -419,21 +452,22 @@ pub(crate) fn zookeeper_variable() -> Option<String> {
 
 /// Returns the id that the `groups` of the command line agree on, or else that of the file.
 ///
-/// Unlike Kafka 1.1.1, they override the file, so that a run can use a consumer's login without joining its group.
+/// Each entry is a flag and its value, such as `("--group", "a")`. Unlike in Kafka 1.1.1, the flags override the file,
+/// so that a run can use a consumer's login without joining its group.
 fn configured_group(
     builder: &ConsumerConfigBuilder,
     groups: &[(String, String)],
 ) -> Result<Option<String>, ExitError> {
-    let Some(((place, text), others)) = groups.split_first() else {
+    let Some(((flag, text), others)) = groups.split_first() else {
         return Ok(builder.get(GROUP).map(|it| it.trim().to_owned()));
     };
     let id =
         |text: &str| value(&builder.clone().group_id(text), GROUP).map(Option::unwrap_or_default);
-    for (other_place, other) in others.iter().filter(|(_, other)| other != text) {
+    for (other_flag, other) in others.iter().filter(|(_, other)| other != text) {
         let (id, other) = (id(text)?, id(other)?);
         if id != other {
             return Err(ExitError::Usage(format!(
-                "{place} is `{}`, but {other_place} is `{}`",
+                "{flag} is `{}`, but {other_flag} is `{}`",
                 printable(&id),
                 printable(&other)
             )));
@@ -455,7 +489,7 @@ fn start_flag(arguments: &ConsumeArguments) -> Option<(AutoOffsetReset, &'static
 /// Sets `auto.offset.reset` unless it is configured.
 ///
 /// A flag overrides the file. As in Kafka 1.1.1, it must not contradict `--property`.
-fn reset(
+fn with_offset_reset(
     builder: ConsumerConfigBuilder,
     arguments: &CommonArguments,
     wanted: Option<(AutoOffsetReset, &str)>,
@@ -485,6 +519,32 @@ fn reset(
 /// that group.
 fn temporary_name(prefix: &str) -> String {
     format!("{prefix}-{}", RandomState::new().build_hasher().finish())
+}
+
+/// Returns the value of `key` without blanks and variables. A key that `get` finds can still have its default.
+pub(crate) fn value(
+    builder: &ConsumerConfigBuilder,
+    key: &str,
+) -> Result<Option<String>, ExitError> {
+    let text = builder.resolve(key).map_err(|it| ExitError::usage(&it))?;
+    Ok(text.map(|it| it.trim().to_owned()))
+}
+
+/// Returns whether `key` is missing, or set to its `default`.
+fn is_default<T: FromStr + PartialEq>(
+    builder: &ConsumerConfigBuilder,
+    key: &str,
+    default: T,
+) -> Result<bool, ExitError> {
+    Ok(builder.get(key).is_none() || parsed_value(builder, key)? == Some(default))
+}
+
+/// Parses the value of `key`. Returns `None` if it is missing or invalid; the builder reports the latter in `build`.
+fn parsed_value<T: FromStr>(
+    builder: &ConsumerConfigBuilder,
+    key: &str,
+) -> Result<Option<T>, ExitError> {
+    Ok(value(builder, key)?.and_then(|it| it.to_ascii_lowercase().parse().ok()))
 }
 
 #[cfg(test)]
@@ -562,7 +622,7 @@ mod tests {
                 let settings = settings(command, &[]).unwrap();
                 let number = settings.config.group_id().strip_prefix(prefix).unwrap();
                 used_bits |= number.parse::<u64>().unwrap();
-                assert!(settings.is_temporary);
+                assert!(!settings.has_named_group());
             }
             assert_eq!(used_bits, u64::MAX, "{command}");
         }
@@ -619,11 +679,9 @@ mod tests {
             (&["--property", "group.id=c"], "c", largest),
             (&["--group", "b", "--from-beginning"], "b", smallest),
         ] {
-            let Settings {
-                config,
-                is_temporary,
-                ..
-            } = settings("consume", &[&file, more].concat()).unwrap();
+            let settings = settings("consume", &[&file, more].concat()).unwrap();
+            let config = &settings.config;
+            let is_temporary = !settings.has_named_group();
             assert_eq!(
                 (config.group_id(), config.auto_offset_reset(), is_temporary),
                 (group, reset, false)
@@ -760,6 +818,6 @@ mod tests {
     #[test]
     fn a_temporary_group_ignores_no_commit() {
         let settings = settings("consume", &["--no-commit"]).unwrap();
-        assert!(settings.is_temporary && settings.config.auto_commit_enable());
+        assert!(!settings.has_named_group() && settings.config.auto_commit_enable());
     }
 }

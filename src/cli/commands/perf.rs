@@ -18,8 +18,8 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::left_out::LeftOut;
 use crate::cli::limits::IdleTimeout;
 use crate::cli::message_progress::{MessageProgress, suspend_bar};
-use crate::cli::session::Subscription;
 use crate::cli::settings::Settings;
+use crate::cli::subscription::Subscription;
 use crate::cli::warning_kind::{WarningKind, warning};
 use crate::cli::{session, standard_output};
 
@@ -71,11 +71,11 @@ pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), Exi
     };
     let subscription =
         Subscription::Topics(vec![arguments.topic.clone()], arguments.common.streams);
-    let join = |connector: &ConsumerConnector, joins_group| {
-        let streams = subscription.join(
+    let join = |connector: &ConsumerConnector, group| {
+        let streams = subscription.create_streams(
             connector,
             &settings.config,
-            joins_group,
+            group,
             &mut LeftOut::nothing(ending),
         )?;
         if arguments.show_detailed_stats && !arguments.hide_header {

@@ -1,0 +1,75 @@
+//! Creates the streams for the topics, partitions or ranges that the command line selects.
+
+use kafka_zk_consumer::{
+    ConsumerConfig, ConsumerConnector, MessageStream, TopicFilter, TopicPartition,
+};
+
+use crate::cli::exit_error::ExitError;
+use crate::cli::files::ranges_file::RangesFile;
+use crate::cli::left_out::LeftOut;
+use crate::cli::missing_topics::with_missing_topics;
+use crate::cli::settings::GroupMode;
+
+/// Topics, partition or ranges to read, and the number of streams.
+#[derive(Debug)]
+pub(crate) enum Subscription {
+    /// These topics, with that number of streams for each.
+    Topics(Vec<String>, usize),
+    Filter(TopicFilter, usize),
+    /// These partitions, without the group.
+    Partitions(Vec<TopicPartition>, usize),
+    /// Exact offsets, without the group.
+    Ranges(RangesFile, usize),
+}
+
+impl Subscription {
+    /// Creates the streams. Without a group, they read the partitions that exist now.
+    pub(crate) fn create_streams(
+        &self,
+        connector: &ConsumerConnector,
+        config: &ConsumerConfig,
+        group: GroupMode,
+        left_out: &mut LeftOut<'_>,
+    ) -> Result<Vec<MessageStream>, ExitError> {
+        Ok(match self {
+            Self::Topics(topics, streams) if group == GroupMode::NoGroup => {
+                let visible = left_out.omit_denied(connector, topics.clone());
+                let visible =
+                    visible.map_err(|error| with_missing_topics(&error, topics, config))?;
+                let streams = streams.saturating_mul(topics.len());
+                connector.create_message_streams_for(
+                    left_out.omit_unreachable(connector, visible)?,
+                    streams,
+                )?
+            }
+            Self::Filter(filter, streams) if group == GroupMode::NoGroup => {
+                let found = left_out.wait.retry(|| connector.describe_topics(filter))?;
+                let all = found.into_values().flat_map(|it| it.partitions).collect();
+                connector.create_message_streams_for(
+                    left_out.omit_unreachable(connector, all)?,
+                    *streams,
+                )?
+            }
+            Self::Topics(topics, streams) => {
+                let counts = topics.iter().map(|topic| (topic.as_str(), *streams));
+                let created = connector.create_message_streams(counts);
+                let created =
+                    created.map_err(|error| with_missing_topics(&error, topics, config))?;
+                created.into_values().flatten().collect()
+            }
+            Self::Filter(filter, streams) => {
+                connector.create_message_streams_by_filter(filter, *streams)?
+            }
+            Self::Partitions(partitions, streams) => {
+                let mut topics = Vec::from_iter(partitions.iter().map(|it| it.topic().to_owned()));
+                topics.dedup();
+                let partitions = left_out.omit_unreachable(connector, partitions.clone())?;
+                let created = connector.create_message_streams_for(partitions, *streams);
+                created.map_err(|error| with_missing_topics(&error, &topics, config))?
+            }
+            Self::Ranges(file, streams) => connector
+                .create_message_streams_for_ranges(file.ranges(), *streams)
+                .map_err(|error| file.locate(&error))?,
+        })
+    }
+}

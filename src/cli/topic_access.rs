@@ -1,0 +1,72 @@
+//! Infers from a connector's statistics whether the brokers deny its topics, or are unreachable.
+//!
+//! In both cases the streams stay silent, so `--timeout-ms 5000` would end the run after 5 s as for an empty topic.
+//!
+//! A filter can match topics of other users, because ZooKeeper lists them all. So a run with a filter tolerates denied
+//! topics while it has an allowed one.
+
+use std::collections::BTreeSet;
+
+use kafka_zk_consumer::{ConnectorState, ConsumerConnector, Event, PartitionStats, TopicPartition};
+
+/// Whether a run can read its topics.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum TopicAccess {
+    /// The brokers deny a named topic, or all topics of a filter.
+    Denied,
+    /// No leader has responded for any partition.
+    Unreachable,
+    NoKnownProblem,
+}
+
+impl TopicAccess {
+    /// Inspects a connector that is not shut down yet.
+    pub(crate) fn of(connector: &ConsumerConnector, has_filter: bool) -> Self {
+        match (is_denied(connector, has_filter), is_unreachable(connector)) {
+            (true, _) => Self::Denied,
+            (false, true) => Self::Unreachable,
+            (false, false) => Self::NoKnownProblem,
+        }
+    }
+}
+
+fn is_denied(connector: &ConsumerConnector, has_filter: bool) -> bool {
+    // A denial clears `is_consuming`. So do a blocked stream, which the tool never has, and a rebalance.
+    // We rule out the rebalance by reading the state both before and after the statistics.
+    let is_settled = || matches!(connector.state(), ConnectorState::Consuming { .. });
+    let was_settled = is_settled();
+    let stats = connector.stats();
+    let denied = stats.partitions.iter().filter(|it| it.is_denied());
+    let denied_topics = BTreeSet::from_iter(denied.map(|it| it.topic_partition.topic()));
+    let is_allowed = |it: &PartitionStats| !denied_topics.contains(it.topic_partition.topic());
+    if has_filter && stats.partitions.iter().any(is_allowed) {
+        return false;
+    }
+    was_settled && !stats.is_consuming && is_settled()
+}
+
+fn is_unreachable(connector: &ConsumerConnector) -> bool {
+    let partitions = connector.stats().partitions;
+    if partitions.is_empty() {
+        return connector.state() == ConnectorState::WaitingForBrokers;
+    }
+    partitions
+        .iter()
+        .all(|it| it.high_watermark.is_none() && !it.is_denied())
+}
+
+/// Returns whether a commit has failed only for denied partitions of a filter, of which nothing was read.
+pub(crate) fn is_harmless_denial(
+    failed_commit: &Event,
+    connector: &ConsumerConnector,
+    has_filter: bool,
+) -> bool {
+    let mut unread = connector.stats().partitions;
+    unread.retain(|it| it.is_denied() && it.high_watermark.is_none());
+    let is_unread =
+        |partition: &TopicPartition| unread.iter().any(|it| it.topic_partition == *partition);
+    match failed_commit {
+        Event::CommitFailed { partitions, .. } => has_filter && partitions.iter().all(is_unread),
+        _ => false,
+    }
+}
