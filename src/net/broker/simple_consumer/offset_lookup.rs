@@ -37,7 +37,7 @@ pub(crate) type OffsetMap = BTreeMap<TopicPartition, i64>;
 pub(crate) type Times = Vec<(TopicPartition, OffsetTime)>;
 
 /// The result for a time in a partition.
-type Found = (TopicPartition, OffsetTime, Result<LogPosition, Error>);
+type ListedPosition = (TopicPartition, OffsetTime, Result<LogPosition, Error>);
 
 /// Requests offsets of partitions from the broker that leads them.
 pub(crate) struct OffsetLookup<'a> {
@@ -49,13 +49,14 @@ pub(crate) struct OffsetLookup<'a> {
 
 /// The purpose of a request, which limits its version.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Listing {
+enum Purpose {
     /// An end of the log, or a time, as exactly as the broker can find it.
     Any,
     /// A time by the timestamps of the records. Needs Kafka 0.10.1.
     ByTimestamps,
     /// The start of a file. Here, the time `Latest` means the last file, and not the end of the log.
     FileStart,
+    /// The first offset that is not only in tiered storage.
     LocalStart,
     LargestTimestamp,
 }
@@ -101,7 +102,7 @@ impl<'a> OffsetLookup<'a> {
         partitions: impl Iterator<Item = &'p TopicPartition>,
         time: OffsetTime,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
-        self.offsets_at(partitions, time, Listing::Any)
+        self.offsets_at(partitions, time, Purpose::Any)
     }
 
     /// Like [`offsets`](Self::offsets), for the first offsets that are not only in tiered storage.
@@ -110,19 +111,19 @@ impl<'a> OffsetLookup<'a> {
         partitions: impl Iterator<Item = &'p TopicPartition>,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
         let time = OffsetTime::EARLIEST_LOCAL;
-        self.offsets_at(partitions, time, Listing::LocalStart)
+        self.offsets_at(partitions, time, Purpose::LocalStart)
     }
 
     fn offsets_at<'p>(
         &self,
         partitions: impl Iterator<Item = &'p TopicPartition>,
         time: OffsetTime,
-        listing: Listing,
+        purpose: Purpose,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
         let wanted = partitions
             .map(|partition| (partition.clone(), time))
             .collect();
-        let found = self.request(wanted, listing)?.into_iter();
+        let found = self.request(wanted, purpose)?.into_iter();
         let offsets = found.map(|(partition, _, position)| match position? {
             LogPosition::At(offset) | LogPosition::File(offset) | LogPosition::Record(offset) => {
                 Ok(offset)
@@ -144,7 +145,7 @@ impl<'a> OffsetLookup<'a> {
         let positions = if needs_timestamps {
             self.request_by_timestamps(wanted)?
         } else {
-            self.request(wanted, Listing::Any)?
+            self.request(wanted, Purpose::Any)?
         };
 
         let mut found = FoundOffsets::new();
@@ -171,6 +172,7 @@ impl<'a> OffsetLookup<'a> {
             }
         }
 
+        // Without timestamps, use the newest older file. If the broker names none, only the start of the log is safe.
         let older_files = self.file_starts(files_only.clone())?.unwrap_or_default();
         for (partition, _) in files_only {
             if let Some(start) = older_files.get(&partition) {
@@ -184,8 +186,8 @@ impl<'a> OffsetLookup<'a> {
         Ok(found)
     }
 
-    fn request_by_timestamps(&self, wanted: Times) -> Result<Vec<Found>, Error> {
-        match self.request(wanted, Listing::ByTimestamps) {
+    fn request_by_timestamps(&self, wanted: Times) -> Result<Vec<ListedPosition>, Error> {
+        match self.request(wanted, Purpose::ByTimestamps) {
             Err(Error::UnsupportedVersion { .. }) => {
                 Err(no_timestamps(format!("broker {}", self.leader.address())))
             }
@@ -195,8 +197,9 @@ impl<'a> OffsetLookup<'a> {
 
     /// Returns the ends of logs in which the broker has found no record of the time, unless one has arrived since.
     ///
-    /// The last of the three requests repeats the time. Otherwise a record that has just arrived could be before the
-    /// returned end, and its timestamp would look like one that the broker has missed.
+    /// We request the end, the largest timestamp, and the time again. If the broker still finds no record although that
+    /// timestamp reaches the time, the end `is_contradicted`. Without the last request, a record that has just arrived
+    /// could be before the returned end, and would look like one that the broker has missed.
     fn confirmed_ends(&self, wanted: Times) -> Result<FoundOffsets, Error> {
         let partitions = || wanted.iter().map(|(partition, _)| partition);
         let mut found = FoundOffsets::new();
@@ -205,7 +208,7 @@ impl<'a> OffsetLookup<'a> {
             found.insert(partition.clone(), FoundOffset::listed(end?, true));
         }
         let largest = self.largest_timestamps(partitions())?;
-        for (partition, time, position) in self.request(wanted, Listing::Any)? {
+        for (partition, time, position) in self.request(wanted, Purpose::Any)? {
             if let LogPosition::Record(offset) = position? {
                 found.insert(partition, FoundOffset::listed(offset, false));
             } else if let OffsetTime::Timestamp(time) = time
@@ -226,7 +229,7 @@ impl<'a> OffsetLookup<'a> {
         if wanted.is_empty() {
             return Ok(HashMap::new());
         }
-        let (_, results) = match self.send(&wanted, Listing::LargestTimestamp) {
+        let (_, results) = match self.send(&wanted, Purpose::LargestTimestamp) {
             Err(Error::UnsupportedVersion { .. }) => return Ok(HashMap::new()),
             response => response?,
         };
@@ -266,7 +269,7 @@ impl<'a> OffsetLookup<'a> {
     ///
     /// `None` from Kafka 4.0 on, which has removed version 0.
     fn file_starts(&self, wanted: Times) -> Result<Option<OffsetMap>, Error> {
-        let positions = match self.request(wanted, Listing::FileStart) {
+        let positions = match self.request(wanted, Purpose::FileStart) {
             Err(Error::UnsupportedVersion { .. }) => return Ok(None),
             positions => positions?,
         };
@@ -291,18 +294,19 @@ impl<'a> OffsetLookup<'a> {
     }
 
     /// Sends one request, unless `wanted` is empty. Returns the results in the order of `wanted`.
-    fn request(&self, wanted: Times, listing: Listing) -> Result<Vec<Found>, Error> {
+    fn request(&self, wanted: Times, purpose: Purpose) -> Result<Vec<ListedPosition>, Error> {
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
-        let (version, results) = self.send(&wanted, listing)?;
+        let (version, results) = self.send(&wanted, purpose)?;
         let found = results.into_iter();
         let mut found: HashMap<TopicPartition, PartitionOffsets> =
             found.map(|it| (it.topic_partition.clone(), it)).collect();
         let positions = wanted.into_iter().map(|(partition, time)| {
             let position = match found.remove(&partition) {
                 Some(mut found) => {
-                    if listing.wants_last_file(time) {
+                    if purpose.wants_last_file(time) {
+                        // `position` uses the first offset, but the broker lists the end of the log before the file.
                         found.offsets.reverse();
                     }
                     self.position(&found, time, version)
@@ -318,10 +322,10 @@ impl<'a> OffsetLookup<'a> {
     fn send(
         &self,
         wanted: &Times,
-        listing: Listing,
+        purpose: Purpose,
     ) -> Result<(i16, Vec<PartitionOffsets>), Error> {
         let attempt = |channel: &mut RequestChannel| {
-            let version = channel.common_version::<ListOffsetsRequest>(listing.versions())?;
+            let version = channel.common_version::<ListOffsetsRequest>(purpose.versions())?;
             let request = ListOffsetsRequest {
                 isolation: self.isolation,
                 ..ListOffsetsRequest::default()
@@ -330,7 +334,7 @@ impl<'a> OffsetLookup<'a> {
                 request.list(partition.clone(), requested_time(*time, version))
             });
             for entry in &mut request.partitions {
-                if listing.wants_last_file(entry.time) {
+                if purpose.wants_last_file(entry.time) {
                     entry.max_offsets += 1;
                 }
                 entry.current_leader_epoch =
@@ -377,7 +381,7 @@ impl<'a> OffsetLookup<'a> {
     }
 }
 
-impl Listing {
+impl Purpose {
     fn versions(self) -> RangeInclusive<i16> {
         match self {
             Self::Any => ListOffsetsRequest::USUAL_VERSIONS,

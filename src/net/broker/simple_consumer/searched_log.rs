@@ -134,7 +134,7 @@ impl SearchedLog {
         } else {
             None
         };
-        self.read(set.committed_messages(aborted.unwrap_or_default()), end);
+        self.search(set.committed_messages(aborted.unwrap_or_default()), end);
         if !self.is_over {
             // The set can end with markers or aborted messages. The next fetch must begin after them too.
             let last = Outline::of(set.as_bytes()).last_offset;
@@ -142,7 +142,7 @@ impl SearchedLog {
         }
     }
 
-    fn read(&mut self, mut messages: Messages, end: i64) {
+    fn search(&mut self, mut messages: Messages, end: i64) {
         let wanted = self.position()..end;
         while let Some(message) = messages.next() {
             let (offset, timestamp) = match message {
@@ -152,6 +152,7 @@ impl SearchedLog {
                     // The offset of a compressed wrapper is that of its last message, so the position stays.
                     return self.finish();
                 }
+                // The damage is outside the wanted offsets.
                 Err(_) => continue,
             };
             if !wanted.contains(&offset) {

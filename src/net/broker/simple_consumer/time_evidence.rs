@@ -130,7 +130,7 @@ impl TimeEvidence {
         }
     }
 
-    /// Decides if the message before the result has no timestamp, and so can be of any time.
+    /// Decides by the times of the files, because the preceding message has no timestamp, and can be of any time.
     fn decide_by_files(&self) -> TimeDecision {
         let Some(files) = self.files else {
             return TimeDecision::NeedsFiles;
@@ -150,6 +150,7 @@ impl TimeEvidence {
         } else if let FileTimes::SomeOlder(file_start) = files {
             found = FoundOffset::at_older_file(file_start.min(found.offset));
         } else {
+            // No file is known to be older, so even the first message can be of the time.
             found = FoundOffset::at(self.log_start.min(found.offset));
         }
         self.check_retention(found)

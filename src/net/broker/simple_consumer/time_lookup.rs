@@ -32,7 +32,7 @@ use crate::protocol::OffsetTime;
 use crate::sync::unix_millis;
 
 /// Factor by which the search for a preceding message grows after it has found only markers and gaps.
-const WIDENING: i64 = 16;
+const WIDENING_FACTOR: i64 = 16;
 
 type Evidence = BTreeMap<TopicPartition, TimeEvidence>;
 
@@ -67,6 +67,7 @@ impl<'a> TimeLookup<'a> {
     ///
     /// They are earlier than the first such message if timestamps are missing, or an open transaction hides it.
     pub(crate) fn starts(&self, times: &Times, bound: TimeBound) -> Result<FoundOffsets, Error> {
+        // The default is `read_uncommitted`, so the broker also searches after the start of an open transaction.
         let lookup = OffsetLookup::new(self.leader, IsolationLevel::default());
         self.find(&lookup, times, bound, &OffsetMap::new())
     }
@@ -77,6 +78,100 @@ impl<'a> TimeLookup<'a> {
     pub(crate) fn ends(&self, times: &Times, searched: &OffsetMap) -> Result<FoundOffsets, Error> {
         let lookup = OffsetLookup::new(self.leader, self.isolation);
         self.find(&lookup, times, TimeBound::End, searched)
+    }
+
+    fn find(
+        &self,
+        lookup: &OffsetLookup<'_>,
+        times: &Times,
+        bound: TimeBound,
+        searched: &OffsetMap,
+    ) -> Result<FoundOffsets, Error> {
+        // 1. Request the offsets.
+        let mut found = lookup.find(times.clone(), bound)?;
+        mark_early_results(lookup, times, &mut found);
+        let claims = claims(times, &found);
+
+        // 2. Read from each claimed offset to the first message of the time.
+        let rules = SearchRules { bound, searched };
+        let mut logs = SearchedLogs::new();
+        for claim in claims.iter().filter(|it| !it.listed.is_log_end) {
+            logs.insert(claim.partition.clone(), rules.search_from_claim(claim));
+        }
+        self.read(&mut logs, self.isolation)?;
+        for (partition, log) in logs {
+            found.insert(partition, log.result());
+        }
+
+        // 3. Check the claims. The preceding message usually decides. Each later call handles only the logs for which
+        // `TimeEvidence::decide` needs it.
+        let mut evidence = begin_evidence(lookup, claims, &found, &rules)?;
+        self.read_preceding(&mut evidence)?;
+        self.search_whole_logs(&mut evidence, &rules)?;
+        add_file_times(lookup, &mut evidence)?;
+        add_oldest_offsets(lookup, &mut evidence)?;
+        found.extend(results(evidence)?);
+        Ok(found)
+    }
+
+    /// Reads the message before each result.
+    ///
+    /// A fetch only reads forward, and the offsets before a result can be markers, or gaps of compaction. So this reads
+    /// the last offset, then the 16 before it, then 256, until it finds a message or reaches the start of the log.
+    fn read_preceding(&self, all: &mut Evidence) -> Result<(), Error> {
+        let mut unread = Vec::new();
+        for (partition, evidence) in all.iter() {
+            // Aborted messages between the broker's result and the found one would hide the message before them.
+            let end = match evidence.found.claimed_offset {
+                Some(claimed) => claimed.min(evidence.found.offset),
+                None => evidence.found.offset,
+            };
+            if evidence.log_start < end {
+                unread.push((partition.clone(), evidence.log_start..end));
+            }
+        }
+        let mut width = 1;
+        while !unread.is_empty() {
+            let mut logs = SearchedLogs::new();
+            for (partition, range) in &mut unread {
+                let from = range.end.saturating_sub(width).max(range.start);
+                logs.insert(partition.clone(), SearchedLog::passing(from..range.end));
+                range.end = from;
+            }
+            match self.read(&mut logs, IsolationLevel::ReadUncommitted) {
+                // The caller does not want these messages, so damage in them must not fail the lookup.
+                Err(error @ Error::Incomplete { .. }) => warn_of_unchecked(&logs, Some(&error)),
+                Err(error) => return Err(error),
+                Ok(()) => warn_of_unchecked(&logs, None),
+            }
+            // Continue further back only where the search has reached its limit without a message.
+            unread.retain(|(partition, range)| {
+                let is_empty =
+                    |it: &SearchedLog| it.last_passed().is_none() && it.result().is_log_end;
+                !range.is_empty() && logs.get(partition).is_some_and(is_empty)
+            });
+            for (partition, log) in logs {
+                all.entry(partition)
+                    .and_modify(|it| it.preceding = Preceding::of(log.last_passed()));
+            }
+            width = WIDENING_FACTOR.saturating_mul(width);
+        }
+        Ok(())
+    }
+
+    /// Replaces each result that is too late by that of a search from the start of its log.
+    fn search_whole_logs(&self, all: &mut Evidence, rules: &SearchRules<'_>) -> Result<(), Error> {
+        let mut logs = SearchedLogs::new();
+        for (partition, evidence) in with_decision(all, TimeDecision::NeedsSearch) {
+            let log = rules.search_from_log_start(partition, evidence);
+            logs.insert(partition.clone(), log);
+        }
+        self.read(&mut logs, self.isolation)?;
+        for (partition, log) in logs {
+            all.entry(partition)
+                .and_modify(|it| it.on_search(log.result(), log.last_passed()));
+        }
+        Ok(())
     }
 
     /// Requests a start for each partition from a leader with that epoch. Returns the results in the same order.
@@ -113,6 +208,7 @@ impl<'a> TimeLookup<'a> {
             logs.insert(partition, SearchedLog::within(range, older));
         }
         self.read(&mut logs, IsolationLevel::ReadUncommitted)?;
+        // A search that has ended early, as at damage, cannot rule out an older message, so its partition stays too.
         logs.retain(|_, log| !log.result().is_log_end);
         Ok(logs.into_keys().collect())
     }
@@ -145,95 +241,6 @@ impl<'a> TimeLookup<'a> {
             .into_iter()
             .map(|(partition, log)| (partition, log.result()))
             .collect())
-    }
-
-    fn find(
-        &self,
-        lookup: &OffsetLookup<'_>,
-        times: &Times,
-        bound: TimeBound,
-        searched: &OffsetMap,
-    ) -> Result<FoundOffsets, Error> {
-        let mut found = lookup.find(times.clone(), bound)?;
-        mark_file_times(lookup, times, &mut found);
-        let claims = claims(times, &found);
-
-        let rules = SearchRules { bound, searched };
-        let mut logs = SearchedLogs::new();
-        for claim in claims.iter().filter(|it| !it.listed.is_log_end) {
-            logs.insert(claim.partition.clone(), rules.search_from_claim(claim));
-        }
-        self.read(&mut logs, self.isolation)?;
-        for (partition, log) in logs {
-            found.insert(partition, log.result());
-        }
-
-        let mut evidence = first_evidence(lookup, claims, &found, &rules)?;
-        self.read_preceding(&mut evidence)?;
-        self.search_whole_logs(&mut evidence, &rules)?;
-        add_file_times(lookup, &mut evidence)?;
-        add_oldest_offsets(lookup, &mut evidence)?;
-        found.extend(results(evidence)?);
-        Ok(found)
-    }
-
-    /// Replaces each result that is too late by that of a search from the start of its log.
-    fn search_whole_logs(&self, all: &mut Evidence, rules: &SearchRules<'_>) -> Result<(), Error> {
-        let mut logs = SearchedLogs::new();
-        for (partition, evidence) in with_decision(all, TimeDecision::NeedsSearch) {
-            let log = rules.search_from_log_start(partition, evidence);
-            logs.insert(partition.clone(), log);
-        }
-        self.read(&mut logs, self.isolation)?;
-        for (partition, log) in logs {
-            all.entry(partition)
-                .and_modify(|it| it.on_search(log.result(), log.last_passed()));
-        }
-        Ok(())
-    }
-
-    /// Reads the message before each result.
-    ///
-    /// A fetch only reads forward, and the offsets before a result can be markers, or gaps of compaction. So this reads
-    /// the last offset, then the 16 before it, then 256, until it finds a message or reaches the start of the log.
-    fn read_preceding(&self, all: &mut Evidence) -> Result<(), Error> {
-        let mut unread = Vec::new();
-        for (partition, evidence) in all.iter() {
-            // Aborted messages between the broker's result and the found one would hide the message before them.
-            let end = match evidence.found.claimed_offset {
-                Some(claimed) => claimed.min(evidence.found.offset),
-                None => evidence.found.offset,
-            };
-            if evidence.log_start < end {
-                unread.push((partition.clone(), evidence.log_start..end));
-            }
-        }
-        let mut width = 1;
-        while !unread.is_empty() {
-            let mut logs = SearchedLogs::new();
-            for (partition, range) in &mut unread {
-                let from = range.end.saturating_sub(width).max(range.start);
-                logs.insert(partition.clone(), SearchedLog::passing(from..range.end));
-                range.end = from;
-            }
-            match self.read(&mut logs, IsolationLevel::ReadUncommitted) {
-                // The caller does not want these messages, so damage in them must not fail the lookup.
-                Err(error @ Error::Incomplete { .. }) => warn_of_unchecked(&logs, Some(&error)),
-                Err(error) => return Err(error),
-                Ok(()) => warn_of_unchecked(&logs, None),
-            }
-            unread.retain(|(partition, range)| {
-                let is_empty =
-                    |it: &SearchedLog| it.last_passed().is_none() && it.result().is_log_end;
-                !range.is_empty() && logs.get(partition).is_some_and(is_empty)
-            });
-            for (partition, log) in logs {
-                all.entry(partition)
-                    .and_modify(|it| it.preceding = Preceding::of(log.last_passed()));
-            }
-            width = WIDENING.saturating_mul(width);
-        }
-        Ok(())
     }
 
     fn read(&self, logs: &mut SearchedLogs, isolation: IsolationLevel) -> Result<(), Error> {
@@ -282,7 +289,7 @@ impl SearchRules<'_> {
 /// Marks the results that can be too early, because the broker has found them without timestamps.
 ///
 /// No offset is too early for the time 0. Neither is the end of a log, which is also the result for an empty one.
-fn mark_file_times(lookup: &OffsetLookup<'_>, times: &Times, listed: &mut FoundOffsets) {
+fn mark_early_results(lookup: &OffsetLookup<'_>, times: &Times, listed: &mut FoundOffsets) {
     let mut inexact = Vec::new();
     for (partition, time) in times {
         if let OffsetTime::Timestamp(1..) = time
@@ -323,7 +330,7 @@ fn claims<'a>(times: &'a Times, found: &FoundOffsets) -> Vec<TimeClaim<'a>> {
 }
 
 /// Requests the start of each log whose claim needs a check, and begins its evidence.
-fn first_evidence(
+fn begin_evidence(
     lookup: &OffsetLookup<'_>,
     mut claims: Vec<TimeClaim<'_>>,
     found: &FoundOffsets,
