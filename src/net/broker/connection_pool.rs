@@ -45,17 +45,14 @@ const MAX_IDLE_AT_HANDOVER: Duration = Duration::from_secs(10);
 const RETURN_CHECK: Duration = Duration::from_millis(5);
 
 /// How long a call waits for a borrowed connection before it opens another one.
-const SHORT_LOAN: Duration = Duration::from_millis(50);
-const _: () = assert!(RETURN_CHECK.as_millis() < SHORT_LOAN.as_millis());
+const MAX_LOAN_WAIT: Duration = Duration::from_millis(50);
+const _: () = assert!(RETURN_CHECK.as_millis() < MAX_LOAN_WAIT.as_millis());
 
 /// The time in which a working coordinator responds, so that the reserved connection is free again.
 pub(crate) const COORDINATOR_RESPONSE: Duration = Duration::from_millis(500);
 
-/// The idle connections of one client to one cluster. Clones share them.
-///
-/// A call has its connection to itself. Another call soon opens a second one, and waits for longer only if that fails.
-#[derive(Clone, Default)]
 /// The idle connections of one client to one cluster, and the settings for new ones. Clones share them.
+#[derive(Clone, Default)]
 pub(crate) struct ConnectionPool {
     pub(crate) cluster: ClusterIdentity,
     /// Knows the brokers that have not responded to a request for metadata or offsets.
@@ -202,7 +199,7 @@ impl PoolUser {
         if self.is_borrower() || self.may_take_over(&dialer.options) {
             let deadline = match self.checkout {
                 CheckoutMode::Reserved => sync::now() + COORDINATOR_RESPONSE,
-                _ => sync::now() + SHORT_LOAN,
+                _ => sync::now() + MAX_LOAN_WAIT,
             };
             if let Some(idle) = self.await_idle(dialer, deadline, self.checkout.usual_scope())? {
                 return Ok(idle);
@@ -246,6 +243,7 @@ impl PoolUser {
             // references would form a cycle, and never be freed.
             let socket = connection.stream.socket();
             socket.pass_to(&Canceller::new(), &dialer.silence);
+            // A connection that has only had its handshake can be dropped while idle too, so it must count as reused.
             connection.used.get_or_insert_with(sync::now);
             let idle = IdleConnection {
                 broker: self.broker.clone(),

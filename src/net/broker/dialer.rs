@@ -5,6 +5,8 @@
 //!
 //! `open` runs the whole handshake, one request at a time, and only then does a `Connection` exist. Pipelining two
 //! requests would save a round trip, but over TLS, Kafka 2.5 to 3.3 leave the second unread for 300 ms (KAFKA-13559).
+//! If the broker's version is unknown, a *probe* comes first: a request that shows whether it is `V0_10`, which means
+//! Kafka 0.10 or any later one.
 //!
 //! A distant broker can get further fetchers, which only add speed. Their connections are *optional*, and all others
 //! are *necessary*. A broker can limit the connections of a client, so if a necessary one fails to open, we close the
@@ -64,8 +66,7 @@ pub(super) struct Dialer {
     pub(super) all_optional: OptionalConnections,
     /// Our entry in `all_optional`, if this dialer belongs to a further fetcher.
     pub(super) optional: Option<Arc<OptionalConnection>>,
-    /// The address and the version of the last handshake. They save the next connection a probe, which is a request
-    /// that detects the version.
+    /// The address and the version of the last handshake. They save the next connection a probe.
     pub(super) probed: Option<(SocketAddr, ProtocolVersion)>,
 }
 
@@ -178,45 +179,6 @@ impl Dialer {
             latency: Duration::ZERO,
             throttle: Throttle::None,
         })
-    }
-
-    /// Records that a new connection has served its first request.
-    pub(super) fn on_success(&self, target: SocketAddr) {
-        address_order::put_first(target);
-        #[cfg(feature = "security")]
-        self.options.security.pauses().reset(&self.address);
-    }
-
-    /// Closes a connection whose request has failed, and returns the error for the caller.
-    pub(super) fn on_failure(&mut self, connection: Connection, error: Error) -> Error {
-        if self.canceller.is_cancelled() {
-            return Error::Closed;
-        }
-        // Brokers close idle connections. So a socket error on a connection that has worked is no failure of the
-        // address, unless it is a timeout.
-        let is_ordinary_loss = connection.used.is_some() && matches!(error, Error::Broker { .. });
-        if !is_ordinary_loss || is_timeout(&error) {
-            address_order::put_last(connection.target);
-        }
-        if !is_ordinary_loss {
-            // The broker may have restarted with another version.
-            self.probed = None;
-        }
-        if connection.stream.has_responded || self.optional.is_some() {
-            return error;
-        }
-        // No request has had a response, so this counts as a failure to connect.
-        self.give_up(self.explain(error))
-    }
-
-    /// Creates the error for a response that contains only `code`.
-    pub(super) fn refused(&self, api: &'static str, code: ErrorCode) -> Error {
-        let address = self.address.clone();
-        Error::Refused { address, api, code }
-    }
-
-    fn has_login(&self) -> bool {
-        self.options.security.protocol().has_login()
     }
 
     /// Returns a stream that is ready for the login or ApiVersions, and the version to use on it.
@@ -370,6 +332,45 @@ impl Dialer {
         let mut frame = encode(request, version, &self.options.client_id, Vec::new())?;
         stream.send(&mut frame)?;
         stream.receive::<Q, _>(MAX_RESPONSE_BYTES, |it| Q::Response::decode(version, it))
+    }
+
+    /// Records that a new connection has served its first request.
+    pub(super) fn on_success(&self, target: SocketAddr) {
+        address_order::put_first(target);
+        #[cfg(feature = "security")]
+        self.options.security.pauses().reset(&self.address);
+    }
+
+    /// Closes a connection whose request has failed, and returns the error for the caller.
+    pub(super) fn on_failure(&mut self, connection: Connection, error: Error) -> Error {
+        if self.canceller.is_cancelled() {
+            return Error::Closed;
+        }
+        // Brokers close idle connections. So a socket error on a connection that has worked is no failure of the
+        // address, unless it is a timeout.
+        let is_ordinary_loss = connection.used.is_some() && matches!(error, Error::Broker { .. });
+        if !is_ordinary_loss || is_timeout(&error) {
+            address_order::put_last(connection.target);
+        }
+        if !is_ordinary_loss {
+            // The broker may have restarted with another version.
+            self.probed = None;
+        }
+        if connection.stream.has_responded || self.optional.is_some() {
+            return error;
+        }
+        // No request has had a response, so this counts as a failure to connect.
+        self.give_up(self.explain(error))
+    }
+
+    /// Creates the error for a response that contains only `code`.
+    pub(super) fn refused(&self, api: &'static str, code: ErrorCode) -> Error {
+        let address = self.address.clone();
+        Error::Refused { address, api, code }
+    }
+
+    fn has_login(&self) -> bool {
+        self.options.security.protocol().has_login()
     }
 
     /// Adds the likely cause to a failure before the first response.

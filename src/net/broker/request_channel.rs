@@ -3,6 +3,9 @@
 //! Begin with [`RequestChannel::call`]. Its steps are `begin_response`, which sends the request, `read` and
 //! `end_response`. A fetcher calls them itself, to handle a response while it arrives.
 //!
+//! A broker *throttles* a client that exceeds a quota. Before Kafka 2.0 it delays the response. Later brokers respond
+//! at once, and then do not read the connection for a while. Neither pause may count as silence.
+//!
 //! A NAT can drop an idle connection without notice to either side. How we detect that depends on the request:
 //!
 //! - A heartbeat or a lookup is *prompt*: the broker responds at once, and a repetition does no harm. If a reused
@@ -92,6 +95,132 @@ impl RequestChannel {
             connections: 0,
             throttle: Throttle::None,
             frame: Vec::new(),
+        }
+    }
+
+    /// Sends `request` and returns its response. Connects if necessary.
+    pub(crate) fn call<Q: Request>(
+        &mut self,
+        request: &Q,
+        version: i16,
+    ) -> Result<Q::Response, Error> {
+        let decode = |body: &mut Reader<'_>| Q::Response::decode(version, body);
+        self.exchange(request, version, MAX_RESPONSE_BYTES, decode)
+    }
+
+    /// Like [`call`](Self::call), but with another socket timeout.
+    pub(crate) fn call_within<Q: Request>(
+        &mut self,
+        request: &Q,
+        version: i16,
+        timeout: Duration,
+    ) -> Result<Q::Response, Error> {
+        let usual = mem::replace(&mut self.dialer.options.socket_timeout, timeout);
+        let response = self.call(request, version);
+        self.dialer.options.socket_timeout = usual;
+        response
+    }
+
+    /// Like [`call`](Self::call), but with a size limit and with `decode`, which reads the response while it arrives.
+    pub(super) fn exchange<Q: Request, T>(
+        &mut self,
+        request: &Q,
+        version: i16,
+        max_response_bytes: usize,
+        decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
+    ) -> Result<T, Error> {
+        let mut body = self.begin_response(request, version, max_response_bytes)?;
+        let response = self.read::<Q, _>(&mut body, decode)?;
+        self.end_response::<Q>(&mut body);
+        Ok(response)
+    }
+
+    /// Sends `request`, and waits for the start of its response. Returns the body, for [`read`](Self::read).
+    pub(super) fn begin_response<Q: Request>(
+        &mut self,
+        request: &Q,
+        version: i16,
+        max_response_bytes: usize,
+    ) -> Result<Reader<'static>, Error> {
+        let deadline = self.send(request, version)?;
+        let mut connection = self.connection.take().ok_or(Error::Closed)?;
+        let body = self.await_response::<Q>(&mut connection, deadline, max_response_bytes);
+        self.connection = Some(connection);
+        body.map_err(|error| self.fail(error))
+    }
+
+    /// Sends `request` without waiting for a response. Returns the deadline for the response.
+    pub(super) fn send<Q: Request>(&mut self, request: &Q, version: i16) -> Result<Instant, Error> {
+        let buffer = mem::take(&mut self.frame);
+        self.frame = encode(request, version, &self.dialer.options.client_id, buffer)?;
+        self.await_quota();
+        let mut connection = self.take_connection()?;
+        self.dialer.silence.postpone(self.throttle.delay());
+        let deadline = self.deadline();
+        connection.stream.socket().set_deadline(deadline);
+        let sent = connection.stream.send(&mut self.frame);
+        self.connection = Some(connection);
+        sent.map(|()| deadline).map_err(|error| self.fail(error))
+    }
+
+    fn await_response<Q: Request>(
+        &mut self,
+        connection: &mut Connection,
+        mut deadline: Instant,
+        max_response_bytes: usize,
+    ) -> Result<Reader<'static>, Error> {
+        let is_reused = connection.used.is_some();
+        if Q::IS_PROMPT && is_reused {
+            deadline = self.replace_if_silent(connection, deadline)?;
+        }
+        let timeout = self.dialer.options.socket_timeout + self.throttle.delay();
+        let socket = connection.stream.socket();
+        socket.set_deadline(deadline);
+        socket.extend_after_each(MIN_PROGRESS, timeout, None);
+        connection.stream.begin_response::<Q>(max_response_bytes)
+    }
+
+    /// Reads the next fields of `body` with `decode`.
+    pub(super) fn read<Q: Request, T>(
+        &mut self,
+        body: &mut Reader<'static>,
+        decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
+    ) -> Result<T, Error> {
+        let connection = self.connection.as_mut().ok_or(Error::Closed)?;
+        let result = connection.stream.read::<Q, _>(body, decode);
+        result.map_err(|error| self.fail(error))
+    }
+
+    /// Skips the rest of `body`, and records what the response has shown about the broker.
+    pub(super) fn end_response<Q: Request>(&mut self, body: &mut Reader<'static>) {
+        let Some(mut connection) = self.connection.take() else {
+            return;
+        };
+        connection.stream.end_response::<Q>(body);
+        let throttle_time = body.throttle_time();
+        let is_first_response = connection.used.is_none();
+        connection.used = Some(sync::now());
+        if is_first_response {
+            self.dialer.on_success(connection.target);
+        }
+        if Q::IS_PROMPT {
+            // A slow response raises the estimate at once, and each quick one lowers it by an eighth.
+            let elapsed = sync::now() - connection.stream.sent;
+            connection.latency = elapsed.max(connection.latency * 7 / 8);
+        }
+        if let Some(pool_user) = &self.pool_user {
+            pool_user.record_distance(connection.stream.distance);
+        }
+        self.throttle = Throttle::new(throttle_time, connection.supported.mutes_over_quota());
+        connection.throttle = self.throttle;
+        if !throttle_time.is_zero() {
+            let address = &self.dialer.address;
+            log::debug!("broker {address} throttles this client for {throttle_time:?}");
+            self.dialer.silence.record_throttle(throttle_time);
+        }
+        // If the rest was not skipped, the next request would read it as its own response.
+        if !connection.stream.has_unread_body {
+            self.connection = Some(connection);
         }
     }
 
@@ -228,132 +357,6 @@ impl RequestChannel {
         connection.is_none_or(|it| it.supported.allows_tiered_storage())
     }
 
-    /// Sends `request` and returns its response. Connects if necessary.
-    pub(crate) fn call<Q: Request>(
-        &mut self,
-        request: &Q,
-        version: i16,
-    ) -> Result<Q::Response, Error> {
-        let decode = |body: &mut Reader<'_>| Q::Response::decode(version, body);
-        self.exchange(request, version, MAX_RESPONSE_BYTES, decode)
-    }
-
-    /// Like [`call`](Self::call), but with another socket timeout.
-    pub(crate) fn call_within<Q: Request>(
-        &mut self,
-        request: &Q,
-        version: i16,
-        timeout: Duration,
-    ) -> Result<Q::Response, Error> {
-        let usual = mem::replace(&mut self.dialer.options.socket_timeout, timeout);
-        let response = self.call(request, version);
-        self.dialer.options.socket_timeout = usual;
-        response
-    }
-
-    /// Like [`call`](Self::call), but with a size limit and with `decode`, which reads the response while it arrives.
-    pub(super) fn exchange<Q: Request, T>(
-        &mut self,
-        request: &Q,
-        version: i16,
-        max_response_bytes: usize,
-        decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
-    ) -> Result<T, Error> {
-        let mut body = self.begin_response(request, version, max_response_bytes)?;
-        let response = self.read::<Q, _>(&mut body, decode)?;
-        self.end_response::<Q>(&mut body);
-        Ok(response)
-    }
-
-    /// Sends `request`, and waits for the start of its response. Returns the body, for [`read`](Self::read).
-    pub(super) fn begin_response<Q: Request>(
-        &mut self,
-        request: &Q,
-        version: i16,
-        max_response_bytes: usize,
-    ) -> Result<Reader<'static>, Error> {
-        let deadline = self.send(request, version)?;
-        let mut connection = self.connection.take().ok_or(Error::Closed)?;
-        let body = self.await_response::<Q>(&mut connection, deadline, max_response_bytes);
-        self.connection = Some(connection);
-        body.map_err(|error| self.fail(error))
-    }
-
-    fn await_response<Q: Request>(
-        &mut self,
-        connection: &mut Connection,
-        mut deadline: Instant,
-        max_response_bytes: usize,
-    ) -> Result<Reader<'static>, Error> {
-        let is_reused = connection.used.is_some();
-        if Q::IS_PROMPT && is_reused {
-            deadline = self.replace_if_silent(connection, deadline)?;
-        }
-        let timeout = self.dialer.options.socket_timeout + self.throttle.delay();
-        let socket = connection.stream.socket();
-        socket.set_deadline(deadline);
-        socket.extend_after_each(MIN_PROGRESS, timeout, None);
-        connection.stream.begin_response::<Q>(max_response_bytes)
-    }
-
-    /// Reads the next fields of `body` with `decode`.
-    pub(super) fn read<Q: Request, T>(
-        &mut self,
-        body: &mut Reader<'static>,
-        decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
-    ) -> Result<T, Error> {
-        let connection = self.connection.as_mut().ok_or(Error::Closed)?;
-        let result = connection.stream.read::<Q, _>(body, decode);
-        result.map_err(|error| self.fail(error))
-    }
-
-    /// Skips the rest of `body`, and records what the response has shown about the broker.
-    pub(super) fn end_response<Q: Request>(&mut self, body: &mut Reader<'static>) {
-        let Some(mut connection) = self.connection.take() else {
-            return;
-        };
-        connection.stream.end_response::<Q>(body);
-        let throttle_time = body.throttle_time();
-        let is_first_response = connection.used.is_none();
-        connection.used = Some(sync::now());
-        if is_first_response {
-            self.dialer.on_success(connection.target);
-        }
-        if Q::IS_PROMPT {
-            // A slow response raises the estimate at once, and each quick one lowers it by an eighth.
-            let elapsed = sync::now() - connection.stream.sent;
-            connection.latency = elapsed.max(connection.latency * 7 / 8);
-        }
-        if let Some(pool_user) = &self.pool_user {
-            pool_user.record_distance(connection.stream.distance);
-        }
-        self.throttle = Throttle::new(throttle_time, connection.supported.mutes_over_quota());
-        connection.throttle = self.throttle;
-        if !throttle_time.is_zero() {
-            let address = &self.dialer.address;
-            log::debug!("broker {address} throttles this client for {throttle_time:?}");
-            self.dialer.silence.record_throttle(throttle_time);
-        }
-        // If the rest was not skipped, the next request would read it as its own response.
-        if !connection.stream.has_unread_body {
-            self.connection = Some(connection);
-        }
-    }
-
-    /// Sends `request` without waiting for a response. Returns the deadline for that.
-    pub(super) fn send<Q: Request>(&mut self, request: &Q, version: i16) -> Result<Instant, Error> {
-        let buffer = mem::take(&mut self.frame);
-        self.frame = encode(request, version, &self.dialer.options.client_id, buffer)?;
-        self.await_quota();
-        let mut connection = self.take_connection()?;
-        self.dialer.silence.postpone(self.throttle.delay());
-        let deadline = self.deadline();
-        connection.stream.socket().set_deadline(deadline);
-        let sent = connection.stream.send(&mut self.frame);
-        self.connection = Some(connection);
-        sent.map(|()| deadline).map_err(|error| self.fail(error))
-    }
-
     /// Waits until the broker reads from the connection again. Ends early if it is closed or the call is cancelled.
     pub(crate) fn await_quota(&mut self) {
         // A connection from the pool brings the throttle of its last borrower.
@@ -449,6 +452,7 @@ impl RequestChannel {
             Some(pool_user) if self.dialer.optional.is_none() => {
                 pool_user.acquire(&mut self.dialer)
             }
+            // A further fetcher must not replace its optional connection from the pool. The dialer refuses it too.
             _ => self.dialer.connect(self.dialer.options.socket_timeout),
         }
     }

@@ -6,7 +6,8 @@
 //! round continues. Brokers 2 and 3 report epoch 5, and the [`Quorum`] chooses their response.
 //!
 //! A broker is *registered* if the [`BrokerDirectory`] has it, and *listed* if a response names it as alive. A
-//! *bootstrap server* is only an address from `bootstrap.servers`, and can be another name of any broker.
+//! *bootstrap server* is only an address from `bootstrap.servers`, and can be another name of any broker. A broker is
+//! *silent* if [`BrokerOrder`] puts it last, usually after a timeout.
 
 mod quorum;
 
@@ -31,7 +32,7 @@ use crate::protocol::{
 use crate::thread::guarded_log;
 
 /// The version that all brokers from 0.8.0 on support.
-const OLDEST: i16 = 0;
+const OLDEST_VERSION: i16 = 0;
 
 /// The first version with `allow_auto_topic_creation` (0.11, KAFKA-5291).
 const FIRST_WITHOUT_CREATION: i16 = 4;
@@ -118,7 +119,7 @@ impl RoundOutcome {
 impl MetadataRound<'_> {
     /// Accepts the first response that needs no confirmation, or else the response that the [`Quorum`] chooses.
     pub(super) fn run(&self, registered: &RegisteredBrokers) -> RoundOutcome {
-        let mut queue = self.first_order(&registered.brokers);
+        let mut queue = self.initial_queue(&registered.brokers);
         let mut tried = Vec::new();
         let mut failures = Vec::new();
         let mut quorum = Quorum::default();
@@ -165,7 +166,7 @@ impl MetadataRound<'_> {
     }
 
     /// Returns the order in which to try `brokers`: usually at random, then bootstrap servers, then silent brokers.
-    fn first_order(&self, brokers: &[Broker]) -> VecDeque<Broker> {
+    fn initial_queue(&self, brokers: &[Broker]) -> VecDeque<Broker> {
         let mut order = self.order.sort(brokers);
         let pool = self.directory.connections();
         let needs_connection = |broker: &Broker| !pool.has_idle(broker);
@@ -288,12 +289,13 @@ impl MetadataRound<'_> {
             let ours = FullMetadataRequest::VERSIONS;
             let version = match channel.common_version::<FullMetadataRequest>(ours)? {
                 common @ FIRST_WITHOUT_CREATION.. => common,
-                _ => OLDEST,
+                _ => OLDEST_VERSION,
             };
             // An old broker can create a missing topic that a request names. We then request all topics, with an
-            // empty list, and filter the response. Otherwise we prefer names, because that response omits denied ones.
-            let avoids_names =
-                version == OLDEST && !query.may_create && self.directory.may_create_topics();
+            // empty list, and filter the response. Otherwise we use names, because the full list omits denied topics.
+            let avoids_names = version == OLDEST_VERSION
+                && !query.may_create
+                && self.directory.may_create_topics();
             let topics = if query.finds_all || avoids_names {
                 &[]
             } else {

@@ -75,7 +75,7 @@ impl CoordinatorOptions {
 ///
 /// Each connection uses the versions of the coordinator's current registration, which a rolling upgrade changes.
 ///
-/// Unlike Kafka 0.8.2.2, the search is limited.
+/// Unlike in Kafka 0.8.2.2, a search fails after a limited number of rounds.
 pub(super) struct CoordinatorChannel {
     pub(super) directory: Arc<dyn BrokerDirectory>,
     pub(super) options: CoordinatorOptions,
@@ -114,35 +114,6 @@ impl CoordinatorChannel {
         }
     }
 
-    /// Makes the next call of each channel search for the coordinator, and send that request to the old one last.
-    pub(super) fn forget(&self) {
-        let forgotten = self.coordinator.lock().take();
-        if let Some(coordinator) = forgotten {
-            self.options.doubts.raise(coordinator.broker.id);
-        }
-    }
-
-    /// Closes the connection, after the current call.
-    pub(super) fn disconnect(&self) {
-        *self.coordinator.lock() = None;
-    }
-
-    /// Makes `end` cancel the requests of this channel. A stop signal has no effect for the next `grace`.
-    fn cancel_at(&self, end: &CallEnd, grace: Duration) {
-        let end = end.clone();
-        let grace_end = sync::now() + grace;
-        self.canceller.replace_reason(move || {
-            !(end.is_entitled)() || (end.stop.is_stopped() && grace_end <= sync::now())
-        });
-    }
-
-    /// Searches for the coordinator, unless it is known.
-    pub(super) fn locate(&self, end: &CallEnd) -> Result<(), Error> {
-        let mut slot = self.coordinator.lock();
-        *slot = Some(self.prepare(slot.take(), end)?);
-        Ok(())
-    }
-
     /// Sends `request` to the coordinator. Returns that broker and its response.
     ///
     /// The coordinator holds JoinGroup and SyncGroup until other members are ready. Only these two requests have a
@@ -173,38 +144,6 @@ impl CoordinatorChannel {
         let broker = coordinator.broker.clone();
         *slot = Some(coordinator);
         Ok((broker, response))
-    }
-
-    fn send<Q: Request>(
-        &self,
-        coordinator: &mut Coordinator,
-        request: &Q,
-        versions: RangeInclusive<i16>,
-        timeout: Duration,
-    ) -> Result<Q::Response, Error> {
-        let channel = &mut coordinator.channel;
-        let version = channel.common_version::<Q>(versions)?;
-        self.hides_topics
-            .store(channel.hides_topics(), Ordering::Relaxed);
-        // If a connection is silent, the channel repeats a heartbeat on a new one. It must not repeat a commit, because
-        // the first copy could arrive late, and overwrite a newer offset. So test the connection first.
-        if !Q::IS_PROMPT {
-            channel.check_if_idle()?;
-        }
-        let broker = &coordinator.broker;
-        guarded_log(|| log::debug!("sending {} v{version} to coordinator {broker}", Q::API));
-        channel.call_within(request, version, timeout)
-    }
-
-    /// Raises a doubt after a timeout. After a response, searches need not try this broker last.
-    fn update_doubts<T>(&self, coordinator: &Coordinator, result: &Result<T, Error>) {
-        let doubts = &self.options.doubts;
-        if result.as_ref().is_err_and(is_timeout) {
-            doubts.raise(coordinator.broker.id);
-        } else if coordinator.doubt_count == doubts.count() {
-            // If another channel had raised a doubt during the call, the broker would have to stay last.
-            doubts.order.note(coordinator.broker.id, result);
-        }
     }
 
     /// Returns the coordinator for the next request: the `known` one, unless a doubt requires a search.
@@ -238,6 +177,67 @@ impl CoordinatorChannel {
             doubt_count,
             channel,
         })
+    }
+
+    fn send<Q: Request>(
+        &self,
+        coordinator: &mut Coordinator,
+        request: &Q,
+        versions: RangeInclusive<i16>,
+        timeout: Duration,
+    ) -> Result<Q::Response, Error> {
+        let channel = &mut coordinator.channel;
+        let version = channel.common_version::<Q>(versions)?;
+        self.hides_topics
+            .store(channel.hides_topics(), Ordering::Relaxed);
+        // If a connection is silent, the channel repeats a heartbeat on a new one. It must not repeat a commit, because
+        // the first copy could arrive late, and overwrite a newer offset. So test the connection first.
+        if !Q::IS_PROMPT {
+            channel.check_if_idle()?;
+        }
+        let broker = &coordinator.broker;
+        guarded_log(|| log::debug!("sending {} v{version} to coordinator {broker}", Q::API));
+        channel.call_within(request, version, timeout)
+    }
+
+    /// Raises a doubt after a timeout. After a response, searches need not try this broker last.
+    fn update_doubts<T>(&self, coordinator: &Coordinator, result: &Result<T, Error>) {
+        let doubts = &self.options.doubts;
+        if result.as_ref().is_err_and(is_timeout) {
+            doubts.raise(coordinator.broker.id);
+        } else if coordinator.doubt_count == doubts.count() {
+            // The count rises if another channel raises a doubt during the call. Our response must not undo that doubt.
+            doubts.order.note(coordinator.broker.id, result);
+        }
+    }
+
+    /// Makes `end` cancel the requests of this channel. A stop signal has no effect for the next `grace`.
+    fn cancel_at(&self, end: &CallEnd, grace: Duration) {
+        let end = end.clone();
+        let grace_end = sync::now() + grace;
+        self.canceller.replace_reason(move || {
+            !(end.is_entitled)() || (end.stop.is_stopped() && grace_end <= sync::now())
+        });
+    }
+
+    /// Makes the next call of each channel search for the coordinator. The search tries the old one last.
+    pub(super) fn forget(&self) {
+        let forgotten = self.coordinator.lock().take();
+        if let Some(coordinator) = forgotten {
+            self.options.doubts.raise(coordinator.broker.id);
+        }
+    }
+
+    /// Closes the connection, after the current call.
+    pub(super) fn disconnect(&self) {
+        *self.coordinator.lock() = None;
+    }
+
+    /// Searches for the coordinator, unless it is known.
+    pub(super) fn locate(&self, end: &CallEnd) -> Result<(), Error> {
+        let mut slot = self.coordinator.lock();
+        *slot = Some(self.prepare(slot.take(), end)?);
+        Ok(())
     }
 
     /// Searches for the coordinator, and shares the result with the member's other channel.
