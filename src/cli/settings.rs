@@ -78,11 +78,12 @@ impl Settings {
         }
         let (builder, group) = with_reading_group(builder, group_name, "console-consumer")?;
         let builder = with_consume_flags(builder, arguments, &common, group)?;
-        let mut settings = Self::build_or_restart(builder, &arguments.common, group)?;
+        let mut settings = Self::from_builder(builder, &arguments.common, group)?;
         // `--quiet` hides the warnings of possible losses, unless the run must fail for a loss.
         pass_losses(settings.config.fail_on_data_loss());
 
-        // A temporary group only finds later partitions, which a window with an end does not read.
+        // A temporary group only serves to find partitions that are created during the run. A *window*, which is a run
+        // with its own start and an end, does not read those. Neither does a run that names its partitions.
         let is_window = has_own_start(arguments) && settings.config.stop_at_end();
         if is_window || arguments.chooses_partitions() {
             debug_assert_eq!(group, GroupMode::Temporary);
@@ -94,6 +95,93 @@ impl Settings {
         settings.check_end(arguments)?;
         settings.warn_if_window_is_empty(arguments);
         Ok(settings)
+    }
+
+    pub(crate) fn for_perf(arguments: &PerfArguments) -> Result<Self, ExitError> {
+        let (builder, group_name) = merge_sources(&arguments.common)?;
+        let (mut builder, group) = with_reading_group(builder, group_name, "perf-consumer")?;
+        let wanted = arguments
+            .from_latest
+            .then_some((AutoOffsetReset::Largest, "--from-latest"));
+        builder = with_offset_reset(
+            builder,
+            &arguments.common,
+            wanted,
+            AutoOffsetReset::Smallest,
+        )?;
+        if builder.get(TIMEOUT).is_none() {
+            builder = builder.set(TIMEOUT, "1000");
+        }
+        if let Some(bytes) = arguments.fetch_size {
+            builder = builder.fetch_message_max_bytes(bytes);
+        }
+        if group == GroupMode::Named {
+            // With an application's property file, a commit would make the application skip the measured messages.
+            builder = builder.auto_commit_enable(false);
+        }
+        // With --from-latest, the run measures messages that are written during it.
+        builder = builder.stop_at_end(!arguments.from_latest);
+        builder = builder.fail_on_data_loss(false);
+        Self::from_builder(builder, &arguments.common, group)
+    }
+
+    /// The group counts as temporary if none is configured. The `defaults` apply to keys that are not set.
+    pub(crate) fn for_admin(
+        arguments: &CommonArguments,
+        defaults: &[(&str, &str)],
+    ) -> Result<Self, ExitError> {
+        let (builder, group_name) = merge_sources(arguments)?;
+        let (mut builder, group) = with_group(builder, group_name, "kzc");
+        for &(key, value) in defaults {
+            if builder.get(key).is_none() {
+                builder = builder.set(key, value);
+            }
+        }
+        if arguments.zookeeper.is_some() {
+            // The file must not redirect a deletion to the brokers' group of the same name.
+            builder = builder.group_coordination(GroupCoordination::ZooKeeper);
+        }
+        Self::from_builder(builder, arguments, group)
+    }
+
+    /// Applies the overrides that all commands need, and checks the configuration.
+    ///
+    /// Restarts the process if Kerberos needs another environment. Contacts the cluster only for a `--group` such as
+    /// `a%20b`, which can be the listed form of another name.
+    fn from_builder(
+        mut builder: ConsumerConfigBuilder,
+        arguments: &CommonArguments,
+        group: GroupMode,
+    ) -> Result<Self, ExitError> {
+        let is_unset = value(&builder, CONSUMED_ON)?.is_none();
+        if is_unset || parsed_value(&builder, CONSUMED_ON)? == Some(ConsumedOn::Ack) {
+            // The file can belong to an application that acknowledges messages. This tool does not, and without the
+            // key the library would advise calls of its API.
+            builder = builder.consumed_on(ConsumedOn::Next);
+        }
+        if group == GroupMode::Temporary {
+            builder = with_commits(builder);
+        }
+        let broker_wait = BrokerWait::of(&builder);
+        let build = |builder| build_or_restart(builder, arguments.config.as_deref());
+        let mut config = build(builder.clone())?;
+        if let Some(name) = &arguments.group {
+            let look_up = || exact_names(&config, vec![name.clone()]);
+            // A signal still ends the process at once, so the wait needs no shared `Ending`.
+            let found = broker_wait.retry(&Ending::default(), look_up)?;
+            if let [exact] = found.as_slice()
+                && exact != name
+            {
+                config = build(builder.group_id(exact))?;
+            }
+        }
+        Ok(Self {
+            config,
+            group,
+            may_ignore_start: false,
+            has_filter: false,
+            broker_wait,
+        })
     }
 
     pub(crate) fn has_named_group(&self) -> bool {
@@ -141,93 +229,6 @@ impl Settings {
             && matches!(arguments.offset(), None | Some(OffsetArgument::Latest))
             && arguments.topics.ranges.is_none()
     }
-
-    pub(crate) fn for_perf(arguments: &PerfArguments) -> Result<Self, ExitError> {
-        let (builder, group_name) = merge_sources(&arguments.common)?;
-        let (mut builder, group) = with_reading_group(builder, group_name, "perf-consumer")?;
-        let wanted = arguments
-            .from_latest
-            .then_some((AutoOffsetReset::Largest, "--from-latest"));
-        builder = with_offset_reset(
-            builder,
-            &arguments.common,
-            wanted,
-            AutoOffsetReset::Smallest,
-        )?;
-        if builder.get(TIMEOUT).is_none() {
-            builder = builder.set(TIMEOUT, "1000");
-        }
-        if let Some(bytes) = arguments.fetch_size {
-            builder = builder.fetch_message_max_bytes(bytes);
-        }
-        if group == GroupMode::Named {
-            // With an application's property file, a commit would make the application skip the measured messages.
-            builder = builder.auto_commit_enable(false);
-        }
-        // With --from-latest, the run measures messages that are written during it.
-        builder = builder.stop_at_end(!arguments.from_latest);
-        builder = builder.fail_on_data_loss(false);
-        Self::build_or_restart(builder, &arguments.common, group)
-    }
-
-    /// The group counts as temporary if none is configured. The `defaults` apply to keys that are not set.
-    pub(crate) fn for_admin(
-        arguments: &CommonArguments,
-        defaults: &[(&str, &str)],
-    ) -> Result<Self, ExitError> {
-        let (builder, group_name) = merge_sources(arguments)?;
-        let (mut builder, group) = with_group(builder, group_name, "kzc");
-        for &(key, value) in defaults {
-            if builder.get(key).is_none() {
-                builder = builder.set(key, value);
-            }
-        }
-        if arguments.zookeeper.is_some() {
-            // The file must not redirect a deletion to the brokers' group of the same name.
-            builder = builder.group_coordination(GroupCoordination::ZooKeeper);
-        }
-        Self::build_or_restart(builder, arguments, group)
-    }
-
-    /// Applies the overrides that all commands need, and checks the configuration.
-    ///
-    /// Restarts the process if Kerberos needs another environment. Contacts the cluster only for a `--group` such as
-    /// `a%20b`, which can be the listed form of another name.
-    fn build_or_restart(
-        mut builder: ConsumerConfigBuilder,
-        arguments: &CommonArguments,
-        group: GroupMode,
-    ) -> Result<Self, ExitError> {
-        let is_unset = value(&builder, CONSUMED_ON)?.is_none();
-        if is_unset || parsed_value(&builder, CONSUMED_ON)? == Some(ConsumedOn::Ack) {
-            // The file can belong to an application that acknowledges messages. This tool does not, and without the
-            // key the library would advise calls of its API.
-            builder = builder.consumed_on(ConsumedOn::Next);
-        }
-        if group == GroupMode::Temporary {
-            builder = with_commits(builder);
-        }
-        let broker_wait = BrokerWait::of(&builder);
-        let build = |builder| build_or_restart(builder, arguments.config.as_deref());
-        let mut config = build(builder.clone())?;
-        if let Some(name) = &arguments.group {
-            let look_up = || exact_names(&config, vec![name.clone()]);
-            // A signal still ends the process at once, so the wait needs no shared `Ending`.
-            let found = broker_wait.retry(&Ending::default(), look_up)?;
-            if let [exact] = found.as_slice()
-                && exact != name
-            {
-                config = build(builder.group_id(exact))?;
-            }
-        }
-        Ok(Self {
-            config,
-            group,
-            may_ignore_start: false,
-            has_filter: false,
-            broker_wait,
-        })
-    }
 }
 
 /// Returns whether the command line gives a time or an offset to start at.
@@ -247,7 +248,8 @@ fn with_consume_flags(
     }
     let has_end_time = has_end_time(&builder)?;
     if group == GroupMode::Temporary && has_end_time {
-        // A named group can stop at an open transaction, because its next run continues there. This group has none.
+        // A named group can stop at an open transaction, because its next run continues there. A temporary group has
+        // no next run, so it must wait for the transaction.
         builder = builder.stop_await_transactions(true);
     }
     // A run that starts after the newest message would have nothing before its end.
@@ -274,7 +276,7 @@ fn with_consume_flags(
         builder = builder.stop_at_end(true);
     }
     if arguments.fail_on_data_loss {
-        builder = fail_on_data_loss(builder)?;
+        builder = with_fail_on_data_loss(builder)?;
     }
     if parsed_value(&builder, CONSUMED_ON)? == Some(ConsumedOn::Return) {
         // A commit would cover messages that are not printed yet. Only `consume` prints, so the others keep `return`.
@@ -299,7 +301,9 @@ fn with_commits(mut builder: ConsumerConfigBuilder) -> ConsumerConfigBuilder {
 }
 
 /// Applies `--fail-on-data-loss`. Fails for a run without an end.
-fn fail_on_data_loss(builder: ConsumerConfigBuilder) -> Result<ConsumerConfigBuilder, ExitError> {
+fn with_fail_on_data_loss(
+    builder: ConsumerConfigBuilder,
+) -> Result<ConsumerConfigBuilder, ExitError> {
     if is_default(&builder, "stop.at.end", false)? && !has_end_time(&builder)? {
         return Err(ExitError::Usage(String::from(
             "--fail-on-data-loss requires a run with an end; pass --exit-at-end or --until-time",
@@ -361,7 +365,7 @@ fn with_reading_group(
         return Ok((builder, group));
     }
     if parsed_value(&builder, "offsets.storage")? == Some(OffsetsStorage::Kafka) {
-        // Old brokers cannot delete offsets, so a temporary group in ZooKeeper keeps them there.
+        // Old brokers cannot delete offsets, so a temporary group stores its offsets in ZooKeeper.
         builder = builder.offsets_storage(OffsetsStorage::ZooKeeper);
     }
     if let Some(list) = value(&builder, STRATEGY)?
@@ -461,6 +465,7 @@ fn configured_group(
     let Some(((flag, text), others)) = groups.split_first() else {
         return Ok(builder.get(GROUP).map(|it| it.trim().to_owned()));
     };
+    // Different texts can name the same group, so compare them with their variables replaced.
     let id =
         |text: &str| value(&builder.clone().group_id(text), GROUP).map(Option::unwrap_or_default);
     for (other_flag, other) in others.iter().filter(|(_, other)| other != text) {
@@ -486,7 +491,7 @@ fn start_flag(arguments: &ConsumeArguments) -> Option<(AutoOffsetReset, &'static
     }
 }
 
-/// Sets `auto.offset.reset` unless it is configured.
+/// Sets `auto.offset.reset` to the `wanted` value of a flag. Without a flag, a missing key gets the `default`.
 ///
 /// A flag overrides the file. As in Kafka 1.1.1, it must not contradict `--property`.
 fn with_offset_reset(
@@ -521,7 +526,7 @@ fn temporary_name(prefix: &str) -> String {
     format!("{prefix}-{}", RandomState::new().build_hasher().finish())
 }
 
-/// Returns the value of `key` without blanks and variables. A key that `get` finds can still have its default.
+/// Returns the trimmed value of `key`, with variables such as `${env:NAME}` replaced.
 pub(crate) fn value(
     builder: &ConsumerConfigBuilder,
     key: &str,

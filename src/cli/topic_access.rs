@@ -31,8 +31,8 @@ impl TopicAccess {
 }
 
 fn is_denied(connector: &ConsumerConnector, has_filter: bool) -> bool {
-    // A denial clears `is_consuming`. So do a blocked stream, which the tool never has, and a rebalance.
-    // We rule out the rebalance by reading the state both before and after the statistics.
+    // `is_consuming` is false after a denial, during a rebalance, or with a blocked stream, which the tool never has.
+    // So it shows a denial if no rebalance runs, which we check both before and after reading the statistics.
     let is_settled = || matches!(connector.state(), ConnectorState::Consuming { .. });
     let was_settled = is_settled();
     let stats = connector.stats();

@@ -231,7 +231,7 @@ impl ConsumerConfigBuilder {
         Ok(())
     }
 
-    /// Only warns, because earlier releases of this crate accept any value, and their files must keep working.
+    /// Drops an invalid value with a warning. Earlier releases accept any value, and their files must keep working.
     fn remove_invalid_idle_time(&mut self) {
         let key = "connections.max.idle.ms";
         if self.get(key).is_some_and(|it| !is_number(it)) {
@@ -322,6 +322,7 @@ impl ConsumerConfigBuilder {
         for key in others {
             match JavaKey::named(key) {
                 Some(java) if self.is_in_zookeeper() => {
+                    // `rebalance.timeout.ms` applies only without ZooKeeper, so we do not suggest it.
                     let own = java
                         .equivalent()
                         .filter(|own| *own != "rebalance.timeout.ms");
