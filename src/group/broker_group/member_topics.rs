@@ -31,8 +31,10 @@ pub(super) struct MemberTopics {
     delivery: Arc<Delivery>,
     /// The topics of the last JoinGroup, by name.
     subscribed: TopicCount,
-    /// The topics for whose changes this member must start the rebalance, because it cannot rely on another member.
-    watched: Sightings,
+    /// The topics of the whole group, as this member has assigned them. Empty unless it is the leader.
+    assigned: Sightings,
+    /// The topics that an ACL denies to a follower. The leader can have other rights, and would not notice a grant.
+    denied: BTreeSet<String>,
     /// The topics that a follower has not found. The leader starts the rebalance when they appear.
     awaited: AwaitedTopics,
 }
@@ -46,13 +48,22 @@ pub(super) enum TopicCheck {
     Changed(&'static str),
 }
 
+/// The current metadata, compared with that of the last join.
+struct JoinComparison {
+    /// Omits the topics that were already absent at the join, which would cause a rebalance at each check.
+    found: Sightings,
+    /// Whether the subscribed topics or any partitions differ.
+    has_changed: bool,
+}
+
 impl MemberTopics {
     pub(super) fn new(session: Arc<BrokerSession>, delivery: Arc<Delivery>) -> Self {
         Self {
             session,
             delivery,
             subscribed: TopicCount::empty(),
-            watched: Sightings::new(),
+            assigned: Sightings::new(),
+            denied: BTreeSet::new(),
             awaited: AwaitedTopics::default(),
         }
     }
@@ -101,10 +112,11 @@ impl MemberTopics {
         find_begun_topics(&self.delivery, has_filter, || self.look_up(topics, end));
     }
 
-    /// Watches the `topics` that this member assigns as the leader, and returns their partitions.
+    /// Watches the `topics` that this member assigns as the leader, and returns their partitions. A follower has none.
     pub(super) fn watch(&mut self, topics: &[String], end: &CallEnd) -> Result<Partitions, Error> {
-        self.watched = self.look_up(topics, end)?;
-        Ok(partition_lists(&self.watched))
+        self.assigned = self.look_up(topics, end)?;
+        self.denied.clear();
+        Ok(partition_lists(&self.assigned))
     }
 
     /// Records and returns the named topics of which we have got no `partitions`: missing, denied, or read by others.
@@ -120,7 +132,7 @@ impl MemberTopics {
         let mut unread = Sightings::new();
         let mut unknown = Vec::new();
         for topic in wanted.topics().filter(|it| !read.contains(it)) {
-            match self.watched.get(topic) {
+            match self.assigned.get(topic) {
                 Some(sighting) => _ = unread.insert(topic.to_owned(), sighting.clone()),
                 None => unknown.push(topic.to_owned()),
             }
@@ -131,8 +143,7 @@ impl MemberTopics {
         for topic in unknown {
             match unread.get(&topic) {
                 None | Some(Sighting::Missing) => awaited.push(topic),
-                // The leader can have other rights, so the follower must notice a grant itself.
-                Some(Sighting::Denied) => _ = self.watched.insert(topic, Sighting::Denied),
+                Some(Sighting::Denied) => _ = self.denied.insert(topic),
                 Some(_) => {}
             }
         }
@@ -156,7 +167,7 @@ impl MemberTopics {
 
     // Between two joins.
 
-    /// Requests the metadata, and compares it with that of the last join.
+    /// Records the current metadata, and returns whether the group must rebalance.
     pub(super) fn check(&mut self, wanted: &TopicCount) -> Result<TopicCheck, Error> {
         // A silent broker must not delay a rebalance or the end of the lease.
         let membership = Arc::clone(&self.session.membership);
@@ -166,32 +177,48 @@ impl MemberTopics {
         if self.check_removed_partitions(&end)? {
             return Ok(TopicCheck::Changed("topics or partitions were added"));
         }
-        self.check_awaited(&end)?;
+        self.record_awaited(&end)?;
+        let comparison = self.compare_with_join(wanted, &end)?;
+        self.record_without_job(&comparison.found);
+        Ok(self.decide(&comparison))
+    }
+
+    /// Requests the topics for whose changes this member must start the rebalance.
+    fn compare_with_join(
+        &self,
+        wanted: &TopicCount,
+        end: &CallEnd,
+    ) -> Result<JoinComparison, Error> {
+        let mut at_join = self.assigned.clone();
+        at_join.extend(self.denied.iter().map(|it| (it.clone(), Sighting::Denied)));
 
         // Also request the topics that the filter has lost, so that their deletion is recorded.
-        let matching = self.resolve_filter(wanted, &end)?;
+        let matching = self.resolve_filter(wanted, end)?;
         let lost = self
             .subscribed
             .topics()
             .filter(|it| matching.streams(it) == 0);
-        let mut topics = BTreeSet::from_iter(self.watched.keys().cloned());
+        let mut topics = BTreeSet::from_iter(at_join.keys().cloned());
         topics.extend(lost.map(str::to_owned));
-        let mut found = self.look_up(&Vec::from_iter(topics), &end)?;
-        let has_changed = matching != self.subscribed
-            || partition_lists(&found) != partition_lists(&self.watched);
+        let mut found = self.look_up(&Vec::from_iter(topics), end)?;
+        let has_changed =
+            matching != self.subscribed || partition_lists(&found) != partition_lists(&at_join);
+        found.retain(|topic, _| !is_absent(&at_join, topic));
+        Ok(JoinComparison { found, has_changed })
+    }
 
-        // A topic that was already absent at the join must not cause a rebalance at each check.
-        found.retain(|topic, _| !is_absent(&self.watched, topic));
-        self.record_without_job(&found);
-        Ok(if found.keys().any(|it| self.is_deleted_or_denied(it)) {
+    /// Judges a comparison after it was recorded, because only the history knows for how long a topic is missing.
+    fn decide(&self, comparison: &JoinComparison) -> TopicCheck {
+        let found = &comparison.found;
+        if found.keys().any(|it| self.is_deleted_or_denied(it)) {
             TopicCheck::Changed("a topic was deleted or denied")
         } else if !found.values().all(Sighting::exists) {
             TopicCheck::Doubtful
-        } else if has_changed {
+        } else if comparison.has_changed {
             TopicCheck::Changed("topics or partitions were added")
         } else {
             TopicCheck::Unchanged
-        })
+        }
     }
 
     fn is_deleted_or_denied(&self, topic: &str) -> bool {
@@ -201,7 +228,7 @@ impl MemberTopics {
     }
 
     /// Records the awaited topics that exist, although the leader has started no rebalance for them.
-    fn check_awaited(&mut self, end: &CallEnd) -> Result<(), Error> {
+    fn record_awaited(&mut self, end: &CallEnd) -> Result<(), Error> {
         let config = &self.delivery.context.config;
         // The leader notices a new topic with its next metadata, and a heartbeat then announces the rebalance.
         let delay = config.metadata_max_age() + config.session_timeout();
@@ -252,7 +279,8 @@ impl MemberTopics {
             let last = at_join.partitions().last();
             !at_join.exists() || last.is_some_and(|last| view.lacks(topic, *last))
         };
-        self.watched.iter().any(is_incomplete)
+        !self.denied.is_empty()
+            || self.assigned.iter().any(is_incomplete)
             || self.delivery.owned().partitions.keys().any(is_missing)
     }
 
