@@ -369,9 +369,7 @@ impl<'a> ResponseHandler<'a> {
     /// Frees the room of the requested partitions that the response lacks, and records their results.
     fn handle_missing(&mut self, result: &Result<Absence, Error>) {
         let mut partitions = self.partitions.lock();
-        // `Failed` does not mean that this request has failed, but that its response had to name every partition.
-        let must_name_all = matches!(result, Ok(Absence::Failed));
-        if must_name_all {
+        if matches!(result, Ok(Absence::Unexpected)) {
             partitions.mark_unconfirmed_idle_missing();
         }
         let missing = partitions.take_open_requests();
@@ -385,7 +383,7 @@ impl<'a> ResponseHandler<'a> {
         drop(partitions);
         for (info, ticket) in missing {
             match result {
-                Ok(Absence::Failed) => {
+                Ok(Absence::Unexpected) => {
                     self.context.metadata.request_refresh();
                     self.fail(&info, "missing in the response".into());
                 }

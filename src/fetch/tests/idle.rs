@@ -313,7 +313,7 @@ impl Rounds {
         if is_incremental {
             Absence::Unchanged
         } else {
-            Absence::Failed
+            Absence::Unexpected
         }
     }
 

@@ -129,7 +129,7 @@ impl<'a> ReplayedResponse<'a> {
         Ok(Self {
             decoder: decoder.map_err(|_| Error::Closed)?,
             body,
-            absence: Absence::Failed,
+            absence: Absence::Unexpected,
             part_size: None,
             on_part: Box::new(|_| {}),
             part: None,

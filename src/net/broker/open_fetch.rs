@@ -21,15 +21,15 @@ pub(crate) trait ArrivingResponse {
     /// Reads the message set of that partition into `set`. Returns `true` after a part, and `false` at its end.
     fn read_part(&mut self, set: &mut ArrivingSet) -> Result<bool, Error>;
 
-    /// Returns why the complete response lacks partitions.
+    /// Returns what it means if the complete response lacks a partition.
     fn absence(&self) -> Absence;
 }
 
-/// The reason why a response lacks a requested partition.
+/// What it means if a response lacks a requested partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Absence {
-    /// The broker failed: a response to a full request must contain every partition.
-    Failed,
+    /// A response to a full request must contain every partition, so a missing one is a fault of the broker.
+    Unexpected,
     /// The partition has no new messages and the same high watermark. Only within a fetch session.
     Unchanged,
     /// The client is over its quota, so the broker sent no partitions, as from 2.0 on.
@@ -77,7 +77,7 @@ impl ArrivingResponse for OpenFetch<'_> {
         } else if self.session.was_incremental() {
             Absence::Unchanged
         } else {
-            Absence::Failed
+            Absence::Unexpected
         }
     }
 }

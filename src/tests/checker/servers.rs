@@ -357,7 +357,7 @@ impl LeaderConnection for ModelBroker {
         let absence = if request.metadata.is_incremental() {
             Absence::Unchanged
         } else {
-            Absence::Failed
+            Absence::Unexpected
         };
         if !has_data {
             // Without a round trip, a request that does not wait would stop the clock.

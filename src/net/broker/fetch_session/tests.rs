@@ -21,7 +21,7 @@ use harness::*;
 #[test]
 fn sends_only_changes_within_a_session() {
     let mut harness = SessionHarness::new(11);
-    assert_eq!(harness.absence(&[(0, 10), (1, 20)]), Absence::Failed);
+    assert_eq!(harness.absence(&[(0, 10), (1, 20)]), Absence::Unexpected);
     assert_eq!(
         harness.take_requests(),
         [(full(), vec![(0, 10), (1, 20)], vec![])]
@@ -128,7 +128,7 @@ fn replaces_dropped_session_at_once() {
         harness.take_requests();
         harness.add_responses([refusal(code)]);
         let absence = harness.absence(&[(0, 11), (1, 20)]);
-        assert_eq!(absence, Absence::Failed, "of the second response");
+        assert_eq!(absence, Absence::Unexpected, "of the second response");
         harness.fetch(&[(0, 12), (1, 20)]).unwrap();
         assert_eq!(
             harness.take_requests(),
@@ -166,7 +166,7 @@ fn reconnecting_starts_a_new_session() {
     harness.fetch(&[(0, 11), (1, 20)]).unwrap();
     harness.take_requests();
     harness.broker.hang_up();
-    assert_eq!(harness.absence(&[(0, 12), (1, 20)]), Absence::Failed);
+    assert_eq!(harness.absence(&[(0, 12), (1, 20)]), Absence::Unexpected);
     assert_eq!(
         harness.take_requests(),
         [(full(), vec![(0, 12), (1, 20)], vec![])]
@@ -183,7 +183,10 @@ fn sends_full_requests_without_a_session() {
     let mut harness = SessionHarness::new(11);
     harness.add_responses([of_session(None), of_session(None)]);
     for offset in 10..12 {
-        assert_eq!(harness.absence(&[(0, offset), (1, 20)]), Absence::Failed);
+        assert_eq!(
+            harness.absence(&[(0, offset), (1, 20)]),
+            Absence::Unexpected
+        );
         assert_eq!(
             harness.take_requests(),
             [(full(), vec![(0, offset), (1, 20)], vec![])]
@@ -214,7 +217,7 @@ fn starts_new_session_after_other_session_id() {
 fn sends_no_session_before_version_7() {
     let mut harness = SessionHarness::new(6);
     for _ in 0..2 {
-        assert_eq!(harness.absence(&[(0, 10)]), Absence::Failed);
+        assert_eq!(harness.absence(&[(0, 10)]), Absence::Unexpected);
         let none = FetchMetadata::Sessionless { closing: None };
         assert_eq!(harness.take_requests(), [(none, vec![(0, 10)], vec![])]);
     }
@@ -238,7 +241,7 @@ fn empty_response_over_quota_is_throttled() {
     };
     harness.add_responses([throttled, late]);
     assert_eq!(harness.absence(&[(0, 10)]), Absence::Throttled);
-    assert_eq!(harness.absence(&[(0, 10)]), Absence::Failed);
+    assert_eq!(harness.absence(&[(0, 10)]), Absence::Unexpected);
 }
 
 #[test]
@@ -275,13 +278,13 @@ fn another_id_or_a_return_to_names_starts_a_new_session() {
     ];
     for (change, is_by_id) in changes {
         let mut harness = SessionHarness::new(13);
-        for absence in [Absence::Failed, Absence::Unchanged] {
+        for absence in [Absence::Unexpected, Absence::Unchanged] {
             harness.session.identify(&orders(0), TopicId::new(1));
             assert_eq!(harness.absence(&[(0, 10)]), absence);
         }
         change(&mut harness);
         assert_eq!(harness.session.checks_ids(), is_by_id);
-        assert_eq!(harness.absence(&[(0, 10)]), Absence::Failed);
+        assert_eq!(harness.absence(&[(0, 10)]), Absence::Unexpected);
         let closing = Some(SESSION);
         let expected = (FetchMetadata::Full { closing }, vec![(0, 10)], vec![]);
         assert_eq!(harness.take_requests().pop(), Some(expected));

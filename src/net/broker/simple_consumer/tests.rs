@@ -606,7 +606,7 @@ fn returns_a_partition_before_the_frame_is_complete() {
     proceed.send_timeout((), LONG).unwrap();
     assert_eq!(next_set(&mut *response).unwrap(), Some((1, 700)));
     assert_eq!(next_set(&mut *response).unwrap(), None);
-    assert_eq!(response.absence(), Absence::Failed);
+    assert_eq!(response.absence(), Absence::Unexpected);
 }
 
 /// Starts a broker that closes the connection after `bytes` of the first response. Later ones are complete.
