@@ -32,6 +32,12 @@ impl Connection {
         self.used.map_or(Duration::ZERO, |it| sync::now() - it)
     }
 
+    /// Measures the request that has just ended. A slow one raises `latency` at once, and a quick one lowers it by 1/8.
+    pub(super) fn record_latency(&mut self) {
+        let elapsed = sync::now() - self.stream.sent;
+        self.latency = elapsed.max(self.latency * 7 / 8);
+    }
+
     /// Whether its login is about to end, or it has been idle for longer than `max_idle`.
     pub(super) fn has_expired(&self, max_idle: Option<Duration>) -> bool {
         self.renewal.is_some_and(|it| it <= sync::now())

@@ -71,6 +71,24 @@ pub(super) struct Dialer {
 }
 
 impl Dialer {
+    pub(super) fn new(
+        address: BrokerAddress,
+        options: SimpleConsumerOptions,
+        canceller: Canceller,
+    ) -> Self {
+        Self {
+            address,
+            options,
+            canceller,
+            silence: SilenceTimer::default(),
+            cluster: ClusterIdentity::default(),
+            handshake_time: Duration::ZERO,
+            probed: None,
+            all_optional: OptionalConnections::default(),
+            optional: None,
+        }
+    }
+
     /// Opens a necessary connection, for which the broker must send a byte within `timeout`.
     ///
     /// After a failure, as at `max.connections.per.ip`, closes the optional ones and retries.

@@ -21,7 +21,6 @@ use std::time::{Duration, Instant};
 use crate::cluster::{Broker, BrokerAddress};
 use crate::error::Error;
 use crate::net::broker::canceller::Canceller;
-use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::broker::connection::{Connection, Throttle};
 use crate::net::broker::connection_pool::{CheckoutMode, ConnectionPool, PoolUser};
 use crate::net::broker::dialer::Dialer;
@@ -29,7 +28,6 @@ use crate::net::broker::node_api_versions::NodeApiVersions;
 use crate::net::broker::optional_connections::OptionalConnections;
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::net::broker::request_stream::{MAX_RESPONSE_BYTES, encode};
-use crate::net::broker::silence_timer::SilenceTimer;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::transport::is_timeout;
 use crate::protocol::{ApiVersionsRequest, DecodeError, Reader, Request, Response};
@@ -77,19 +75,8 @@ impl RequestChannel {
         options: SimpleConsumerOptions,
         canceller: Canceller,
     ) -> Self {
-        let dialer = Dialer {
-            address,
-            options,
-            canceller,
-            silence: SilenceTimer::default(),
-            cluster: ClusterIdentity::default(),
-            handshake_time: Duration::ZERO,
-            probed: None,
-            all_optional: OptionalConnections::default(),
-            optional: None,
-        };
         Self {
-            dialer,
+            dialer: Dialer::new(address, options, canceller),
             pool_user: None,
             connection: None,
             connections: 0,
@@ -197,31 +184,111 @@ impl RequestChannel {
             return;
         };
         connection.stream.end_response::<Q>(body);
-        let throttle_time = body.throttle_time();
         let is_first_response = connection.used.is_none();
         connection.used = Some(sync::now());
         if is_first_response {
             self.dialer.on_success(connection.target);
         }
         if Q::IS_PROMPT {
-            // A slow response raises the estimate at once, and each quick one lowers it by an eighth.
-            let elapsed = sync::now() - connection.stream.sent;
-            connection.latency = elapsed.max(connection.latency * 7 / 8);
+            connection.record_latency();
         }
         if let Some(pool_user) = &self.pool_user {
             pool_user.record_distance(connection.stream.distance);
         }
-        self.throttle = Throttle::new(throttle_time, connection.supported.mutes_over_quota());
-        connection.throttle = self.throttle;
-        if !throttle_time.is_zero() {
-            let address = &self.dialer.address;
-            log::debug!("broker {address} throttles this client for {throttle_time:?}");
-            self.dialer.silence.record_throttle(throttle_time);
-        }
+        self.record_throttle(&mut connection, body.throttle_time());
         // If the rest was not skipped, the next request would read it as its own response.
         if !connection.stream.has_unread_body {
             self.connection = Some(connection);
         }
+    }
+
+    fn deadline(&self) -> Instant {
+        sync::now() + self.throttle.delay() + self.dialer.options.socket_timeout
+    }
+
+    /// Closes the connection after a failed request, and returns the error for the caller.
+    fn fail(&mut self, error: Error) -> Error {
+        let Some(connection) = self.connection.take() else {
+            return error;
+        };
+        let error = self.dialer.on_failure(connection, error);
+        // If one connection is silent, the pool's others to this broker may be too. Each would cost another timeout.
+        if is_timeout(&error) {
+            self.pool_user.iter().for_each(PoolUser::close_idle);
+        }
+        error
+    }
+
+    // The connection: opened on demand, or borrowed from a pool.
+
+    /// Opens the connection unless it is open.
+    pub(crate) fn connect(&mut self) -> Result<(), Error> {
+        self.connection = Some(self.take_connection()?);
+        Ok(())
+    }
+
+    /// Returns the open connection, one from the pool, or a new one.
+    fn take_connection(&mut self) -> Result<Connection, Error> {
+        if self.dialer.canceller.is_cancelled() {
+            return Err(Error::Closed);
+        }
+        if self.has_expired() {
+            self.disconnect();
+        }
+        if let Some(open) = self.connection.take() {
+            return Ok(open);
+        }
+        self.connections += 1;
+        match &mut self.pool_user {
+            Some(pool_user) if self.dialer.optional.is_none() => {
+                pool_user.acquire(&mut self.dialer)
+            }
+            // A further fetcher must not replace its optional connection from the pool. The dialer refuses it too.
+            _ => self.dialer.connect(self.dialer.options.socket_timeout),
+        }
+    }
+
+    /// Opens a connection that yields to necessary ones. The channel never uses another one.
+    pub(super) fn connect_optionally(&mut self) -> Result<(), Error> {
+        let connection = self.connection.insert(self.dialer.connect_optionally()?);
+        if let Some(pool_user) = &self.pool_user {
+            pool_user.record_distance(connection.stream.distance);
+        }
+        self.connections += 1;
+        Ok(())
+    }
+
+    /// Keeps the open connection if it is usable, or else borrows an idle one. Returns whether the channel has one.
+    pub(crate) fn reuse(&mut self) -> bool {
+        if self.is_stale() || self.has_expired() {
+            self.disconnect();
+        }
+        if self.connection.is_none()
+            && let Some(pool_user) = &mut self.pool_user
+            && pool_user.is_borrower()
+        {
+            self.connection = pool_user.try_acquire(&self.dialer);
+        }
+        self.connection.is_some()
+    }
+
+    /// Whether the broker has closed the connection, as it does with idle ones.
+    pub(crate) fn is_stale(&mut self) -> bool {
+        self.connection
+            .as_mut()
+            .is_some_and(|it| it.stream.is_stale())
+    }
+
+    fn has_expired(&self) -> bool {
+        let max_idle = self.pool_user.as_ref().and_then(|it| it.pool.max_idle);
+        self.connection
+            .as_ref()
+            .is_some_and(|it| it.has_expired(max_idle))
+    }
+
+    /// Closes the connection. The next request opens another one.
+    pub(crate) fn disconnect(&mut self) {
+        self.connection = None;
     }
 
     /// Takes connections to `broker` from `pool`, and accepts only the pool's cluster.
@@ -252,32 +319,6 @@ impl RequestChannel {
         }
     }
 
-    /// Keeps the open connection if it is usable, or else borrows an idle one. Returns whether the channel has one.
-    pub(crate) fn reuse(&mut self) -> bool {
-        if self.is_stale() || self.has_expired() {
-            self.disconnect();
-        }
-        if self.connection.is_none()
-            && let Some(pool_user) = &mut self.pool_user
-            && pool_user.is_borrower()
-        {
-            self.connection = pool_user.try_acquire(&self.dialer);
-        }
-        self.connection.is_some()
-    }
-
-    /// Whether the broker has closed the connection, as it does with idle ones.
-    pub(crate) fn is_stale(&mut self) -> bool {
-        self.connection
-            .as_mut()
-            .is_some_and(|it| it.stream.is_stale())
-    }
-
-    /// Closes the connection. The next request opens another one.
-    pub(crate) fn disconnect(&mut self) {
-        self.connection = None;
-    }
-
     /// Returns a borrowed connection to the pool.
     pub(crate) fn release(&mut self) {
         if let Some(pool_user) = &mut self.pool_user
@@ -287,74 +328,16 @@ impl RequestChannel {
         }
     }
 
-    /// Opens the connection unless it is open.
-    pub(crate) fn connect(&mut self) -> Result<(), Error> {
-        self.connection = Some(self.take_connection()?);
-        Ok(())
-    }
+    // Quotas. Only these methods change `throttle`.
 
-    /// Opens a connection that yields to necessary ones. The channel never uses another one.
-    pub(super) fn connect_optionally(&mut self) -> Result<(), Error> {
-        let connection = self.connection.insert(self.dialer.connect_optionally()?);
-        if let Some(pool_user) = &self.pool_user {
-            pool_user.record_distance(connection.stream.distance);
+    fn record_throttle(&mut self, connection: &mut Connection, throttle_time: Duration) {
+        self.throttle = Throttle::new(throttle_time, connection.supported.mutes_over_quota());
+        connection.throttle = self.throttle;
+        if !throttle_time.is_zero() {
+            let address = &self.dialer.address;
+            log::debug!("broker {address} throttles this client for {throttle_time:?}");
+            self.dialer.silence.record_throttle(throttle_time);
         }
-        self.connections += 1;
-        Ok(())
-    }
-
-    pub(super) fn is_near(&self) -> bool {
-        self.pool_user.as_ref().is_some_and(PoolUser::is_near)
-    }
-
-    pub(super) fn is_throttled(&self) -> bool {
-        !matches!(self.throttle, Throttle::None)
-    }
-
-    /// Returns how long a quota has delayed the last response, as brokers before 2.0 do.
-    pub(super) fn quota_delay(&self) -> Duration {
-        self.throttle.delay()
-    }
-
-    /// Replaces a connection that was dropped while it was idle. For requests that must not be sent twice.
-    ///
-    /// The test is ApiVersions, which is prompt, so `replace_if_silent` applies. Brokers before 0.10 lack that request.
-    pub(crate) fn check_if_idle(&mut self) -> Result<(), Error> {
-        if let Some(connection) = &self.connection
-            && connection.version == ProtocolVersion::V0_10
-            && connection.idle_time() >= FIRST_BYTE_TIMEOUT / 2
-        {
-            self.call(&ApiVersionsRequest, 0)?;
-        }
-        Ok(())
-    }
-
-    /// Returns the highest version of `Q` in `ours` that the broker supports.
-    ///
-    /// Connects only to request the broker's versions.
-    pub(crate) fn common_version<Q: Request>(
-        &mut self,
-        ours: RangeInclusive<i16>,
-    ) -> Result<i16, Error> {
-        if self.connection.is_none()
-            && let Some(fixed) = NodeApiVersions::fixed(self.dialer.options.broker_version)
-        {
-            return fixed.common::<Q>(ours, &self.dialer.address);
-        }
-        let connection = self.take_connection()?;
-        let supported = &self.connection.insert(connection).supported;
-        supported.common::<Q>(ours, &self.dialer.address)
-    }
-
-    /// Whether the connected broker reports a topic that an ACL hides as unknown.
-    pub(crate) fn hides_topics(&self) -> bool {
-        let connection = self.connection.as_ref();
-        connection.is_some_and(|it| it.supported.hides_topics())
-    }
-
-    pub(super) fn may_have_tiered_storage(&self) -> bool {
-        let connection = self.connection.as_ref();
-        connection.is_none_or(|it| it.supported.allows_tiered_storage())
     }
 
     /// Waits until the broker reads from the connection again. Ends early if it is closed or the call is cancelled.
@@ -375,6 +358,30 @@ impl RequestChannel {
                 return;
             }
         }
+    }
+
+    pub(super) fn is_throttled(&self) -> bool {
+        !matches!(self.throttle, Throttle::None)
+    }
+
+    /// Returns how long a quota has delayed the last response, as brokers before 2.0 do.
+    pub(super) fn quota_delay(&self) -> Duration {
+        self.throttle.delay()
+    }
+
+    // Connections that a NAT has dropped.
+
+    /// Replaces a connection that was dropped while it was idle. For requests that must not be sent twice.
+    ///
+    /// The test is ApiVersions, which is prompt, so `replace_if_silent` applies. Brokers before 0.10 lack that request.
+    pub(crate) fn check_if_idle(&mut self) -> Result<(), Error> {
+        if let Some(connection) = &self.connection
+            && connection.version == ProtocolVersion::V0_10
+            && connection.idle_time() >= FIRST_BYTE_TIMEOUT / 2
+        {
+            self.call(&ApiVersionsRequest, 0)?;
+        }
+        Ok(())
     }
 
     /// Replaces `connection` and repeats the last request, if no response begins soon. Returns the response's deadline.
@@ -436,49 +443,38 @@ impl RequestChannel {
         new.stream.send(&mut self.frame).map(|()| deadline)
     }
 
-    /// Returns the open connection, one from the pool, or a new one.
-    fn take_connection(&mut self) -> Result<Connection, Error> {
-        if self.dialer.canceller.is_cancelled() {
-            return Err(Error::Closed);
+    // What the connection shows about the broker.
+
+    /// Returns the highest version of `Q` in `ours` that the broker supports.
+    ///
+    /// Connects only to request the broker's versions.
+    pub(crate) fn common_version<Q: Request>(
+        &mut self,
+        ours: RangeInclusive<i16>,
+    ) -> Result<i16, Error> {
+        if self.connection.is_none()
+            && let Some(fixed) = NodeApiVersions::fixed(self.dialer.options.broker_version)
+        {
+            return fixed.common::<Q>(ours, &self.dialer.address);
         }
-        if self.has_expired() {
-            self.disconnect();
-        }
-        if let Some(open) = self.connection.take() {
-            return Ok(open);
-        }
-        self.connections += 1;
-        match &mut self.pool_user {
-            Some(pool_user) if self.dialer.optional.is_none() => {
-                pool_user.acquire(&mut self.dialer)
-            }
-            // A further fetcher must not replace its optional connection from the pool. The dialer refuses it too.
-            _ => self.dialer.connect(self.dialer.options.socket_timeout),
-        }
+        let connection = self.take_connection()?;
+        let supported = &self.connection.insert(connection).supported;
+        supported.common::<Q>(ours, &self.dialer.address)
     }
 
-    fn has_expired(&self) -> bool {
-        let max_idle = self.pool_user.as_ref().and_then(|it| it.pool.max_idle);
-        self.connection
-            .as_ref()
-            .is_some_and(|it| it.has_expired(max_idle))
+    /// Whether the connected broker reports a topic that an ACL hides as unknown.
+    pub(crate) fn hides_topics(&self) -> bool {
+        let connection = self.connection.as_ref();
+        connection.is_some_and(|it| it.supported.hides_topics())
     }
 
-    fn deadline(&self) -> Instant {
-        sync::now() + self.throttle.delay() + self.dialer.options.socket_timeout
+    pub(super) fn may_have_tiered_storage(&self) -> bool {
+        let connection = self.connection.as_ref();
+        connection.is_none_or(|it| it.supported.allows_tiered_storage())
     }
 
-    /// Closes the connection after a failed request, and returns the error for the caller.
-    fn fail(&mut self, error: Error) -> Error {
-        let Some(connection) = self.connection.take() else {
-            return error;
-        };
-        let error = self.dialer.on_failure(connection, error);
-        // If one connection is silent, the pool's others to this broker may be too. Each would cost another timeout.
-        if is_timeout(&error) {
-            self.pool_user.iter().for_each(PoolUser::close_idle);
-        }
-        error
+    pub(super) fn is_near(&self) -> bool {
+        self.pool_user.as_ref().is_some_and(PoolUser::is_near)
     }
 }
 

@@ -9,6 +9,7 @@ use std::io::{Read, Write};
 use super::*;
 use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
+use crate::net::broker::cluster_identity::ClusterIdentity;
 use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Received, Then};
 use crate::net::{ProtocolVersion, SimpleConsumer};
 use crate::protocol::{
