@@ -121,7 +121,7 @@ impl LeaderConnection for SimpleConsumer {
         time: OffsetTime,
         isolation: IsolationLevel,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
-        TimeLookup::new(self, isolation).of_leader(partitions, time)
+        TimeLookup::new(self, isolation).for_fetcher(partitions, time)
     }
 
     fn epoch_end_offsets(

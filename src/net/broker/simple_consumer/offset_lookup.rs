@@ -326,23 +326,27 @@ impl<'a> OffsetLookup<'a> {
     ) -> Result<(i16, Vec<PartitionOffsets>), Error> {
         let attempt = |channel: &mut RequestChannel| {
             let version = channel.common_version::<ListOffsetsRequest>(purpose.versions())?;
-            let request = ListOffsetsRequest {
-                isolation: self.isolation,
-                ..ListOffsetsRequest::default()
-            };
-            let mut request = wanted.iter().fold(request, |request, (partition, time)| {
-                request.list(partition.clone(), requested_time(*time, version))
-            });
-            for entry in &mut request.partitions {
-                if purpose.wants_last_file(entry.time) {
-                    entry.max_offsets += 1;
-                }
-                entry.current_leader_epoch =
-                    self.leader_epochs.get(&entry.topic_partition).copied();
-            }
+            let request = self.build_request(wanted, purpose, version);
             Ok((version, channel.call(&request, version)?.partitions))
         };
         Call::start(&self.leader.channel, Duration::ZERO).with_retry(attempt, || true)
+    }
+
+    fn build_request(&self, wanted: &Times, purpose: Purpose, version: i16) -> ListOffsetsRequest {
+        let mut request = ListOffsetsRequest {
+            isolation: self.isolation,
+            ..ListOffsetsRequest::default()
+        };
+        for (partition, time) in wanted {
+            request = request.list(partition.clone(), requested_time(*time, version));
+        }
+        for entry in &mut request.partitions {
+            if purpose.wants_last_file(entry.time) {
+                entry.max_offsets += 1;
+            }
+            entry.current_leader_epoch = self.leader_epochs.get(&entry.topic_partition).copied();
+        }
+        request
     }
 
     fn position(

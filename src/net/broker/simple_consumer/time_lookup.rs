@@ -67,8 +67,9 @@ impl<'a> TimeLookup<'a> {
     ///
     /// They are earlier than the first such message if timestamps are missing, or an open transaction hides it.
     pub(crate) fn starts(&self, times: &Times, bound: TimeBound) -> Result<FoundOffsets, Error> {
-        // The default is `read_uncommitted`, so the broker also searches after the start of an open transaction.
-        let lookup = OffsetLookup::new(self.leader, IsolationLevel::default());
+        // The broker must also search after the start of an open transaction. `Latest` is then the high watermark,
+        // which a job needs in order to wait for such transactions. Step 2 still reads with `self.isolation`.
+        let lookup = OffsetLookup::new(self.leader, IsolationLevel::ReadUncommitted);
         self.find(&lookup, times, bound, &OffsetMap::new())
     }
 
@@ -78,6 +79,31 @@ impl<'a> TimeLookup<'a> {
     pub(crate) fn ends(&self, times: &Times, searched: &OffsetMap) -> Result<FoundOffsets, Error> {
         let lookup = OffsetLookup::new(self.leader, self.isolation);
         self.find(&lookup, times, TimeBound::End, searched)
+    }
+
+    /// Requests a start for each partition from a leader with that epoch. Returns the results in the same order.
+    ///
+    /// Unlike in `starts`, `Latest` is the readable end. A reset to the high watermark would make a `read_committed`
+    /// fetcher skip the first messages of an open transaction.
+    pub(crate) fn for_fetcher(
+        &self,
+        partitions: &[(&TopicPartition, Option<i32>)],
+        time: OffsetTime,
+    ) -> Result<Vec<Result<i64, Error>>, Error> {
+        let lookup = OffsetLookup::new(self.leader, self.isolation).with_epochs(partitions);
+        let names = || partitions.iter().map(|(partition, _)| *partition);
+        if !matches!(time, OffsetTime::Timestamp(_)) {
+            return lookup.offsets(names(), time);
+        }
+        let times = names().map(|partition| (partition.clone(), time)).collect();
+        let found = self.find(&lookup, &times, TimeBound::Start, &OffsetMap::new())?;
+        let early = found.iter().filter(|(_, it)| it.is_by_file_times);
+        warn_of_file_times(&Vec::from_iter(early.map(|(partition, _)| partition)));
+        let offset = |partition| {
+            let offset = found.get(partition).map(|it| it.offset);
+            offset.ok_or_else(|| lookup.lacks(format!("an offset of {partition}")))
+        };
+        Ok(names().map(offset).collect())
     }
 
     fn find(
@@ -172,28 +198,6 @@ impl<'a> TimeLookup<'a> {
                 .and_modify(|it| it.on_search(log.result(), log.last_passed()));
         }
         Ok(())
-    }
-
-    /// Requests a start for each partition from a leader with that epoch. Returns the results in the same order.
-    pub(crate) fn of_leader(
-        &self,
-        partitions: &[(&TopicPartition, Option<i32>)],
-        time: OffsetTime,
-    ) -> Result<Vec<Result<i64, Error>>, Error> {
-        let lookup = OffsetLookup::new(self.leader, self.isolation).with_epochs(partitions);
-        let names = || partitions.iter().map(|(partition, _)| *partition);
-        if !matches!(time, OffsetTime::Timestamp(_)) {
-            return lookup.offsets(names(), time);
-        }
-        let times = names().map(|partition| (partition.clone(), time)).collect();
-        let found = self.find(&lookup, &times, TimeBound::Start, &OffsetMap::new())?;
-        let early = found.iter().filter(|(_, it)| it.is_by_file_times);
-        warn_of_file_times(&Vec::from_iter(early.map(|(partition, _)| partition)));
-        let offset = |partition| {
-            let offset = found.get(partition).map(|it| it.offset);
-            offset.ok_or_else(|| lookup.lacks(format!("an offset of {partition}")))
-        };
-        Ok(names().map(offset).collect())
     }
 
     /// Returns the partitions that have a message before `time` in their range, in any transaction or none.
