@@ -97,12 +97,12 @@ fn run(
     }
     let source = Source::connect(&settings, filter.as_ref(), names, ending)?;
     let rules = rules(arguments, config);
-    let mut prepared = Preparation::new(root, &source);
-    let logs = prepared.run(arguments, text.as_deref(), rules.lines, report)?;
+    let preparation = Preparation::new(root, &source);
+    let prepared = preparation.run(arguments, text.as_deref(), rules.lines, report)?;
     ending.defer_signals();
     let worker = Worker {
         source: &source,
-        starts: &prepared.topic_starts,
+        starts: &prepared.starts,
         context: TransferContext {
             rules,
             on_bad_message: config.on_bad_message(),
@@ -113,8 +113,7 @@ fn run(
         },
         threads: threads(arguments),
     };
-    let backlogs = prepared.backlogs.into_values().flatten().collect();
-    worker.run(backlogs, &logs, report);
+    worker.run(prepared.backlogs, &prepared.logs, report);
     if arguments.values == ValueForm::Json && report.totals.base64_values > 0 {
         warning!(
             WarningKind::Content,

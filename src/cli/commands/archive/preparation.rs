@@ -7,9 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal};
+use std::mem;
 use std::path::Path;
 
-use kafka_zk_consumer::{Error, TopicPartition};
+use kafka_zk_consumer::{Error, TopicDescription};
 
 use crate::cli::commands::archive::advisory_lock::{AdvisoryLock, least_receipts};
 use crate::cli::commands::archive::arguments::ArchiveArguments;
@@ -33,64 +34,79 @@ use crate::cli::warning_kind::{WarningKind, warning};
 /// Number of recent receipts that a run checks, over all partitions. Checking all would make old archives slow.
 const CHECKED_RECEIPTS: u64 = 256;
 
+/// The topics that have passed all checks.
+pub(super) struct PreparedRun {
+    pub(super) backlogs: Vec<Backlog>,
+    pub(super) starts: BTreeMap<String, TopicStart>,
+    pub(super) logs: LogRanges,
+}
+
 /// The topics of a run, on their way through the checks.
 pub(super) struct Preparation<'a> {
     root: &'a Path,
     source: &'a Source<'a>,
-    /// The partitions of each topic that has passed all checks so far.
-    pub(super) backlogs: BTreeMap<String, Vec<Backlog>>,
-    /// The starts of those topics. A new topic has none until we have chosen it.
-    pub(super) topic_starts: BTreeMap<String, TopicStart>,
+    /// The topics that have passed all checks so far, sorted by name.
+    topics: Vec<CandidateTopic<'a>>,
     /// The error of each selection that the run omits: a topic by its name, or a filter without matches by its text.
     failed: BTreeMap<String, String>,
 }
 
 impl<'a> Preparation<'a> {
     pub(super) fn new(root: &'a Path, source: &'a Source<'a>) -> Self {
-        let backlogs = source.topics.keys().map(|it| (it.clone(), Vec::new()));
+        let candidate = |(name, description): (&'a String, _)| CandidateTopic {
+            name,
+            description,
+            backlogs: Vec::new(),
+            start: None,
+        };
         Self {
             root,
             source,
-            backlogs: backlogs.collect(),
-            topic_starts: BTreeMap::new(),
+            topics: source.topics.iter().map(candidate).collect(),
             failed: BTreeMap::new(),
         }
     }
 
-    /// Fills `backlogs` and `topic_starts`, and returns the offsets of the logs. `filter` is the text of the filter.
+    /// Checks the topics, and stores their starts. `filter` is the text of the filter.
     pub(super) fn run(
-        &mut self,
+        mut self,
         arguments: &ArchiveArguments,
         filter: Option<&str>,
         lines: LineOptions,
         report: &mut RunReport,
-    ) -> Result<LogRanges, ExitError> {
+    ) -> Result<PreparedRun, ExitError> {
         let (mut starts, logs) = self.read_and_check(filter, lines)?;
 
-        let mut new = BTreeSet::from_iter(self.backlogs.keys().cloned());
-        new.retain(|it| !self.topic_starts.contains_key(it));
+        let without_start = self.topics.iter().filter(|it| it.start.is_none());
+        let mut new = BTreeSet::from_iter(without_start.map(|it| it.name.to_owned()));
         let chosen = choose_starts(arguments, filter, lines, self.source, &starts, &new, &logs)?;
-        self.topic_starts.extend(chosen);
+        for topic in self.topics.iter_mut().filter(|it| it.start.is_none()) {
+            topic.start = chosen.get(topic.name).cloned();
+        }
 
         // The first writes follow, so a run that was refused above leaves the folder unchanged.
         free_leftovers(self.root);
-        let names = Vec::from_iter(self.backlogs.keys().map(String::as_str));
+        let names = Vec::from_iter(self.topics.iter().map(|it| it.name));
         for (topic, error) in prepare_folder(self.root, &names).map_err(failure)? {
+            new.remove(&topic);
             self.fail(topic, error_text(error));
         }
-        // A topic that has just failed has lost its start, and must not be reported as new.
-        new.retain(|it| self.topic_starts.contains_key(it));
         report.new_topics.extend(new);
         announce(arguments, &starts, &report.new_topics);
 
-        self.each_topic(|this, topic| this.store_start(topic, &starts));
-        starts
-            .append_run_file(filter, &self.topic_starts)
-            .map_err(failure)?;
+        self.each_topic(|topic, root| topic.store_start(root, &starts));
+        let start_of = |it: &CandidateTopic<'_>| Some((it.name.to_owned(), it.start.clone()?));
+        let stored = self.topics.iter().filter_map(start_of).collect();
+        starts.append_run_file(filter, &stored).map_err(failure)?;
         // Another worker can have stored a start before us, with other options than ours.
         self.check_options(lines)?;
         self.report_omitted(report);
-        Ok(logs)
+        let backlogs = self.topics.into_iter().flat_map(|it| it.backlogs);
+        Ok(PreparedRun {
+            backlogs: backlogs.collect(),
+            starts: stored,
+            logs,
+        })
     }
 
     /// Compares the folder with the cluster and the options. Writes nothing.
@@ -99,56 +115,45 @@ impl<'a> Preparation<'a> {
         filter: Option<&str>,
         lines: LineOptions,
     ) -> Result<(Starts, LogRanges), ExitError> {
+        let topics = self.source.topics.values();
+        let partition_count: usize = topics.map(|it| it.partitions.len()).sum();
+        let recent = CHECKED_RECEIPTS / partition_count.max(1) as u64;
         // Another worker can commit at any time, so we read the receipts first. Beside a newer receipt, the starts
         // would seem to lack its topic, and its log would seem truncated.
-        self.each_topic(Self::read_receipts);
+        self.each_topic(|topic, root| topic.read_receipts(root, recent));
         let starts = Starts::read(self.root).map_err(failure)?;
         let is_new_archive = starts.is_empty();
         self.check_absent(is_new_archive, filter)?;
-        let partitions = self.backlogs.values().flatten().map(Backlog::partition);
-        let logs = self.source.extents(partitions);
+        let backlogs = self.topics.iter().flat_map(|it| &it.backlogs);
+        let logs = self.source.extents(backlogs.map(Backlog::partition));
 
-        self.each_topic(|this, topic| this.read_start(topic, &starts, &logs));
+        self.each_topic(|topic, root| topic.read_start(root, &starts, &logs));
         self.check_options(lines)?;
-        self.each_topic(|this, topic| this.check_files(topic, &logs));
-        if is_new_archive && self.backlogs.is_empty() {
+        self.each_topic(|topic, root| topic.check_files(root, &logs));
+        if is_new_archive && self.topics.is_empty() {
             return Err(self.refusal());
         }
         Ok((starts, logs))
     }
 
     /// Takes a step for each topic, and omits those for which it fails.
-    fn each_topic(&mut self, step: impl Fn(&mut Self, &str) -> io::Result<()>) {
-        for topic in Vec::from_iter(self.backlogs.keys().cloned()) {
-            if let Err(error) = step(self, &topic) {
-                self.fail(topic, error_text(error));
+    fn each_topic(&mut self, step: impl Fn(&mut CandidateTopic<'a>, &Path) -> io::Result<()>) {
+        for mut topic in mem::take(&mut self.topics) {
+            match step(&mut topic, self.root) {
+                Ok(()) => self.topics.push(topic),
+                Err(error) => self.fail(topic.name.to_owned(), error_text(error)),
             }
         }
     }
 
     fn fail(&mut self, topic: String, error: String) {
-        self.backlogs.remove(&topic);
-        self.topic_starts.remove(&topic);
+        self.topics.retain(|it| it.name != topic);
         self.failed.insert(topic, error);
     }
 
     /// Returns an error for the whole run, which lists all failures so far.
     fn refusal(&self) -> ExitError {
         ExitError::Runtime(Vec::from_iter(self.failed.values().cloned()).join("\n"))
-    }
-
-    fn read_receipts(&mut self, topic: &str) -> io::Result<()> {
-        let topics = &self.source.topics;
-        let count: usize = topics.values().map(|it| it.partitions.len()).sum();
-        let recent = CHECKED_RECEIPTS / count.max(1) as u64;
-        let open = |partition: &TopicPartition| {
-            let backlog = Backlog::open(self.root, partition.clone())?;
-            backlog.chain.check_recent(recent).map(|()| backlog)
-        };
-        let partitions = topics.get(topic).into_iter().flat_map(|it| &it.partitions);
-        let backlogs = partitions.map(open).collect::<io::Result<_>>()?;
-        self.backlogs.insert(topic.to_owned(), backlogs);
-        Ok(())
     }
 
     /// Fails the missing and denied topics. In a new archive, a missing name may be misspelt, so it fails the run.
@@ -169,93 +174,18 @@ impl<'a> Preparation<'a> {
         Ok(())
     }
 
-    fn backlogs_of(&self, topic: &str) -> impl Iterator<Item = &Backlog> {
-        self.backlogs.get(topic).into_iter().flatten()
-    }
-
-    /// Reads the stored start of `topic`. Finds none if the topic is new, or its folders were moved away.
-    fn read_start(&mut self, topic: &str, starts: &Starts, logs: &LogRanges) -> io::Result<()> {
-        if self.backlogs_of(topic).any(|it| it.chain.count() > 0) {
-            starts.require_listed(topic)?;
-        }
-        let has_folders = !chains(self.root, topic)?.is_empty();
-        if let Some(start) = starts.read_topic_file(topic)? {
-            self.topic_starts.insert(topic.to_owned(), start);
-            return Ok(());
-        }
-        // Without a topic file, we use the start in a run file, unless the user has moved the topic away.
-        let Some(listed) = starts.listed(topic) else {
-            return Ok(());
-        };
-        let was_moved = if has_folders {
-            false
-        } else if starts.had_topic_file(topic) {
-            true
-        } else {
-            // Version 0.3.0 created no folder for an idle topic, so missing folders prove nothing. But users move a
-            // topic away because its log was replaced, and we can check that.
-            self.is_replaced(topic, listed, logs)
-        };
-        if !was_moved {
-            self.topic_starts.insert(topic.to_owned(), listed.clone());
-        }
-        Ok(())
-    }
-
-    /// Whether `topic` was created again since `start`, or one of its logs ends before that start.
-    fn is_replaced(&self, topic: &str, start: &TopicStart, logs: &LogRanges) -> bool {
-        let Some(current) = self.source.topics.get(topic) else {
-            return false;
-        };
-        let mark = start.log.continued_in(current);
-        if let Err(setback) = mark.and_then(|it| it.require_proof()) {
-            return matches!(setback, Setback::Replaced(_));
-        }
-        current.partitions.iter().any(|partition| {
-            match (logs.get(partition), start.offset(partition.partition())) {
-                (Some(log), Some(first_offset)) => log.end < first_offset,
-                _ => false,
-            }
-        })
-    }
-
     /// Fails if a topic was archived with other options, because one query must be able to read all its files.
     fn check_options(&self, ours: LineOptions) -> Result<(), ExitError> {
-        for (topic, start) in &self.topic_starts {
-            let of_receipts = self
-                .backlogs_of(topic)
-                .filter_map(|it| Some(it.chain.last()?.options));
+        for topic in &self.topics {
+            let Some(start) = &topic.start else { continue };
+            let receipts = topic.backlogs.iter().filter_map(|it| it.chain.last());
+            let of_receipts = receipts.map(|it| it.options);
             if let Some(first) = of_receipts.chain([start.options]).find(|it| *it != ours) {
                 return Err(ExitError::Usage(format!(
-                    "the archive of {topic} was begun with `{first}`, and this run has `{ours}`; \
-                     pass the same options, or use a new folder"
+                    "the archive of {} was begun with `{first}`, and this run has `{ours}`; \
+                     pass the same options, or use a new folder",
+                    topic.name
                 )));
-            }
-        }
-        Ok(())
-    }
-
-    /// Fails if `topic` has files without a receipt, whose messages we would store twice.
-    ///
-    /// Lists the files only if the run can add some, because an old archive has many.
-    fn check_files(&self, topic: &str, logs: &LogRanges) -> io::Result<()> {
-        if self
-            .backlogs_of(topic)
-            .all(|it| it.has_reached(logs.get(it.partition())))
-        {
-            return Ok(());
-        }
-        refuse_stray_files(&LocalDisk, self.root, topic)
-    }
-
-    /// Stores the start of `topic`, or adopts its stored start, and passes it to the partitions.
-    fn store_start(&mut self, topic: &str, starts: &Starts) -> io::Result<()> {
-        if let Some(start) = self.topic_starts.get_mut(topic) {
-            *start = starts.create_topic_file(topic, start)?;
-            // The topic exists, so a later run must report its next deletion.
-            LocalDisk.remove(&deletion_mark(self.root, topic))?;
-            for backlog in self.backlogs.get_mut(topic).into_iter().flatten() {
-                backlog.start = start.offset(backlog.partition().partition());
             }
         }
         Ok(())
@@ -280,6 +210,94 @@ impl<'a> Preparation<'a> {
                 backlogs.for_each(|it| it.close(None, report));
             }
         }
+    }
+}
+
+/// A topic that the run archives unless one of its steps fails.
+struct CandidateTopic<'a> {
+    name: &'a str,
+    description: &'a TopicDescription,
+    backlogs: Vec<Backlog>,
+    /// A new topic has no start until we have chosen it.
+    start: Option<TopicStart>,
+}
+
+impl CandidateTopic<'_> {
+    /// Opens a backlog for each partition, and checks its `recent` last receipts.
+    fn read_receipts(&mut self, root: &Path, recent: u64) -> io::Result<()> {
+        for partition in &self.description.partitions {
+            let backlog = Backlog::open(root, partition.clone())?;
+            backlog.chain.check_recent(recent)?;
+            self.backlogs.push(backlog);
+        }
+        Ok(())
+    }
+
+    /// Reads the stored start of the topic. Finds none if the topic is new, or its folders were moved away.
+    fn read_start(&mut self, root: &Path, starts: &Starts, logs: &LogRanges) -> io::Result<()> {
+        if self.backlogs.iter().any(|it| it.chain.count() > 0) {
+            starts.require_listed(self.name)?;
+        }
+        let has_folders = !chains(root, self.name)?.is_empty();
+        if let Some(start) = starts.read_topic_file(self.name)? {
+            self.start = Some(start);
+            return Ok(());
+        }
+        // Without a topic file, we use the start in a run file, unless the user has moved the topic away.
+        let Some(listed) = starts.listed(self.name) else {
+            return Ok(());
+        };
+        let was_moved = if has_folders {
+            false
+        } else if starts.had_topic_file(self.name) {
+            true
+        } else {
+            // Version 0.3.0 created no folder for an idle topic, so missing folders prove nothing. But users move a
+            // topic away because its log was replaced, and we can check that.
+            self.is_replaced(listed, logs)
+        };
+        if !was_moved {
+            self.start = Some(listed.clone());
+        }
+        Ok(())
+    }
+
+    /// Whether the topic was created again since `start`, or one of its logs ends before that start.
+    fn is_replaced(&self, start: &TopicStart, logs: &LogRanges) -> bool {
+        let mark = start.log.continued_in(self.description);
+        if let Err(setback) = mark.and_then(|it| it.require_proof()) {
+            return matches!(setback, Setback::Replaced(_));
+        }
+        self.description.partitions.iter().any(|partition| {
+            match (logs.get(partition), start.offset(partition.partition())) {
+                (Some(log), Some(first_offset)) => log.end < first_offset,
+                _ => false,
+            }
+        })
+    }
+
+    /// Fails if the topic has files without a receipt, whose messages we would store twice.
+    ///
+    /// Lists the files only if the run can add some, because an old archive has many.
+    fn check_files(&self, root: &Path, logs: &LogRanges) -> io::Result<()> {
+        let is_done = |it: &Backlog| it.has_reached(logs.get(it.partition()));
+        if self.backlogs.iter().all(is_done) {
+            return Ok(());
+        }
+        refuse_stray_files(&LocalDisk, root, self.name)
+    }
+
+    /// Stores the start of the topic, or adopts its stored start, and passes it to the partitions.
+    fn store_start(&mut self, root: &Path, starts: &Starts) -> io::Result<()> {
+        if let Some(start) = &mut self.start {
+            *start = starts.create_topic_file(self.name, start)?;
+            // The topic exists, so a later run must report its next deletion.
+            LocalDisk.remove(&deletion_mark(root, self.name))?;
+            for backlog in &mut self.backlogs {
+                backlog.start = start.offset(backlog.partition().partition());
+            }
+        }
+        Ok(())
     }
 }
 
