@@ -26,6 +26,7 @@
 //! - `source`: the requests to the cluster
 //! - `worker`: decides what each partition needs, until all are done
 //! - `wave`: reads some partitions with one connector, without waiting for a silent one
+//! - `comparison`: checks that a log without new messages is still the archived one
 //! - `backlog`, `advisory_lock`: a partition that is not done, and its lock
 //! - `setback`: why an attempt has not finished a partition
 //! - `transfer`: moves the messages of a stream into receipts
@@ -47,6 +48,7 @@ mod chain;
 #[cfg(test)]
 mod checker;
 mod command;
+mod comparison;
 mod compression;
 mod disk;
 mod file_name;

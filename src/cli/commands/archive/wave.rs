@@ -1,27 +1,29 @@
 //! Archives the partitions of one connector. Its threads poll the silent ones in turn, so their timers run together.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::{BatchLimits, MessageStream};
+use kafka_zk_consumer::{BatchLimits, MessageStream, TopicPartition};
 use parking_lot::Mutex;
 
 use crate::cli::commands::archive::advisory_lock::AdvisoryLock;
 use crate::cli::commands::archive::backlog::Backlog;
 use crate::cli::commands::archive::setback::Setback;
-use crate::cli::commands::archive::source::RangeConnector;
+use crate::cli::commands::archive::source::{RangeConnector, TopicSetback};
 use crate::cli::commands::archive::transfer::{
     BATCH, FetchPlan, Polled, Transfer, TransferContext,
 };
 
+pub(super) type Attempt = (Backlog, FetchPlan);
 pub(super) type Outcome = (Backlog, Result<(), Setback>);
 
 /// `streams` has one stream for each of the `plans` whose range is not empty.
 pub(super) fn run_wave(
     context: &TransferContext<'_>,
     connector: &RangeConnector<'_>,
-    plans: Vec<(Backlog, FetchPlan)>,
+    plans: Vec<Attempt>,
     streams: &mut [MessageStream],
     threads: usize,
 ) -> Vec<Outcome> {
@@ -140,4 +142,22 @@ impl WaveTask<'_> {
         }
         self.backlog
     }
+}
+
+pub(super) fn ranges(attempts: &[Attempt]) -> Vec<(TopicPartition, Range<i64>)> {
+    let range = |(backlog, plan): &Attempt| (backlog.partition().clone(), plan.range.clone());
+    attempts.iter().map(range).collect()
+}
+
+/// Fails the partitions that `failure` concerns, and leaves the others to the next round.
+pub(super) fn fail_topic(attempts: Vec<Attempt>, failure: &TopicSetback) -> Vec<Outcome> {
+    let outcomes = attempts
+        .into_iter()
+        .map(|(backlog, _)| match &failure.topic {
+            Some(topic) if topic != backlog.partition().topic() => {
+                (backlog, Err(Setback::Postponed))
+            }
+            _ => (backlog, Err(failure.setback.clone())),
+        });
+    outcomes.collect()
 }

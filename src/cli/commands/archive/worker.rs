@@ -5,25 +5,20 @@
 //!
 //! Suppose 40 of 50 partitions have new messages. The first round reads them in waves of 32 and 8, and only checks the
 //! last archived message of the other 10. If another process has locked 3 partitions, they wait for a later round.
-//!
-//! A topic with a new creation time and no id may have been replaced. Its `require_proof` then fails until we have
-//! found the last archived message in the log.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::{IncompleteReason, Message, StreamError, TopicPartition};
-
 use crate::cli::commands::archive::backlog::{Backlog, LogExtent};
+use crate::cli::commands::archive::comparison::{compare_last_messages, finish_caught_up};
 use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::report::RunReport;
 use crate::cli::commands::archive::setback::Setback;
-use crate::cli::commands::archive::source::{LogRanges, Source, TopicSetback};
+use crate::cli::commands::archive::source::{LogRanges, Source};
 use crate::cli::commands::archive::stage::Stage;
 use crate::cli::commands::archive::starts::TopicStart;
-use crate::cli::commands::archive::transfer::{BATCH, FetchPlan, TransferContext, incomplete};
-use crate::cli::commands::archive::wave::{Outcome, run_wave};
+use crate::cli::commands::archive::transfer::{BATCH, FetchPlan, TransferContext};
+use crate::cli::commands::archive::wave::{Attempt, Outcome, fail_topic, ranges, run_wave};
 use crate::cli::status_line::print_status;
 use crate::cli::warning_kind::{WarningKind, warning};
 
@@ -38,8 +33,6 @@ const QUIET_WAIT: Duration = Duration::from_secs(2);
 /// The longest first wait for a silent partition. It doubles with each attempt, because an attempt that ends early
 /// commits its files, however small they are.
 const MAX_FIRST_GRACE: Duration = Duration::from_secs(2);
-
-type Attempt = (Backlog, FetchPlan);
 
 /// The work of this process. Several workers can share an archive.
 pub(super) struct Worker<'a> {
@@ -147,7 +140,7 @@ impl Worker<'_> {
                 Ok(plan) if plan.position < backlog.goal() => behind.push((backlog, plan)),
                 // The log has neither a new message nor an archived one to compare.
                 Ok(plan) if plan.range.is_empty() => {
-                    outcomes.push((backlog, plan.log.require_proof()))
+                    outcomes.push(finish_caught_up((backlog, plan)))
                 }
                 Ok(plan) => caught_up.push((backlog, plan)),
             }
@@ -157,7 +150,8 @@ impl Worker<'_> {
         self.context.progress.set_remaining(remaining);
 
         let untried = self.run_waves(behind, &mut outcomes);
-        outcomes.extend(self.compare_last_messages(caught_up));
+        let compared = compare_last_messages(self.source, self.context.ending, caught_up);
+        outcomes.extend(compared);
         for (backlog, _) in untried {
             outcomes.push((backlog, Err(Setback::Postponed)));
         }
@@ -273,92 +267,4 @@ impl Worker<'_> {
         chain.finish()?;
         has_won.then_some(start).ok_or(Setback::OtherWorker)
     }
-
-    /// Compares the last archived message of each partition with its log, because a replaced log can have the same end.
-    fn compare_last_messages(&self, mut attempts: Vec<Attempt>) -> Vec<Outcome> {
-        if attempts.is_empty() {
-            return Vec::new();
-        }
-        let mut setbacks = match self.fetch_and_compare(&mut attempts) {
-            Ok(setbacks) => setbacks,
-            Err(setback) => return fail_topic(attempts, &setback),
-        };
-        let outcomes = attempts.into_iter().map(|(backlog, plan)| {
-            let proof = plan.log.require_proof();
-            let result = setbacks.remove(backlog.partition()).map_or(proof, Err);
-            (backlog, result)
-        });
-        outcomes.collect()
-    }
-
-    /// Returns the partitions whose message differs or cannot be fetched. Records each match in its plan.
-    fn fetch_and_compare(
-        &self,
-        attempts: &mut [Attempt],
-    ) -> Result<BTreeMap<TopicPartition, Setback>, TopicSetback> {
-        let (connector, mut streams) = self.source.fetch(ranges(attempts), 1)?;
-        let mut marks = BTreeMap::from_iter(
-            attempts
-                .iter_mut()
-                .map(|(it, plan)| (it.partition(), &mut plan.log)),
-        );
-        let mut difference = |message: &Message| {
-            let partition = message.topic_partition();
-            let setback = marks.get_mut(partition)?.check(message).err()?;
-            Some((partition.clone(), setback))
-        };
-        let mut setbacks = BTreeMap::new();
-        while let Some(stream) = streams.first_mut() {
-            match stream.next_batch(BATCH) {
-                Ok(None) => break,
-                _ if self.context.ending.is_due() => {
-                    drop(connector);
-                    return Err(TopicSetback {
-                        topic: None,
-                        setback: Setback::Postponed,
-                    });
-                }
-                Ok(Some(batch)) => setbacks.extend(batch.iter().filter_map(&mut difference)),
-                Err(error @ StreamError::ThreadFailed { .. }) => {
-                    return Err(TopicSetback {
-                        topic: None,
-                        setback: incomplete(&error),
-                    });
-                }
-                Err(error) => setbacks.extend(setback_of(&error)),
-            }
-        }
-        Ok(setbacks)
-    }
-}
-
-fn ranges(attempts: &[Attempt]) -> Vec<(TopicPartition, Range<i64>)> {
-    let range = |(backlog, plan): &Attempt| (backlog.partition().clone(), plan.range.clone());
-    attempts.iter().map(range).collect()
-}
-
-/// Returns the partition that an error of the comparison concerns.
-///
-/// A bad message is no setback here, because we archived it before it was damaged.
-fn setback_of(error: &StreamError) -> Option<(TopicPartition, Setback)> {
-    match error {
-        _ if error.incomplete_reason() == Some(IncompleteReason::BadMessage) => None,
-        StreamError::Incomplete {
-            topic_partition, ..
-        } => Some((topic_partition.clone(), incomplete(error))),
-        _ => None,
-    }
-}
-
-/// Fails the partitions that `failure` concerns, and leaves the others to the next round.
-fn fail_topic(attempts: Vec<Attempt>, failure: &TopicSetback) -> Vec<Outcome> {
-    let outcomes = attempts
-        .into_iter()
-        .map(|(backlog, _)| match &failure.topic {
-            Some(topic) if topic != backlog.partition().topic() => {
-                (backlog, Err(Setback::Postponed))
-            }
-            _ => (backlog, Err(failure.setback.clone())),
-        });
-    outcomes.collect()
 }
