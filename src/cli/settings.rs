@@ -7,20 +7,22 @@
 //! that suit only that application, such as `consumed.on=ack`.
 
 use std::env;
-use std::hash::{BuildHasher, Hasher, RandomState};
-use std::str::FromStr;
 
 use jiff::Timestamp;
 use kafka_zk_consumer::{
     AutoOffsetReset, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder, GroupCoordination,
-    OffsetsStorage, PartitionAssignmentStrategy,
 };
 
 use crate::cli::broker_wait::BrokerWait;
+use crate::cli::builder_values::{parsed_value, value};
 use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments, PerfArguments};
+use crate::cli::consume_flags::{CONSUMED_ON, STOP_AT_TIME, with_consume_flags, with_offset_reset};
 use crate::cli::delayed_lines::pass_losses;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::group_mode::{
+    GROUP, GroupMode, configured_group, with_commits, with_group, with_reading_group,
+};
 use crate::cli::listed_names::exact_names;
 use crate::cli::printable::printable;
 use crate::cli::restart::build_or_restart;
@@ -30,25 +32,7 @@ use crate::cli::warning_kind::{WarningKind, warning};
 const ZOOKEEPER: &str = "zookeeper.connect";
 const BOOTSTRAP: &str = "bootstrap.servers";
 const BROKER_LIST: &str = "metadata.broker.list";
-const AUTO_COMMIT: &str = "auto.commit.enable";
-const COMMIT_INTERVAL: &str = "auto.commit.interval.ms";
-const CONSUMED_ON: &str = "consumed.on";
-const GROUP: &str = "group.id";
-const RESET: &str = "auto.offset.reset";
-const STOP_AT_TIME: &str = "stop.at.time";
-const STRATEGY: &str = "partition.assignment.strategy";
 const TIMEOUT: &str = "consumer.timeout.ms";
-
-/// The kind of group that a run uses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum GroupMode {
-    /// The group of `--group` or `group.id`. Its offsets outlast the run.
-    Named,
-    /// A group with a random name, which is deleted after the run. Its rebalances find new partitions.
-    Temporary,
-    /// The run reads the partitions that exist at its start, and stores nothing. Its random `group.id` is not joined.
-    NoGroup,
-}
 
 /// The configuration of one run.
 #[derive(Debug)]
@@ -65,10 +49,9 @@ pub(crate) struct Settings {
 impl Settings {
     pub(crate) fn for_consume(arguments: &ConsumeArguments) -> Result<Self, ExitError> {
         check_offset(arguments)?;
+        let console = &arguments.console;
         let common = CommonArguments {
-            properties: arguments
-                .console
-                .consumer_properties(&arguments.common.properties),
+            properties: console.consumer_properties(&arguments.common.properties),
             ..arguments.common.clone()
         };
         let (builder, mut group_name) = merge_sources(&common)?;
@@ -78,23 +61,28 @@ impl Settings {
         }
         let (builder, group) = with_reading_group(builder, group_name, "console-consumer")?;
         let builder = with_consume_flags(builder, arguments, &common, group)?;
-        let mut settings = Self::from_builder(builder, &arguments.common, group)?;
+        let (config, broker_wait) = build_config(builder, &arguments.common, group)?;
         // `--quiet` hides the warnings of possible losses, unless the run must fail for a loss.
-        pass_losses(settings.config.fail_on_data_loss());
+        pass_losses(config.fail_on_data_loss());
+        check_end(&config, arguments)?;
 
         // A temporary group only serves to find partitions that are created during the run. A *window*, which is a run
         // with its own start and an end, does not read those. Neither does a run that names its partitions.
-        let is_window = has_own_start(arguments) && settings.config.stop_at_end();
-        if is_window || arguments.chooses_partitions() {
+        let is_window = has_own_start(arguments) && config.stop_at_end();
+        let group = if is_window || arguments.chooses_partitions() {
             debug_assert_eq!(group, GroupMode::Temporary);
-            settings.group = GroupMode::NoGroup;
-        }
-        settings.may_ignore_start = arguments.from_beginning && settings.has_named_group();
-        settings.has_filter =
-            arguments.topics.whitelist.is_some() || arguments.topics.blacklist.is_some();
-        settings.check_end(arguments)?;
-        settings.warn_if_window_is_empty(arguments);
-        Ok(settings)
+            GroupMode::NoGroup
+        } else {
+            group
+        };
+        Ok(Self {
+            config,
+            group,
+            may_ignore_start: arguments.from_beginning && group == GroupMode::Named,
+            has_filter: arguments.topics.whitelist.is_some()
+                || arguments.topics.blacklist.is_some(),
+            broker_wait,
+        })
     }
 
     pub(crate) fn for_perf(arguments: &PerfArguments) -> Result<Self, ExitError> {
@@ -144,37 +132,13 @@ impl Settings {
         Self::from_builder(builder, arguments, group)
     }
 
-    /// Applies the overrides that all commands need, and checks the configuration.
-    ///
-    /// Restarts the process if Kerberos needs another environment. Contacts the cluster only for a `--group` such as
-    /// `a%20b`, which can be the listed form of another name.
+    /// Builds the settings of a command that lacks the flags of `consume`.
     fn from_builder(
-        mut builder: ConsumerConfigBuilder,
+        builder: ConsumerConfigBuilder,
         arguments: &CommonArguments,
         group: GroupMode,
     ) -> Result<Self, ExitError> {
-        let is_unset = value(&builder, CONSUMED_ON)?.is_none();
-        if is_unset || parsed_value(&builder, CONSUMED_ON)? == Some(ConsumedOn::Ack) {
-            // The file can belong to an application that acknowledges messages. This tool does not, and without the
-            // key the library would advise calls of its API.
-            builder = builder.consumed_on(ConsumedOn::Next);
-        }
-        if group == GroupMode::Temporary {
-            builder = with_commits(builder);
-        }
-        let broker_wait = BrokerWait::of(&builder);
-        let build = |builder| build_or_restart(builder, arguments.config.as_deref());
-        let mut config = build(builder.clone())?;
-        if let Some(name) = &arguments.group {
-            let look_up = || exact_names(&config, vec![name.clone()]);
-            // A signal still ends the process at once, so the wait needs no shared `Ending`.
-            let found = broker_wait.retry(&Ending::default(), look_up)?;
-            if let [exact] = found.as_slice()
-                && exact != name
-            {
-                config = build(builder.group_id(exact))?;
-            }
-        }
+        let (config, broker_wait) = build_config(builder, arguments, group)?;
         Ok(Self {
             config,
             group,
@@ -186,39 +150,6 @@ impl Settings {
 
     pub(crate) fn has_named_group(&self) -> bool {
         self.group == GroupMode::Named
-    }
-
-    /// Fails if the run ends before it starts, or lacks the end that `--ranges-out` requires.
-    fn check_end(&self, arguments: &ConsumeArguments) -> Result<(), ExitError> {
-        if let (Some(from), Some(until)) = (arguments.from_time, self.config.stop_at_time())
-            && until < from
-        {
-            let name = end_time_name(arguments);
-            let [from, until] = [from, until].map(time_text);
-            return Err(ExitError::Usage(format!(
-                "{name} {until} is before --from-time {from}"
-            )));
-        }
-        if arguments.ranges_out.is_some() && !self.config.stop_at_end() {
-            return Err(ExitError::Usage(String::from(
-                "--ranges-out requires a run with an end; pass --exit-at-end or --until-time",
-            )));
-        }
-        Ok(())
-    }
-
-    /// Warns if the run ends at its start time. That is no error, because a scheduler can pass an empty interval.
-    fn warn_if_window_is_empty(&self, arguments: &ConsumeArguments) {
-        if let Some(time) = arguments.from_time
-            && self.config.stop_at_time() == Some(time)
-        {
-            let (name, time) = (end_time_name(arguments), time_text(time));
-            warning!(
-                WarningKind::EmptyWindow,
-                "the window is empty, because --from-time and {name} are both {time}; \
-                 to read one day, set {name} to the next day"
-            );
-        }
     }
 
     /// Returns whether `--exit-at-end` leaves nothing to read, because the run starts at the end.
@@ -236,92 +167,37 @@ fn has_own_start(arguments: &ConsumeArguments) -> bool {
     arguments.from_time.is_some() || arguments.offset().is_some()
 }
 
-/// Translates the flags of `consume` into keys. `common` includes the properties from Kafka's console options.
-fn with_consume_flags(
-    mut builder: ConsumerConfigBuilder,
-    arguments: &ConsumeArguments,
-    common: &CommonArguments,
-    group: GroupMode,
-) -> Result<ConsumerConfigBuilder, ExitError> {
-    if arguments.until_time.is_some() {
-        builder = builder.stop_at_time(arguments.until_time);
-    }
-    let has_end_time = has_end_time(&builder)?;
-    if group == GroupMode::Temporary && has_end_time {
-        // A named group can stop at an open transaction, because its next run continues there. A temporary group has
-        // no next run, so it must wait for the transaction.
-        builder = builder.stop_await_transactions(true);
-    }
-    // A run that starts after the newest message would have nothing before its end.
-    let default = if has_end_time {
-        AutoOffsetReset::Smallest
-    } else {
-        AutoOffsetReset::Largest
-    };
-    builder = with_offset_reset(builder, common, start_flag(arguments), default)?;
-    if arguments.from_time.is_some() || matches!(arguments.offset(), Some(OffsetArgument::Last(_)))
-    {
-        // Partitions created during the run are read from their first message.
-        builder = builder.auto_offset_reset(AutoOffsetReset::Smallest);
-    }
-    if let Some(timeout) = arguments.timeout_ms {
-        builder = builder.consumer_timeout(timeout);
-    }
-    // Without offsets, each rebalance of a temporary group would repeat or skip messages.
-    if arguments.no_commit && group == GroupMode::Named {
-        builder = builder.auto_commit_enable(false);
-    }
-    if arguments.exit_at_end || arguments.until_time.is_some() || arguments.topics.ranges.is_some()
-    {
-        builder = builder.stop_at_end(true);
-    }
-    if arguments.fail_on_data_loss {
-        builder = with_fail_on_data_loss(builder)?;
-    }
-    if parsed_value(&builder, CONSUMED_ON)? == Some(ConsumedOn::Return) {
-        // A commit would cover messages that are not printed yet. Only `consume` prints, so the others keep `return`.
-        builder = builder.consumed_on(ConsumedOn::Next);
-    }
-    Ok(builder)
-}
-
-/// Overrides the keys that switch commits off, which are meant for the application's group.
-///
-/// Without offsets, a rebalance of a temporary group would repeat or skip messages.
-fn with_commits(mut builder: ConsumerConfigBuilder) -> ConsumerConfigBuilder {
-    builder.remove("enable.auto.commit");
-    if matches!(parsed_value(&builder, AUTO_COMMIT), Ok(Some(false))) {
-        builder.remove(AUTO_COMMIT);
-        // An interval of 0 is valid without commits, but can be an error with them.
-        if matches!(parsed_value(&builder, COMMIT_INTERVAL), Ok(Some(0))) {
-            builder.remove(COMMIT_INTERVAL);
-        }
-    }
-    builder
-}
-
-/// Applies `--fail-on-data-loss`. Fails for a run without an end.
-fn with_fail_on_data_loss(
-    builder: ConsumerConfigBuilder,
-) -> Result<ConsumerConfigBuilder, ExitError> {
-    if is_default(&builder, "stop.at.end", false)? && !has_end_time(&builder)? {
-        return Err(ExitError::Usage(String::from(
-            "--fail-on-data-loss requires a run with an end; pass --exit-at-end or --until-time",
-        )));
-    }
-    Ok(builder.fail_on_data_loss(true))
-}
-
-fn has_end_time(builder: &ConsumerConfigBuilder) -> Result<bool, ExitError> {
-    Ok(!is_default(builder, STOP_AT_TIME, -1_i64)?)
-}
-
-/// Returns the flag or the key that has set the end time.
-fn end_time_name(arguments: &ConsumeArguments) -> &'static str {
-    match arguments.until_time {
+/// Fails if the run ends before it starts, or lacks the end that `--ranges-out` requires. Warns of an empty window.
+fn check_end(config: &ConsumerConfig, arguments: &ConsumeArguments) -> Result<(), ExitError> {
+    let name = match arguments.until_time {
         Some(_) => "--until-time",
         None => STOP_AT_TIME,
+    };
+    if let (Some(from), Some(until)) = (arguments.from_time, config.stop_at_time())
+        && until < from
+    {
+        let [from, until] = [from, until].map(time_text);
+        return Err(ExitError::Usage(format!(
+            "{name} {until} is before --from-time {from}"
+        )));
     }
+    if arguments.ranges_out.is_some() && !config.stop_at_end() {
+        return Err(ExitError::Usage(String::from(
+            "--ranges-out requires a run with an end; pass --exit-at-end or --until-time",
+        )));
+    }
+    // An empty window is no error, because a scheduler can pass an empty interval.
+    if let Some(time) = arguments.from_time
+        && config.stop_at_time() == Some(time)
+    {
+        let time = time_text(time);
+        warning!(
+            WarningKind::EmptyWindow,
+            "the window is empty, because --from-time and {name} are both {time}; \
+             to read one day, set {name} to the next day"
+        );
+    }
+    Ok(())
 }
 
 fn time_text(millis: i64) -> String {
@@ -337,44 +213,6 @@ fn check_offset(arguments: &ConsumeArguments) -> Result<(), ExitError> {
             "--offset requires --partition, unless it is -N for the last N messages of each partition",
         ))),
     }
-}
-
-/// Sets `group.id` to `name`, or else to a temporary name that begins with `prefix`.
-fn with_group(
-    builder: ConsumerConfigBuilder,
-    name: Option<String>,
-    prefix: &str,
-) -> (ConsumerConfigBuilder, GroupMode) {
-    match name {
-        Some(name) => (builder.group_id(name), GroupMode::Named),
-        None => (
-            builder.group_id(temporary_name(prefix)),
-            GroupMode::Temporary,
-        ),
-    }
-}
-
-/// As [`with_group`], but also adjusts the keys that a temporary group needs in order to read.
-fn with_reading_group(
-    builder: ConsumerConfigBuilder,
-    name: Option<String>,
-    prefix: &str,
-) -> Result<(ConsumerConfigBuilder, GroupMode), ExitError> {
-    let (mut builder, group) = with_group(builder, name, prefix);
-    if group == GroupMode::Named {
-        return Ok((builder, group));
-    }
-    if parsed_value(&builder, "offsets.storage")? == Some(OffsetsStorage::Kafka) {
-        // Old brokers cannot delete offsets, so a temporary group stores its offsets in ZooKeeper.
-        builder = builder.offsets_storage(OffsetsStorage::ZooKeeper);
-    }
-    if let Some(list) = value(&builder, STRATEGY)?
-        && list.parse::<PartitionAssignmentStrategy>().is_err()
-    {
-        // The list is for the application's group, and may have no supported assignor.
-        builder = builder.set(STRATEGY, format!("{list},range"));
-    }
-    Ok((builder, group))
 }
 
 /// Applies the file, then the properties, then the address. Also returns the name of the configured group.
@@ -454,109 +292,47 @@ pub(crate) fn zookeeper_variable() -> Option<String> {
     env::var("ZOOKEEPER").ok().filter(|it| !it.is_empty())
 }
 
-/// Returns the id that the `groups` of the command line agree on, or else that of the file.
+/// Applies the overrides that all commands need, and checks the configuration.
 ///
-/// Each entry is a flag and its value, such as `("--group", "a")`. Unlike in Kafka 1.1.1, the flags override the file,
-/// so that a run can use a consumer's login without joining its group.
-fn configured_group(
-    builder: &ConsumerConfigBuilder,
-    groups: &[(String, String)],
-) -> Result<Option<String>, ExitError> {
-    let Some(((flag, text), others)) = groups.split_first() else {
-        return Ok(builder.get(GROUP).map(|it| it.trim().to_owned()));
-    };
-    // Different texts can name the same group, so compare them with their variables replaced.
-    let id =
-        |text: &str| value(&builder.clone().group_id(text), GROUP).map(Option::unwrap_or_default);
-    for (other_flag, other) in others.iter().filter(|(_, other)| other != text) {
-        let (id, other) = (id(text)?, id(other)?);
-        if id != other {
-            return Err(ExitError::Usage(format!(
-                "{flag} is `{}`, but {other_flag} is `{}`",
-                printable(&id),
-                printable(&other)
-            )));
+/// Restarts the process if Kerberos needs another environment. Contacts the cluster only for a `--group` such as
+/// `a%20b`, which can be the listed form of another name.
+fn build_config(
+    mut builder: ConsumerConfigBuilder,
+    arguments: &CommonArguments,
+    group: GroupMode,
+) -> Result<(ConsumerConfig, BrokerWait), ExitError> {
+    let is_unset = value(&builder, CONSUMED_ON)?.is_none();
+    if is_unset || parsed_value(&builder, CONSUMED_ON)? == Some(ConsumedOn::Ack) {
+        // The file can belong to an application that acknowledges messages. This tool does not, and without the
+        // key the library would advise calls of its API.
+        builder = builder.consumed_on(ConsumedOn::Next);
+    }
+    if group == GroupMode::Temporary {
+        builder = with_commits(builder);
+    }
+    let broker_wait = BrokerWait::of(&builder);
+    let build = |builder| build_or_restart(builder, arguments.config.as_deref());
+    let mut config = build(builder.clone())?;
+    if let Some(name) = &arguments.group {
+        let look_up = || exact_names(&config, vec![name.clone()]);
+        // A signal still ends the process at once, so the wait needs no shared `Ending`.
+        let found = broker_wait.retry(&Ending::default(), look_up)?;
+        if let [exact] = found.as_slice()
+            && exact != name
+        {
+            config = build(builder.group_id(exact))?;
         }
     }
-    Ok(Some(text.trim().to_owned()))
-}
-
-/// Returns the `auto.offset.reset` that a flag requires, and that flag.
-fn start_flag(arguments: &ConsumeArguments) -> Option<(AutoOffsetReset, &'static str)> {
-    match arguments.offset() {
-        Some(OffsetArgument::Earliest) => Some((AutoOffsetReset::Smallest, "--offset earliest")),
-        Some(OffsetArgument::Latest) => Some((AutoOffsetReset::Largest, "--offset latest")),
-        _ if arguments.from_beginning => Some((AutoOffsetReset::Smallest, "--from-beginning")),
-        _ => None,
-    }
-}
-
-/// Sets `auto.offset.reset` to the `wanted` value of a flag. Without a flag, a missing key gets the `default`.
-///
-/// A flag overrides the file. As in Kafka 1.1.1, it must not contradict `--property`.
-fn with_offset_reset(
-    builder: ConsumerConfigBuilder,
-    arguments: &CommonArguments,
-    wanted: Option<(AutoOffsetReset, &str)>,
-    default: AutoOffsetReset,
-) -> Result<ConsumerConfigBuilder, ExitError> {
-    let Some((choice, flag)) = wanted else {
-        return Ok(match builder.get(RESET) {
-            Some(_) => builder,
-            None => builder.auto_offset_reset(default),
-        });
-    };
-    if arguments.properties.iter().any(|(key, _)| key == RESET)
-        && let Some(configured) = value(&builder, RESET)?
-        && configured.parse().ok() != Some(choice)
-    {
-        return Err(ExitError::Usage(format!(
-            "{RESET} is `{}`, but {flag} needs `{choice}`",
-            printable(&configured)
-        )));
-    }
-    Ok(builder.auto_offset_reset(choice))
-}
-
-/// Returns the name of a temporary group, with 64 random bits.
-///
-/// Killed consumers leave their groups with offsets. A run that took such a name would skip messages, and then delete
-/// that group.
-fn temporary_name(prefix: &str) -> String {
-    format!("{prefix}-{}", RandomState::new().build_hasher().finish())
-}
-
-/// Returns the trimmed value of `key`, with variables such as `${env:NAME}` replaced.
-pub(crate) fn value(
-    builder: &ConsumerConfigBuilder,
-    key: &str,
-) -> Result<Option<String>, ExitError> {
-    let text = builder.resolve(key).map_err(|it| ExitError::usage(&it))?;
-    Ok(text.map(|it| it.trim().to_owned()))
-}
-
-/// Returns whether `key` is missing, or set to its `default`.
-fn is_default<T: FromStr + PartialEq>(
-    builder: &ConsumerConfigBuilder,
-    key: &str,
-    default: T,
-) -> Result<bool, ExitError> {
-    Ok(builder.get(key).is_none() || parsed_value(builder, key)? == Some(default))
-}
-
-/// Parses the value of `key`. Returns `None` if it is missing or invalid; the builder reports the latter in `build`.
-fn parsed_value<T: FromStr>(
-    builder: &ConsumerConfigBuilder,
-    key: &str,
-) -> Result<Option<T>, ExitError> {
-    Ok(value(builder, key)?.and_then(|it| it.to_ascii_lowercase().parse().ok()))
+    Ok((config, broker_wait))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::cli::arguments::{Arguments, Command};
+    use crate::cli::consume_flags::RESET;
     use clap::Parser;
+    use kafka_zk_consumer::OffsetsStorage;
     use std::fs;
     use std::time::Duration;
 

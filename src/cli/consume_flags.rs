@@ -1,0 +1,105 @@
+//! Translates the flags of `consume` into keys, such as `--exit-at-end` into `stop.at.end=true`.
+
+use kafka_zk_consumer::{AutoOffsetReset, ConsumedOn, ConsumerConfigBuilder};
+
+use crate::cli::builder_values::{is_default, parsed_value, value};
+use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments};
+use crate::cli::exit_error::ExitError;
+use crate::cli::group_mode::GroupMode;
+use crate::cli::printable::printable;
+use crate::cli::value_parsers::OffsetArgument;
+
+pub(crate) const CONSUMED_ON: &str = "consumed.on";
+pub(crate) const RESET: &str = "auto.offset.reset";
+pub(crate) const STOP_AT_TIME: &str = "stop.at.time";
+
+/// Applies the flags. `common` includes the properties from Kafka's console options.
+pub(crate) fn with_consume_flags(
+    mut builder: ConsumerConfigBuilder,
+    arguments: &ConsumeArguments,
+    common: &CommonArguments,
+    group: GroupMode,
+) -> Result<ConsumerConfigBuilder, ExitError> {
+    if arguments.until_time.is_some() {
+        builder = builder.stop_at_time(arguments.until_time);
+    }
+    let has_end_time = !is_default(&builder, STOP_AT_TIME, -1_i64)?;
+    if group == GroupMode::Temporary && has_end_time {
+        // A named group can stop at an open transaction, because its next run continues there. A temporary group has
+        // no next run, so it must wait for the transaction.
+        builder = builder.stop_await_transactions(true);
+    }
+    // A run that starts after the newest message would have nothing before its end.
+    let default = if has_end_time {
+        AutoOffsetReset::Smallest
+    } else {
+        AutoOffsetReset::Largest
+    };
+    builder = with_offset_reset(builder, common, start_flag(arguments), default)?;
+    if arguments.from_time.is_some() || matches!(arguments.offset(), Some(OffsetArgument::Last(_)))
+    {
+        // Partitions created during the run are read from their first message.
+        builder = builder.auto_offset_reset(AutoOffsetReset::Smallest);
+    }
+    if let Some(timeout) = arguments.timeout_ms {
+        builder = builder.consumer_timeout(timeout);
+    }
+    // Without offsets, each rebalance of a temporary group would repeat or skip messages.
+    if arguments.no_commit && group == GroupMode::Named {
+        builder = builder.auto_commit_enable(false);
+    }
+    if arguments.exit_at_end || arguments.until_time.is_some() || arguments.topics.ranges.is_some()
+    {
+        builder = builder.stop_at_end(true);
+    }
+    if arguments.fail_on_data_loss {
+        if is_default(&builder, "stop.at.end", false)? && !has_end_time {
+            return Err(ExitError::Usage(String::from(
+                "--fail-on-data-loss requires a run with an end; pass --exit-at-end or --until-time",
+            )));
+        }
+        builder = builder.fail_on_data_loss(true);
+    }
+    if parsed_value(&builder, CONSUMED_ON)? == Some(ConsumedOn::Return) {
+        // A commit would cover messages that are not printed yet. Only `consume` prints, so the others keep `return`.
+        builder = builder.consumed_on(ConsumedOn::Next);
+    }
+    Ok(builder)
+}
+
+/// Returns the `auto.offset.reset` that a flag requires, and that flag.
+fn start_flag(arguments: &ConsumeArguments) -> Option<(AutoOffsetReset, &'static str)> {
+    match arguments.offset() {
+        Some(OffsetArgument::Earliest) => Some((AutoOffsetReset::Smallest, "--offset earliest")),
+        Some(OffsetArgument::Latest) => Some((AutoOffsetReset::Largest, "--offset latest")),
+        _ if arguments.from_beginning => Some((AutoOffsetReset::Smallest, "--from-beginning")),
+        _ => None,
+    }
+}
+
+/// Sets `auto.offset.reset` to the `wanted` value of a flag. Without a flag, a missing key gets the `default`.
+///
+/// A flag overrides the file. As in Kafka 1.1.1, it must not contradict `--property`.
+pub(crate) fn with_offset_reset(
+    builder: ConsumerConfigBuilder,
+    arguments: &CommonArguments,
+    wanted: Option<(AutoOffsetReset, &str)>,
+    default: AutoOffsetReset,
+) -> Result<ConsumerConfigBuilder, ExitError> {
+    let Some((choice, flag)) = wanted else {
+        return Ok(match builder.get(RESET) {
+            Some(_) => builder,
+            None => builder.auto_offset_reset(default),
+        });
+    };
+    if arguments.properties.iter().any(|(key, _)| key == RESET)
+        && let Some(configured) = value(&builder, RESET)?
+        && configured.parse().ok() != Some(choice)
+    {
+        return Err(ExitError::Usage(format!(
+            "{RESET} is `{}`, but {flag} needs `{choice}`",
+            printable(&configured)
+        )));
+    }
+    Ok(builder.auto_offset_reset(choice))
+}
