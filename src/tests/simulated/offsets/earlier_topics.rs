@@ -1,6 +1,6 @@
 //! Offsets that have outlasted their topic.
 
-use crate::config::{AutoOffsetReset, OffsetsStorage};
+use crate::config::{AutoOffsetReset, GroupCoordination, OffsetsStorage};
 use crate::tests::simulated::harness::*;
 use crate::{GroupAdmin, ResetTarget};
 
@@ -67,13 +67,16 @@ fn a_copy_of_a_valid_offset_over_an_old_znode_has_no_note() {
     ] {
         simulate(move || {
             let cluster = start(modern().version(version), 1);
-            let earlier = connect(config(&cluster));
+            let config = config(&cluster)
+                .zookeeper_connect(cluster.connect_string())
+                .group_coordination(GroupCoordination::ZooKeeper);
+            let earlier = connect(config.clone());
             earlier.commit_offsets_for([(orders(0), 2)]).unwrap();
             earlier.shutdown();
             cluster.delete_topic(TOPIC).unwrap();
             cluster.create_topic(TOPIC, 1, 1).unwrap();
             cluster.produce(TOPIC, 0, ["a", "b", "c"]).unwrap();
-            let config = config(&cluster).offsets_storage(OffsetsStorage::Kafka);
+            let config = config.offsets_storage(OffsetsStorage::Kafka);
             let only_kafka = connect(config.clone().dual_commit_enabled(false));
             only_kafka
                 .commit_offsets_for([(orders(0), in_kafka)])
