@@ -7,7 +7,8 @@
 //! 2. Read the log from there. Offset 70 is a marker, and 71 is a message of 9:01, so the result is 71.
 //! 3. Collect the evidence with which `TimeEvidence` checks the claim. The message at 69 is of 8:59, so it holds.
 //!
-//! Read `find` first. A broker before Kafka 0.10.1 knows only the times of files (segments), and gets only step 1.
+//! Read `find` first. A broker before Kafka 0.10.1 knows only the times of files (segments), so it gets only step 1,
+//! and a request for the end of the log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
