@@ -47,9 +47,9 @@ pub(crate) struct OffsetLookup<'a> {
     leader_epochs: HashMap<TopicPartition, i32>,
 }
 
-/// The purpose of a request, which limits its version.
+/// The kind of a request, which limits its version.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Purpose {
+enum LookupKind {
     /// An end of the log, or a time, as exactly as the broker can find it.
     Any,
     /// A time by the timestamps of the records. Needs Kafka 0.10.1.
@@ -102,7 +102,7 @@ impl<'a> OffsetLookup<'a> {
         partitions: impl Iterator<Item = &'p TopicPartition>,
         time: OffsetTime,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
-        self.offsets_at(partitions, time, Purpose::Any)
+        self.offsets_at(partitions, time, LookupKind::Any)
     }
 
     /// Like [`offsets`](Self::offsets), for the first offsets that are not only in tiered storage.
@@ -111,19 +111,19 @@ impl<'a> OffsetLookup<'a> {
         partitions: impl Iterator<Item = &'p TopicPartition>,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
         let time = OffsetTime::EARLIEST_LOCAL;
-        self.offsets_at(partitions, time, Purpose::LocalStart)
+        self.offsets_at(partitions, time, LookupKind::LocalStart)
     }
 
     fn offsets_at<'p>(
         &self,
         partitions: impl Iterator<Item = &'p TopicPartition>,
         time: OffsetTime,
-        purpose: Purpose,
+        kind: LookupKind,
     ) -> Result<Vec<Result<i64, Error>>, Error> {
         let wanted = partitions
             .map(|partition| (partition.clone(), time))
             .collect();
-        let found = self.request(wanted, purpose)?.into_iter();
+        let found = self.request(wanted, kind)?.into_iter();
         let offsets = found.map(|(partition, _, position)| match position? {
             LogPosition::At(offset) | LogPosition::File(offset) | LogPosition::Record(offset) => {
                 Ok(offset)
@@ -145,7 +145,7 @@ impl<'a> OffsetLookup<'a> {
         let positions = if needs_timestamps {
             self.request_by_timestamps(wanted)?
         } else {
-            self.request(wanted, Purpose::Any)?
+            self.request(wanted, LookupKind::Any)?
         };
 
         let mut found = FoundOffsets::new();
@@ -187,7 +187,7 @@ impl<'a> OffsetLookup<'a> {
     }
 
     fn request_by_timestamps(&self, wanted: Times) -> Result<Vec<ListedPosition>, Error> {
-        match self.request(wanted, Purpose::ByTimestamps) {
+        match self.request(wanted, LookupKind::ByTimestamps) {
             Err(Error::UnsupportedVersion { .. }) => {
                 Err(no_timestamps(format!("broker {}", self.leader.address())))
             }
@@ -208,7 +208,7 @@ impl<'a> OffsetLookup<'a> {
             found.insert(partition.clone(), FoundOffset::listed(end?, true));
         }
         let largest = self.largest_timestamps(partitions())?;
-        for (partition, time, position) in self.request(wanted, Purpose::Any)? {
+        for (partition, time, position) in self.request(wanted, LookupKind::Any)? {
             if let LogPosition::Record(offset) = position? {
                 found.insert(partition, FoundOffset::listed(offset, false));
             } else if let OffsetTime::Timestamp(time) = time
@@ -229,7 +229,7 @@ impl<'a> OffsetLookup<'a> {
         if wanted.is_empty() {
             return Ok(HashMap::new());
         }
-        let (_, results) = match self.send(&wanted, Purpose::LargestTimestamp) {
+        let (_, results) = match self.send(&wanted, LookupKind::LargestTimestamp) {
             Err(Error::UnsupportedVersion { .. }) => return Ok(HashMap::new()),
             response => response?,
         };
@@ -269,7 +269,7 @@ impl<'a> OffsetLookup<'a> {
     ///
     /// `None` from Kafka 4.0 on, which has removed version 0.
     fn file_starts(&self, wanted: Times) -> Result<Option<OffsetMap>, Error> {
-        let positions = match self.request(wanted, Purpose::FileStart) {
+        let positions = match self.request(wanted, LookupKind::FileStart) {
             Err(Error::UnsupportedVersion { .. }) => return Ok(None),
             positions => positions?,
         };
@@ -294,18 +294,18 @@ impl<'a> OffsetLookup<'a> {
     }
 
     /// Sends one request, unless `wanted` is empty. Returns the results in the order of `wanted`.
-    fn request(&self, wanted: Times, purpose: Purpose) -> Result<Vec<ListedPosition>, Error> {
+    fn request(&self, wanted: Times, kind: LookupKind) -> Result<Vec<ListedPosition>, Error> {
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
-        let (version, results) = self.send(&wanted, purpose)?;
+        let (version, results) = self.send(&wanted, kind)?;
         let found = results.into_iter();
         let mut found: HashMap<TopicPartition, PartitionOffsets> =
             found.map(|it| (it.topic_partition.clone(), it)).collect();
         let positions = wanted.into_iter().map(|(partition, time)| {
             let position = match found.remove(&partition) {
                 Some(mut found) => {
-                    if purpose.wants_last_file(time) {
+                    if kind.wants_last_file(time) {
                         // `position` uses the first offset, but the broker lists the end of the log before the file.
                         found.offsets.reverse();
                     }
@@ -322,17 +322,17 @@ impl<'a> OffsetLookup<'a> {
     fn send(
         &self,
         wanted: &Times,
-        purpose: Purpose,
+        kind: LookupKind,
     ) -> Result<(i16, Vec<PartitionOffsets>), Error> {
         let attempt = |channel: &mut RequestChannel| {
-            let version = channel.common_version::<ListOffsetsRequest>(purpose.versions())?;
-            let request = self.build_request(wanted, purpose, version);
+            let version = channel.common_version::<ListOffsetsRequest>(kind.versions())?;
+            let request = self.build_request(wanted, kind, version);
             Ok((version, channel.call(&request, version)?.partitions))
         };
         Call::start(&self.leader.channel, Duration::ZERO).with_retry(attempt, || true)
     }
 
-    fn build_request(&self, wanted: &Times, purpose: Purpose, version: i16) -> ListOffsetsRequest {
+    fn build_request(&self, wanted: &Times, kind: LookupKind, version: i16) -> ListOffsetsRequest {
         let mut request = ListOffsetsRequest {
             isolation: self.isolation,
             ..ListOffsetsRequest::default()
@@ -341,7 +341,7 @@ impl<'a> OffsetLookup<'a> {
             request = request.list(partition.clone(), requested_time(*time, version));
         }
         for entry in &mut request.partitions {
-            if purpose.wants_last_file(entry.time) {
+            if kind.wants_last_file(entry.time) {
                 entry.max_offsets += 1;
             }
             entry.current_leader_epoch = self.leader_epochs.get(&entry.topic_partition).copied();
@@ -385,7 +385,7 @@ impl<'a> OffsetLookup<'a> {
     }
 }
 
-impl Purpose {
+impl LookupKind {
     fn versions(self) -> RangeInclusive<i16> {
         match self {
             Self::Any => ListOffsetsRequest::USUAL_VERSIONS,
