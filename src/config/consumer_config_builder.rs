@@ -17,9 +17,8 @@ use crate::config::key_table::trimmed;
 use crate::config::keys::{KEYS, Values};
 use crate::config::pipe_cache::PipeCache;
 use crate::config::providers::ConfigProviders;
-use crate::config::unknown_keys::{is_known, unrecognised_keys};
 use crate::config::value::invalid;
-use crate::config::{java_keys, nearest_key, property_file, reset_duration};
+use crate::config::{java_keys, nearest_key, property_file, reset_duration, unknown_keys};
 use crate::error::{Error, did_you_mean};
 #[cfg(feature = "security")]
 use crate::security::OauthToken;
@@ -375,6 +374,22 @@ impl fmt::Debug for ConsumerConfigBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.properties.keys()).finish()
     }
+}
+
+fn is_known(key: &str) -> bool {
+    KEYS.iter().any(|(known, _)| *known == key) || security_keys::is_known(key)
+}
+
+/// Returns the unknown keys. Fails if ignoring one could make a connection less secure.
+fn unrecognised_keys(properties: &BTreeMap<String, String>) -> Result<Vec<String>, Error> {
+    let known = Vec::from_iter(KEYS.iter().map(|(key, _)| *key).chain(security_keys::all()));
+    let unknown: Vec<String> = properties
+        .keys()
+        .filter(|key| !is_known(key) && !key.starts_with("external"))
+        .cloned()
+        .collect();
+    unknown_keys::check(properties, &unknown, &known)?;
+    Ok(unknown)
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 
 use crate::config::key_table::trimmed;
-use crate::config::keys::KEYS;
 use crate::config::nearest_key;
 use crate::config::value::invalid;
 use crate::error::{Error, did_you_mean};
@@ -20,25 +19,21 @@ const TRUST_STORE_KEYS: [&str; 4] = [
     "ssl.ca.pem",
 ];
 
-pub(super) fn is_known(key: &str) -> bool {
-    KEYS.iter().any(|(known, _)| *known == key) || security_keys::is_known(key)
-}
-
-/// Returns the unknown keys. Fails if ignoring one could make a connection less secure.
-pub(super) fn unrecognised_keys(
+/// Fails if ignoring one of the `unknown` keys could make a connection less secure.
+pub(super) fn check(
     properties: &BTreeMap<String, String>,
-) -> Result<Vec<String>, Error> {
-    let known = || KEYS.iter().map(|(key, _)| *key).chain(security_keys::all());
-    let keys: Vec<String> = properties
-        .keys()
-        .filter(|key| !is_known(key) && !key.starts_with("external"))
-        .cloned()
-        .collect();
+    unknown: &[String],
+    known: &[&'static str],
+) -> Result<(), Error> {
     for key in properties.keys() {
         check_prefixed_protocol(properties, key)?;
     }
-    for key in keys.iter().filter(|key| !is_harmless_copy(properties, key)) {
-        let nearest = nearest_key::equivalent(key).or_else(|| nearest_key::find(key, known()));
+    for key in unknown
+        .iter()
+        .filter(|key| !is_harmless_copy(properties, key))
+    {
+        let nearest =
+            nearest_key::equivalent(key).or_else(|| nearest_key::find(key, known.iter().copied()));
         if security_keys::affects_security(key)
             || nearest.is_some_and(security_keys::affects_security)
         {
@@ -48,7 +43,7 @@ pub(super) fn unrecognised_keys(
             ));
         }
     }
-    Ok(keys)
+    Ok(())
 }
 
 /// Returns whether `key` is a security key for another client, which this consumer can safely ignore.
