@@ -41,4 +41,7 @@ examples! {
         #[cfg(feature = "async")] service, thread_pool, threads;
     v1_2_0 = "595065f6": exactly_once;
     v1_3_0 = "87511cdc": thread_pool, threads;
+    v1_7_0 = "68510149":
+        batch_job, metrics, rebalance_listener, relay,
+        #[cfg(feature = "async")] service, thread_pool, threads;
 }

@@ -1,0 +1,110 @@
+// A service on tokio: it handles up to 8 orders at a time, and retries a failed one.
+use std::thread;
+use std::time::Duration;
+
+use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
+use kafka_zk_consumer::{AsyncMessageStream, ConsumerConfig, ConsumerConnector, Error, Message};
+use serde::Deserialize;
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+use tokio::runtime::Runtime;
+use tokio::task::JoinSet;
+
+// Without arguments, this module starts a cluster. In a copy, write `use std::env;` instead.
+mod env;
+
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+const ATTEMPTS: u32 = 3;
+
+#[derive(Deserialize)]
+struct Order {
+    id: u32,
+    /// How often the imagined payment service fails for this order.
+    #[serde(default)]
+    failures: u32,
+}
+
+fn main() -> Result<(), Failure> {
+    env_logger::init_from_env(env_logger::Env::new().default_filter_or("warn"));
+    let mut args = env::args().skip(1);
+    let (Some(properties), Some(topic), None) = (args.next(), args.next(), args.next()) else {
+        return Err("usage: service PROPERTIES TOPIC".into());
+    };
+    let config = ConsumerConfig::builder()
+        // At most 8 tasks run at a time.
+        .max_poll_records(8)
+        .load(properties)?
+        .auto_commit_enable(true)
+        .build()?;
+    let is_job = config.stop_at_end();
+
+    // These calls block, so they come before the runtime. The shutdown waits for the running batch.
+    let connector = ConsumerConnector::connect(config)?;
+    let handle = connector.clone();
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
+    thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    let stream = match connector.create_message_stream(topic) {
+        Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.
+        stream => stream?,
+    };
+    Runtime::new()?.block_on(serve(stream.into()))
+}
+
+/// Handles orders until the stream ends or one of them fails.
+async fn serve(mut stream: AsyncMessageStream) -> Result<(), Failure> {
+    let wait = Duration::from_secs(1);
+    let result = loop {
+        match stream.process_batch(wait, handle_all).await {
+            Ok(Some(_)) => {}
+            Ok(None) => break Ok(()),
+            Err(error) => match error.downcast_ref() {
+                // The library logs a bad message or offset. Other partitions continue, and a job fails at its end.
+                Some(Corrupt { .. } | TooLarge { .. } | NoOffset { .. }) => {}
+                _ => break Err(error),
+            },
+        }
+    };
+    // Commits the finished batches, and leaves the group.
+    stream.shutdown().await;
+    result
+}
+
+/// Fails if any order fails, which ends the service. The next start repeats the whole batch.
+async fn handle_all(batch: &[Message]) -> Result<(), Failure> {
+    let tasks = JoinSet::from_iter(batch.iter().cloned().map(handle));
+    tasks.join_all().await.into_iter().collect()
+}
+
+async fn handle(message: Message) -> Result<(), Failure> {
+    match serde_json::from_slice(message.value().unwrap_or_default()) {
+        Ok(order) => charge_with_retries(&order).await?,
+        // A retry would fail again. The example `exactly_once` also stores such a message for a later repair.
+        Err(error) => {
+            let (partition, offset) = (message.topic_partition(), message.offset());
+            log::warn!("skipping message {offset} of {partition}: {error}");
+        }
+    }
+    Ok(())
+}
+
+async fn charge_with_retries(order: &Order) -> Result<(), Failure> {
+    for attempt in 1..ATTEMPTS {
+        match charge(order, attempt).await {
+            Ok(()) => return Ok(()),
+            Err(error) => log::warn!("{error}; retrying"),
+        }
+        tokio::time::sleep(Duration::from_millis(50) * attempt).await;
+    }
+    charge(order, ATTEMPTS).await
+}
+
+/// Stands for the call of another service.
+async fn charge(order: &Order, attempt: u32) -> Result<(), Failure> {
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    if attempt <= order.failures {
+        return Err(format!("the payment of {} has failed", order.id).into());
+    }
+    println!("charged order {}", order.id);
+    Ok(())
+}

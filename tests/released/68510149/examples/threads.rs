@@ -1,0 +1,84 @@
+// Prints the values of a topic, with one thread for each stream. Each partition stays in order.
+use std::io::{self, Write};
+use std::thread;
+
+use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
+use kafka_zk_consumer::configuration::ConsumedOn;
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error, Message, MessageStream};
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+
+// Without arguments, this module starts a cluster. In a copy, write `use std::env;` instead.
+mod env;
+
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+fn main() -> Result<(), Failure> {
+    env_logger::init_from_env(env_logger::Env::new().default_filter_or("warn"));
+    let mut args = env::args().skip(1);
+    let (Some(properties), Some(topic), None) = (args.next(), args.next(), args.next()) else {
+        return Err("usage: threads PROPERTIES TOPIC".into());
+    };
+    let config = ConsumerConfig::builder()
+        .load(properties)?
+        // The loop depends on these keys, so they override the file.
+        .auto_commit_enable(true)
+        .consumed_on(ConsumedOn::Next)
+        .consumer_timeout(None)
+        .build()?;
+    let is_job = config.stop_at_end();
+
+    // The shutdown commits, leaves the group, and ends the streams.
+    let connector = ConsumerConnector::connect(config)?;
+    let handle = connector.clone();
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
+    thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    let streams = match connector.create_message_streams([(topic, 2)]) {
+        Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.
+        streams => streams?.into_values().flatten(),
+    };
+
+    // The scope waits for all threads, also if one has failed.
+    thread::scope(|scope| {
+        let readers =
+            Vec::from_iter(streams.map(|stream| scope.spawn(|| read(stream, &connector))));
+        let mut result = Ok(());
+        for reader in readers {
+            // The error of `store` comes first, because its shutdown also fails the other streams of a job.
+            let is_intact = reader.join().map_err(|_| "a reader has panicked")??;
+            if !is_intact {
+                result = Err("a stream has failed".into());
+            }
+        }
+        result
+    })
+}
+
+/// Reads the stream to its end, and returns `false` if it has failed.
+fn read(stream: MessageStream, connector: &ConsumerConnector) -> Result<bool, Failure> {
+    let mut is_intact = true;
+    for message in stream {
+        match message {
+            Ok(message) => {
+                if let Err(error) = store(&message) {
+                    // End all streams, because no other would take over these partitions.
+                    connector.shutdown();
+                    return Err(error);
+                }
+            }
+            // The library logs a bad message or offset. Other partitions continue, and a job fails at its end.
+            Err(Corrupt { .. } | TooLarge { .. } | NoOffset { .. }) => {}
+            Err(error) => {
+                log::error!("{error}");
+                is_intact = false;
+            }
+        }
+    }
+    Ok(is_intact)
+}
+
+/// Put your work here, with its retries. An error ends the program, and the next start repeats the message.
+fn store(message: &Message) -> Result<(), Failure> {
+    let value = String::from_utf8_lossy(message.value().unwrap_or_default());
+    Ok(writeln!(io::stdout(), "{value}")?)
+}
