@@ -23,6 +23,7 @@ mod release;
 pub(super) mod shutdown;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
@@ -74,6 +75,8 @@ pub(crate) struct Delivery {
     pub(super) newcomers: Newcomers,
     /// Remembers which topics exist, to notice when a topic is deleted or created again.
     pub(crate) topics: Arc<TopicTracker>,
+    /// Whether the group assigns the partitions. A connector that chooses its own never joins.
+    is_subscribed: AtomicBool,
     /// The last assignment, from its loss until the member [recovers](Self::recover) or revokes it.
     lost: Mutex<Option<Arc<OwnedPartitions>>>,
     fetchers: Arc<dyn Fetchers>,
@@ -193,6 +196,7 @@ impl Delivery {
             shutdown_begun: begin_shutdown.signal(),
             pauses: Pauses::default(),
             newcomers: Newcomers::default(),
+            is_subscribed: AtomicBool::new(false),
             lost: Mutex::default(),
             fetchers,
             queues: Mutex::new(Arc::new(StreamQueues::new(&[], &context.config))),
@@ -436,6 +440,15 @@ impl Delivery {
             format!("ZooKeeper {servers}")
         };
         format!("{service} did not respond within the time limit of the shutdown")
+    }
+
+    /// Records that the connector is about to join its group.
+    pub(crate) fn on_subscribe(&self) {
+        self.is_subscribed.store(true, Ordering::Relaxed);
+    }
+
+    fn is_subscribed(&self) -> bool {
+        self.is_subscribed.load(Ordering::Relaxed)
     }
 }
 
