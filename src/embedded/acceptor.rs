@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use socket2::SockRef;
 
+use crate::embedded::server_socket::ServerSocket;
 use crate::error::Error;
 use crate::sync::{self, TcpListener, TcpStream};
 use crate::thread::{ShutdownableThread, Stopper};
@@ -29,7 +30,7 @@ impl Acceptor {
         name: String,
         address: SocketAddr,
         listener: TcpListener,
-        admit: impl Fn(TcpStream, SocketAddr) -> io::Result<()> + Send + 'static,
+        admit: impl Fn(ServerSocket, SocketAddr) -> io::Result<()> + Send + 'static,
     ) -> Result<Self, Error> {
         let server = name.clone();
         let thread = ShutdownableThread::start(name, move |stop| {
@@ -38,10 +39,8 @@ impl Acceptor {
                 if stop.is_stopped() {
                     return close(listener);
                 }
-                let admitted = accepted.and_then(|(stream, peer)| {
-                    stream.set_nodelay(true)?;
-                    admit(stream, peer)
-                });
+                let admitted =
+                    accepted.and_then(|(stream, peer)| admit(ServerSocket::new(stream)?, peer));
                 if let Err(error) = admitted {
                     log::warn!("{server} cannot accept a connection: {error}");
                     stop.pause(BACKOFF);

@@ -77,6 +77,7 @@
 // - `local_producer`, `transactions`: append messages and transactions without a connection
 // - `faults`, `access_right`: the faults that a broker can cause, and the rights that it can deny
 // - `acceptor`, `reserved_port`: listen for connections
+// - `server_socket`: the server's end of a connection
 // - `listener_security`: the certificate and the users of the brokers
 
 mod acceptor;
@@ -92,6 +93,7 @@ mod faults;
 mod listener_security;
 mod local_producer;
 mod reserved_port;
+mod server_socket;
 mod transactions;
 pub(crate) mod zookeeper;
 

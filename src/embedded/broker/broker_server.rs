@@ -2,7 +2,6 @@
 
 use std::io;
 use std::io::{BufReader, Read, Write};
-use std::net::Shutdown;
 use std::sync::Arc;
 
 use crate::cluster::BrokerAddress;
@@ -12,9 +11,10 @@ use crate::embedded::broker::requests::authenticator::Authenticator;
 use crate::embedded::broker::requests::request_handler::{Reaction, RequestHandler};
 use crate::embedded::faults::BrokerFaults;
 use crate::embedded::reserved_port::ReservedPort;
+use crate::embedded::server_socket::ServerSocket;
 use crate::error::Error;
 use crate::protocol::Reader;
-use crate::sync::{Mutex, TcpStream};
+use crate::sync::Mutex;
 use crate::thread::{ShutdownableThread, StopSignal};
 
 /// Size of the shortest token of a login. Requests with a header are longer.
@@ -34,7 +34,7 @@ pub(crate) struct BrokerServer {
 
 #[derive(Debug)]
 struct ClientConnection {
-    stream: TcpStream,
+    stream: Arc<ServerSocket>,
     thread: ShutdownableThread,
 }
 
@@ -105,8 +105,7 @@ impl BrokerServer {
         let open = std::mem::take(&mut *self.connections.lock());
         for connection in &open {
             connection.thread.signal_stop();
-            // Fails if the client has closed the connection.
-            let _ = connection.stream.shutdown(Shutdown::Both);
+            connection.stream.close();
         }
         self.handler.shared.cluster.wake();
         self.handler.faults.wake();
@@ -132,8 +131,9 @@ fn reserve(port: u16) -> Result<ReservedPort, Error> {
     })
 }
 
-fn connect(stream: TcpStream, handler: &Arc<RequestHandler>) -> io::Result<ClientConnection> {
-    let served = stream.try_clone()?;
+fn connect(stream: ServerSocket, handler: &Arc<RequestHandler>) -> io::Result<ClientConnection> {
+    let stream = Arc::new(stream);
+    let served = Arc::clone(&stream);
     let handler = Arc::clone(handler);
     let name = format!("embedded-connection-{}", handler.id);
     let thread = ShutdownableThread::start(name, move |stop| serve(&served, &handler, &stop));
@@ -142,16 +142,16 @@ fn connect(stream: TcpStream, handler: &Arc<RequestHandler>) -> io::Result<Clien
 }
 
 /// Serves the requests of one connection until either side closes it.
-fn serve(stream: &TcpStream, handler: &RequestHandler, stop: &StopSignal) {
+fn serve(stream: &ServerSocket, handler: &RequestHandler, stop: &StopSignal) {
     if let Err(error) = serve_listener(stream, handler, stop) {
         log::debug!("broker {} lost a connection: {error}", handler.id);
     }
     // Dropping the stream does not close it, because `ClientConnection` holds a clone.
-    let _ = stream.shutdown(Shutdown::Both);
+    stream.close();
 }
 
 fn serve_listener(
-    stream: &TcpStream,
+    stream: &ServerSocket,
     handler: &RequestHandler,
     stop: &StopSignal,
 ) -> io::Result<()> {

@@ -4,6 +4,7 @@ use std::io::{BufReader, Read};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::embedded::server_socket::ServerSocket;
 use crate::embedded::zookeeper::data::database::Database;
 use crate::embedded::zookeeper::data::session::EventSink;
 use crate::embedded::zookeeper::data::transaction::NodeError;
@@ -14,7 +15,6 @@ use crate::embedded::zookeeper::server::Server;
 use crate::embedded::zookeeper::wire::jute::{RecordReader, RecordWriter};
 use crate::embedded::zookeeper::wire::reply;
 use crate::embedded::zookeeper::wire::request::{ClientRequest, ConnectRequest, op_code};
-use crate::sync::TcpStream;
 
 /// `jute.maxbuffer`: a longer frame closes the connection.
 const MAX_FRAME: usize = 0xf_ffff;
@@ -46,7 +46,7 @@ impl ZkConnection {
     }
 
     /// Handles requests until either side closes the connection. Invalid frames close it too.
-    pub(crate) fn serve(mut self, socket: TcpStream) {
+    pub(crate) fn serve(mut self, socket: &ServerSocket) {
         let mut input = BufReader::new(socket);
         let mut next = self.handshake(&mut input);
         while next == Some(AfterResponse::Continue) {

@@ -2,15 +2,15 @@
 
 use std::collections::VecDeque;
 use std::io::Write;
-use std::net::{Shutdown, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex};
 
+use crate::embedded::server_socket::ServerSocket;
 use crate::embedded::zookeeper::faults::Faults;
-use crate::sync::TcpStream;
 
 /// Size of the queue at which the connection stops reading requests.
 const MAX_QUEUED: usize = 4 << 20;
@@ -23,7 +23,7 @@ const BATCH: usize = 64 << 10;
 /// reads no request while the queue is full. Only events exceed the limit, at most one per watch.
 #[derive(Debug)]
 pub(crate) struct Outbox {
-    socket: TcpStream,
+    socket: Arc<ServerSocket>,
     peer: SocketAddr,
     faults: Arc<Faults>,
     queue: Mutex<Queue>,
@@ -60,7 +60,7 @@ enum End {
 }
 
 impl Outbox {
-    pub(crate) fn new(socket: TcpStream, peer: SocketAddr, faults: Arc<Faults>) -> Self {
+    pub(crate) fn new(socket: Arc<ServerSocket>, peer: SocketAddr, faults: Arc<Faults>) -> Self {
         Self {
             socket,
             peer,
@@ -92,8 +92,7 @@ impl Outbox {
     /// Closes the connection at once.
     pub(crate) fn cut(&self) {
         self.end(End::Closed);
-        // Fails if the client has closed the connection.
-        let _ = self.socket.shutdown(Shutdown::Both);
+        self.socket.close();
     }
 
     /// Wakes the threads of the connection, which then check the faults again.
@@ -121,12 +120,12 @@ impl Outbox {
 
     pub(crate) fn write_frames(&self) {
         while let Some(batch) = self.next_batch() {
-            if (&self.socket).write_all(&batch).is_err() {
+            if (&*self.socket).write_all(&batch).is_err() {
                 self.end(End::WriteClosed);
                 return;
             }
         }
-        let _ = self.socket.shutdown(Shutdown::Both);
+        self.socket.close();
     }
 
     pub(crate) fn info(&self) -> ConnectionInfo {

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 
+use crate::embedded::server_socket::ServerSocket;
 use crate::embedded::zookeeper::connection::ZkConnection;
 use crate::embedded::zookeeper::data::database::Database;
 use crate::embedded::zookeeper::data::local_event::LocalEvent;
@@ -16,7 +17,6 @@ use crate::embedded::zookeeper::data::session::{EventSink, OpenSession};
 use crate::embedded::zookeeper::faults::Faults;
 use crate::embedded::zookeeper::options::EmbeddedZooKeeperOptions;
 use crate::embedded::zookeeper::outbox::{ConnectionInfo, Outbox};
-use crate::sync::TcpStream;
 use crate::thread::{ShutdownableThread, StopSignal};
 
 /// The state that the threads of a server share.
@@ -65,9 +65,14 @@ impl Server {
         self.is_running.store(is_running, Ordering::SeqCst);
     }
 
-    pub(crate) fn admit(self: &Arc<Self>, socket: TcpStream, peer: SocketAddr) -> io::Result<()> {
+    pub(crate) fn admit(
+        self: &Arc<Self>,
+        socket: ServerSocket,
+        peer: SocketAddr,
+    ) -> io::Result<()> {
         self.reap();
-        let reading = socket.try_clone()?;
+        let socket = Arc::new(socket);
+        let reading = Arc::clone(&socket);
         let outbox = Arc::new(Outbox::new(socket, peer, Arc::clone(&self.faults)));
         let connection = ZkConnection::new(Arc::clone(self), Arc::clone(&outbox));
         let mut connections = self.connections.lock();
@@ -78,7 +83,7 @@ impl Server {
             let written = Arc::clone(&writer);
             let name = format!("zk-write-{number}");
             match ShutdownableThread::start(name, move |_| written.write_frames()) {
-                Ok(_writing) => connection.serve(reading),
+                Ok(_writing) => connection.serve(&reading),
                 Err(error) => {
                     log::warn!("{}", error.chain());
                     writer.cut();
