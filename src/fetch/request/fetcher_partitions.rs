@@ -63,6 +63,11 @@ pub(crate) struct FetcherPartitions {
     changes: Arc<Changes>,
     /// Measures the time without a request, in which a topic can be deleted and created again unnoticed.
     id_timer: IdTimer,
+    /// Whether a partition was not requested for so long that its topic may have been created again.
+    ///
+    /// It stays set until a fetch is planned. A resumed partition can become idle in a round without a request, and no
+    /// later round visits it, so it would otherwise be fetched without a check.
+    may_have_missed_deletion: bool,
     /// Postpones a kind of lookup that has failed, so that its retries leave time for fetches.
     failed_lookups: FailedLookups,
     /// The number of the current round. An idle slot stores it as `confirmed` if the response shows it unchanged.
@@ -92,8 +97,6 @@ struct Draft<'a> {
     /// The partitions whose fetched messages a new leader may lack.
     unverified: Wanted<UnverifiedPosition>,
     needs_ids: bool,
-    /// Whether a partition was not requested for so long that its topic may have been created again.
-    may_have_missed_deletion: bool,
 }
 
 /// The next partition that a round visits in a line.
@@ -112,6 +115,7 @@ impl FetcherPartitions {
             line_order: LineOrder::default(),
             changes: Changes::new(wake),
             id_timer: IdTimer::new(sync::now()),
+            may_have_missed_deletion: false,
             failed_lookups: FailedLookups::default(),
             number: 0,
         }
@@ -130,7 +134,6 @@ impl FetcherPartitions {
             starts: Vec::new(),
             unverified: Vec::new(),
             needs_ids: false,
-            may_have_missed_deletion: false,
         };
         self.number += 1;
         self.line_up(&mut draft);
@@ -154,11 +157,12 @@ impl FetcherPartitions {
         };
         // Idle partitions are in every request, so they can miss a deletion only in a long pause between requests.
         if self.id_timer.on_request(now) {
-            draft.may_have_missed_deletion |= self.slots.all_idle().any(|slot| slot.seen.has_id());
+            self.may_have_missed_deletion |= self.slots.all_idle().any(|slot| slot.seen.has_id());
         }
         // A fetch that names the topic ids needs no check. The check is no `Plan::LookUp`, because it must keep the
         // reserved room. Otherwise other fetchers would take that, and the long wait for it would cause another check.
-        let needs_check = draft.may_have_missed_deletion && !draft.session.checks_ids();
+        let needs_check =
+            mem::take(&mut self.may_have_missed_deletion) && !draft.session.checks_ids();
         Plan::Fetch {
             request,
             idle_delay,
@@ -260,7 +264,7 @@ impl FetcherPartitions {
             return false;
         };
         let (timer, now) = (&self.id_timer, draft.request.now);
-        draft.may_have_missed_deletion |= timer.on_partition(&mut slot.seen, now);
+        self.may_have_missed_deletion |= timer.on_partition(&mut slot.seen, now);
         draft.session.identify(partition, needs.topic_id);
         if mem::take(&mut slot.is_new) {
             // A session that already knows the partition would omit its unchanged high watermark.

@@ -5,6 +5,7 @@ use crate::coordination::TopicFilter;
 use crate::embedded::ResponseFault;
 use crate::error::{ErrorCode, IncompleteReason};
 use crate::protocol::OffsetTime;
+use crate::stream::Message;
 use crate::tests::simulated::harness::*;
 use crate::tests::simulation::spawn;
 
@@ -25,6 +26,41 @@ fn a_long_fetch_wait_does_not_hide_a_new_topic() {
             assert_eq!(take(&mut stream, 3), NEW);
         });
     }
+}
+
+#[test]
+fn a_resume_beside_a_full_queue_notices_a_new_topic() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (connector, mut stream) = paused_beside_backlog(&cluster);
+        cluster.delete_topic(TOPIC).unwrap();
+        cluster.create_topic(TOPIC, 1, 1).unwrap();
+        // A batch across the old position would look like damage, which also starts a check of the id.
+        for _ in 0..25 {
+            cluster.produce(TOPIC, 0, ["new"]).unwrap();
+        }
+        connector.resume(&[orders(0)]).unwrap();
+        sleep(millis(10));
+        let offsets = slowly(&mut stream)
+            .filter(|it| it.topic() == TOPIC)
+            .map(|it| it.offset());
+        assert_eq!(Vec::from_iter(offsets), Vec::from_iter(0..25));
+    });
+}
+
+#[test]
+fn a_resume_beside_a_full_queue_checks_the_ids_only_once() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (connector, mut stream) = paused_beside_backlog(&cluster);
+        cluster.take_requests();
+        assert_eq!(slowly(&mut stream).take(50).count(), 50);
+        assert_eq!(requests(&cluster, Api::Metadata), 0, "a steady member");
+        connector.resume(&[orders(0)]).unwrap();
+        sleep(millis(10));
+        assert_eq!(slowly(&mut stream).take(50).count(), 50);
+        assert_eq!(requests(&cluster, Api::Metadata), 1, "after the resume");
+    });
 }
 
 #[test]
@@ -299,6 +335,29 @@ fn member(
     assert_eq!(take(&mut stream, 2), ["0", "1"]);
     sleep(millis(100));
     (connector, stream)
+}
+
+/// Starts a member that fetches by name. `orders` is paused at its end, and `other` keeps the queue full.
+fn paused_beside_backlog(cluster: &EmbeddedCluster) -> (ConsumerConnector, MessageStream) {
+    cluster.create_topic("other", 1, 1).unwrap();
+    let view = cluster.handler(0).shared;
+    view.change(|state| state.topics.get_mut("other").unwrap()[0].topic_id = None);
+    let config = config(cluster).fetch_message_max_bytes(200);
+    let connector = connect(config.set("queued.max.message.chunks", "2"));
+    let mut stream = connector.create_message_stream([TOPIC, "other"]).unwrap();
+    assert_eq!(take(&mut stream, 2), ["0", "1"]);
+    sleep(seconds(2));
+    connector.pause(&[orders(0)]).unwrap();
+    for _ in 0..200 {
+        cluster.produce("other", 0, [[b'x'; 100]]).unwrap();
+    }
+    assert_eq!(slowly(&mut stream).take(75).count(), 75);
+    (connector, stream)
+}
+
+/// Reads until the first error, at a pace that keeps the queue full, but causes no check of ids.
+fn slowly(stream: &mut MessageStream) -> impl Iterator<Item = Message> {
+    stream.map_while(Result::ok).inspect(|_| sleep(millis(20)))
 }
 
 fn recreate(cluster: &EmbeddedCluster) {
