@@ -113,6 +113,15 @@ impl OffsetsFile {
         self.offsets_of(groups)
     }
 
+    /// Returns the name of the file's group, unless it has several groups or none.
+    pub(crate) fn only_group(&self) -> Option<&String> {
+        let mut names = self.groups.by_group.keys();
+        match (names.next(), names.next()) {
+            (Some(only), None) if !only.is_empty() => Some(only),
+            _ => None,
+        }
+    }
+
     /// Omits a group of which all lines are skipped.
     fn offsets_of(&self, groups: &[String]) -> Result<Vec<(String, ResetTarget)>, ExitError> {
         let names = match groups {
