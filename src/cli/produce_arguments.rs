@@ -23,6 +23,11 @@ Examples:
   kzc archive data --print --topic orders |
     kzc produce --broker localhost:9092 --topic copy --json --keep-partitions
 
+This tombstone deletes a key that Java's producer wrote to a compacted topic:
+  echo '{\"key\":\"alice\",\"value\":null}' |
+    kzc produce --broker localhost:9092 --topic orders --json \\
+      --partitioner murmur2
+
 Lines end with `\\n` or `\\r\\n`. kzc removes a byte order mark, converts UTF-16
 text that starts with one, and sends other bytes unchanged. An empty line is an
 empty message, but is skipped if lines need a separator or JSON. A message can

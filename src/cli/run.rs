@@ -31,7 +31,7 @@ use crate::cli::value_parsers::duration_ago;
 use crate::cli::{delayed_lines, standard_output};
 
 /// The options of kcat, and their replacements.
-const KCAT_OPTIONS: [(&str, &str); 15] = [
+const KCAT_OPTIONS: [(&str, &str); 16] = [
     ("-C", "kzc consume"),
     ("-P", "kzc produce"),
     ("-L", "kzc topics"),
@@ -47,6 +47,10 @@ const KCAT_OPTIONS: [(&str, &str); 15] = [
     ("-J", "--json"),
     ("-K", "--key-separator, or --print key,value"),
     ("-X", "--property"),
+    (
+        "-Z",
+        r#"--json with "value":null to send a tombstone; kzc consume prints it as null"#,
+    ),
 ];
 
 const TIME_OPTIONS: [&str; 3] = ["--from-time", "--until-time", "--by-duration"];

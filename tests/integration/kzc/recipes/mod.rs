@@ -140,6 +140,12 @@ fn consuming() -> Vec<Recipe> {
         Recipe::new(KZC, "--key-separator")
             .after("read_all orders --print key,value | grep -v '[.]' | tr '\t' :")
             .prints("alice:1 bob:2"),
+        // The value and its tombstone must be in one partition.
+        Recipe::new(KZC, r#""value":null"#)
+            .before("echo alice:1 | kzc produce $CLUSTER --topic orders --key-separator : --partitioner murmur2")
+            .after(r#"read_all orders --json | grep alice | grep -v '[.]2600' >found
+                cut -d, -f2 found | uniq | wc -l; grep -o '"value":[^,}]*' found"#)
+            .prints(r#"1 "value":"1" "value":null"#),
         Recipe::new(KZC, "--topic copy")
             .after("read_all copy --print partition,value | sed -E 's/^(.)\t(\\1)/\\2/'")
             .prints(ALL),
