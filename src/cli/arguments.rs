@@ -5,6 +5,7 @@ use clap_complete::Shell;
 
 use crate::cli::commands::admin::arguments as admin;
 use crate::cli::commands::archive::arguments::{ARCHIVE_EXAMPLE, ARCHIVE_USAGE, ArchiveArguments};
+use crate::cli::commands::consume::console_options::property_or_print_key;
 #[cfg(feature = "embedded")]
 use crate::cli::commands::drill::arguments::{DRILL_EXAMPLE, DrillArguments};
 use crate::cli::consume_arguments::{
@@ -76,6 +77,7 @@ Examples:
 pub(crate) enum Command {
     /// Print the messages of topics, one per line
     #[command(version, disable_version_flag = true, after_long_help = CONSUME_EXAMPLE, override_usage = CONSUME_USAGE)]
+    #[command(mut_arg("properties", |it| it.value_parser(property_or_print_key)))]
     Consume(Box<ConsumeArguments>),
     /// Store topics in a folder, each message exactly once
     #[command(after_long_help = ARCHIVE_EXAMPLE, override_usage = ARCHIVE_USAGE)]

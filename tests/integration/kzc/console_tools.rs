@@ -94,6 +94,57 @@ fn a_property_that_cannot_work_only_warns() {
 }
 
 #[test]
+fn a_bare_print_key_is_false_with_a_warning() {
+    let (_cluster, produce, consume) = cluster();
+    assert_eq!(run(&produce, "one\n").0, 0);
+    for option in ["--property", "--formatter-property"] {
+        for (value, printed, warnings) in [
+            ("", "one\n", 1),
+            ("=false", "one\n", 0),
+            ("=true", "Partition:0\tone\n", 0),
+        ] {
+            let line = format!("{consume} {option} print.partition{value}");
+            let (status, stdout, stderr) = run(&line, "");
+            assert_eq!((status, stdout.as_str()), (0, printed), "{line}: {stderr}");
+            let count = stderr.matches("write print.partition=true").count();
+            assert_eq!(count, warnings, "{line}: {stderr}");
+        }
+    }
+}
+
+#[test]
+fn other_bare_keys_are_refused() {
+    for line in [
+        "consume --property print.value",
+        "consume --formatter-property print.value",
+        "consume --property key.separator",
+        "consume --consumer-property print.key",
+        "perf --property print.key",
+        "produce --property parse.key",
+    ] {
+        let (status, _, stderr) = run(&format!("{line} --topic t"), "");
+        assert_eq!(status, 2, "{line}: {stderr}");
+        assert!(stderr.contains("`=` is missing"), "{line}: {stderr}");
+    }
+}
+
+#[test]
+fn offsets_of_simple_consumer_shell_have_translations() {
+    let (cluster, produce, _) = cluster();
+    assert_eq!(run(&produce, "a\nb\nc\n").0, 0);
+    let broker = &cluster.bootstrap()[0];
+    let consume = format!("consume --broker-list {broker} --topic t --partition 0 --exit-at-end");
+    for (offset, printed) in [("earliest", "a\nb\nc\n"), ("latest", ""), ("-2", "b\nc\n")] {
+        let (status, stdout, stderr) = run(&format!("{consume} --offset {offset}"), "");
+        assert_eq!(
+            (status, stdout.as_str()),
+            (0, printed),
+            "{offset}: {stderr}"
+        );
+    }
+}
+
+#[test]
 fn a_message_that_is_too_large_names_its_line() {
     let (_cluster, produce, _) = cluster();
     let (status, _, stderr) = run(&produce, &format!("a\n{}\n", "x".repeat(2 << 20)));
@@ -127,6 +178,7 @@ fn an_unusable_option_names_its_replacement() {
         ("consume -b h:1 -e", "-e, use --exit-at-end"),
         ("-C -o beginning", "-C, use kzc consume"),
         ("produce -tname", "-t, use --topic"),
+        ("produce -Z", r#"-Z, use --json with "value":null"#),
         (
             "consume --group g --delete-consumer-offsets",
             "kzc groups delete g",

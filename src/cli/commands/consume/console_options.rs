@@ -61,7 +61,7 @@ pub(crate) struct ConsoleConsumerOptions {
     #[arg(long, hide = true, value_name = "CLASS", value_parser = formatter)]
     formatter: Option<FormatterClass>,
 
-    #[arg(long, hide = true, value_name = "KEY=VALUE", value_parser = property)]
+    #[arg(long, hide = true, value_name = "KEY=VALUE", value_parser = property_or_print_key)]
     formatter_property: Vec<(String, String)>,
 
     #[arg(long, hide = true, value_name = "FILE")]
@@ -195,7 +195,30 @@ impl ConsoleConsumerOptions {
     }
 }
 
+/// Parses a property. As in Kafka, a `print.*` key without `=` has an empty value, which means false.
+///
+/// `print.value` still needs its `=`, because the run would otherwise commit messages without printing them.
+pub(crate) fn property_or_print_key(text: &str) -> Result<(String, String), String> {
+    let key = text.trim();
+    if !key.contains('=') && may_be_bare(key) {
+        return Ok((key.to_owned(), String::new()));
+    }
+    property(text)
+}
+
+fn may_be_bare(key: &str) -> bool {
+    key.starts_with("print.") && key != "print.value"
+}
+
 fn printed(properties: &ClassProperties) -> Vec<OutputField> {
+    for key in properties.keys().filter(|key| may_be_bare(key)) {
+        if properties.get(key) == Some("") {
+            warning!(
+                WarningKind::Setting,
+                "property {key} has no value, which means false; write {key}=true"
+            );
+        }
+    }
     if properties.flag("print.epoch") == Some(true) {
         warning!(
             WarningKind::Setting,
