@@ -17,6 +17,7 @@ use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::source::{LogRanges, Source};
 use crate::cli::commands::archive::starts::{Starts, TopicStart};
 use crate::cli::exit_error::ExitError;
+use crate::cli::listed_names::exact_names;
 use crate::cli::printable::printable;
 use crate::cli::terminal_log::warn_once_for_topic;
 use crate::cli::warning_kind::{WarningKind, warning};
@@ -141,7 +142,10 @@ fn offsets_of_group(
     source: &Source<'_>,
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<BTreeMap<TopicPartition, i64>, ExitError> {
-    let group = source.with_retries(|| GroupAdmin::connect(source.config)?.describe(name))?;
+    let group = source.with_retries(|| {
+        let exact = exact_names(source.config, vec![name.to_owned()])?.pop();
+        GroupAdmin::connect(source.config)?.describe(exact.as_deref().unwrap_or(name))
+    })?;
     let failure = |reason: String| {
         let text = format!("cannot start at the offsets of group {name}: {reason}");
         Err(ExitError::Runtime(printable(&text)))

@@ -187,6 +187,27 @@ fn starts_at_the_offsets_of_a_group() {
 }
 
 #[test]
+fn from_group_accepts_a_name_as_the_list_prints_it() {
+    for (label, groups, expected) in [
+        ("the listed form", &[("a b", 3)][..], vec![3, 4]),
+        ("an exact name wins", &[("a b", 3), ("a%20b", 4)], vec![4]),
+    ] {
+        let archive = Archive::new(V0_8_2, 1, 5);
+        let session = archive.cluster.zookeeper().local_session();
+        for (group, offset) in groups {
+            let path = format!("/consumers/{group}/offsets/orders/0");
+            let mode = kafka_zk_consumer::embedded::CreateMode::Persistent;
+            session
+                .create_with_parents(&path, offset.to_string().as_bytes(), mode)
+                .unwrap();
+        }
+        let (status, _, stderr) = archive.run(&["--from-group", "a%20b"]);
+        assert_eq!(status, 0, "{label}: {stderr}");
+        assert_eq!(archive.offsets(0), expected, "{label}");
+    }
+}
+
+#[test]
 fn the_next_run_continues_at_an_open_transaction() {
     let archive = Archive::new(V4_4, 1, 2);
     let id = archive.cluster.begin_transaction().unwrap();
