@@ -39,6 +39,12 @@ impl PipeCache {
         contents.0.insert(pipe, bytes.clone());
         Ok(bytes)
     }
+
+    /// Returns whether `path` is read only once. Does not open it.
+    #[cfg(feature = "security")]
+    pub(crate) fn is_pipe(path: &Path) -> bool {
+        pipe_inode(path).is_some()
+    }
 }
 
 #[cfg(feature = "security")]

@@ -15,6 +15,8 @@ use crate::security::zookeeper_credentials::ZooKeeperCredentials;
 pub(crate) struct Credentials {
     pub(crate) tls: Option<TlsSettings>,
     pub(crate) login: Option<Login>,
+    /// The end of the text for a rejection of `login`, if its secret comes from a pipe.
+    pub(crate) pipe_note: Option<String>,
     pub(crate) zookeeper: ZooKeeperCredentials,
 }
 
@@ -35,6 +37,7 @@ impl Credentials {
         }
         if protocol.has_login() {
             loaded.login = Some(Login::load(properties)?);
+            loaded.pipe_note = Login::pipe_note(properties);
         } else if !protocol.has_tls() {
             properties.reject_for_protocol("sasl.", "SASL_SSL or SASL_PLAINTEXT")?;
         }

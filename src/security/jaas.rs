@@ -5,7 +5,7 @@ use std::env;
 use std::iter::Peekable;
 use std::path::MAIN_SEPARATOR_STR;
 
-use crate::config::{decode_text, invalid};
+use crate::config::{PipeCache, decode_text, invalid};
 use crate::error::Error;
 use crate::security::keys::JAAS_FILE;
 use crate::security::properties::Properties;
@@ -75,6 +75,18 @@ impl JaasLogin {
                 "is required for the login, unless the property {JAAS_FILE} names a file with a section {section}"
             ),
         )
+    }
+
+    /// Returns the text to append to a rejection if the secret comes from a pipe, which a reload does not read again.
+    pub(super) fn pipe_note(&self, properties: &Properties) -> Option<String> {
+        let path = properties.get(JAAS_FILE)?;
+        let has_secret = self.option("password").is_some() || self.option("clientSecret").is_some();
+        if self.key != JAAS_FILE || !has_secret || !PipeCache::is_pipe(path.as_ref()) {
+            return None;
+        }
+        Some(format!(
+            "; the client reads the pipe `{path}` only once, so a new password needs a restart, or a regular file"
+        ))
     }
 
     pub(super) fn option(&self, name: &str) -> Option<&str> {

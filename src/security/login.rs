@@ -34,6 +34,16 @@ impl Login {
         matches!(JaasLogin::load(properties, JAAS, SECTION), Ok(Some(_)))
     }
 
+    /// See [`JaasLogin::pipe_note`].
+    pub(super) fn pipe_note(properties: &Properties) -> Option<String> {
+        // These keys override the JAAS file.
+        if matches!(JaasLogin::from_account_keys(properties), Ok(Some(_))) {
+            return None;
+        }
+        let jaas = JaasLogin::load(properties, JAAS, SECTION).ok()?;
+        jaas?.pipe_note(properties)
+    }
+
     pub(super) fn load(properties: &Properties) -> Result<Self, Error> {
         let mechanism = mechanism(properties)?;
         if mechanism == Mechanism::OauthBearer {

@@ -17,6 +17,8 @@ pub(crate) struct ZooKeeperCredentials {
     pub(crate) tls: Option<TlsSettings>,
     /// User and password for DIGEST-MD5.
     pub(crate) login: Option<(String, Secret)>,
+    /// The end of the text for a rejection of `login`, if its password comes from a pipe.
+    pub(crate) pipe_note: Option<String>,
     pub(crate) kerberos: Option<KerberosLogin>,
     /// User and password for `addauth digest`.
     pub(crate) digest: Option<(String, Secret)>,
@@ -37,6 +39,7 @@ impl ZooKeeperCredentials {
         let loaded = Self {
             tls: tls(properties)?,
             login: password,
+            pipe_note: jaas.and_then(|it| it.pipe_note(properties)),
             kerberos,
             digest: digest(properties)?,
             sets_acl: properties.flag(key)?,

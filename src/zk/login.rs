@@ -85,7 +85,7 @@ async fn log_in(
     let user = credentials.login.as_ref().map(|(user, _)| user);
     if let Some(user) = principal.as_ref().or(user) {
         let has_other_identity = has_certificate || credentials.digest.is_some();
-        verify_login(&client, session, user, has_other_identity).await?;
+        verify_login(&client, session, credentials, user, has_other_identity).await?;
     }
     let mut access = access(server, credentials, has_certificate)?;
     // The configuration can omit the principal or its realm.
@@ -127,6 +127,7 @@ fn access(
 async fn verify_login(
     client: &Client,
     session: &ZkSession,
+    credentials: &ZooKeeperCredentials,
     user: &str,
     has_other_identity: bool,
 ) -> Result<(), OpenError> {
@@ -141,10 +142,11 @@ async fn verify_login(
         session.lacks_who_am_i.store(true, Ordering::Relaxed);
         return Err(OpenError::Interrupted);
     };
+    let pipe_note = credentials.pipe_note.as_deref().unwrap_or_default();
     is_logged_in.then_some(()).ok_or_else(|| {
         OpenError::Rejected(format!(
             "the server accepted the connection but not the login of {user}; {CHECK_LOGIN}, \
-             and the section Server of the server's JAAS file"
+             and the section Server of the server's JAAS file{pipe_note}"
         ))
     })
 }
@@ -180,14 +182,17 @@ async fn connect_once(
     };
     // The crate reports its own timeout as `NoHosts` too.
     let is_timeout = start.elapsed() >= session.timeout() / 3;
+    let pipe_note = credentials.pipe_note.as_deref().unwrap_or_default();
     Err(match (error, tunnel) {
         (Error::AuthFailed, _) => OpenError::Rejected(match credentials.identity() {
-            Some(identity) => format!("the server rejected the login of {identity}; {CHECK_LOGIN}"),
+            Some(identity) => {
+                format!("the server rejected the login of {identity}; {CHECK_LOGIN}{pipe_note}")
+            }
             None => "the server requires a login; set zookeeper.sasl.jaas.config".into(),
         }),
         (Error::NoHosts, None) if rejects_silently && !is_timeout => OpenError::Rejected(format!(
             "connection closed during the login; on ZooKeeper 3.4 this usually means a wrong user name or \
-             password; {CHECK_LOGIN}"
+             password; {CHECK_LOGIN}{pipe_note}"
         )),
         (Error::NoHosts, Some(tunnel)) => tunnel.failure(tls).await,
         (error, _) => error.into(),

@@ -63,6 +63,31 @@ fn another_pipe_at_the_same_path_is_read() {
     }
 }
 
+#[test]
+fn only_a_password_from_a_pipe_has_a_note() {
+    let inline = "sasl.jaas.config=PlainLoginModule required username=a password=b;";
+    for (label, more, expected) in [
+        ("both from the pipe", "client.id=c", [true, true]),
+        (
+            "account keys",
+            "sasl.username=a|sasl.password=b",
+            [false, true],
+        ),
+        ("inline for brokers", inline, [false, true]),
+        (
+            "inline for ZooKeeper",
+            &format!("zookeeper.{inline}"),
+            [true, false],
+        ),
+    ] {
+        let (_reader, path) = pipe(jaas("alice"));
+        let builder = builder(&format!("{SASL}|{more}")).set(keys::JAAS_FILE, path);
+        let credentials = builder.build().unwrap().security().credentials();
+        let notes = [&credentials.pipe_note, &credentials.zookeeper.pipe_note];
+        assert_eq!(notes.map(Option::is_some), expected, "{label}");
+    }
+}
+
 /// Returns a pipe whose writer has ended, and its path.
 fn pipe(contents: impl AsRef<[u8]>) -> (PipeReader, String) {
     let (reader, mut writer) = io::pipe().unwrap();

@@ -59,6 +59,30 @@ fn a_piped_jaas_file_prevents_the_restart_for_kerberos() {
 }
 
 #[test]
+fn a_rejected_login_names_the_pipe_of_its_password() {
+    let (_cluster, file) = dev_cluster(&["--kafka-version", "4.4"], "");
+    let keys = fs::read_to_string(&file).unwrap();
+    let keys = keys
+        .replace("sasl.username", "#")
+        .replace("sasl.password", "#");
+    fs::write(&file, keys).unwrap();
+    let jaas = "KafkaClient { PlainLoginModule required username=alice password=old; };";
+    let regular = NamedTempFile::new().unwrap();
+    fs::write(&regular, jaas).unwrap();
+    for (path, is_pipe) in [
+        ("/dev/stdin", true),
+        (regular.path().to_str().unwrap(), false),
+    ] {
+        let property = format!("java.security.auth.login.config={path}");
+        let (status, _, stderr) = run(&file, &["topics", "--property", &property], jaas);
+        assert_eq!(status, 1, "{path}: {stderr}");
+        assert!(stderr.contains("rejected the login"), "{path}: {stderr}");
+        let note = format!("reads the pipe `{path}` only once");
+        assert_eq!(stderr.contains(&note), is_pipe, "{path}: {stderr}");
+    }
+}
+
+#[test]
 fn operator_commands_log_in_and_protect_new_znodes() {
     // With ZooKeeper, a rejection that takes longer than 3 s is only a warning.
     repeat_after_stall(check_operator_commands);

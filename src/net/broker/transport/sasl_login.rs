@@ -43,6 +43,8 @@ pub(in crate::net) fn log_in(
             supported
         }
     };
+    sasl.pipe_note
+        .clone_from(&options.security.credentials().pipe_note);
     match login {
         Login::Password(login) => {
             let mut exchange = login.start().map_err(|reason| sasl.rejected(reason))?;
@@ -79,6 +81,8 @@ struct SaslLogin<'a> {
     /// The version of SaslAuthenticate. `None` for frames without a header.
     version: Option<i16>,
     renewal: Option<Instant>,
+    /// Ends the text of a rejection. Set after the handshake, whose failures do not depend on the password.
+    pipe_note: Option<String>,
 }
 
 impl<'a> SaslLogin<'a> {
@@ -96,6 +100,7 @@ impl<'a> SaslLogin<'a> {
             correlation_id: 0,
             version: None,
             renewal: None,
+            pipe_note: None,
         }
     }
 
@@ -292,6 +297,7 @@ impl<'a> SaslLogin<'a> {
     }
 
     fn rejected(&self, reason: String) -> Error {
+        let reason = reason + self.pipe_note.as_deref().unwrap_or_default();
         Rejection::Login(self.login.mechanism(), reason).error(self.address)
     }
 
