@@ -73,6 +73,27 @@ fn the_second_query_includes_json_with_line_breaks() {
 }
 
 #[test]
+fn the_advice_for_binary_keys_keeps_them_apart() {
+    let page = include_str!("../../docs/archive.md");
+    let (cluster, folder) = (cluster(), tempfile::tempdir().unwrap());
+    let keys = Vec::from_iter((0..1000).map(i64::to_be_bytes));
+    let messages = keys.iter().map(|key| NewMessage {
+        key: Some(key),
+        value: Some(b"{}"),
+        timestamp: Some(MORNING),
+        headers: &[],
+    });
+    cluster.produce_messages("orders", 0, messages).unwrap();
+    archive(page, &cluster, folder.path(), &[]);
+    let column = between(page, "`key_base64`: add `", "`");
+    let key = between(page, "to the columns, and select `", "`");
+    let advised = page
+        .replace("{key: 'text',", &format!("{{key: 'text', {column},"))
+        .replace("select day, key,", &format!("select day, {key},"));
+    assert_eq!(query(&advised, folder.path()).lines().count(), keys.len());
+}
+
+#[test]
 fn the_query_of_the_readme_counts_the_messages() {
     let page = include_str!("../../README.md");
     let (cluster, folder) = (cluster(), tempfile::tempdir().unwrap());
