@@ -7,6 +7,7 @@
 //! brokers, and copies its offsets from there.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::admin::broker_groups::BrokerGroups;
@@ -20,12 +21,15 @@ use crate::admin::topic_selection::TopicSelection;
 use crate::admin::zookeeper_groups::ZooKeeperGroups;
 use crate::cluster::{TopicPartition, partition_counts};
 use crate::config::OffsetsStorage;
-use crate::coordination::unknown_topic;
+use crate::coordination::{BrokerRegistry, ListenerChoice, unknown_topic};
 use crate::error::{ArgumentFault, Error};
 use crate::net::FoundOffset;
 
 /// How long the plans of several groups use the same metadata. Leaders can move during a long import.
 const MAX_TOPOLOGY_AGE: Duration = Duration::from_secs(5);
+
+/// The version of a broker's registration in Kafka 0.10.2, the first to delete offsets with their topic (KAFKA-2000).
+const REGISTRATION_OF_0_10_2: i32 = 4;
 
 /// The inputs for the plan of one group.
 pub(super) struct ResetPlanner<'a> {
@@ -180,10 +184,27 @@ impl ResetPlanner<'_> {
             group,
             at_time: &at_time,
             former: &former.offsets,
-            // Kafka 0.10.1 added both the cluster id and the deletion of offsets with their topic.
-            brokers_keep_old_offsets: self.brokers.cluster_id().is_none(),
+            brokers_keep_old_offsets: self.brokers_keep_old_offsets(group),
         };
         choice.changes(&selected, notes)
+    }
+
+    /// Returns whether `group` has read an earlier topic, whose offsets a broker may have kept.
+    fn brokers_keep_old_offsets(&self, group: &GroupDescription) -> bool {
+        // A group without ZooKeeper needs Kafka 2.4.
+        let GroupStore::ZooKeeper(groups) = self.store else {
+            return false;
+        };
+        if !group.partitions.values().any(|it| it.is_outdated) {
+            return false;
+        }
+        let registry = BrokerRegistry::new(Arc::clone(&groups.zk));
+        // The result only decides on a note, so a failed read adds that note, and does not fail the reset.
+        let Ok(live) = registry.brokers(ListenerChoice::of(&self.brokers.config)) else {
+            return true;
+        };
+        let oldest = live.registration_versions.into_values().min();
+        oldest.is_none_or(|version| version < REGISTRATION_OF_0_10_2)
     }
 
     /// Returns the offsets at `time`, and adds a note if they may be inexact.

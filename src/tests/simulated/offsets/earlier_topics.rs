@@ -1,6 +1,7 @@
 //! Offsets that have outlasted their topic.
 
 use crate::config::{AutoOffsetReset, GroupCoordination, OffsetsStorage};
+use crate::embedded::CreateMode;
 use crate::tests::simulated::harness::*;
 use crate::{GroupAdmin, ResetTarget};
 
@@ -59,11 +60,14 @@ fn a_copy_from_either_storage_notes_a_recreated_topic() {
 
 #[test]
 fn a_copy_of_a_valid_offset_over_an_old_znode_has_no_note() {
+    use BrokerVersion::{V0_8_2, V4_4};
     // The old znode has offset 2.
-    for (label, version, in_kafka, expects_note) in [
-        ("an offset of the new topic", BrokerVersion::V4_4, 1, false),
-        ("the same as the znode", BrokerVersion::V4_4, 2, true),
-        ("brokers keep old offsets", BrokerVersion::V0_8_2, 1, true),
+    for (label, version, other_registration, in_kafka, expects_note) in [
+        ("an offset of the new topic", V4_4, None, 1, false),
+        ("the same as the znode", V4_4, None, 2, true),
+        ("brokers keep old offsets", V0_8_2, None, 1, true),
+        ("one broker of 0.10.2", V4_4, Some(4), 1, false),
+        ("one broker of 0.10.1", V4_4, Some(3), 1, true),
     ] {
         simulate(move || {
             let cluster = start(modern().version(version), 1);
@@ -82,6 +86,16 @@ fn a_copy_of_a_valid_offset_over_an_old_znode_has_no_note() {
                 .commit_offsets_for([(orders(0), in_kafka)])
                 .unwrap();
 
+            let session = cluster.zookeeper().local_session();
+            if let Some(number) = other_registration {
+                // Without a listener in clear text, the client does not connect to this broker.
+                let json = format!(
+                    r#"{{"version":{number},"endpoints":["SSL://h:9093"],"listener_security_protocol_map":{{"SSL":"SSL"}}}}"#
+                );
+                session
+                    .create("/brokers/ids/9", json.as_bytes(), CreateMode::Ephemeral)
+                    .unwrap();
+            }
             let admin = GroupAdmin::connect(&config.build().unwrap()).unwrap();
             let target = ResetTarget::Stored(OffsetsStorage::Kafka);
             let plan = admin.plan_reset(GROUP, &[], &target, false).unwrap();
