@@ -1,8 +1,9 @@
-//! A coordinator goes silent just before a shutdown.
+//! A coordinator or ZooKeeper fails just before a shutdown.
 
 use crate::embedded::{BrokerVersion, ConnectionFault};
 use crate::tests::simulated::members::*;
 use crate::zk::SHUTDOWN_GRACE;
+use crate::{ConsumerConnector, Event};
 
 #[test]
 fn failed_last_commit_names_the_coordinator() {
@@ -26,6 +27,38 @@ fn failed_last_commit_names_the_coordinator() {
             );
         }
     });
+}
+
+#[test]
+fn only_a_member_warns_that_it_can_stay_in_its_group() {
+    for (label, has_group, joins) in [
+        ("a member", true, true),
+        ("chosen partitions", true, false),
+        ("no group", false, false),
+    ] {
+        simulate(move || {
+            let cluster = SimulatedCluster::start(quick_cluster().topic(TOPIC, 1, 1));
+            let config = config(&cluster.connect_string(), GROUP).zookeeper_session_timeout(STEADY);
+            let connector = if has_group {
+                connect(config)
+            } else {
+                ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap()
+            };
+            let _stream = if joins {
+                only_stream(&connector, TOPIC)
+            } else {
+                let streams = connector.create_message_streams_for([orders(0)], 1);
+                streams.unwrap().remove(0)
+            };
+            cluster.sessions.with(|it| it.disconnect(0, 0, 600_000));
+            sleep(seconds(1));
+            connector.shutdown();
+            let warning =
+                events_so_far(&connector).find(|it| matches!(it, Event::ShutdownIncomplete { .. }));
+            let text = warning.expect(label).to_string();
+            assert_eq!(text.contains("stay in its group"), joins, "{label}: {text}");
+        });
+    }
 }
 
 #[test]
