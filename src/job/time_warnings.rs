@@ -20,8 +20,15 @@ pub(crate) struct TimeWarnings {
     reported: Mutex<BTreeMap<(TopicPartition, i64), bool>>,
     /// The logs that were reported because only their files have times. An application can repeat its lookups.
     untimed_logs: Mutex<BTreeSet<TopicPartition>>,
-    /// The last results for times before the logs. Only a seek shows that such a time is the start of a window.
-    late_starts: Mutex<BTreeMap<TopicPartition, (FoundOffset, LateStart)>>,
+    /// The results for times before the logs. Only a seek shows that such a time is the start of a window.
+    late_starts: Mutex<BTreeMap<TopicPartition, LateLookup>>,
+}
+
+/// A lookup of a time before the first message of a log.
+struct LateLookup {
+    time: i64,
+    found: FoundOffset,
+    verdict: LateStart,
 }
 
 impl TimeWarnings {
@@ -49,21 +56,51 @@ impl TimeWarnings {
         );
         self.report_untimed_logs(found);
         let verdicts = judge_late_starts(times, found, leaders);
-        let mut late_starts = self.late_starts.lock();
-        for (partition, found) in found {
-            match verdicts.get(partition) {
-                Some(verdict) => late_starts.insert(partition.clone(), (*found, *verdict)),
-                None => late_starts.remove(partition),
-            };
+        for (partition, &found) in found {
+            match (times.get(partition), verdicts.get(partition)) {
+                (Some(&OffsetTime::Timestamp(time)), Some(&verdict)) => {
+                    self.add_late_start(
+                        partition,
+                        LateLookup {
+                            time,
+                            found,
+                            verdict,
+                        },
+                    );
+                }
+                // The application falls back to the start of the log on purpose.
+                (Some(OffsetTime::Earliest), _) => _ = self.late_starts.lock().remove(partition),
+                // This can be the end of a window, and the seek to its late start can still follow.
+                _ => {}
+            }
         }
+    }
+
+    /// Records a lookup, unless an earlier time has the same result.
+    ///
+    /// In an emptied log, both ends of a window have one offset. The verdict for the end could hide a loss at the start.
+    fn add_late_start(&self, partition: &TopicPartition, lookup: LateLookup) {
+        let mut late_starts = self.late_starts.lock();
+        let has_earlier_time = late_starts.get(partition).is_some_and(|known| {
+            known.found.offset == lookup.found.offset && known.time < lookup.time
+        });
+        if !has_earlier_time {
+            late_starts.insert(partition.clone(), lookup);
+        }
+    }
+
+    /// Removes the recorded lookup of a partition if its result is `offset`.
+    fn take_late_start(&self, partition: &TopicPartition, offset: i64) -> Option<LateLookup> {
+        let mut late_starts = self.late_starts.lock();
+        if late_starts.get(partition)?.found.offset != offset {
+            return None;
+        }
+        late_starts.remove(partition)
     }
 
     /// Reports a seek to the result for a time before the log. Returns the start of the log if that counts as a loss.
     pub(crate) fn on_seek(&self, partition: &TopicPartition, offset: i64) -> Option<i64> {
-        let (found, verdict) = self.late_starts.lock().remove(partition)?;
-        if found.offset != offset {
-            return None;
-        }
+        let LateLookup { found, verdict, .. } = self.take_late_start(partition, offset)?;
         let event = found.time_before_log(partition)?;
         self.events
             .send_with_evidence(event, verdict != LateStart::OnlyQuiet);

@@ -77,6 +77,17 @@ fn a_window_before_the_log_warns_or_fails() {
 }
 
 #[test]
+fn the_last_messages_before_an_expired_end_are_no_late_start() {
+    let cluster = three_days(BrokerVersion::V4_4);
+    cluster.set_log_start("orders", 0, 3).unwrap();
+    let words =
+        "--topic orders --partition 0 --offset -2 --until-time 2020-12-24 --fail-on-data-loss";
+    let (status, stdout, stderr) = run_words(&cluster, words);
+    assert_eq!((status, stdout.as_str()), (0, ""), "{stderr}");
+    assert!(!stderr.contains("the start time"), "{stderr}");
+}
+
+#[test]
 fn a_window_with_an_open_transaction_fails() {
     let cluster = three_days(BrokerVersion::V4_4);
     let message = NewMessage {

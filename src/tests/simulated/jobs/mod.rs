@@ -3,6 +3,7 @@
 //! - `dropped_errors`: the log of a job whose application ignores its errors
 //! - `last_commit`: jobs that are shut down before their end, and cannot commit
 //! - `late_events`: lookups by time in a compacted log whose last message is old
+//! - `late_starts`: several lookups before a seek to an expired start
 //! - `leaving`: workers that end beside others
 //! - `lost_seeks`: jobs in a new group whose session ends after their first seek
 //! - `overtaken`: retention deletes unread messages during a job
@@ -13,6 +14,7 @@
 mod dropped_errors;
 mod last_commit;
 mod late_events;
+mod late_starts;
 mod leaving;
 mod lost_seeks;
 mod overtaken;

@@ -1,0 +1,127 @@
+//! Jobs with `fail.on.data.loss` that look up several times before they seek to an expired start.
+
+use crate::IncompleteReason::MissingMessages;
+use crate::protocol::OffsetTime::{Earliest, Latest, Timestamp};
+use crate::protocol::{NewMessage, OffsetTime};
+use crate::tests::simulated::harness::*;
+use crate::tests::simulated::members::Reader;
+use crate::tests::simulated::members::job_cluster::incomplete;
+
+const START: OffsetTime = Timestamp(101);
+const END: OffsetTime = Timestamp(109);
+
+#[test]
+fn only_a_lookup_of_earliest_accepts_a_late_start() {
+    for (label, log_start, times, has_failed) in [
+        ("one lookup", 5, &[START][..], true),
+        ("the end first", 5, &[END, START], true),
+        ("the end second", 5, &[START, END], true),
+        ("the end of the log", 5, &[START, Latest], true),
+        ("the end of an emptied log", 10, &[START, Latest], true),
+        ("the start of the log first", 5, &[Earliest, START], true),
+        ("a fallback", 5, &[START, END, Earliest], false),
+        ("a fallback, emptied log", 10, &[START, Earliest], false),
+    ] {
+        simulate(move || {
+            let window = Window::start(log_start, 1);
+            for time in times {
+                window.look_up(*time);
+            }
+            assert_eq!(window.fails_from(log_start), has_failed, "{label}");
+        });
+    }
+}
+
+#[test]
+fn a_seek_elsewhere_neither_fails_nor_hides_a_late_start() {
+    for (offset, has_failed) in [(5, true), (7, false)] {
+        simulate(move || {
+            let window = Window::start(5, 1);
+            window.look_up(START);
+            window.connector.seek(&orders(0), 6).unwrap();
+            assert_eq!(window.fails_from(offset), has_failed, "from {offset}");
+        });
+    }
+}
+
+#[test]
+fn the_earliest_time_decides_whether_an_empty_log_was_quiet() {
+    // Partition 1 has a message from before the end, but none from before the start.
+    for (times, has_failed) in [
+        ([START, END], true),
+        ([END, START], true),
+        ([END, END], false),
+    ] {
+        simulate(move || {
+            let window = Window::start(10, 2);
+            for time in times {
+                window.look_up(time);
+            }
+            assert_eq!(window.fails_from(10), has_failed, "{times:?}");
+        });
+    }
+}
+
+#[test]
+fn retention_between_two_lookups_still_fails_the_job() {
+    simulate(|| {
+        let window = Window::start(5, 1);
+        window.look_up(START);
+        window.cluster.set_log_start(TOPIC, 0, 10).unwrap();
+        window.look_up(END);
+        assert!(window.fails_from(5));
+    });
+}
+
+/// A job that has read nothing yet.
+struct Window {
+    streams: Vec<MessageStream>,
+    connector: ConsumerConnector,
+    cluster: SimulatedCluster,
+}
+
+impl Window {
+    /// Writes the times 100 to 109 to partition 0, which then begins at `log_start`, and 105 to 109 to the others.
+    fn start(log_start: i64, partitions: i32) -> Self {
+        let cluster = SimulatedCluster::start(modern().topic(TOPIC, partitions, 1));
+        for partition in 0..partitions {
+            let first = if partition == 0 { 100 } else { 105 };
+            for time in first..110 {
+                let message = NewMessage {
+                    value: Some(b"x"),
+                    timestamp: Some(time),
+                    ..NewMessage::default()
+                };
+                cluster
+                    .produce_messages(TOPIC, partition, [message])
+                    .unwrap();
+            }
+        }
+        cluster.set_log_start(TOPIC, 0, log_start).unwrap();
+        let job = config(&cluster).stop_at_end(true).fail_on_data_loss(true);
+        let connector = ConsumerConnector::connect_without_group(job.build().unwrap()).unwrap();
+        let streams = connector.create_message_streams_for((0..partitions).map(orders), 1);
+        Self {
+            streams: streams.unwrap(),
+            connector,
+            cluster,
+        }
+    }
+
+    fn look_up(&self, time: OffsetTime) {
+        let partitions = self.connector.owned_partitions().into_iter();
+        let times = partitions.map(|it| (it, time));
+        self.connector.offsets_for_times(times).unwrap();
+    }
+
+    /// Reads partition 0 from `offset`, and returns whether the job reports missing messages.
+    fn fails_from(self, offset: i64) -> bool {
+        self.connector.seek(&orders(0), offset).unwrap();
+        let errors = incomplete(&Reader::read_to_the_end(self.streams));
+        assert!(
+            errors.iter().all(|it| *it == (0, MissingMessages)),
+            "{errors:?}"
+        );
+        !errors.is_empty()
+    }
+}
