@@ -39,7 +39,7 @@ pub enum BoundedOutcome {
         offset: i64,
     },
     NoOffset,
-    /// The end is not reached yet.
+    /// The end is not reached yet, or the partition has stopped at messages that retention has deleted.
     Reading,
 }
 
@@ -54,8 +54,8 @@ impl BoundedPartition {
 }
 
 impl BoundedOutcome {
-    /// `is_missing` is whether the job has given up on the last messages of the partition.
-    pub(super) fn of(partition: &WorkerPartition, is_missing: bool) -> Self {
+    /// `is_truncated` is whether the job has given up on the partition, because the log has lost its end.
+    pub(super) fn of(partition: &WorkerPartition, is_truncated: bool) -> Self {
         let progress = &partition.progress;
         match (&progress.obstacle, progress.position) {
             _ if progress.is_read => Self::Reached,
@@ -64,7 +64,7 @@ impl BoundedOutcome {
             (Some(Shortfall::Deleted), _) => Self::Deleted,
             (&Some(Shortfall::BadMessage(offset)), _) => Self::BadMessage { offset },
             (Some(Shortfall::NoOffset | Shortfall::UnusableOffset), _) => Self::NoOffset,
-            (_, Some(log_end)) if is_missing => Self::Truncated { log_end },
+            (_, Some(log_end)) if is_truncated => Self::Truncated { log_end },
             _ => Self::Reading,
         }
     }

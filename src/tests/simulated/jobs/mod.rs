@@ -1,5 +1,6 @@
 //! When does a batch job succeed, and what does it read?
 //!
+//! - `bounded_streams`: deprecated bounded streams whose logs lose messages
 //! - `dropped_errors`: the log of a job whose application ignores its errors
 //! - `last_commit`: jobs that are shut down before their end, and cannot commit
 //! - `late_events`: lookups by time in a compacted log whose last message is old
@@ -11,6 +12,7 @@
 //! - `time_warnings`: lookups by time whose results are inexact or unchecked
 //! - `transactions`: jobs that end at a healthy or a hanging transaction
 
+mod bounded_streams;
 mod dropped_errors;
 mod last_commit;
 mod late_events;

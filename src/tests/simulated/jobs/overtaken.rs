@@ -164,7 +164,7 @@ fn a_worker_that_is_still_joining_keeps_the_stop() {
 }
 
 /// Configures a worker that fetches only a few messages ahead.
-fn small_queue(cluster: &JobCluster) -> ConsumerConfigBuilder {
+pub(super) fn small_queue(cluster: &JobCluster) -> ConsumerConfigBuilder {
     let config = cluster.config().fetch_message_max_bytes(100);
     config.set("queued.max.message.chunks", "2")
 }
@@ -174,14 +174,14 @@ fn expire(cluster: &JobCluster, log_start: i64) {
 }
 
 /// Deletes the offsets before 20, and empties the queue, so that the fetcher meets the gap.
-fn meet_gap(cluster: &JobCluster, connector: &ConsumerConnector) {
+pub(super) fn meet_gap(cluster: &JobCluster, connector: &ConsumerConnector) {
     expire(cluster, 20);
     connector.seek(&orders(0), 0).unwrap();
     sleep(seconds(2));
 }
 
 /// Returns the messages up to the one at `offset`.
-fn read_through(stream: &mut MessageStream, offset: i64) -> Vec<Message> {
+pub(super) fn read_through(stream: &mut MessageStream, offset: i64) -> Vec<Message> {
     let mut messages: Vec<Message> = Vec::new();
     while messages.last().is_none_or(|it| it.offset() < offset) {
         messages.push(next(stream).unwrap());
@@ -189,7 +189,7 @@ fn read_through(stream: &mut MessageStream, offset: i64) -> Vec<Message> {
     messages
 }
 
-fn gaps(connector: &ConsumerConnector) -> Vec<Range<i64>> {
+pub(super) fn gaps(connector: &ConsumerConnector) -> Vec<Range<i64>> {
     let gap = |event| match event {
         Event::JobOvertaken { from, to, .. } => Some(from..to),
         _ => None,
