@@ -19,6 +19,7 @@
 //! - `lost_topics`: the deleted topics that the filter of a job has read before
 //! - `member_owner`: shuts the member down at the drop of its last stream, or of its last handle without streams
 //! - `rebalance_listener`: the listener that an application implements
+//! - `topic_scan`: reads whole topics or a time window, without a group
 //! - `topics`: the topics of a stream
 //!
 //! A logger that panics is enough to end a thread. The leader finder replaces fetchers and repeats its own round, and
@@ -55,6 +56,7 @@ mod lost_topics;
 mod member_owner;
 mod member_threads;
 mod rebalance_listener;
+mod topic_scan;
 mod topics;
 
 #[cfg(all(test, feature = "embedded"))]
@@ -66,4 +68,5 @@ pub use connector::ConsumerConnector;
 pub(crate) use connector::check_seek;
 pub(crate) use group_backend::StoreChoice;
 pub use rebalance_listener::RebalanceListener;
+pub use topic_scan::TopicScan;
 pub use topics::Topics;

@@ -31,6 +31,7 @@ pub(crate) mod operations;
 pub(crate) mod outages;
 pub(crate) mod positions;
 pub(crate) mod resuming;
+pub(crate) mod scans;
 pub(crate) mod sending;
 pub(crate) mod stalled_streams;
 pub(crate) mod taken_nodes;
@@ -48,6 +49,7 @@ macro_rules! for_every_version {
             scenarios::positions::resets_missing_and_out_of_range_offsets,
             scenarios::resuming::next_member_continues_after_a_shutdown,
             scenarios::resuming::repeats_only_uncommitted_messages_after_a_kill,
+            scenarios::scans::scan_reads_a_window_unless_timestamps_are_missing,
             scenarios::sending::producer_sends_what_the_broker_can_store,
             scenarios::topics::consumes_a_topic_again_after_its_recreation,
             scenarios::topics::consumes_topics_and_partitions_created_later,

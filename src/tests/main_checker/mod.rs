@@ -23,9 +23,10 @@
 //! | exists | no worker takes a topic for deleted that has always existed |
 //! | foreign | no message of another cluster is delivered |
 //! | expiry | a job that runs every four days keeps its offsets on a broker |
-//! | time | on logs with a past, a job or a reset by time is exact and warns of nothing, except as the manual's section on times describes |
+//! | time | on logs with a past, a job, a scan or a reset by time is exact and warns of nothing, except as the manual's section on times describes |
 //! | epoch | a member with offsets in ZooKeeper reports exactly the unclean elections, and reads each new message once, also after rebalances |
 //! | lag | 15 seconds after a write, a service knows the lag of each partition whose leader responds, also if it hangs or pauses; its shutdown waits for no lookup |
+//! | scan | a `TopicScan` outlasts short outages, delivers its window once and in order, and fails only for expired messages of that window |
 //! | alarm | no worker counts a possible skip, or warns that it has missed a new topic |
 //! | end | every stream and every shutdown ends |
 //!
@@ -76,6 +77,7 @@
 //! - `old_logs`: the search for the rule `time`, which has its own histories
 //! - `elections`: the same for the rule `epoch`
 //! - `lags`: the same for the rule `lag`
+//! - `scans`: the same for the rule `scan`
 //! - `examples`: histories with a name
 
 mod buffering;
@@ -90,6 +92,7 @@ mod load;
 mod old_logs;
 mod requests;
 mod rules;
+mod scans;
 mod search;
 mod servers;
 mod topics;

@@ -10,13 +10,13 @@ use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::search::search;
 use crate::tests::simulated::members::old_logs::{
-    OldCluster, OldLog, PRESENT, Past, UPGRADE, timed_message,
+    OldCluster, OldLog, PRESENT, Past, UPGRADE, system_time, timed_message,
 };
 use crate::tests::simulated::members::{GROUP, TOPIC, connect, events_so_far, orders};
 use crate::tests::simulation::{SimulatedCluster, simulate_seed};
 use crate::{
-    ConsumerConfigBuilder, ConsumerConnector, Event, GroupAdmin, IncompleteReason, IsolationLevel,
-    MessageStream, OffsetTime, ResetTarget, StreamError, TopicSelection,
+    ConsumerConfigBuilder, ConsumerConnector, Error, Event, GroupAdmin, IncompleteReason,
+    IsolationLevel, MessageStream, OffsetTime, ResetTarget, StreamError, TopicScan, TopicSelection,
 };
 
 #[test]
@@ -42,7 +42,7 @@ enum TimedRun {
     Produce(usize),
     /// The same for a late event, which is older than all times of the runs.
     ProduceLate(usize),
-    /// A job without a group reads from a time, and until another one or the end.
+    /// A job without a group, and then a scan, reads from a time, and until another one or the end.
     Window(i64, Option<i64>),
     /// A job of the group reads until a time.
     Until(i64),
@@ -149,7 +149,11 @@ impl OldWorld {
             }
             TimedRun::Window(from, until) => {
                 let (from, until) = (PRESENT + from, until.map(|it| PRESENT + it));
-                compare(self.read_window(from, until), self.window(from, until))
+                compare(self.read_window(from, until), self.window(from, until))?;
+                let mut right = self.window(from, until);
+                // A scan only logs its events.
+                right.warned.clear();
+                compare(self.scan(from, until), right)
             }
             TimedRun::Until(time) => {
                 let Some(ends) = self.ends(Some(PRESENT + time)) else {
@@ -191,6 +195,19 @@ impl OldWorld {
         self.read(&connector, streams.remove(0))
     }
 
+    fn scan(&self, from: i64, until: Option<i64>) -> JobResult {
+        let mut scan = TopicScan::new(TOPIC)
+            .since(system_time(from))
+            .fail_on_data_loss(self.topic.fails_on_loss);
+        if let Some(until) = until {
+            scan = scan.until(system_time(until));
+        }
+        match scan.open(self.config()) {
+            Err(Error::InvalidArgument { name: "until", .. }) => JobResult::refused(),
+            stream => self.read_stream(stream.unwrap()),
+        }
+    }
+
     fn read_until(&self, time: i64) -> JobResult {
         let connector = connect(self.config().stop_at_time(Some(time)));
         match connector.create_message_stream(TOPIC) {
@@ -199,7 +216,7 @@ impl OldWorld {
         }
     }
 
-    fn read(&self, connector: &ConsumerConnector, stream: MessageStream) -> JobResult {
+    fn read_stream(&self, stream: MessageStream) -> JobResult {
         let mut result = JobResult {
             delivered: vec![Vec::new(); self.logs.len()],
             ..JobResult::default()
@@ -220,6 +237,12 @@ impl OldWorld {
             }
         }
         result.failed.sort_unstable();
+        result
+    }
+
+    /// As `read_stream`, with the counters and events of the connector.
+    fn read(&self, connector: &ConsumerConnector, stream: MessageStream) -> JobResult {
+        let mut result = self.read_stream(stream);
         // These logs were shortened before the first run, so nothing expires after a position.
         if connector.stats().losses > 0 {
             result.others.push(String::from("a loss was counted"));

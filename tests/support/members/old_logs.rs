@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
@@ -202,7 +202,7 @@ impl OldCluster for EmbeddedCluster {
     }
 
     fn date_files(&self, partition: &TopicPartition, time: i64) {
-        let time = UNIX_EPOCH + Duration::from_millis(time.unsigned_abs());
+        let time = system_time(time);
         self.set_file_times(partition.topic(), partition.partition(), time)
             .unwrap();
     }
@@ -314,11 +314,16 @@ impl OldCluster for OldBroker {
     }
 
     fn date_files(&self, partition: &TopicPartition, time: i64) {
-        let time = UNIX_EPOCH + Duration::from_millis(time.unsigned_abs());
+        let time = system_time(time);
         for file in self.files(partition) {
             File::open(file).unwrap().set_modified(time).unwrap();
         }
     }
+}
+
+/// Converts a timestamp.
+pub(crate) fn system_time(millis: i64) -> SystemTime {
+    UNIX_EPOCH + Duration::from_millis(millis.unsigned_abs())
 }
 
 /// Returns a message with a timestamp.

@@ -10,6 +10,7 @@
 //! - `overtaken`: retention deletes unread messages during a job
 //! - `stop_waits`: jobs that reach `stop.wait.ms`, or must not reach it
 //! - `time_warnings`: lookups by time whose results are inexact or unchecked
+//! - `topic_scans`: the results, keys and errors of a `TopicScan`
 //! - `transactions`: jobs that end at a healthy or a hanging transaction
 
 mod bounded_streams;
@@ -22,4 +23,5 @@ mod lost_seeks;
 mod overtaken;
 mod stop_waits;
 mod time_warnings;
+mod topic_scans;
 mod transactions;

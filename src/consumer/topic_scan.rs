@@ -1,0 +1,240 @@
+//! Reads topics once, without a group.
+//!
+//! A scan only starts an ordinary job on chosen partitions, so it adds no work for each message.
+
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use crate::cluster::TopicPartition;
+use crate::config::{AutoOffsetReset, ConsumerConfig, ConsumerConfigBuilder};
+use crate::consumer::connector::ConsumerConnector;
+use crate::consumer::topics::Topics;
+use crate::error::Error;
+use crate::protocol::OffsetTime;
+use crate::stream::MessageStream;
+use crate::sync;
+use crate::thread::Stopper;
+
+/// Pause before a failed request is repeated.
+const BACKOFF: Duration = Duration::from_millis(300);
+
+/// Time after which the clock has passed the present, rounded up to milliseconds.
+const ROUNDING_WAIT: Duration = Duration::from_millis(2);
+
+/// Reads whole topics or a time window once, without a group.
+///
+/// Losses and stalled partitions end the stream with [`Incomplete`](crate::StreamError::Incomplete). Check each item,
+/// because `count()` counts errors too. The stream's `commit` stores nothing.
+///
+/// ```no_run
+/// # use kafka_zk_consumer::{ConsumerConfig, TopicScan};
+/// # fn run(start: std::time::SystemTime, end: std::time::SystemTime) -> Result<(), Box<dyn std::error::Error>> {
+/// let config = ConsumerConfig::builder().load("consumer.properties")?;
+/// for message in TopicScan::new("orders").since(start).until(end).open(config)? {
+///     println!("{:?}", message?.value());
+/// }
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+pub struct TopicScan {
+    topics: Topics,
+    since: Option<SystemTime>,
+    until: Option<SystemTime>,
+    fail_on_data_loss: bool,
+}
+
+impl TopicScan {
+    /// Selects whole logs; with `read_committed`, up to the first open transaction.
+    #[must_use]
+    pub fn new(topics: impl Into<Topics>) -> Self {
+        Self {
+            topics: topics.into(),
+            since: None,
+            until: None,
+            fail_on_data_loss: true,
+        }
+    }
+
+    /// Starts each partition at its first message of this time or later.
+    ///
+    /// Messages without timestamps can [move the start back](ConsumerConnector::offsets_for_times).
+    #[must_use]
+    pub fn since(mut self, time: impl Into<SystemTime>) -> Self {
+        self.since = Some(time.into());
+        self
+    }
+
+    /// [Ends](ConsumerConfigBuilder::stop_at_time) each partition before its first message of this time or later.
+    #[must_use]
+    pub fn until(mut self, time: impl Into<SystemTime>) -> Self {
+        self.until = Some(time.into());
+        self
+    }
+
+    /// Sets whether the stream fails if retention may have passed `since`. The default is `true`.
+    #[must_use]
+    pub fn fail_on_data_loss(mut self, fails: bool) -> Self {
+        self.fail_on_data_loss = fails;
+        self
+    }
+
+    /// Connects, and returns one stream for all existing partitions.
+    ///
+    /// Needs no `group.id`. Overrides `auto.offset.reset`, `stop.at.end`, `stop.at.time`, `fail.on.data.loss` and
+    /// `consumer.timeout.ms`.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] if `until` is in the future or before `since`, or a time is before 1970. Also for a
+    /// time in a log without timestamps, as before Kafka 0.10.1.
+    ///
+    /// Missing or denied topics fail [at once](ConsumerConnector::describe_topics). Retriable errors are retried for
+    /// `stop.wait.ms`.
+    pub fn open(&self, config: ConsumerConfigBuilder) -> Result<MessageStream, Error> {
+        let since = self.since.map(|it| to_millis("since", it)).transpose()?;
+        let until = self.until.map(|it| to_millis("until", it)).transpose()?;
+        self.check_until()?;
+        let config = self.job_config(config, until)?;
+        if until.is_some_and(|it| it >= sync::unix_millis()) {
+            // Rounding has moved the end into the future, for which the job would warn and skip its checks of the log.
+            pause(ROUNDING_WAIT);
+        }
+
+        let mut wait = LookupWait::new(config.stop_wait());
+        let connector = wait.retry(|| ConsumerConnector::connect_without_group(config.clone()))?;
+        let topics = wait.retry(|| connector.describe_topics(self.topics.clone()))?;
+        let partitions = Vec::from_iter(topics.into_values().flat_map(|it| it.partitions));
+        // The job starts before the lookup of `since`, so that it notices a topic that is created again in between.
+        let mut streams = wait
+            .retry(|| connector.create_message_streams_for(partitions.clone(), 1))
+            .map_err(with_method_name)?;
+        if let Some(since) = since {
+            wait.retry(|| seek_to_time(&connector, &partitions, since))?;
+        }
+        streams.pop().ok_or(Error::Closed)
+    }
+
+    /// Fails for a window that is reversed or has not ended, because its result would look complete.
+    fn check_until(&self) -> Result<(), Error> {
+        let Some(until) = self.until else {
+            return Ok(());
+        };
+        if let Some(since) = self.since
+            && let Err(reversed) = until.duration_since(since)
+        {
+            let gap = reversed.duration();
+            let reason = format!("the time is {gap:?} before `since`; swap the two times");
+            return Err(Error::invalid_argument("until", reason));
+        }
+        if let Err(future) = until.elapsed() {
+            let reason = format!(
+                "the time is {:.3?} in the future; wait until the window has ended, or omit `until`",
+                future.duration()
+            );
+            return Err(Error::invalid_argument("until", reason));
+        }
+        Ok(())
+    }
+
+    /// Replaces the keys with which the property file of a service would change the result of the scan.
+    fn job_config(
+        &self,
+        mut config: ConsumerConfigBuilder,
+        until: Option<i64>,
+    ) -> Result<ConsumerConfig, Error> {
+        if config.get("group.id").is_none_or(|it| it.trim().is_empty()) {
+            config = config.group_id("topic-scan");
+        }
+        config
+            .auto_offset_reset(AutoOffsetReset::Smallest)
+            .stop_at_end(true)
+            .stop_at_time(until)
+            .fail_on_data_loss(self.fail_on_data_loss)
+            .consumer_timeout(None)
+            .build()
+    }
+}
+
+/// Returns milliseconds since 1970. Rounds up, because a timestamp of 5 ms is before the time 5.3 ms.
+fn to_millis(method: &'static str, time: SystemTime) -> Result<i64, Error> {
+    let Ok(age) = time.duration_since(UNIX_EPOCH) else {
+        let reason = format!("the time is before 1970; pass a later one, or omit `{method}`");
+        return Err(Error::invalid_argument(method, reason));
+    };
+    Ok(i64::try_from(age.as_nanos().div_ceil(1_000_000)).unwrap_or(i64::MAX))
+}
+
+/// Moves each partition to `since`. Fails if only the files of a log have times, because those can be days too early.
+fn seek_to_time(
+    connector: &ConsumerConnector,
+    partitions: &[TopicPartition],
+    since: i64,
+) -> Result<(), Error> {
+    let time = OffsetTime::Timestamp(since);
+    let times = partitions.iter().map(|it| (it.clone(), time));
+    for (partition, found) in connector.find_starts(times)? {
+        if found.is_by_file_times {
+            let reason = format!(
+                "{partition} cannot be searched by time, which needs Kafka 0.10.1 and message format 1; \
+                 omit `since`, or read ranges of offsets instead"
+            );
+            return Err(Error::invalid_argument("since", reason));
+        }
+        connector.seek(&partition, found.offset)?;
+    }
+    Ok(())
+}
+
+/// Makes the refusal of an end time name `until`, because the caller has not set the key.
+fn with_method_name(error: Error) -> Error {
+    match error {
+        Error::InvalidConfig { key, reason } if key == "stop.at.time" => {
+            Error::invalid_argument("until", reason)
+        }
+        error => error,
+    }
+}
+
+/// Blocks the caller of `open`. No other thread has the connector, so no shutdown needs to end this wait.
+fn pause(time: Duration) {
+    let stopper = Stopper::new();
+    stopper.signal().pause(time);
+}
+
+/// One `stop.wait.ms` for the connection and all lookups of a scan.
+struct LookupWait {
+    began: Instant,
+    limit: Duration,
+    has_warned: bool,
+}
+
+impl LookupWait {
+    fn new(limit: Duration) -> Self {
+        Self {
+            began: sync::now(),
+            limit,
+            has_warned: false,
+        }
+    }
+
+    /// Repeats `request` after retriable errors. Returns the last error when the time is over.
+    fn retry<T>(&mut self, request: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
+        loop {
+            let error = match request() {
+                Err(error) if error.is_retriable() => error,
+                result => return result,
+            };
+            if sync::now() - self.began >= self.limit {
+                return Err(error);
+            }
+            if !self.has_warned {
+                self.has_warned = true;
+                log::warn!(
+                    "{}; retrying for up to {} ms (stop.wait.ms)",
+                    error.chain(),
+                    self.limit.as_millis()
+                );
+            }
+            pause(BACKOFF);
+        }
+    }
+}
