@@ -108,15 +108,24 @@ impl TopicRegistry {
         Ok(node.is_none_or(|it| TopicStamp::differ(parse_id(&it.data), id)))
     }
 
-    /// Returns the leader of each partition with a usable `state` node, in one round trip.
+    /// Returns the leader in the `state` node of each partition, in one round trip.
     ///
-    /// The id is negative for a partition without a leader.
-    pub(crate) fn leaders(&self, partitions: &[TopicPartition]) -> BTreeMap<TopicPartition, i32> {
+    /// The id is negative for a partition without a leader. Omits missing, invalid and protected nodes.
+    pub(crate) fn leaders(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> BTreeMap<TopicPartition, Result<i32, Error>> {
         let paths: Vec<String> = partitions.iter().map(state_path).collect();
-        let nodes = partitions.iter().cloned().zip(self.zk.get_all(&paths));
-        nodes
-            .filter_map(|(partition, node)| Some((partition, parse_leader(&node.ok()??.data)?)))
-            .collect()
+        let mut leaders = BTreeMap::new();
+        for (partition, node) in partitions.iter().zip(self.zk.get_all(&paths)) {
+            let leader = match node {
+                Ok(Some(node)) => parse_leader(&node.data).map(Ok),
+                Ok(None) | Err(ZkError::NoAuth { .. }) => None,
+                Err(error) => Some(Err(error.into())),
+            };
+            leaders.extend(leader.map(|it| (partition.clone(), it)));
+        }
+        leaders
     }
 
     /// Returns the assigned replicas of the partitions of `topics`, in one round trip. Omits unreadable nodes.

@@ -528,6 +528,18 @@ impl EmbeddedCluster {
             .unwrap();
     }
 
+    /// Makes a broker miss the controller's requests, or catch up. It acts like an isolated one, but stays registered.
+    #[cfg(test)]
+    pub(crate) fn set_misses_controller(&self, broker: i32, misses: bool) {
+        self.shared.change(|state| {
+            if misses {
+                state.isolate(broker);
+            } else {
+                state.isolated.remove(&broker);
+            }
+        });
+    }
+
     /// Stops or resumes the replication to a broker. While stopped, it holds back high watermarks.
     pub fn set_replicating(&self, broker: i32, is_replicating: bool) -> Result<(), Error> {
         self.with_broker(broker, |_| {

@@ -19,9 +19,6 @@ use crate::net::{
 use crate::thread::StopSignal;
 use crate::zk::{ZkClient, ZkConfig};
 
-/// How long reading the stored leaders may delay metadata that has already arrived.
-const LEADERS_TIMEOUT: Duration = Duration::from_millis(500);
-
 /// The brokers and topics that are registered in ZooKeeper.
 pub(crate) struct ZooKeeperDirectory {
     context: Context,
@@ -123,9 +120,13 @@ impl BrokerDirectory for ZooKeeperDirectory {
     fn leaders(
         &self,
         partitions: &[TopicPartition],
+        timeout: Option<Duration>,
         stop: &StopSignal,
-    ) -> BTreeMap<TopicPartition, i32> {
-        let zk = self.zk.observing(stop).with_timeout(LEADERS_TIMEOUT);
+    ) -> BTreeMap<TopicPartition, Result<i32, Error>> {
+        let mut zk = self.zk.observing(stop);
+        if let Some(timeout) = timeout {
+            zk = zk.with_timeout(timeout);
+        }
         TopicRegistry::new(zk).leaders(partitions)
     }
 }

@@ -619,7 +619,8 @@ fn leaders_are_read_from_usable_state_nodes(kind: ServerKind) {
     }
     let partitions = [0, 1, 2, 3, 4].map(|number| TopicPartition::new("a", number));
     let leaders = TopicRegistry::new(Arc::clone(&fixture.zk)).leaders(&partitions);
-    assert_eq!(leaders, [(partitions[1].clone(), 7)].into());
+    let leaders = Vec::from_iter(leaders.into_iter().map(|(name, id)| (name, id.unwrap())));
+    assert_eq!(leaders, [(partitions[1].clone(), 7)]);
 }
 
 fn partitions_are_read_and_changes_reported(kind: ServerKind) {

@@ -1,6 +1,7 @@
 //! The source from which clients know the brokers.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::cluster::{Broker, TopicPartition};
 use crate::error::Error;
@@ -81,12 +82,15 @@ pub(crate) trait BrokerDirectory: Send + Sync {
         Ok(false)
     }
 
-    /// Returns the leaders that the controller has stored. Omits a partition if its read fails or is slow.
+    /// Returns the leaders that the controller has stored. Omits missing, invalid and protected nodes.
+    ///
+    /// Without a `timeout`, it waits for ZooKeeper as long as the other methods do.
     fn leaders(
         &self,
         _partitions: &[TopicPartition],
+        _timeout: Option<Duration>,
         _stop: &StopSignal,
-    ) -> BTreeMap<TopicPartition, i32> {
+    ) -> BTreeMap<TopicPartition, Result<i32, Error>> {
         BTreeMap::new()
     }
 

@@ -38,6 +38,7 @@ use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::cluster::cluster_metadata::elected_leaders::ElectedLeaders;
 use crate::net::cluster::cluster_view::ClusterView;
+use crate::net::cluster::metadata_round::decided_leaders::DecidedLeaders;
 use crate::net::cluster::metadata_round::{
     Confirmation, MetadataQuery, MetadataRound, RoundOutcome,
 };
@@ -81,6 +82,8 @@ pub(crate) struct ClusterMetadata {
     order: Arc<BrokerOrder>,
     /// Corrects a response with the leaders in ZooKeeper, because old brokers can be slow to report an election.
     elected: ElectedLeaders,
+    /// The leaders that ZooKeeper has decided, because no two brokers agreed on them.
+    decided: DecidedLeaders,
     state: Mutex<RefreshState>,
     /// The topics for which we have warned that an ACL may hide them.
     hidden: Mutex<ReportedReasons>,
@@ -167,6 +170,7 @@ impl ClusterMetadata {
             directory,
             options,
             elected: ElectedLeaders::default(),
+            decided: DecidedLeaders::default(),
             state: Mutex::default(),
             hidden: Mutex::default(),
             hides_topics: AtomicBool::new(false),
@@ -640,6 +644,7 @@ impl ClusterMetadata {
                 options: self.options.connection.with_timeout(timeout),
                 end,
                 order: &self.order,
+                decided: &self.decided,
                 query,
                 hides_topics: &self.hides_topics,
                 is_background: self.is_background,

@@ -4,14 +4,16 @@
 //! response can need a [`Confirmation`] by other brokers.
 //! Say that we know leader epoch 5 of a partition, and broker 1 reports epoch 4. That response is *doubtful*, so the
 //! round continues. Brokers 2 and 3 report epoch 5, and the [`Quorum`] chooses their response.
+//! Without epochs, two brokers can be tied, and ZooKeeper decides; see [`DecidedLeaders`].
 //!
 //! A broker is *registered* if the [`BrokerDirectory`] has it, and *listed* if a response names it as alive. A
 //! *bootstrap server* is only an address from `bootstrap.servers`, and can be another name of any broker. A broker is
 //! *silent* if [`BrokerOrder`] puts it last, usually after a timeout.
 
+pub(super) mod decided_leaders;
 mod quorum;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -25,7 +27,8 @@ use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::transport::{is_connection_refused, is_timeout};
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
-use crate::net::cluster::metadata_round::quorum::{Opinion, Quorum};
+use crate::net::cluster::metadata_round::decided_leaders::DecidedLeaders;
+use crate::net::cluster::metadata_round::quorum::{ChosenResponse, Opinion, Quorum};
 use crate::protocol::{
     FullMetadata, FullMetadataRequest, MetadataRequest, MetadataResponse, Request,
 };
@@ -45,6 +48,7 @@ pub(crate) enum Confirmation {
     /// Try a second broker, but accept a single response if no other broker responds.
     IfReachable,
     /// Accept a single response only if ZooKeeper lists its broker, or the other brokers refuse connections.
+    /// With ZooKeeper, the state nodes then decide its leaders that have no epoch.
     Required,
 }
 
@@ -83,6 +87,7 @@ pub(super) struct MetadataRound<'a> {
     pub(super) options: SimpleConsumerOptions,
     pub(super) end: &'a CallEnd,
     pub(super) order: &'a BrokerOrder,
+    pub(super) decided: &'a DecidedLeaders,
     pub(super) query: MetadataQuery<'a>,
     /// Receives whether the last responding broker reports a denied topic as unknown.
     pub(super) hides_topics: &'a AtomicBool,
@@ -152,10 +157,8 @@ impl MetadataRound<'_> {
             };
             let is_doubtful = (self.query.is_doubtful)(&response);
             if !is_doubtful && self.query.confirmation == Confirmation::IfDoubtful {
-                return RoundOutcome::Accepted {
-                    response,
-                    is_confirmed: false,
-                };
+                let support = BTreeMap::new();
+                return self.accept(ChosenResponse { response, support }, registered, false);
             }
             self.learn_brokers(&broker, &response.basic.brokers, &mut queue);
             let sender = real_id(&broker, &response);
@@ -247,14 +250,51 @@ impl MetadataRound<'_> {
         failures.retain(|(broker, error)| quorum.lists(broker.id) && !is_connection_refused(error));
         let is_confirmed = self.directory.is_authoritative() || failures.is_empty();
         let accepts_single = is_confirmed || self.query.confirmation != Confirmation::Required;
-        if let Some(response) = quorum.decide(accepts_single) {
-            return RoundOutcome::Accepted {
-                response,
-                is_confirmed,
-            };
+        if let Some(chosen) = quorum.decide(accepts_single) {
+            return self.accept(chosen, registered, is_confirmed);
         }
         let second = String::from("a second broker that confirms the metadata");
         failed(self.no_metadata_from(vec![second], failures), Vec::new())
+    }
+
+    /// Ends the round with the `chosen` response. Fails if one of its leaders needs ZooKeeper, which does not respond.
+    fn accept(
+        &self,
+        mut chosen: ChosenResponse,
+        registered: &RegisteredBrokers,
+        is_confirmed: bool,
+    ) -> RoundOutcome {
+        match self.follow_state_nodes(&mut chosen, registered) {
+            Ok(()) => RoundOutcome::Accepted {
+                response: chosen.response,
+                is_confirmed,
+            },
+            Err(error) => RoundOutcome::aborted(error, &[]),
+        }
+    }
+
+    /// Replaces each leader that the brokers have not proven by the leader in its state node.
+    fn follow_state_nodes(
+        &self,
+        chosen: &mut ChosenResponse,
+        registered: &RegisteredBrokers,
+    ) -> Result<(), Error> {
+        let has_several = chosen.response.basic.brokers.len() > 1 || registered.brokers.len() > 1;
+        let needs_second = has_several && self.query.confirmation == Confirmation::Required;
+        self.decided.forget_agreed(chosen);
+        let unproven = self.decided.unproven(chosen, needs_second);
+        if unproven.is_empty() {
+            return Ok(());
+        }
+        // We wait as long as for the list of brokers. With a shorter limit, a slow ZooKeeper would leave a reset or the
+        // end of a job to chance.
+        let mut stored = BTreeMap::new();
+        for (partition, leader) in self.directory.leaders(&unproven, None, &self.end.stop) {
+            stored.insert(partition, leader?);
+        }
+        self.decided
+            .apply(&stored, &registered.brokers, &mut chosen.response);
+        Ok(())
     }
 
     /// Creates the error of a round, with the first failure as its cause. `brokers` are addresses, or a description.

@@ -1,6 +1,7 @@
 //! Corrects outdated metadata with the leaders that the controller has stored in ZooKeeper.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -8,6 +9,9 @@ use crate::cluster::TopicPartition;
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::protocol::FullMetadata;
 use crate::thread::StopSignal;
+
+/// How long reading the stored leaders may delay metadata that has already arrived.
+const LEADERS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The leaders from ZooKeeper that no metadata response has confirmed yet.
 ///
@@ -49,9 +53,9 @@ impl ElectedLeaders {
             return;
         }
         let names: Vec<TopicPartition> = doubtful.keys().cloned().collect();
-        let stored = directory.leaders(&names, stop);
+        let mut stored = directory.leaders(&names, Some(LEADERS_TIMEOUT), stop);
         for (name, (partition, fallback)) in doubtful {
-            if let Some(id) = stored.get(&name).copied().or(fallback)
+            if let Some(id) = stored.remove(&name).and_then(Result::ok).or(fallback)
                 && partition.leader != Some(id)
                 && partition.replicas.contains(&id)
                 && usable.contains(&id)

@@ -1,7 +1,8 @@
 //! Decides which of several metadata responses describes the cluster.
 //!
 //! If two responses differ, the client requests the metadata from a third, and the highest leader epoch wins. At a tie
-//! the majority wins, or else the broker that counts the other one as dead.
+//! the majority wins, or else the broker that counts the other one as dead. For a client with ZooKeeper,
+//! `DecidedLeaders` then corrects the leaders that have neither an epoch nor a majority.
 //!
 //! Old metadata can make a valid offset seem out of range, or its topic seem recreated. So a member keeps the offset
 //! until a second broker confirms that. Only a reader without ZooKeeper, on brokers before Kafka 2.4, resets an
@@ -44,6 +45,24 @@ pub(super) struct Opinion {
     leaders: BTreeMap<TopicPartition, Option<i32>>,
 }
 
+/// The response that a round has chosen.
+pub(super) struct ChosenResponse {
+    pub(super) response: FullMetadata,
+    /// Omits the leaders that only their epochs support. Empty if the round has needed no confirmation.
+    pub(super) support: BTreeMap<TopicPartition, LeaderSupport>,
+}
+
+/// What the other brokers report about a leader of the chosen response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LeaderSupport {
+    /// A second broker names it too.
+    Agreed,
+    /// The other responses contradict it.
+    Disputed,
+    /// No other broker has reported the partition.
+    Single,
+}
+
 impl Quorum {
     pub(super) fn add(&mut self, opinion: Opinion) {
         self.opinions.push(opinion);
@@ -74,7 +93,7 @@ impl Quorum {
     /// Returns the most credible response. `None` if there is none, or nothing shows which topic id is the newer one.
     ///
     /// The response of a single broker that lists others counts only with `accepts_single`, and if it raises no doubt.
-    pub(super) fn decide(mut self, accepts_single: bool) -> Option<FullMetadata> {
+    pub(super) fn decide(mut self, accepts_single: bool) -> Option<ChosenResponse> {
         // A broker that has just started lacks topics, which does not mean that they were deleted.
         let key = |(_, it): &(usize, &Opinion)| (self.rank(it), it.leaders.len());
         let (index, best) = self.opinions.iter().enumerate().max_by_key(key)?;
@@ -84,7 +103,32 @@ impl Quorum {
         {
             return None;
         }
-        Some(self.opinions.swap_remove(index).response)
+        let support = best
+            .leaders
+            .iter()
+            .filter_map(|(name, leader)| Some((name.clone(), self.support(name, *leader)?)))
+            .collect();
+        let response = self.opinions.swap_remove(index).response;
+        Some(ChosenResponse { response, support })
+    }
+
+    /// Returns the support for `leader`. `None` if no second broker names it, but all responses have leader epochs.
+    fn support(&self, partition: &TopicPartition, leader: Option<i32>) -> Option<LeaderSupport> {
+        let names_leader = |it: &Opinion| it.leaders.get(partition) == Some(&leader);
+        let has_epoch = |it: &Opinion| it.response.leader_epochs.contains_key(partition);
+        let mut reports = self
+            .opinions
+            .iter()
+            .filter(|it| it.leaders.contains_key(partition));
+        if self.witnesses(names_leader) >= 2 {
+            Some(LeaderSupport::Agreed)
+        } else if reports.clone().all(has_epoch) {
+            None
+        } else if reports.all(names_leader) {
+            Some(LeaderSupport::Single)
+        } else {
+            Some(LeaderSupport::Disputed)
+        }
     }
 
     /// Orders the responses by the evidence for them, the strongest first.
@@ -228,11 +272,35 @@ mod tests {
         let decide = |responses: Vec<&(i32, &[i32], Topic)>| {
             let opinions = responses.iter().map(|it| opinion(it.0, it.1, it.2));
             let opinions = opinions.collect();
-            Quorum { opinions }.decide(false)?.basic.controller
+            Quorum { opinions }.decide(false)?.response.basic.controller
         };
         let chosen = decide(responses.iter().collect());
         assert_eq!(chosen, decide(responses.iter().rev().collect()));
         chosen
+    }
+
+    #[test]
+    fn a_leader_without_an_epoch_needs_two_brokers() {
+        use LeaderSupport::{Agreed, Disputed, Single};
+        let old = |leader| Some((0, leader, None));
+        let new = |leader| Some((0, leader, Some(leader)));
+        for (label, topics, expected) in [
+            ("agreement", vec![old(1), old(1)], Some(Agreed)),
+            ("majority", vec![old(2), old(2), old(1)], Some(Agreed)),
+            ("tie", vec![old(1), old(2)], Some(Disputed)),
+            ("tie in an upgrade", vec![old(1), new(2)], Some(Disputed)),
+            ("one broker", vec![old(1)], Some(Single)),
+            ("a starting broker", vec![old(1), None], Some(Single)),
+            ("two epochs", vec![new(1), new(2)], None),
+            ("one epoch", vec![new(1)], None),
+        ] {
+            let mut quorum = Quorum::default();
+            for (broker, topic) in (1..).zip(topics) {
+                quorum.add(opinion(broker, &[1, 2, 3], topic));
+            }
+            let support = quorum.decide(true).unwrap().support;
+            assert_eq!(support.into_values().next(), expected, "{label}");
+        }
     }
 
     #[test]

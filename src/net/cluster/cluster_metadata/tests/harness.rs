@@ -17,6 +17,8 @@ pub(super) struct Directory {
     pub(super) is_deleting: AtomicBool,
     /// The stored leader of all partitions. `None` if it is unreadable.
     pub(super) leader: Mutex<Option<i32>>,
+    /// A read of the leaders fails if its timeout is shorter. No time passes.
+    pub(super) leader_delay: Mutex<Duration>,
     pub(super) leader_reads: AtomicUsize,
     connections: ConnectionPool,
 }
@@ -30,6 +32,7 @@ impl Directory {
             is_lost: AtomicBool::new(false),
             is_deleting: AtomicBool::new(false),
             leader: Mutex::new(None),
+            leader_delay: Mutex::default(),
             leader_reads: AtomicUsize::new(0),
             connections: ConnectionPool::default(),
         })
@@ -64,13 +67,19 @@ impl BrokerDirectory for Directory {
     fn leaders(
         &self,
         partitions: &[TopicPartition],
+        timeout: Option<Duration>,
         _stop: &StopSignal,
-    ) -> BTreeMap<TopicPartition, i32> {
+    ) -> BTreeMap<TopicPartition, Result<i32, Error>> {
         self.leader_reads.fetch_add(1, Ordering::SeqCst);
+        let is_late = timeout.is_some_and(|it| it < *self.leader_delay.lock());
+        if is_late || self.is_lost.load(Ordering::SeqCst) {
+            let failure = |it: &TopicPartition| (it.clone(), Err(Error::SessionExpired));
+            return partitions.iter().map(failure).collect();
+        }
         let leader = *self.leader.lock();
         partitions
             .iter()
-            .filter_map(|it| Some((it.clone(), leader?)))
+            .filter_map(|it| Some((it.clone(), Ok(leader?))))
             .collect()
     }
 

@@ -1,0 +1,97 @@
+//! Tests when a state node decides a leader, and how often it is read.
+
+use super::*;
+use Confirmation::{IfDoubtful, IfReachable, Required};
+
+/// The label, the confirmation, the leader that each responding broker names, the stored leader, the expected leader,
+/// and the expected reads.
+type Row = (&'static str, Confirmation, &'static [i32], i32, i32, usize);
+
+#[test]
+fn a_decision_holds_until_two_brokers_agree() {
+    refresh_in_turn(
+        2,
+        &[
+            ("tie", IfReachable, &[1, 2], 2, 2, 1),
+            ("the decided leader", IfDoubtful, &[2], 2, 2, 0),
+            ("the former leader", IfDoubtful, &[1], 2, 2, 1),
+            ("no second broker", IfReachable, &[1], 2, 2, 1),
+            ("another election", IfDoubtful, &[1], 1, 1, 1),
+            ("agreement", IfReachable, &[2, 2], 2, 2, 0),
+            ("forgotten", IfDoubtful, &[2], 2, 2, 0),
+        ],
+    );
+}
+
+#[test]
+fn a_single_response_causes_a_read_only_if_required() {
+    refresh_in_turn(1, &[("the only broker", Required, &[1], 1, 1, 0)]);
+    refresh_in_turn(
+        2,
+        &[
+            ("agreement", Required, &[1, 1], 1, 1, 0),
+            ("ordinary", IfDoubtful, &[1], 2, 1, 0),
+            ("optional", IfReachable, &[1], 2, 1, 0),
+            ("required", Required, &[1], 2, 2, 1),
+        ],
+    );
+}
+
+#[test]
+fn a_tie_waits_for_a_slow_zookeeper() {
+    for confirmation in [IfReachable, Required] {
+        // Neither broker names the stored leader, so chance cannot pass the test.
+        let [first, second] = [1, 2].map(|leader| naming(leader, 3));
+        let directory = Directory::of(vec![first.as_broker(1), second.as_broker(2)]);
+        *directory.leader.lock() = Some(3);
+        *directory.leader_delay.lock() = Duration::from_millis(600);
+        let view = metadata_of(&directory).confirm(&names(&["a"]), confirmation, &never().signal());
+        let leader = id_of_leader(&view.unwrap(), "a", 0);
+        assert_eq!(leader, Some(3), "{confirmation:?}");
+    }
+}
+
+#[test]
+fn a_tie_is_an_error_if_zookeeper_fails() {
+    let [first, second] = [1, 2].map(|leader| naming(leader, 2));
+    let directory = Directory::of(vec![first.as_broker(1), second.as_broker(2)]);
+    directory.is_lost.store(true, Ordering::SeqCst);
+    let result = metadata_of(&directory).all_topics(Required, &never().signal());
+    assert!(matches!(result, Err(Error::SessionExpired)), "{result:?}");
+}
+
+/// Refreshes one cache for each row. The responses list this many `brokers`.
+fn refresh_in_turn(brokers: i32, rows: &[Row]) {
+    let directory = Directory::of(Vec::new());
+    let metadata = metadata_of(&directory);
+    for &(label, confirmation, named, stored, expected, reads) in rows {
+        let servers = Vec::from_iter(named.iter().map(|leader| naming(*leader, brokers)));
+        *directory.brokers.lock() = (1..)
+            .zip(&servers)
+            .map(|(id, it)| it.as_broker(id))
+            .collect();
+        *directory.leader.lock() = Some(stored);
+        metadata
+            .all_topics(confirmation, &never().signal())
+            .unwrap();
+        assert_eq!(
+            id_of_leader(&metadata.view(), "a", 0),
+            Some(expected),
+            "{label}"
+        );
+        assert_eq!(
+            directory.leader_reads.swap(0, Ordering::SeqCst),
+            reads,
+            "{label}"
+        );
+    }
+}
+
+/// Starts a broker that names `leader` once, and lists this many `brokers`.
+fn naming(leader: i32, brokers: i32) -> FakeBroker {
+    replaying(vec![MetadataResponse {
+        brokers: (1..=brokers).map(somewhere).collect(),
+        topics: vec![topic("a", vec![partition(0, Some(leader), None)])],
+        ..MetadataResponse::default()
+    }])
+}

@@ -1,0 +1,174 @@
+//! Two registered brokers that name different leaders, because one misses the requests of the controller.
+
+use crate::admin::{GroupAdmin, ResetTarget};
+use crate::config::{GroupCoordination, OffsetsStorage};
+use crate::tests::simulated::harness::*;
+use crate::tests::simulated::members::two_brokers::{ROUNDS, run_job, write};
+use crate::tests::simulated::members::{assert_silent, values};
+
+const STATE: &str = "/brokers/topics/orders/partitions/0/state";
+
+#[test]
+fn jobs_read_the_new_leader_also_with_a_slow_zookeeper() {
+    for version in [BrokerVersion::V0_8_2, BrokerVersion::V2_3] {
+        for round_trip in [0, 600] {
+            println!("{version}, {round_trip} ms");
+            simulate(move || {
+                let cluster = healthy(version);
+                cause_tie(&cluster);
+                cluster
+                    .sessions
+                    .with(|it| it.round_trip = millis(round_trip));
+                assert_jobs_read(&cluster, 5);
+            });
+        }
+    }
+}
+
+#[test]
+fn jobs_find_a_leader_whose_start_the_old_one_has_missed() {
+    simulate(|| {
+        let cluster = healthy(BrokerVersion::V0_8_2);
+        cluster.stop(1).unwrap();
+        cluster.set_misses_controller(0, true);
+        cluster.restart(1).unwrap();
+        cluster.move_leader(TOPIC, 0, 1).unwrap();
+        write(&cluster, 2..5);
+        assert_jobs_read(&cluster, 5);
+    });
+}
+
+#[test]
+fn a_member_repeats_nothing_while_the_new_leader_is_away() {
+    for (label, fault, stored) in [
+        ("paused", ConnectionFault::Silence, r#"{"leader":1}"#),
+        ("dead", ConnectionFault::Refuse, r#"{"leader":-1}"#),
+    ] {
+        println!("{label}");
+        simulate(move || {
+            let cluster = healthy(BrokerVersion::V0_8_2);
+            let (_connector, mut stream) = join(config(&cluster));
+            take(&mut stream, 2);
+            cause_tie(&cluster);
+            let (read, time) = timed(|| take(&mut stream, 3));
+            assert_eq!(read, values(0, 2..5));
+            assert!(time < seconds(30), "{time:?}");
+            sleep(seconds(60));
+
+            cluster.disturb(1, fault).unwrap();
+            cluster.sessions.with(|it| it.put(STATE, stored));
+            sleep(seconds(20));
+            assert_silent(&mut stream);
+            cluster.heal(1).unwrap();
+            cluster.sessions.with(|it| it.put(STATE, r#"{"leader":1}"#));
+            write(&cluster, 5..6);
+            assert_eq!(take(&mut stream, 1), values(0, 5..6));
+        });
+    }
+}
+
+#[test]
+fn a_job_waits_for_a_new_leader_that_pauses() {
+    simulate(|| {
+        let cluster = healthy(BrokerVersion::V0_8_2);
+        cause_tie(&cluster);
+        let route = cluster.route_to(1);
+        network(|it| it.disturb(route, NetworkFault::Silence, seconds(20)));
+        assert_jobs_read(&cluster, 5);
+    });
+}
+
+#[test]
+fn a_reset_plans_the_end_of_the_new_leader() {
+    simulate(|| {
+        let cluster = healthy(BrokerVersion::V0_8_2);
+        run_job(config(&cluster));
+        cause_tie(&cluster);
+        for _ in 0..ROUNDS {
+            let admin = GroupAdmin::connect(&config(&cluster).build().unwrap()).unwrap();
+            let plan = admin.plan_reset(GROUP, &[], &ResetTarget::Latest, false);
+            assert_eq!(plan.unwrap().changes[&orders(0)].new, 5);
+        }
+    });
+}
+
+#[test]
+fn a_job_ends_after_the_new_leader_learns_of_its_election() {
+    simulate(|| {
+        let cluster = healthy(BrokerVersion::V0_8_2);
+        cluster.set_misses_controller(1, true);
+        cluster.move_leader(TOPIC, 0, 1).unwrap();
+        crate::runtime::scope(|scope| {
+            scope.spawn(|| assert_jobs_read(&cluster, 2));
+            sleep(seconds(2));
+            cluster.set_misses_controller(1, false);
+        });
+    });
+}
+
+#[test]
+fn jobs_beside_a_silent_follower_need_no_state_node() {
+    type Change = fn(&SimulatedCluster);
+    let changes: [(&str, Change); 4] = [
+        ("readable", |_| ()),
+        ("protected", |cluster| {
+            cluster.sessions.with(|it| it.denied = Some(STATE))
+        }),
+        ("invalid", |cluster| {
+            cluster.sessions.with(|it| it.put(STATE, "{"))
+        }),
+        ("missing", |cluster| {
+            cluster
+                .zookeeper()
+                .local_session()
+                .delete(STATE, None)
+                .unwrap();
+        }),
+    ];
+    for (label, change) in changes {
+        println!("{label}");
+        simulate(move || {
+            let cluster = healthy(BrokerVersion::V0_8_2);
+            change(&cluster);
+            cluster.disturb(1, ConnectionFault::Silence).unwrap();
+            assert_eq!(run_job(config(&cluster)).0, values(0, 0..2));
+        });
+    }
+}
+
+#[test]
+fn brokers_with_epochs_decide_without_the_state_node() {
+    simulate(|| {
+        let cluster = healthy(BrokerVersion::V4_4);
+        cause_tie(&cluster);
+        cluster.sessions.with(|it| it.put(STATE, r#"{"leader":0}"#));
+        assert_jobs_read(&cluster, 5);
+    });
+}
+
+/// Starts two brokers. Broker 0 leads the only partition, which has two messages.
+fn healthy(version: BrokerVersion) -> SimulatedCluster {
+    let cluster = SimulatedCluster::start(EmbeddedCluster::builder().version(version).brokers(2));
+    cluster.create_assigned_topic(TOPIC, &[vec![0, 1]]).unwrap();
+    write(&cluster, 0..2);
+    cluster
+}
+
+/// Elects broker 1, which gets three more messages. Broker 0 misses that.
+fn cause_tie(cluster: &SimulatedCluster) {
+    cluster.set_misses_controller(0, true);
+    cluster.move_leader(TOPIC, 0, 1).unwrap();
+    write(cluster, 2..5);
+}
+
+#[track_caller]
+fn assert_jobs_read(cluster: &SimulatedCluster, count: i32) {
+    for round in 0..ROUNDS {
+        let config = config(cluster)
+            .group_id(format!("job{round}"))
+            .zookeeper_connect(cluster.connect_string())
+            .group_coordination(GroupCoordination::ZooKeeper)
+            .offsets_storage(OffsetsStorage::ZooKeeper);
+        assert_eq!(run_job(config).0, values(0, 0..count), "job {round}");
+    }
+}
