@@ -11,8 +11,8 @@
 //! 4. `TopicTracker::history`, then `Pauses::paused`, `Job::locked` or `Fetcher::partitions`.
 //! 5. `LeaderlessPartitions::state`.
 //! 6. `PartitionTopicInfo::state`.
-//! 7. `ClusterMetadata::state`; `Offer::state`; or `Canceller::call`, then `Canceller::reason`.
-//! 8. Any other lock, such as `ChunkQueue::state`, `Committer::owned` or `ZkSession::state`.
+//! 7. `ClusterMetadata::state`; `Offer::state`; `SIGNAL_STATE`; or `Canceller::call`, then `Canceller::reason`.
+//! 8. Any other lock, such as `ChunkQueue::state`, `Committer::owned`, `ZkSession::state` or `TimeLimit::timer`.
 //!
 //! Only lines 1 to 3, except `seeking_or_pausing`, are held during requests to brokers or ZooKeeper, and the lock of
 //! the Kerberos cache during those to a KDC. The listener can run under line 1, and the commit hook also under line 2.

@@ -40,9 +40,9 @@ main() {
     step cargo build --quiet --locked --target "$linux_arm"
     step tests/emulated_arm.sh "$CARGO_TARGET_DIR/$linux_arm/debug/kzc" "$x86_kzc"
 
-    step cargo check --quiet --locked --no-default-features --features async,cli,embedded --target "$apple_arm"
+    step cargo check --quiet --locked --no-default-features --features async,cli,embedded,signals --target "$apple_arm"
     for system in "${library_systems[@]}"; do
-        step cargo check --quiet --locked --lib --no-default-features --features async,embedded --target "$system"
+        step cargo check --quiet --locked --lib --no-default-features --features async,embedded,signals --target "$system"
     done
     echo "=== $SECONDS s: all platforms passed"
 }

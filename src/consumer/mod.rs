@@ -12,6 +12,7 @@
 //! - `connector_core`: the state that all handles share; plans the rebalancer and the job
 //! - `lifecycle`: starts the member once, and shuts it down once
 //! - `member_threads`: the threads that run in between
+//! - `signals`, `time_limit`: begin the shutdown at a signal, or after a time
 //! - `exit_wait`: keeps the process alive during a shutdown in another thread
 //! - `group_backend`: chooses the implementations for ZooKeeper or for a coordinating broker
 //! - `chosen_partitions`: reads partitions without a group
@@ -56,6 +57,9 @@ mod lost_topics;
 mod member_owner;
 mod member_threads;
 mod rebalance_listener;
+#[cfg(feature = "signals")]
+mod signals;
+mod time_limit;
 mod topic_scan;
 mod topics;
 

@@ -10,6 +10,12 @@ use crate::error::cure::GRANT_TOPIC;
 #[non_exhaustive]
 pub enum IncompleteReason {
     /// The connector was shut down. The next run continues.
+    ///
+    /// To stop early without this error, use [`stop_after`](crate::ConsumerConnector::stop_after).
+    ///
+    /// **If you accept it yourself, do so only within each loop, and read on.** A stream reports a loss at its very
+    /// end, so `?` or `break` would miss it, and the next run would succeed. Accepting it after the loop or in `main`
+    /// can hide a loss, or the failed store of another thread.
     ShutDown,
     /// The messages were consumed, but their offset is not stored. The next run repeats them.
     ///

@@ -52,6 +52,10 @@ impl StreamQueues {
         self.by_thread.values()
     }
 
+    pub(crate) fn has_messages_in_flight(&self) -> bool {
+        self.all().any(|it| it.in_flight().is_any(&[]))
+    }
+
     /// Returns the topic of each stream. `None` for a stream of all topics.
     pub(crate) fn topics(&self) -> impl Iterator<Item = Option<String>> {
         self.by_thread.keys().map(|(topic, _)| topic.clone())

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::cargo::cargo;
 
 /// The features of this build. With any others, Cargo would compile the dependencies again.
-const FEATURES: [(&str, bool); 10] = [
+const FEATURES: [(&str, bool); 11] = [
     ("async", cfg!(feature = "async")),
     ("cli", cfg!(feature = "cli")),
     ("default", cfg!(feature = "default")),
@@ -18,6 +18,7 @@ const FEATURES: [(&str, bool); 10] = [
     ("oauth", cfg!(feature = "oauth")),
     ("real-brokers", cfg!(feature = "real-brokers")),
     ("security", cfg!(feature = "security")),
+    ("signals", cfg!(feature = "signals")),
     ("zstd", cfg!(feature = "zstd")),
 ];
 

@@ -172,6 +172,12 @@ impl Network {
         running.map(|it| it.0.as_str())
     }
 
+    /// Counts the running threads with this name, which must have no owner.
+    pub(crate) fn detached_threads(&self, name: &str) -> usize {
+        let running = self.threads.iter().filter(|it| it.1.strong_count() > 0);
+        running.filter(|it| it.0 == name).count()
+    }
+
     pub(crate) fn resolve(&self, address: &BrokerAddress) -> io::Result<Vec<SocketAddr>> {
         let literal = address.host.parse().ok().map(|it| vec![it]);
         let found = literal.or_else(|| self.names.get(&address.host).cloned());

@@ -11,6 +11,7 @@
 //! - `refusals`: seeks and commits that fail
 //! - `skipped_joins`: jobs that had nothing to do, and join later
 //! - `slow_handlers`: a shutdown while `process_batch` runs
+//! - `waiting_drops`: drops that wait for the last commit after a time limit
 //! - `zookeeper_groups`: members that wait for ZooKeeper or for an owner
 
 mod dead_threads;
@@ -24,4 +25,5 @@ mod other_members;
 mod refusals;
 mod skipped_joins;
 mod slow_handlers;
+mod waiting_drops;
 mod zookeeper_groups;

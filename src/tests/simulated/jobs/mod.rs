@@ -9,6 +9,7 @@
 //! - `lost_seeks`: jobs in a new group whose session ends after their first seek
 //! - `overtaken`: retention deletes unread messages during a job
 //! - `stop_waits`: jobs that reach `stop.wait.ms`, or must not reach it
+//! - `time_limits`: jobs and services that reach the limit of `stop_after`
 //! - `time_warnings`: lookups by time whose results are inexact or unchecked
 //! - `topic_scans`: the results, keys and errors of a `TopicScan`
 //! - `transactions`: jobs that end at a healthy or a hanging transaction
@@ -22,6 +23,7 @@ mod leaving;
 mod lost_seeks;
 mod overtaken;
 mod stop_waits;
+mod time_limits;
 mod time_warnings;
 mod topic_scans;
 mod transactions;

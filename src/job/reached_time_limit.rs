@@ -1,0 +1,71 @@
+//! Keeps the time limit of `stop_after` from hiding why a partition makes no progress.
+//!
+//! The limit is no error if the next run continues the work. But that run would stop at the same dropped message or
+//! denied topic, so each run would succeed while the group stays where it is.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::TopicPartition;
+use crate::error::Shortfall;
+use crate::job::job_partition::JobPartition;
+use crate::job::log_status::LogStatus;
+
+/// The state of a job when its time limit begins the shutdown.
+#[derive(Debug)]
+pub(super) struct ReachedTimeLimit {
+    /// Whether automatic commits store the progress in a group, so that the next run continues.
+    pub(super) is_resumable: bool,
+    /// Noted before the shutdown, which forgets the dropped messages, and makes running requests fail.
+    obstacles: BTreeMap<TopicPartition, Shortfall>,
+}
+
+impl ReachedTimeLimit {
+    /// Notes the obstacles. A worker that `is_cut_off` has lost its partitions, and has no new assignment.
+    pub(super) fn new(
+        partitions: &BTreeMap<TopicPartition, JobPartition>,
+        is_resumable: bool,
+        is_cut_off: bool,
+    ) -> Self {
+        let obstacles = partitions
+            .iter()
+            .filter(|(_, partition)| partition.is_in_latest_assignment())
+            .filter_map(|(name, partition)| {
+                Some((name.clone(), present_obstacle(partition, is_cut_off)?))
+            });
+        Self {
+            is_resumable,
+            obstacles: obstacles.collect(),
+        }
+    }
+
+    /// Returns the reason that a released partition reports instead of the shutdown.
+    pub(super) fn obstacle(
+        &self,
+        name: &TopicPartition,
+        partition: &JobPartition,
+    ) -> Option<Shortfall> {
+        let obstacle = self.obstacles.get(name)?;
+        let fails_run = match obstacle {
+            Shortfall::Abandoned(_) => true,
+            // After progress, the cause may be a brief election. If it lasts, the next run reports it.
+            Shortfall::Denied(_)
+            | Shortfall::Unfetched(_)
+            | Shortfall::NoEnds(_)
+            | Shortfall::Silent
+            | Shortfall::Unassigned => partition.consumed().is_empty(),
+            _ => false,
+        };
+        fails_run.then(|| obstacle.clone())
+    }
+}
+
+fn present_obstacle(partition: &JobPartition, is_cut_off: bool) -> Option<Shortfall> {
+    if let LogStatus::Pending(lookup_error) = &partition.log {
+        return Some(lookup_error.clone());
+    }
+    // In an outage, the session can end before any fetch has failed.
+    if is_cut_off {
+        return Some(Shortfall::Unassigned);
+    }
+    partition.progress.obstacle.clone()
+}
