@@ -84,6 +84,7 @@ impl Cluster {
         match step {
             Step::Join(member) => self.join(member),
             Step::Leave(member) => self.with(member, Worker::leave),
+            Step::ReachLimit(member) => self.with(member, Worker::reach_limit),
             Step::Consume(member, count) => self.with(member, |it| it.state.lock().credit += count),
             Step::Commit(member) => self.with(member, |it| it.state.lock().wants_commit = true),
             Step::Buffer(member, stream, step) => self.with(member, |it| {

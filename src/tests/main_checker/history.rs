@@ -67,6 +67,8 @@ pub(super) enum Streams {
 pub(super) enum Step {
     Join(usize),
     Leave(usize),
+    /// The worker leaves, because the limit of `stop_after` expires.
+    ReachLimit(usize),
     Crash(usize),
     /// The worker processes up to this many further messages, when they arrive.
     Consume(usize, usize),
@@ -202,6 +204,19 @@ impl History {
     /// Returns a history on a fast network.
     pub(super) fn near(random: &mut Random) -> Self {
         Self::random(Layout::near(random), random)
+    }
+
+    /// Returns a history on a fast network, in which `stop_after` ends workers.
+    pub(super) fn limited(random: &mut Random) -> Self {
+        let mut history = Self::near(random);
+        for _ in 0..2 {
+            let step = Step::ReachLimit(history.joined(random));
+            let length = history.steps.len();
+            history
+                .steps
+                .insert(length - random.below(length / 2), step);
+        }
+        history
     }
 
     /// Returns a history on a slow network, with faults of connections and brokers.

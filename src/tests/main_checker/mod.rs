@@ -27,6 +27,8 @@
 //! | epoch | a member with offsets in ZooKeeper reports exactly the unclean elections, and reads each new message once, also after rebalances |
 //! | lag | 15 seconds after a write, a service knows the lag of each partition whose leader responds, also if it hangs or pauses; its shutdown waits for no lookup |
 //! | scan | a `TopicScan` outlasts short outages, delivers its window once and in order, and fails only for expired messages of that window |
+//! | stop | with automatic commits, `stop_after` causes no `ShutDown` error, and a success without a fault has committed all consumed messages |
+//! | obstacle | a run with `stop_after` ends on time, fails exactly if it has met an obstacle or cannot be continued, and begins where the last one ended |
 //! | alarm | no worker counts a possible skip, or warns that it has missed a new topic |
 //! | end | every stream and every shutdown ends |
 //!
@@ -50,6 +52,7 @@
 //! Each search draws its own kind of history:
 //!
 //! - `random_jobs`: a fast network, on which workers come and go, topics change, and leaders move.
+//! - `random_time_limits`: the same, but `stop_after` ends the workers.
 //! - `random_retries`: a job whose manual commits meet an outage that ends its lease.
 //! - `random_buffers`: jobs and services with several streams, each of which collects messages, stores them, and
 //!   commits. It aims at the rule `ahead`.
@@ -78,6 +81,7 @@
 //! - `elections`: the same for the rule `epoch`
 //! - `lags`: the same for the rule `lag`
 //! - `scans`: the same for the rule `scan`
+//! - `time_limits`: the same for the rule `obstacle`
 //! - `examples`: histories with a name
 
 mod buffering;
@@ -95,5 +99,6 @@ mod rules;
 mod scans;
 mod search;
 mod servers;
+mod time_limits;
 mod topics;
 mod worker;

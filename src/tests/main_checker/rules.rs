@@ -52,6 +52,8 @@ pub(super) struct WorkerRecord {
     consumed: BTreeMap<(usize, usize), i64>,
     errors: Vec<StreamError>,
     pub(super) has_succeeded: bool,
+    /// Whether `stop_after` ends it, so that it can be unfinished without an error.
+    pub(super) has_reached_limit: bool,
     /// `None` until it has a connector.
     pub(super) events: Option<Events>,
     /// The events that the rules have seen, and the application has not.
@@ -88,6 +90,7 @@ impl Ledger {
             consumed: BTreeMap::new(),
             errors: Vec::new(),
             has_succeeded: false,
+            has_reached_limit: false,
             events: None,
             unread_events: Vec::new(),
             gaps: Vec::new(),
@@ -424,7 +427,8 @@ impl Ledger {
             }
             return;
         }
-        self.workers[process].has_succeeded = errors.is_empty();
+        let has_reached_limit = self.workers[process].has_reached_limit;
+        self.workers[process].has_succeeded = errors.is_empty() && !has_reached_limit;
         self.check_gaps(process);
         if self
             .calm_since
@@ -464,6 +468,9 @@ impl Ledger {
         if !self.history.auto_commits {
             return;
         }
+        if has_reached_limit {
+            return self.check_time_limit(process);
+        }
         self.check_last_commit(process);
         for name in self.history.names() {
             let is_reported = errors
@@ -498,6 +505,27 @@ impl Ledger {
     pub(super) fn fail(&mut self, failure: String) {
         log::debug!("{failure}");
         self.failure.get_or_insert(failure);
+    }
+
+    /// Checks the end of a worker with automatic commits that has reached its time limit.
+    fn check_time_limit(&mut self, process: usize) {
+        let errors = self.workers[process].errors.clone();
+        for error in &errors {
+            if error.incomplete_reason() == Some(IncompleteReason::ShutDown) {
+                self.fail(format!("stop: worker {process} reports its limit: {error}"));
+            }
+        }
+        if !errors.is_empty() || self.is_disturbed || self.has_met_loss(process) {
+            return;
+        }
+        for ((index, partition), consumed) in self.workers[process].consumed.clone() {
+            let stored = self.topics.0[index].logs[partition].stored;
+            if stored < Some(consumed) {
+                self.fail(format!(
+                    "stop: worker {process} has {stored:?} stored, not {consumed}"
+                ));
+            }
+        }
     }
 
     /// Checks that a worker whose only errors are `ShutDown` has committed what it has consumed.

@@ -11,6 +11,11 @@ fn random_jobs_keep_the_rules() {
 }
 
 #[test]
+fn random_time_limits_keep_the_rules() {
+    search(80, History::limited, |it| &mut it.steps, failure);
+}
+
+#[test]
 fn random_retries_of_commits_keep_the_rules() {
     search(40, History::retrying, |it| &mut it.steps, failure);
 }
