@@ -101,6 +101,7 @@ fn main() -> Result<(), Failure> {
     let is_job = config.stop_at_end();
 
     let connector = ConsumerConnector::connect(config)?;
+    // Unlike `shutdown_on_signals`, this thread also ends a process whose database has frozen.
     let handle = connector.clone();
     let mut signals = Signals::new([SIGINT, SIGTERM])?;
     thread::spawn(move || {

@@ -8,8 +8,6 @@ use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
 use kafka_zk_consumer::configuration::ConsumedOn;
 use kafka_zk_consumer::monitoring::prometheus_text;
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error};
-use signal_hook::consts::{SIGINT, SIGTERM};
-use signal_hook::iterator::Signals;
 
 // Without arguments, this module starts a cluster. In a copy, write `use std::env;` instead.
 mod env;
@@ -34,9 +32,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     eprintln!("serving http://{}/metrics", listener.local_addr()?);
 
     let connector = ConsumerConnector::connect(config)?;
-    let handle = connector.clone();
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
-    thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    connector.shutdown_on_signals()?;
     let member = connector.clone();
     let metrics = move || prometheus_text(&[(&[("group", &group)], &member.stats())]);
     let final_metrics = metrics.clone();

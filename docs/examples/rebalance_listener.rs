@@ -1,7 +1,6 @@
 //! Collects rows in memory. Writes and commits them each second, and before another member takes over.
 use std::io::{self, Write};
 use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
@@ -11,8 +10,6 @@ use kafka_zk_consumer::{
     TopicPartition,
 };
 use parking_lot::Mutex;
-use signal_hook::consts::{SIGINT, SIGTERM};
-use signal_hook::iterator::Signals;
 
 // Without arguments, this module starts a cluster. In a copy, write `use std::env;` instead.
 mod env;
@@ -37,9 +34,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let connector = ConsumerConnector::connect(config)?;
     let rows = Arc::new(Mutex::new(Vec::new()));
     connector.set_rebalance_listener(Listener(Arc::clone(&rows)))?;
-    let handle = connector.clone();
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
-    thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    connector.shutdown_on_signals()?;
     let mut stream = match connector.create_message_stream(topic) {
         Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.
         stream => stream?,

@@ -9,8 +9,6 @@ use kafka_zk_consumer::configuration::IsolationLevel;
 use kafka_zk_consumer::net::{OutgoingMessage, Partitioner, TopicProducer};
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error, Message};
 use serde::de::IgnoredAny;
-use signal_hook::consts::{SIGINT, SIGTERM};
-use signal_hook::iterator::Signals;
 
 // Without arguments, this module starts a cluster. In a copy, write `use std::env;` instead.
 mod env;
@@ -33,9 +31,7 @@ fn main() -> Result<(), Failure> {
 
     // The shutdown waits for the running batch, commits, leaves the group, and ends the stream.
     let connector = ConsumerConnector::connect(config.clone())?;
-    let handle = connector.clone();
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
-    thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    connector.shutdown_on_signals()?;
     let mut stream = match connector.create_message_stream(&topic) {
         Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.
         stream => stream?,

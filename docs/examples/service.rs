@@ -1,12 +1,9 @@
 //! A service on tokio: it handles up to 8 orders at a time, and retries a failed one.
-use std::thread;
 use std::time::Duration;
 
 use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
 use kafka_zk_consumer::{AsyncMessageStream, ConsumerConfig, ConsumerConnector, Error, Message};
 use serde::Deserialize;
-use signal_hook::consts::{SIGINT, SIGTERM};
-use signal_hook::iterator::Signals;
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
@@ -41,9 +38,7 @@ fn main() -> Result<(), Failure> {
 
     // These calls block, so they come before the runtime. The shutdown waits for the running batch.
     let connector = ConsumerConnector::connect(config)?;
-    let handle = connector.clone();
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
-    thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    connector.shutdown_on_signals()?;
     let stream = match connector.create_message_stream(topic) {
         Err(Error::Closed) if !is_job => return Ok(()), // A signal has ended the join.
         stream => stream?,

@@ -6,8 +6,11 @@ use std::path::Path;
 
 use crate::source_tree::{Source, assert_none, files, sources, without_visibility};
 
-/// A program calls its loop in this way, so that an error cannot skip the shutdown.
+/// An async program calls its loop in this way, so that an error cannot skip the shutdown.
 const LOOP_CALL: &str = "let result = read(";
+
+/// With this call, a blocking program waits for its last commit, also after an error.
+const SIGNALS_CALL: &str = ".shutdown_on_signals()?";
 
 #[test]
 fn readme_program_handles_signals_and_lists_its_crates() {
@@ -29,6 +32,7 @@ fn readme_program_handles_signals_and_lists_its_crates() {
         .lines()
         .filter_map(|it| Some(it.split_once(" = ")?.0));
     assert_eq!(used, listed.collect());
+    assert!(manifest.contains("\"signals\""), "{manifest}");
 }
 
 #[test]
@@ -39,13 +43,17 @@ fn first_page_of_the_api_has_a_logger_and_a_shutdown() {
 }
 
 #[test]
-fn first_programs_shut_down_after_an_error() {
+fn first_loop_of_the_guide_handles_signals() {
+    let page = fs::read_to_string(root().join("docs/guide.md")).unwrap();
+    let program = page.split("```").nth(1).unwrap();
+    assert!(before_join(program).contains(SIGNALS_CALL), "{program}");
+}
+
+#[test]
+fn async_programs_shut_down_after_an_error() {
     // With musl, nothing else waits for the last commit.
     for (page, start) in [
-        ("README.md", "## Use the library"),
-        ("docs/guide.md", "## Shutdown"),
         ("docs/guide.md", "## Async"),
-        ("src/lib.rs", "//!"),
         ("src/consumer/async_stream.rs", "//!"),
     ] {
         let text = fs::read_to_string(root().join(page)).unwrap();
@@ -117,11 +125,15 @@ fn finds_missing_files_functions_and_keys() {
 /// Both must be set up before the join, which can take long.
 #[track_caller]
 fn assert_logs_and_handles_signals(program: &str) {
-    let (set_up, _) = program.split_once(LOOP_CALL).expect(program);
-    assert!(!set_up.contains("create_message_stream"), "{program}");
-    for call in ["env_logger::init", ".shutdown()"] {
-        assert!(set_up.contains(call), "{program}");
+    for call in ["env_logger::init", SIGNALS_CALL] {
+        assert!(before_join(program).contains(call), "{program}");
     }
+}
+
+#[track_caller]
+fn before_join(program: &str) -> &str {
+    let (set_up, _) = program.split_once("create_message_stream").expect(program);
+    set_up
 }
 
 /// Returns the link targets and the names in backticks that the project lacks. The line is from a page in `docs`.

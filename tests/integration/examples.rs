@@ -29,18 +29,15 @@ const JOB: &str = "stop.at.end=true";
 
 #[test]
 fn a_service_commits_and_leaves_at_a_signal() {
+    for_each(ALL, |name| assert_leaves_at_signals(name, &[]));
+}
+
+#[test]
+fn a_released_service_commits_and_leaves_at_a_signal() {
+    // These have their own signal threads.
     for_each(ALL, |name| {
-        let cluster = empty_cluster();
-        for (id, signal) in [(1, Signal::INT), (2, Signal::TERM)] {
-            let keys = "drain.timeout.ms=30000";
-            let mut service = RunningExample::start(name, &cluster, keys, &[]);
-            deliver(&cluster, &mut service, id);
-            service.signal(signal);
-            service.assert_exit(0, "");
-            assert_eq!(service.output().lines().count(), 1);
-            assert_eq!(stored_offset(&cluster.shell(), name, TOPIC, 0), Some(id));
-            assert_eq!(owners(&cluster.shell(), name, TOPIC), Owners::new());
-        }
+        let example = format!("68510149/{name}");
+        assert_leaves_at_signals("released_examples", &[("EXAMPLE", &example)]);
     });
 }
 
@@ -223,6 +220,20 @@ fn deliver(cluster: &EmbeddedCluster, service: &mut RunningExample, id: i64) {
 /// Finds the warning of an automatic or a manual commit.
 fn has_failed_commit(log: &str) -> bool {
     log.contains("commit of orders/") || log.contains("could not commit")
+}
+
+fn assert_leaves_at_signals(name: &str, variables: &[(&str, &str)]) {
+    let cluster = empty_cluster();
+    for (id, signal) in [(1, Signal::INT), (2, Signal::TERM)] {
+        let keys = "drain.timeout.ms=30000";
+        let mut service = RunningExample::start(name, &cluster, keys, variables);
+        deliver(&cluster, &mut service, id);
+        service.signal(signal);
+        service.assert_exit(0, "");
+        assert_eq!(service.output().lines().count(), 1);
+        assert_eq!(stored_offset(&cluster.shell(), name, TOPIC, 0), Some(id));
+        assert_eq!(owners(&cluster.shell(), name, TOPIC), Owners::new());
+    }
 }
 
 fn assert_drill(name: &str, drill: &str) {

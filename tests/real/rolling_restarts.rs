@@ -35,6 +35,8 @@ enum BrokerStep {
 enum WindowReader {
     Kzc,
     Manual,
+    /// The recipe of 1.7.0.
+    Released,
 }
 
 mod on_1_1_1 {
@@ -83,7 +85,23 @@ mod on_4_4_0 {
 }
 
 mod block {
+    use std::time::{Duration, UNIX_EPOCH};
+
     include!("../integration/manual/blocks/window.rs");
+
+    /// Does nothing unless one of the tests above has started the process.
+    #[test]
+    fn child_process() {
+        if let Ok(first_time) = std::env::var(super::FIRST_TIME) {
+            let window = super::times(first_time.parse().unwrap());
+            let time = |it: i64| UNIX_EPOCH + Duration::from_millis(it.try_into().unwrap());
+            run(time(window.start), time(window.end)).unwrap();
+        }
+    }
+}
+
+mod released {
+    include!("../released/68510149/window.rs");
 
     /// Does nothing unless one of the tests above has started the process.
     #[test]
@@ -115,7 +133,11 @@ fn read_during_restarts(brokers: &[String], property: &str, apply: impl FnMut(us
                 .recv_timeout(INTERVAL)
                 .is_err_and(|it| it.is_timeout())
             {
-                for reader in [WindowReader::Kzc, WindowReader::Manual] {
+                for reader in [
+                    WindowReader::Kzc,
+                    WindowReader::Manual,
+                    WindowReader::Released,
+                ] {
                     runs.push(scope.spawn(move || (reader, reader.read(folder, first_time))));
                 }
             }
@@ -190,6 +212,10 @@ impl WindowReader {
             Self::Manual => (
                 env::current_exe().unwrap(),
                 "rolling_restarts::block::child_process --exact --nocapture --quiet".into(),
+            ),
+            Self::Released => (
+                env::current_exe().unwrap(),
+                "rolling_restarts::released::child_process --exact --nocapture --quiet".into(),
             ),
         };
         let mut command = Command::new(program);

@@ -8,7 +8,7 @@ use crate::support::{Cluster, LIMIT, wait_until};
 
 #[test]
 fn a_stopped_run_succeeds_and_the_next_continues() {
-    for_both_loops(|mut trial| {
+    for_each_loop(|mut trial| {
         stop_early(&mut trial, true, |_| {});
         assert!(trial.committed() < MESSAGES, "the run has not stopped");
         trial.run(Disk::Free, true);
@@ -18,7 +18,7 @@ fn a_stopped_run_succeeds_and_the_next_continues() {
 
 #[test]
 fn a_stopped_run_fails_for_expired_messages() {
-    for_both_loops(|mut trial| {
+    for_each_loop(|mut trial| {
         trial.run(Disk::Free, true);
         for (partition, start) in (0..).zip(STARTS) {
             produce_to(&trial.cluster, TOPIC, partition, 0..200);
@@ -36,7 +36,7 @@ fn a_stopped_run_fails_for_expired_messages() {
 #[test]
 fn a_stopped_run_fails_for_a_deleted_topic() {
     // `stats().losses` stays 0 here, and the next run would succeed too.
-    for_both_loops(|mut trial| {
+    for_each_loop(|mut trial| {
         let log = stop_early(&mut trial, false, |trial| {
             trial.cluster.delete_topic(TOPIC).unwrap();
             trial.cluster.create_topic(TOPIC, 2, 1).unwrap();
@@ -45,14 +45,23 @@ fn a_stopped_run_fails_for_a_deleted_topic() {
     });
 }
 
-fn for_both_loops(test: fn(Trial)) {
+/// Tests the programs in parallel. A failure names its program as the thread.
+fn for_each_loop(test: fn(Trial)) {
     // With this pause, the job notices a deleted topic long before its limit.
     let keys = "rebalance.backoff.ms=100";
     // By default, the shutdown would wait 20 seconds for the held handler.
     let job = format!("{keys}\nstop.at.end=true\nfail.on.data.loss=true\ndrain.timeout.ms=100");
     thread::scope(|scope| {
-        scope.spawn(|| test(Trial::new("time_limit", keys)));
-        scope.spawn(|| test(Trial::new("time_limit_batches", &job)));
+        for (name, keys) in [
+            ("time_limit", keys),
+            ("time_limit_batches", &job),
+            ("released_time_limit", keys),
+            ("released_time_limit_batches", &job),
+        ] {
+            let thread = thread::Builder::new().name(name.into());
+            let run = move || test(Trial::new(name, keys));
+            thread.spawn_scoped(scope, run).unwrap();
+        }
     });
 }
 

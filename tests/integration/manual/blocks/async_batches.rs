@@ -1,16 +1,12 @@
 use std::time::Duration;
 
 use kafka_zk_consumer::{AsyncMessageStream, ConsumerConfig, Message};
-use signal_hook::consts::{SIGINT, SIGTERM};
-use signal_hook::iterator::Signals;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 async fn run(config: ConsumerConfig) -> Result<(), Failure> {
     let mut stream = AsyncMessageStream::connect(config, "orders").await?;
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
-    let handle = stream.connector().clone();
-    std::thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    stream.connector().shutdown_on_signals()?;
     let result = read(&mut stream).await;
     stream.shutdown().await;
     result

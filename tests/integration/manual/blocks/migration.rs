@@ -1,15 +1,11 @@
 use kafka_zk_consumer::StreamError::{self, Corrupt, NoOffset, TooLarge};
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, MessageStream};
-use signal_hook::consts::{SIGINT, SIGTERM};
-use signal_hook::iterator::Signals;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     env_logger::init_from_env(env_logger::Env::new().default_filter_or("warn"));
     let config = ConsumerConfig::from_properties_file("consumer.properties")?;
     let connector = ConsumerConnector::connect(config)?;
-    let handle = connector.clone();
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
-    std::thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+    connector.shutdown_on_signals()?;
     let streams = connector.create_message_streams([("orders", 4)])?;
     let streams = streams.into_values().flatten();
     let readers: Vec<_> = streams.map(|it| std::thread::spawn(|| read(it))).collect();

@@ -1,10 +1,9 @@
-use std::{error::Error, thread, time::Duration};
+use std::time::Duration;
 
 use kafka_zk_consumer::configuration::AutoOffsetReset;
-use kafka_zk_consumer::monitoring::IncompleteReason::ShutDown;
-use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error};
 
-fn run(limit: Duration) -> Result<(), Box<dyn Error>> {
+fn run(limit: Duration) -> Result<(), Error> {
     let config = ConsumerConfig::builder()
         .load("consumer.properties")?
         .auto_commit_enable(true)
@@ -13,19 +12,9 @@ fn run(limit: Duration) -> Result<(), Box<dyn Error>> {
         .fail_on_data_loss(true)
         .build()?;
     let connector = ConsumerConnector::connect(config)?;
-    let stream = connector.create_message_stream("orders")?;
-    let handle = connector.clone();
-    thread::spawn(move || {
-        thread::sleep(limit);
-        handle.shutdown();
-    });
-    for message in stream {
-        match message {
-            // No `break`, because the error of a loss can still follow.
-            Err(error) if error.incomplete_reason() == Some(ShutDown) => {}
-            message => println!("{}", message?.offset()),
-        }
+    connector.stop_after(limit)?;
+    for message in connector.create_message_stream("orders")? {
+        println!("{}", message?.offset());
     }
-    connector.shutdown();
     Ok(())
 }
