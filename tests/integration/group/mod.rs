@@ -11,3 +11,5 @@ mod pauses;
 mod recreated_topics;
 mod sessions;
 mod shutdowns;
+#[cfg(feature = "signals")]
+mod signals;

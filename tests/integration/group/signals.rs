@@ -1,0 +1,218 @@
+//! `shutdown_on_signals`. Each program runs in its own process, and sends the signals to itself.
+
+use std::os::unix::process::ExitStatusExt;
+use std::process::Output;
+use std::sync::{Arc, Barrier};
+use std::time::Duration;
+use std::{env, thread};
+
+use kafka_zk_consumer::monitoring::{ConnectorState, IncompleteReason};
+use kafka_zk_consumer::{
+    ConsumerConfigBuilder, ConsumerConnector, Error, ListenerResult, RebalanceListener,
+    TopicPartition,
+};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::low_level::{exit, raise};
+
+use crate::members::*;
+use crate::support::*;
+
+#[test]
+fn a_signal_ends_the_stream_of_a_service_and_commits() {
+    let run = run_program(|config| {
+        let connector = connect_with_signals(config);
+        let mut stream = connector.create_message_stream(TOPIC).unwrap();
+        assert_eq!(stream.nth(4).unwrap().unwrap().offset(), 4);
+        raise(SIGINT).unwrap();
+        assert!(stream.next().is_none());
+    });
+    assert_eq!(run.output.status.code(), Some(0));
+    assert_eq!(run.stored_offset.as_deref(), Some("5"));
+}
+
+#[test]
+fn a_signal_fails_a_job_that_has_a_time_limit() {
+    let run = run_program(|config| {
+        let connector = connect_with_signals(config.stop_at_end(true));
+        connector.stop_after(LIMIT).unwrap();
+        let mut stream = connector.create_message_stream(TOPIC).unwrap();
+        raise(SIGTERM).unwrap();
+        wait_for_shutdown(&connector);
+        let error = stream.next().unwrap().unwrap_err();
+        assert_eq!(error.incomplete_reason(), Some(IncompleteReason::ShutDown));
+    });
+    assert_eq!(run.output.status.code(), Some(0));
+}
+
+#[test]
+fn a_handler_that_fails_in_the_shutdown_keeps_its_commit() {
+    let run = run_program(|config| {
+        let connector = connect_with_signals(config);
+        let mut stream = connector.create_message_stream(TOPIC).unwrap();
+        let _failed = stream.nth(3).unwrap().unwrap();
+        raise(SIGTERM).unwrap();
+        // The handler is slow, so the shutdown is waiting for its message when it returns with an error.
+        thread::sleep(Duration::from_millis(300));
+    });
+    assert_eq!(run.output.status.code(), Some(0));
+    assert_eq!(run.stored_offset.as_deref(), Some("3"));
+}
+
+#[test]
+fn a_signal_shuts_all_connectors_down_concurrently() {
+    let run = run_program(|config| {
+        // Each shutdown waits here for the other.
+        let barrier = Arc::new(Barrier::new(2));
+        let streams = ["a", "b"].map(|group| {
+            let connector = connect_with_signals(config.clone().group_id(group));
+            let listener = WaitsInRevoke(Arc::clone(&barrier));
+            connector.set_rebalance_listener(listener).unwrap();
+            connector.create_message_stream(TOPIC).unwrap()
+        });
+        raise(SIGTERM).unwrap();
+        for mut stream in streams {
+            assert!(stream.all(|it| it.is_ok()));
+        }
+    });
+    assert_eq!(run.output.status.code(), Some(0));
+}
+
+#[test]
+fn the_call_keeps_no_connector_alive() {
+    let run = run_program(|config| {
+        let connector = connect_with_signals(config);
+        let mut stream = connector.create_message_stream(TOPIC).unwrap();
+        stream.nth(2).unwrap().unwrap();
+    });
+    assert_eq!(run.output.status.code(), Some(0));
+    assert_eq!(run.stored_offset.as_deref(), Some("2"));
+}
+
+#[test]
+fn a_call_after_the_signal_closes_its_connector_at_once() {
+    let run = run_program(|config| {
+        let first = connect_with_signals(config.clone());
+        let second = connect(config);
+        raise(SIGTERM).unwrap();
+        wait_for_shutdown(&first);
+        assert_ne!(second.state(), ConnectorState::ShutDown);
+        second.shutdown_on_signals().unwrap();
+        let joined = second.create_message_stream(TOPIC);
+        assert!(matches!(joined, Err(Error::Closed)), "{joined:?}");
+    });
+    assert_eq!(run.output.status.code(), Some(0));
+}
+
+#[test]
+fn the_first_signal_only_warns_if_no_connector_is_left() {
+    let run = run_program(|config| {
+        drop(connect_with_signals(config));
+        raise(SIGINT).unwrap();
+        raise_until_exit(SIGTERM);
+    });
+    assert_eq!(run.output.status.code(), Some(128 + SIGTERM));
+    let log = String::from_utf8_lossy(&run.output.stderr);
+    assert!(log.contains("second signal"), "{log}");
+}
+
+#[test]
+fn a_signal_directly_after_the_first_is_ignored() {
+    let run = run_program(|config| {
+        let _connector = connect_with_signals(config);
+        raise(SIGTERM).unwrap();
+        thread::yield_now();
+        raise(SIGTERM).unwrap();
+        raise_until_exit(SIGINT);
+    });
+    assert_eq!(run.output.status.code(), Some(128 + SIGINT));
+}
+
+#[test]
+fn a_second_signal_ends_a_shutdown_that_hangs() {
+    let run = run_program(|config| {
+        let connector = connect_with_signals(config);
+        let listener = WaitsInRevoke(Arc::new(Barrier::new(2)));
+        connector.set_rebalance_listener(listener).unwrap();
+        let _stream = connector.create_message_stream(TOPIC).unwrap();
+        raise_until_exit(SIGTERM);
+    });
+    assert_eq!(run.output.status.code(), Some(128 + SIGTERM));
+}
+
+#[test]
+fn sighup_still_ends_the_process() {
+    let run = run_program(|config| {
+        let _connector = connect_with_signals(config);
+        raise(SIGHUP).unwrap();
+    });
+    assert_eq!(run.output.status.signal(), Some(SIGHUP));
+}
+
+#[test]
+fn a_program_without_the_call_gets_no_handler() {
+    let run = run_program(|config| {
+        let _stream = connect(config).create_message_stream(TOPIC).unwrap();
+        raise(SIGTERM).unwrap();
+    });
+    assert_eq!(run.output.status.signal(), Some(SIGTERM));
+}
+
+struct ProgramRun {
+    output: Output,
+    stored_offset: Option<String>,
+}
+
+/// Runs `program` in a new process, on a partition with five messages. Only its shutdown commits.
+fn run_program(program: impl FnOnce(ConsumerConfigBuilder)) -> ProgramRun {
+    const ZOOKEEPER: &str = "KZC_SIGNALS_ZOOKEEPER";
+    if let Ok(zookeeper) = env::var(ZOOKEEPER) {
+        program(config(&zookeeper, GROUP).zookeeper_session_timeout(STEADY));
+        // As with musl, no destructor of the thread runs after `main`.
+        exit(0);
+    }
+    let cluster = cluster_with_orders(1, 5);
+    // An exit that does not wait for the last commit would otherwise rarely overtake it.
+    cluster.zookeeper().delay(Duration::from_millis(20));
+    let output = assert_cmd::Command::new(env::current_exe().unwrap())
+        .args(["--exact", thread::current().name().unwrap(), "--nocapture"])
+        .env(ZOOKEEPER, cluster.connect_string())
+        .env("KZC_LOG", "warn")
+        .timeout(LIMIT)
+        .output()
+        .unwrap();
+    println!("{}", String::from_utf8_lossy(&output.stderr));
+    assert!(String::from_utf8_lossy(&output.stdout).contains("running 1 test"));
+    ProgramRun {
+        output,
+        stored_offset: cluster.shell().get("/consumers/g/offsets/orders/0").ok(),
+    }
+}
+
+fn connect_with_signals(config: ConsumerConfigBuilder) -> ConsumerConnector {
+    let connector = connect(config);
+    connector.shutdown_on_signals().unwrap();
+    connector
+}
+
+fn wait_for_shutdown(connector: &ConsumerConnector) {
+    wait_until(LIMIT, "the shutdown", || {
+        connector.state() == ConnectorState::ShutDown
+    });
+}
+
+/// Repeats a signal, because no event shows when the process stops ignoring it.
+fn raise_until_exit(signal: i32) {
+    loop {
+        thread::sleep(Duration::from_millis(300));
+        raise(signal).unwrap();
+    }
+}
+
+struct WaitsInRevoke(Arc<Barrier>);
+
+impl RebalanceListener for WaitsInRevoke {
+    fn on_revoke(&mut self, _: &ConsumerConnector, _: &[TopicPartition]) -> ListenerResult {
+        self.0.wait();
+        Ok(())
+    }
+}
