@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use crate::consumer::connector_core::ConnectorCore;
-use crate::consumer::exit_wait::OnMessagesInFlight;
 use crate::stream::StreamOwner;
 
 /// Shuts a member down when dropped. All handles share one, and all streams another.
@@ -12,9 +11,8 @@ use crate::stream::StreamOwner;
 pub(super) struct MemberOwner {
     pub(super) core: Arc<ConnectorCore>,
     /// The streams hold the owner of the handles, so that dropping all handles does not shut the member down.
+    #[cfg_attr(not(feature = "async"), expect(dead_code))]
     pub(super) handles: Option<Arc<MemberOwner>>,
-    /// Applies if the drop finds a shutdown by a signal or the time limit.
-    on_messages: OnMessagesInFlight,
 }
 
 impl MemberOwner {
@@ -22,7 +20,6 @@ impl MemberOwner {
         Arc::new(Self {
             core: Arc::clone(core),
             handles: None,
-            on_messages: OnMessagesInFlight::Wait,
         })
     }
 
@@ -30,36 +27,33 @@ impl MemberOwner {
         Arc::new(Self {
             core: Arc::clone(core),
             handles,
-            on_messages: OnMessagesInFlight::Return,
         })
     }
 }
 
 impl StreamOwner for MemberOwner {
     fn shut_down(&self) {
-        self.core
-            .lifecycle
-            .try_shut_down(OnMessagesInFlight::Return);
+        self.core.lifecycle.try_shut_down();
     }
 
     fn on_stream_drop(&self) {
         self.core.lifecycle.on_stream_drop();
     }
-
-    fn drop_with_stream(self: Arc<Self>) {
-        let Some(mut owner) = Arc::into_inner(self) else {
-            return;
-        };
-        // A stream can hold the last handle too, whose drop must then not wait for messages either.
-        owner.on_messages = OnMessagesInFlight::Return;
-        if let Some(handles) = owner.handles.take() {
-            handles.drop_with_stream();
-        }
-    }
 }
 
 impl Drop for MemberOwner {
     fn drop(&mut self) {
-        self.core.lifecycle.try_shut_down(self.on_messages);
+        self.shut_down();
+    }
+}
+
+/// Shared by the application's handles, so that dropping the last one can wait for a signal's or the timer's shutdown.
+///
+/// Their `MemberOwner` cannot notice that drop, because the streams of other threads may still hold it.
+pub(super) struct HandleWait(pub(super) Arc<ConnectorCore>);
+
+impl Drop for HandleWait {
+    fn drop(&mut self) {
+        self.0.lifecycle.on_last_handle_drop();
     }
 }

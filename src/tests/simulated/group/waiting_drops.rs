@@ -51,9 +51,10 @@ fn an_acknowledgement_after_the_drop_of_a_stream_counts() {
         in_thread(name, |_, config| {
             let (connector, mut stream) = join(config.clone().consumed_on(ConsumedOn::Ack));
             let message = next(&mut stream).unwrap();
-            begin_shutdown(&connector);
+            connector.stop_after(millis(100)).unwrap();
             // The stream then holds the last handle.
             drop(connector);
+            sleep(millis(200));
             assert_returns_at_once(|| drop(stream));
             message.ack();
             sleep(seconds(1));
@@ -78,6 +79,23 @@ fn the_last_handle_waits_for_a_pool() {
         assert_eq!(state.get(), ConnectorState::ShutDown);
         worker.join().unwrap();
         assert_eq!(take(&mut join(config).1, 1), ["1"]);
+    });
+}
+
+#[test]
+fn the_last_handle_waits_while_another_thread_has_a_stream() {
+    in_thread("main", |_, config| {
+        let (connector, mut stream) = join(config);
+        take(&mut stream, 2);
+        begin_shutdown(&connector);
+        let reader = spawn(move || {
+            sleep(millis(500));
+            assert!(stream.next().is_none());
+        });
+        let state = connector.core.delivery.state.clone();
+        drop(connector);
+        assert_eq!(state.get(), ConnectorState::ShutDown);
+        reader.join().unwrap();
     });
 }
 
