@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use std::{io, mem, thread};
+use std::{io, mem};
 
 use crossbeam_channel::bounded;
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ use signal_hook::flag;
 
 use crate::consumer::lifecycle::{Lifecycle, ShutdownCause};
 use crate::error::Error;
-use crate::thread::ShutdownableThread;
+use crate::thread::{ShutdownableThread, pause};
 
 /// Time in which further signals are ignored, because `timeout` sends its signal twice.
 const SIGNAL_PAUSE: Duration = Duration::from_millis(200);
@@ -106,7 +106,7 @@ fn watch_first_signal() -> io::Result<SignalWait> {
     }
     Ok(Box::new(move || {
         while !has_arrived.load(Ordering::SeqCst) {
-            thread::sleep(POLL_INTERVAL);
+            pause(POLL_INTERVAL);
         }
     }))
 }
@@ -125,7 +125,7 @@ fn on_first_signal(next_exits: &AtomicBool) {
             without_thread.push(member);
         }
     }
-    thread::sleep(SIGNAL_PAUSE);
+    pause(SIGNAL_PAUSE);
     next_exits.store(true, Ordering::SeqCst);
 
     // These steps come last, because a logger or a shutdown can hang.

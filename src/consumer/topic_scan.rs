@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::protocol::OffsetTime;
 use crate::stream::MessageStream;
 use crate::sync;
-use crate::thread::Stopper;
+use crate::thread::pause;
 
 /// Pause before a failed request is repeated.
 const BACKOFF: Duration = Duration::from_millis(300);
@@ -192,12 +192,6 @@ fn with_method_name(error: Error) -> Error {
         }
         error => error,
     }
-}
-
-/// Blocks the caller of `open`. No other thread has the connector, so no shutdown needs to end this wait.
-fn pause(time: Duration) {
-    let stopper = Stopper::new();
-    stopper.signal().pause(time);
 }
 
 /// One `stop.wait.ms` for the connection and all lookups of a scan.

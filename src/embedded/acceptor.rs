@@ -9,7 +9,7 @@ use socket2::SockRef;
 use crate::embedded::server_socket::ServerSocket;
 use crate::error::Error;
 use crate::sync::{self, TcpListener, TcpStream};
-use crate::thread::{ShutdownableThread, Stopper};
+use crate::thread::{ShutdownableThread, pause};
 
 /// Pause after a failed accept or connect, e.g. when the process has too many open files.
 const BACKOFF: Duration = Duration::from_millis(50);
@@ -59,7 +59,7 @@ impl Acceptor {
             if sync::now() >= deadline {
                 return Err(error);
             }
-            Stopper::new().signal().pause(BACKOFF);
+            pause(BACKOFF);
         }
         Ok(())
     }
