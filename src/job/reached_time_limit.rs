@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use crate::cluster::TopicPartition;
 use crate::error::Shortfall;
 use crate::job::job_partition::JobPartition;
+use crate::job::job_streams::JobStreams;
 use crate::job::log_status::LogStatus;
 
 /// The state of a job when its time limit begins the shutdown.
@@ -23,6 +24,7 @@ impl ReachedTimeLimit {
     /// Notes the obstacles. A worker that `is_cut_off` has lost its partitions, and has no new assignment.
     pub(super) fn new(
         partitions: &BTreeMap<TopicPartition, JobPartition>,
+        streams: &JobStreams,
         is_resumable: bool,
         is_cut_off: bool,
     ) -> Self {
@@ -30,7 +32,10 @@ impl ReachedTimeLimit {
             .iter()
             .filter(|(_, partition)| partition.is_in_latest_assignment())
             .filter_map(|(name, partition)| {
-                Some((name.clone(), present_obstacle(partition, is_cut_off)?))
+                Some((
+                    name.clone(),
+                    present_obstacle(partition, streams, is_cut_off)?,
+                ))
             });
         Self {
             is_resumable,
@@ -59,7 +64,11 @@ impl ReachedTimeLimit {
     }
 }
 
-fn present_obstacle(partition: &JobPartition, is_cut_off: bool) -> Option<Shortfall> {
+fn present_obstacle(
+    partition: &JobPartition,
+    streams: &JobStreams,
+    is_cut_off: bool,
+) -> Option<Shortfall> {
     if let LogStatus::Pending(lookup_error) = &partition.log {
         return Some(lookup_error.clone());
     }
@@ -67,5 +76,14 @@ fn present_obstacle(partition: &JobPartition, is_cut_off: bool) -> Option<Shortf
     if is_cut_off {
         return Some(Shortfall::Unassigned);
     }
-    partition.progress.obstacle.clone()
+    // The application has dropped the stream, and can do so again in each run.
+    if partition.stream().is_some_and(|it| streams.is_closed(it)) {
+        let obstacle = partition.progress.obstacle.clone();
+        return Some(obstacle.unwrap_or(Shortfall::Silent));
+    }
+    match &partition.progress.obstacle {
+        // A full queue prevents the fetch that would clear the failure, so the leader may have returned long ago.
+        Some(Shortfall::Unfetched(_) | Shortfall::Silent) if partition.progress.has_backlog => None,
+        obstacle => obstacle.clone(),
+    }
 }

@@ -229,6 +229,32 @@ fn a_failed_fetch_counts_only_without_progress() {
 }
 
 #[test]
+fn a_failed_fetch_is_no_obstacle_while_messages_wait() {
+    simulate(|| {
+        let cluster = start(EmbeddedCluster::builder(), 1);
+        cluster.produce(TOPIC, 0, ["more"; 1000]).unwrap();
+        network(|it| it.round_trip = millis(200));
+        let (connector, stream) = join(job(&config(&cluster)).fetch_message_max_bytes(1000));
+        crate::support::wait_until(seconds(60), "a chunk", || connector.stats().chunks > 0);
+        cluster.stop(0).unwrap();
+        reach_limit(&connector);
+        assert_eq!(reasons(stream), []);
+    });
+}
+
+#[test]
+fn the_limit_reports_the_partition_of_a_dropped_stream() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let connector = connect(job(&config(&cluster)));
+        let mut streams = connector.create_message_streams([(TOPIC, 2)]).unwrap();
+        let stream = streams.remove(TOPIC).unwrap().remove(0);
+        reach_limit(&connector);
+        assert_eq!(reasons(stream), [Stalled]);
+    });
+}
+
+#[test]
 fn a_second_call_replaces_the_limit_of_a_service() {
     in_each_kind_of_group(|_, config| {
         for first in [LIMIT / 2, 2 * LIMIT, Duration::MAX] {
