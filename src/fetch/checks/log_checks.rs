@@ -149,12 +149,23 @@ pub(super) fn check_leaders(wanted: &Wanted<LookupTicket>, lookups: &Lookups<'_>
             Ok(view) if has_moved(info, lookups.broker, view) => {
                 String::from("the partition has a newer leader")
             }
+            Ok(view) if lacks_leader(info, view) => String::from("the partition has no leader"),
             Ok(_) => continue,
             Err(error) => error.chain(),
         };
         failures.push((Arc::clone(info), FetchFailure::of_election(reason)));
     }
     failures
+}
+
+/// Whether `view` has the topic, but neither a leader nor an epoch of the partition.
+///
+/// The successor of our broker may have died. Our broker's short log must not reset the offset then.
+fn lacks_leader(info: &PartitionTopicInfo, view: &ClusterView) -> bool {
+    let partition = info.topic_partition();
+    view.topic(partition.topic()).is_some()
+        && view.leader(partition).is_none()
+        && view.leader_epoch(partition).is_none()
 }
 
 /// Whether we can distinguish current metadata of the partition from that of a broker that is cut off.

@@ -68,6 +68,27 @@ fn a_member_repeats_nothing_while_the_new_leader_is_away() {
 }
 
 #[test]
+fn a_new_member_keeps_its_offset_while_the_leader_is_dead() {
+    simulate(|| {
+        let cluster = healthy(BrokerVersion::V0_8_2);
+        cause_tie(&cluster);
+        assert_eq!(run_job(config(&cluster)).0, values(0, 0..5));
+        cluster.disturb(1, ConnectionFault::Refuse).unwrap();
+        cluster
+            .sessions
+            .with(|it| it.put(STATE, r#"{"leader":-1}"#));
+
+        let (_connector, mut stream) = join(config(&cluster));
+        sleep(seconds(20));
+        assert_silent(&mut stream);
+        cluster.heal(1).unwrap();
+        cluster.sessions.with(|it| it.put(STATE, r#"{"leader":1}"#));
+        write(&cluster, 5..6);
+        assert_eq!(take(&mut stream, 1), values(0, 5..6));
+    });
+}
+
+#[test]
 fn a_job_waits_for_a_new_leader_that_pauses() {
     simulate(|| {
         let cluster = healthy(BrokerVersion::V0_8_2);
