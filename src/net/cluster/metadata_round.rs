@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::cluster::{Broker, BrokerAddress};
-use crate::error::{Error, NO_LISTENER};
+use crate::error::{Error, ErrorCode, NO_LISTENER};
 use crate::net::broker::canceller::CallEnd;
 use crate::net::broker::cluster_identity::ForeignBroker;
 use crate::net::broker::protocol_version::ProtocolVersion;
@@ -279,7 +279,7 @@ impl MetadataRound<'_> {
         chosen: &mut ChosenResponse,
         registered: &RegisteredBrokers,
     ) -> Result<(), Error> {
-        let has_several = chosen.response.basic.brokers.len() > 1 || registered.brokers.len() > 1;
+        let has_several = shows_several(&chosen.response.basic) || registered.brokers.len() > 1;
         let needs_second = has_several && self.query.confirmation == Confirmation::Required;
         self.decided.forget_agreed(chosen);
         let unproven = self.decided.unproven(chosen, needs_second);
@@ -360,6 +360,15 @@ impl MetadataRound<'_> {
             Ok(response)
         })
     }
+}
+
+/// Whether the cluster has several brokers. Dead ones count, because one may have been the leader in the meantime.
+fn shows_several(response: &MetadataResponse) -> bool {
+    let mut partitions = response.topics.iter().flat_map(|it| &it.partitions);
+    // Version 0 omits dead replicas, and reports an error instead.
+    let dead_replica = Some(ErrorCode::ReplicaNotAvailable);
+    response.brokers.len() > 1
+        || partitions.any(|it| it.replicas.len() > 1 || it.error == dead_replica)
 }
 
 fn has_timeout(failures: &[(Broker, Error)]) -> bool {

@@ -38,6 +38,22 @@ fn a_single_response_causes_a_read_only_if_required() {
 }
 
 #[test]
+fn a_dead_replica_counts_as_one_of_several_brokers() {
+    let mut led = partition(0, Some(1), Some(ErrorCode::ReplicaNotAvailable));
+    led.replicas = vec![1];
+    let outdated = replaying(vec![MetadataResponse {
+        brokers: vec![somewhere(1)],
+        topics: vec![topic("a", vec![led])],
+        ..MetadataResponse::default()
+    }]);
+    let directory = Directory::of(vec![outdated.as_broker(1)]);
+    *directory.leader.lock() = Some(-1);
+    let metadata = metadata_of(&directory);
+    metadata.all_topics(Required, &never().signal()).unwrap();
+    assert_eq!(id_of_leader(&metadata.view(), "a", 0), None);
+}
+
+#[test]
 fn a_tie_waits_for_a_slow_zookeeper() {
     for confirmation in [IfReachable, Required] {
         // Neither broker names the stored leader, so chance cannot pass the test.
@@ -89,9 +105,11 @@ fn refresh_in_turn(brokers: i32, rows: &[Row]) {
 
 /// Starts a broker that names `leader` once, and lists this many `brokers`.
 fn naming(leader: i32, brokers: i32) -> FakeBroker {
+    let mut led = partition(0, Some(leader), None);
+    led.replicas.retain(|id| *id <= brokers);
     replaying(vec![MetadataResponse {
         brokers: (1..=brokers).map(somewhere).collect(),
-        topics: vec![topic("a", vec![partition(0, Some(leader), None)])],
+        topics: vec![topic("a", vec![led])],
         ..MetadataResponse::default()
     }])
 }
