@@ -143,8 +143,15 @@ fn offsets_of_group(
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<BTreeMap<TopicPartition, i64>, ExitError> {
     let group = source.with_retries(|| {
-        let exact = exact_names(source.config, vec![name.to_owned()])?.pop();
-        GroupAdmin::connect(source.config)?.describe(exact.as_deref().unwrap_or(name))
+        let admin = GroupAdmin::connect(source.config)?;
+        match admin.describe(name) {
+            // Only then, because the list of groups waits for each silent broker.
+            Err(kafka_zk_consumer::Error::UnknownGroup { .. }) => {
+                let exact = exact_names(source.config, vec![name.to_owned()])?.pop();
+                admin.describe(exact.as_deref().unwrap_or(name))
+            }
+            described => described,
+        }
     })?;
     let failure = |reason: String| {
         let text = format!("cannot start at the offsets of group {name}: {reason}");
