@@ -4,6 +4,7 @@
 # Two tests record the classes. The tests use an archive if they find it beside the jars.
 set -euo pipefail
 CDPATH="" cd "$(dirname "$0")/.."
+source tests/steps.sh
 # The JVMs of the tests get none of these, and would refuse an archive that was made with other options.
 unset JAVA_TOOL_OPTIONS JDK_JAVA_OPTIONS _JAVA_OPTIONS
 
@@ -24,7 +25,8 @@ main() {
 }
 
 record() {
-    KZC_JAVA_OPTIONS="'-XX:DumpLoadedClassList=$work/%p.list'" cargo test --quiet --features real-brokers --test real -- \
+    KZC_JAVA_OPTIONS="'-XX:DumpLoadedClassList=$work/%p.list'" \
+        filtered cargo test --quiet --features real-brokers --test real -- \
         on_0_8_2_2::timestamps_follow_the_topic_configuration stale_commit_of_kafka_overwrites_the_offset
     # Newer JVMs number the classes of each list, and a killed JVM may leave an incomplete last line.
     sed --separate '$d; s/ id: .*//' "$work"/*.list | awk '!seen[$0]++' >"$work/classes"

@@ -67,18 +67,20 @@ real_tests() {
 # These take the processor time that the other tests leave. At the lowest priority, they would starve on a busy machine.
 simulations() {
     # The further threads of runner.sh would take time from the other tests.
-    RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(nproc)} step nice -n 5 cargo test "${features[@]}" --lib --bins -- "${simulated[@]}"
+    RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(nproc)} \
+        step filtered nice -n 5 cargo test "${features[@]}" --lib --bins -- "${simulated[@]}"
 }
 
 # Runs a longer random run, the ignored tests, and some without the default features.
 # Only two of those with brokers run at a time, because these JVMs are larger.
 other_versions() {
-    KZC_RANDOM_SECONDS=${KZC_RANDOM_SECONDS:-60} step cargo test "${features[@]}" --test integration random_run::
-    step cargo test "${features[@]}" --lib --test integration -- --ignored --test-threads=4
+    KZC_RANDOM_SECONDS=${KZC_RANDOM_SECONDS:-60} \
+        step filtered cargo test "${features[@]}" --test integration -- random_run::
+    step filtered cargo test "${features[@]}" --lib --test integration -- --ignored --test-threads=4
     step cargo build --locked --target "$(uname -m)-unknown-linux-musl"
     installed_brokers --test-threads=2 --ignored
     # These modules have code that replaces a missing feature.
-    step cargo test --no-default-features --lib -- config:: net:: protocol::message_set:: security::
+    step filtered cargo test --no-default-features --lib -- config:: net:: protocol::message_set:: security::
 }
 
 # Each example must print the values "order 1" to "order 20" once.

@@ -12,6 +12,25 @@ step() {
     echo "=== $((SECONDS - began)) s: $*"
 }
 
+# filtered COMMAND... -- ARGUMENT...: runs `cargo test`, but fails if a filter or `--ignored` selects no test.
+# Cargo passes in that case, so a renamed module would lose its tests in silence.
+filtered() {
+    local word listed command=()
+    for word; do
+        command+=("$word")
+        [ "$word" != -- ] || break
+    done
+    for word in "${@:${#command[@]}+1}"; do
+        [[ $word != -* || $word == --ignored ]] || continue
+        listed=$("${command[@]}" --list --format=terse "$word") || return
+        [ -n "$listed" ] || {
+            echo "the filter $word selects no test; correct it in $0" >&2
+            return 1
+        }
+    done
+    "$@"
+}
+
 # together FUNCTION...: runs the functions in parallel, prints their output in order, and exits if one has failed.
 together() {
     local name failed=()
