@@ -1,6 +1,6 @@
 //! Tests across all layers.
 //!
-//! - `main_checker`: histories of whole connectors, on a simulated cluster and network
+//! - `connector_checker`: histories of whole connectors, on a simulated cluster and network
 //! - `checker`: searches the orders of one member's operations and threads
 //! - `group_checker`: histories of a group, on a ZooKeeper in memory
 //! - `logged_warnings`: records the warnings of a call
@@ -15,10 +15,10 @@
 
 mod checker;
 #[cfg(feature = "embedded")]
+mod connector_checker;
+#[cfg(feature = "embedded")]
 mod group_checker;
 pub(crate) mod logged_warnings;
-#[cfg(feature = "embedded")]
-mod main_checker;
 #[cfg(all(feature = "embedded", feature = "zstd"))]
 mod memory_bound;
 pub(crate) mod mutated_bytes;

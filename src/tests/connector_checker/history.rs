@@ -6,10 +6,10 @@ use std::time::Duration;
 use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::{AccessRight, Api};
 use crate::support::Random;
+use crate::tests::connector_checker::layout::Layout;
+use crate::tests::connector_checker::load::{Backlog, Load};
+use crate::tests::connector_checker::topics::NAMES;
 use crate::tests::group_checker::{MEMBERS, interruption, pick, trap};
-use crate::tests::main_checker::layout::Layout;
-use crate::tests::main_checker::load::{Backlog, Load};
-use crate::tests::main_checker::topics::NAMES;
 use crate::zk::tests::in_memory::Trap;
 
 /// What happens to the workers of a job. Afterwards, the faults end and the workers read on.

@@ -14,11 +14,11 @@ use crate::events::Event;
 use crate::group::ConnectorState;
 use crate::offsets::Offsets;
 use crate::stream::{BatchLimits, Message, MessageStream};
-use crate::tests::main_checker::buffering::BufferingStream;
-use crate::tests::main_checker::history::{BufferStep, History, Reaction, Streams};
-use crate::tests::main_checker::load::FETCH;
-use crate::tests::main_checker::rules::Ledger;
-use crate::tests::main_checker::servers::Servers;
+use crate::tests::connector_checker::buffering::BufferingStream;
+use crate::tests::connector_checker::history::{BufferStep, History, Reaction, Streams};
+use crate::tests::connector_checker::load::FETCH;
+use crate::tests::connector_checker::rules::Ledger;
+use crate::tests::connector_checker::servers::Servers;
 use crate::tests::simulation::{FOREVER, JoinHandle, now, set_host, sleep, sleep_until, spawn};
 use crate::topics::{TopicChange, TopicStamp};
 

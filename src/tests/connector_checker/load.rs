@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::support::Random;
+use crate::tests::connector_checker::topics::NAMES;
 use crate::tests::group_checker::pick;
-use crate::tests::main_checker::topics::NAMES;
 use crate::tests::simulation::SharedLink;
 
 /// The bytes of a usual message. A fetch returns one for each partition, which is a *turn*.

@@ -8,11 +8,11 @@ use parking_lot::Mutex;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicId, TopicPartition};
 use crate::embedded::{AccessRight, BrokerVersion, ClusterBuilder, EmbeddedCluster};
-use crate::tests::main_checker::costs::Costs;
-use crate::tests::main_checker::history::{History, Outage};
-use crate::tests::main_checker::load::{DISTANCE, FETCH, Load, MESSAGE, Quota, THROTTLE};
-use crate::tests::main_checker::rules::Ledger;
-use crate::tests::main_checker::topics::{FOREIGN, Log, NAMES, number};
+use crate::tests::connector_checker::costs::Costs;
+use crate::tests::connector_checker::history::{History, Outage};
+use crate::tests::connector_checker::load::{DISTANCE, FETCH, Load, MESSAGE, Quota, THROTTLE};
+use crate::tests::connector_checker::rules::Ledger;
+use crate::tests::connector_checker::topics::{FOREIGN, Log, NAMES, number};
 use crate::tests::simulation::{FOREVER, NetworkFault, Route, SimulatedCluster, network};
 use crate::thread::Stopper;
 

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
 use crate::stream::Message;
-use crate::tests::main_checker::history::{History, Streams};
-use crate::tests::main_checker::load::FETCH;
+use crate::tests::connector_checker::history::{History, Streams};
+use crate::tests::connector_checker::load::FETCH;
 use crate::tests::simulation::now;
 
 /// A worker may send this many times the requests that it needs.

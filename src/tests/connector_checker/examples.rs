@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use crate::embedded::{AccessRight, Api};
 use crate::support::Random;
-use crate::tests::main_checker::cluster::run;
-use crate::tests::main_checker::history::Step::{self, *};
-use crate::tests::main_checker::history::{
+use crate::tests::connector_checker::cluster::run;
+use crate::tests::connector_checker::history::Step::{self, *};
+use crate::tests::connector_checker::history::{
     BrokerFault, History, Outage, Reaction, Streams, end_lease,
 };
-use crate::tests::main_checker::layout::Layout;
-use crate::tests::main_checker::load::{Backlog, Load};
+use crate::tests::connector_checker::layout::Layout;
+use crate::tests::connector_checker::load::{Backlog, Load};
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 
 const ORDERS: u64 = 3;

@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
+use crate::tests::connector_checker::history::{History, Step};
+use crate::tests::connector_checker::requests::Requests;
+use crate::tests::connector_checker::rules::Ledger;
+use crate::tests::connector_checker::servers::Servers;
+use crate::tests::connector_checker::topics::number;
+use crate::tests::connector_checker::worker::Worker;
 use crate::tests::group_checker::MEMBERS;
 use crate::tests::logged_warnings::warnings_of;
-use crate::tests::main_checker::history::{History, Step};
-use crate::tests::main_checker::requests::Requests;
-use crate::tests::main_checker::rules::Ledger;
-use crate::tests::main_checker::servers::Servers;
-use crate::tests::main_checker::topics::number;
-use crate::tests::main_checker::worker::Worker;
 use crate::tests::simulation::{
     FOREVER, NetworkFault, Route, network, now, simulate_seed, sleep, wait_for,
 };

@@ -1,8 +1,8 @@
 //! Searches random histories.
 
 use crate::support::Random;
-use crate::tests::main_checker::cluster::run;
-use crate::tests::main_checker::history::History;
+use crate::tests::connector_checker::cluster::run;
+use crate::tests::connector_checker::history::History;
 use crate::tests::search::{search, seeds};
 
 #[test]

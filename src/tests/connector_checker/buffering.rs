@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::stream::{BatchLimits, Message, MessageStream};
-use crate::tests::main_checker::history::BufferStep;
-use crate::tests::main_checker::worker::{POLL, Worker, WorkerState};
+use crate::tests::connector_checker::history::BufferStep;
+use crate::tests::connector_checker::worker::{POLL, Worker, WorkerState};
 use crate::tests::simulation::FOREVER;
 
 /// One stream of such an application, which has its own thread.

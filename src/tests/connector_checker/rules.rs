@@ -9,10 +9,10 @@ use crate::error::{Error, IncompleteReason, StreamError};
 use crate::events::{Event, Events};
 use crate::offsets::Offsets;
 use crate::stream::Message;
-use crate::tests::main_checker::costs::Costs;
-use crate::tests::main_checker::history::{History, Streams};
-use crate::tests::main_checker::load::DISTANCE;
-use crate::tests::main_checker::topics::{FOREIGN, Log, Topic, Topics, number};
+use crate::tests::connector_checker::costs::Costs;
+use crate::tests::connector_checker::history::{History, Streams};
+use crate::tests::connector_checker::load::DISTANCE;
+use crate::tests::connector_checker::topics::{FOREIGN, Log, Topic, Topics, number};
 use crate::tests::simulation::now;
 
 /// The facts of one history, as the applications and the servers see them.
