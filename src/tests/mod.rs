@@ -1,9 +1,9 @@
 //! Tests across all layers.
 //!
 //! - `connector_checker`: histories of whole connectors, on a simulated cluster and network
-//! - `checker`: searches the orders of one member's operations and threads
 //! - `group_checker`: histories of a group, on a ZooKeeper in memory
 //! - `logged_warnings`: records the warnings of a call
+//! - `member_checker`: searches the orders of one member's operations and threads
 //! - `memory_bound`: the memory formula of `queued.max.bytes`
 //! - `mutated_bytes`: damaged input for all decoders
 //! - `own_process`: runs a test in another process, for its own logger or to measure its memory
@@ -13,12 +13,12 @@
 //! - `simulation`: runs threads in an order that a seed chooses
 //! - `thread_exits`: threads that end during a shutdown
 
-mod checker;
 #[cfg(feature = "embedded")]
 mod connector_checker;
 #[cfg(feature = "embedded")]
 mod group_checker;
 pub(crate) mod logged_warnings;
+mod member_checker;
 #[cfg(all(feature = "embedded", feature = "zstd"))]
 mod memory_bound;
 pub(crate) mod mutated_bytes;

@@ -71,7 +71,7 @@ mod task {
     use std::time::Instant;
 
     use crate::stream::{MessageStream, PolledStream};
-    use crate::tests::checker::Woken;
+    use crate::tests::member_checker::Woken;
     use crate::tests::simulation::now;
 
     /// Awaits one call after the other. `poll` gets the start of its call.

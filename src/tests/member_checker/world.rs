@@ -13,12 +13,12 @@ use crate::events::Event;
 use crate::fetch::tests::PartitionSteps;
 use crate::partition::Next;
 use crate::stream::{BatchLimits, Message, MessageStream};
-use crate::tests::checker::book::{Checked, LastCommit};
-use crate::tests::checker::log::Content;
-use crate::tests::checker::operation::{Handler, Op};
-use crate::tests::checker::rig::{Rig, id, number, partition};
-use crate::tests::checker::servers::{INTERLUDE, Point, Reply, Servers, reach};
-use crate::tests::checker::setup::Setup;
+use crate::tests::member_checker::book::{Checked, LastCommit};
+use crate::tests::member_checker::log::Content;
+use crate::tests::member_checker::operation::{Handler, Op};
+use crate::tests::member_checker::rig::{Rig, id, number, partition};
+use crate::tests::member_checker::servers::{INTERLUDE, Point, Reply, Servers, reach};
+use crate::tests::member_checker::setup::Setup;
 use crate::tests::simulation;
 
 /// Runs `ops` on short logs, and then lets the member finish without faults.

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::protocol::{Codec, MessageFormat, MessageSetBuilder};
-use crate::tests::checker::setup::{FETCH_SIZE, Setup};
+use crate::tests::member_checker::setup::{FETCH_SIZE, Setup};
 
 /// The content of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

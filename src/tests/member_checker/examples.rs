@@ -1,13 +1,13 @@
 //! Shrunk sequences that have shown a fault.
 
 use crate::protocol::MessageFormat;
-use crate::tests::checker::log::Content::{Bad, Messages};
-use crate::tests::checker::operation::Handler::Succeeds;
-use crate::tests::checker::operation::Op::*;
-use crate::tests::checker::servers::Point;
-use crate::tests::checker::servers::Reply::{Broken, Entries, Withheld};
-use crate::tests::checker::setup::{Settings, Setup};
-use crate::tests::checker::world::run;
+use crate::tests::member_checker::log::Content::{Bad, Messages};
+use crate::tests::member_checker::operation::Handler::Succeeds;
+use crate::tests::member_checker::operation::Op::*;
+use crate::tests::member_checker::servers::Point;
+use crate::tests::member_checker::servers::Reply::{Broken, Entries, Withheld};
+use crate::tests::member_checker::setup::{Settings, Setup};
+use crate::tests::member_checker::world::run;
 
 const JOB: Setup = Setup {
     settings: Settings {

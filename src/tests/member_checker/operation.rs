@@ -3,8 +3,8 @@
 use std::mem::discriminant;
 
 use crate::support::Random;
-use crate::tests::checker::log::Content;
-use crate::tests::checker::servers::{Point, Reply};
+use crate::tests::member_checker::log::Content;
+use crate::tests::member_checker::servers::{Point, Reply};
 
 /// One step of a broker, the member or the application. The first number is a partition, or the stream that reads it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use crate::error::StreamError;
 use crate::queue::ChunkQueue;
 use crate::stream::{BatchLimits, Message, MessageStream, PolledStream};
 use crate::sync;
-use crate::tests::checker::servers::Servers;
+use crate::tests::member_checker::servers::Servers;
 use crate::tests::simulation::wait_for;
 
 pub(super) struct Task<'a> {

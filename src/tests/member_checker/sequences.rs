@@ -3,11 +3,11 @@
 use std::time::Instant;
 
 use crate::support::{Random, is_log_printed};
-use crate::tests::checker::log::Content;
-use crate::tests::checker::operation::{Op, random_log_changes, random_sequence};
-use crate::tests::checker::servers::Reply;
-use crate::tests::checker::setup::{Settings, Setup};
-use crate::tests::checker::world::run;
+use crate::tests::member_checker::log::Content;
+use crate::tests::member_checker::operation::{Op, random_log_changes, random_sequence};
+use crate::tests::member_checker::servers::Reply;
+use crate::tests::member_checker::setup::{Settings, Setup};
+use crate::tests::member_checker::world::run;
 use crate::tests::search::{seeds, shrink};
 
 #[test]

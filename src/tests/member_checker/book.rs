@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use crate::cluster::{LogOrigin, TopicId};
 use crate::protocol::MessageFormat;
-use crate::tests::checker::log::{Content, Log};
-use crate::tests::checker::setup::Setup;
+use crate::tests::member_checker::log::{Content, Log};
+use crate::tests::member_checker::setup::Setup;
 
 /// The text of a broken rule, which begins with its name.
 pub(super) type Checked = Result<(), String>;

@@ -20,9 +20,9 @@ use crate::protocol::{
     MessageFormat, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetTime, Reader,
     Response,
 };
-use crate::tests::checker::book::{Book, Checked};
-use crate::tests::checker::log::PRODUCER;
-use crate::tests::checker::setup::{FETCH_SIZE, Setup};
+use crate::tests::member_checker::book::{Book, Checked};
+use crate::tests::member_checker::log::PRODUCER;
+use crate::tests::member_checker::setup::{FETCH_SIZE, Setup};
 use crate::tests::simulation;
 use crate::thread::{StopSignal, Stopper};
 use crate::topics::{Sighting, Sightings};

@@ -13,13 +13,13 @@ use crate::queue::HAND_OVERS;
 use crate::stream::{BatchLimits, Message, MessageStream};
 use crate::support::{Random, search_depth};
 use crate::sync;
-use crate::tests::checker::book::{Checked, Duty};
-use crate::tests::checker::log::Content;
-use crate::tests::checker::rig::{Rig, id, number, partition};
-use crate::tests::checker::servers::{Reply, Servers};
-use crate::tests::checker::setup::{LARGE_QUEUE, Settings, Setup};
+use crate::tests::member_checker::book::{Checked, Duty};
+use crate::tests::member_checker::log::Content;
+use crate::tests::member_checker::rig::{Rig, id, number, partition};
+use crate::tests::member_checker::servers::{Reply, Servers};
+use crate::tests::member_checker::setup::{LARGE_QUEUE, Settings, Setup};
 #[cfg(feature = "async")]
-use crate::tests::checker::task::Task;
+use crate::tests::member_checker::task::Task;
 use crate::tests::search::{seeds, shrink};
 use crate::tests::simulation::{explore, interrupt_after, spawn, switch, wait_for};
 

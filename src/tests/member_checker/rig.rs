@@ -22,7 +22,7 @@ use crate::protocol::OffsetTime;
 use crate::queue::{Offers, PartitionTopicInfo};
 use crate::stream::{Message, MessageStream, StreamQueues};
 use crate::sync;
-use crate::tests::checker::servers::{ModelBroker, Point, Servers, address, reach};
+use crate::tests::member_checker::servers::{ModelBroker, Point, Servers, address, reach};
 use crate::tests::simulation::{JoinHandle, spawn, wait_for};
 use crate::thread::{StopSignal, Stopper};
 

@@ -12,11 +12,11 @@ use crate::stream::SEEK_WAIT;
 use crate::stream::{Message, MessageStream};
 use crate::support::Random;
 use crate::sync;
-use crate::tests::checker::book::Checked;
-use crate::tests::checker::log::Content;
-use crate::tests::checker::rig::{Rig, id, number, partition};
-use crate::tests::checker::servers::Servers;
-use crate::tests::checker::setup::Setup;
+use crate::tests::member_checker::book::Checked;
+use crate::tests::member_checker::log::Content;
+use crate::tests::member_checker::rig::{Rig, id, number, partition};
+use crate::tests::member_checker::servers::Servers;
+use crate::tests::member_checker::setup::Setup;
 use crate::tests::search::seeds;
 use crate::tests::simulation::{JoinHandle, explore, interrupt_after, sleep, spawn};
 
