@@ -1,6 +1,6 @@
 //! Locks, atomics, threads, sockets and the clock of the code that the checkers run.
 //!
-//! Tests replace them by those of `src/tests/simulation`, where a seed chooses the order of threads.
+//! Tests replace them by those of `src/tests/simulator`, where a seed chooses the order of threads.
 //!
 //! A thread takes locks in this order, and never holds two alternatives of one line (`embedded` and `cli` have
 //! separate locks):
@@ -18,7 +18,7 @@
 //! the Kerberos cache during those to a KDC. The listener can run under line 1, and the commit hook also under line 2.
 
 #[cfg(test)]
-pub(crate) use crate::tests::simulation::{
+pub(crate) use crate::tests::simulator::{
     AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Condvar, Mutex, MutexGuard, RawThread,
     now, random, receive, receive_or_stop, thread_id,
 };
@@ -30,7 +30,7 @@ pub(crate) use {
 };
 
 #[cfg(all(test, feature = "embedded"))]
-pub(crate) use crate::tests::simulation::{TcpListener, TcpStream};
+pub(crate) use crate::tests::simulator::{TcpListener, TcpStream};
 #[cfg(all(not(test), feature = "embedded"))]
 pub(crate) use std::net::TcpListener;
 #[cfg(not(all(test, feature = "embedded")))]

@@ -54,7 +54,7 @@ fn record(address: SocketAddr, sign: i64) {
 fn with_ranks<T>(mut action: impl FnMut(&mut Ranks) -> T) -> T {
     #[cfg(all(test, feature = "embedded"))]
     {
-        use crate::tests::simulation::{host, in_network};
+        use crate::tests::simulator::{host, in_network};
         if let Some(result) = in_network(|it| action(it.ranks.entry(host()).or_default())) {
             return result;
         }

@@ -92,7 +92,7 @@ impl EmbeddedCluster {
         let tick = TICK;
         // The ticks would take a fifth of the time of a search.
         #[cfg(test)]
-        let tick = crate::tests::simulation::in_network(|_| 5 * tick).unwrap_or(tick);
+        let tick = crate::tests::simulator::in_network(|_| 5 * tick).unwrap_or(tick);
         let ticking = Arc::clone(&controller);
         let ticker = ShutdownableThread::start("embedded-controller", move |stop| {
             while stop.pause(tick) {

@@ -23,7 +23,7 @@ impl ReservedPort {
     /// Reserves a port. 0 selects any free port.
     pub(crate) fn new(port: u16) -> io::Result<Self> {
         #[cfg(test)]
-        if let Some(address) = crate::tests::simulation::in_network(|it| it.reserve(port)) {
+        if let Some(address) = crate::tests::simulator::in_network(|it| it.reserve(port)) {
             return Ok(Self {
                 address,
                 _bound: None,

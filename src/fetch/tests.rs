@@ -31,7 +31,7 @@ use crate::queue::{BufferPool, ChunkQueue, PartitionTopicInfo, QueueEntry};
 use crate::runtime::TcpStream;
 use crate::runtime::{now, sleep};
 use crate::support::wait_until;
-use crate::tests::simulation::simulate;
+use crate::tests::simulator::simulate;
 use crate::thread::{StopSignal, Stopper};
 
 mod confirmations;

@@ -100,7 +100,7 @@ impl Rejection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::simulation::{simulate, sleep};
+    use crate::tests::simulator::{simulate, sleep};
 
     #[test]
     fn the_pause_doubles_up_to_a_minute_until_a_reset() {

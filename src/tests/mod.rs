@@ -10,7 +10,7 @@
 //! - `panicking_logger`: ends each vital thread of a member
 //! - `search`: the seeds of the checkers, and the shrinking of a failure
 //! - `simulated`: named tests of whole clients and clusters, on the simulated clock and network
-//! - `simulation`: runs threads in an order that a seed chooses
+//! - `simulator`: runs threads in an order that a seed chooses
 //! - `thread_exits`: threads that end during a shutdown
 
 #[cfg(feature = "embedded")]
@@ -28,7 +28,7 @@ mod panicking_logger;
 mod search;
 #[cfg(feature = "embedded")]
 mod simulated;
-pub(crate) mod simulation;
+pub(crate) mod simulator;
 #[cfg(all(feature = "embedded", unix))]
 mod thread_exits;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::cluster::TopicPartition;
 use crate::coordination::{ConsumerThreadId, GroupRegistry};
-use crate::tests::simulation::{explore, spawn, wait_for};
+use crate::tests::simulator::{explore, spawn, wait_for};
 use crate::thread::Stopper;
 use crate::zk::tests::in_memory::{Fault, MemoryZooKeeper, SESSION_TIMEOUT, Server, Target, Trap};
 use crate::zk::{NodeLifetime, ZkClient};

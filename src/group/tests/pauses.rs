@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::group::ListenerMethod;
 use crate::group::tests::harness::{DeliveryHarness, orders};
-use crate::tests::simulation::{explore, spawn};
+use crate::tests::simulator::{explore, spawn};
 use crate::topics::{Sighting, TopicStamp};
 
 #[test]

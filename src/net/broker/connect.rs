@@ -29,7 +29,7 @@ pub(super) fn resolve(
         return Ok(targets);
     }
     #[cfg(all(test, feature = "embedded"))]
-    if let Some(resolved) = crate::tests::simulation::in_network(|it| it.resolve(address)) {
+    if let Some(resolved) = crate::tests::simulator::in_network(|it| it.resolve(address)) {
         return resolved;
     }
     if let Ok(ip) = address.host.parse::<IpAddr>() {

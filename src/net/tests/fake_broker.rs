@@ -12,7 +12,7 @@ use socket2::{Domain, SockAddr, SockRef, Socket, Type};
 use crate::cluster::{Broker, BrokerAddress};
 use crate::protocol::{Reader, Request, RequestHeader, Response, response_frame};
 use crate::runtime::{JoinHandle, spawn};
-use crate::tests::simulation::{TcpListener, TcpStream};
+use crate::tests::simulator::{TcpListener, TcpStream};
 
 /// The action on the connection after a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

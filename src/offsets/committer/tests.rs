@@ -14,7 +14,7 @@ use crate::offsets::auto_commit::AutoCommit;
 use crate::offsets::owned_partitions::OwnedPartition;
 use crate::queue::{ChunkQueue, PartitionTopicInfo};
 use crate::runtime::{now, scope, sleep};
-use crate::tests::simulation::simulate;
+use crate::tests::simulator::simulate;
 use crate::thread::Stopper;
 
 use super::*;

@@ -8,7 +8,7 @@ pub(super) use crate::error::{Error, ErrorCode};
 pub(super) use crate::events::Event;
 pub(super) use crate::offsets::offset_store::StartOffset::{At, First};
 pub(super) use crate::offsets::tests::member::orders;
-pub(super) use crate::tests::simulation::simulate;
+pub(super) use crate::tests::simulator::simulate;
 
 use crate::cluster::OFFSETS_TOPIC;
 use crate::context::Context;
@@ -16,7 +16,7 @@ use crate::embedded::{EmbeddedCluster, ResponseFault};
 use crate::events::Events;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::offsets::{ZooKeeperDirectory, built_in_store};
-use crate::tests::simulation::SimulatedCluster;
+use crate::tests::simulator::SimulatedCluster;
 use crate::thread::Stopper;
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 use crate::zk::{NodeLifetime, ZkClient};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::stream::{BatchLimits, Message, MessageStream};
 use crate::tests::connector_checker::history::BufferStep;
 use crate::tests::connector_checker::worker::{POLL, Worker, WorkerState};
-use crate::tests::simulation::FOREVER;
+use crate::tests::simulator::FOREVER;
 
 /// One stream of such an application, which has its own thread.
 pub(super) struct BufferingStream<'a> {

@@ -16,7 +16,7 @@ use crate::tests::connector_checker::topics::number;
 use crate::tests::connector_checker::worker::Worker;
 use crate::tests::group_checker::MEMBERS;
 use crate::tests::logged_warnings::warnings_of;
-use crate::tests::simulation::{
+use crate::tests::simulator::{
     FOREVER, NetworkFault, Route, network, now, simulate_seed, sleep, wait_for,
 };
 use crate::zk::tests::in_memory::Server;

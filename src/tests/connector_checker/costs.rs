@@ -7,7 +7,7 @@ use crate::cluster::TopicPartition;
 use crate::stream::Message;
 use crate::tests::connector_checker::history::{History, Streams};
 use crate::tests::connector_checker::load::FETCH;
-use crate::tests::simulation::now;
+use crate::tests::simulator::now;
 
 /// A worker may send this many times the requests that it needs.
 const FACTOR: usize = 3;

@@ -12,7 +12,7 @@ use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::search::search;
 use crate::tests::simulated::members::{GROUP, TOPIC, connect, events_so_far, orders, take};
-use crate::tests::simulation::{SimulatedCluster, simulate_seed, sleep};
+use crate::tests::simulator::{SimulatedCluster, simulate_seed, sleep};
 use crate::{ConsumerConfigBuilder, ConsumerConnector, Event, MessageStream};
 
 /// The messages after each election, and so the most that the next one loses.

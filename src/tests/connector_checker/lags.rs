@@ -14,7 +14,7 @@ use crate::tests::connector_checker::layout::Layout;
 use crate::tests::group_checker::pick;
 use crate::tests::search::search;
 use crate::tests::simulated::members::{GROUP, TOPIC, connect, orders, timed};
-use crate::tests::simulation::{SimulatedCluster, network, set_host, simulate_seed, sleep};
+use crate::tests::simulator::{SimulatedCluster, network, set_host, simulate_seed, sleep};
 use crate::{ConsumerConfigBuilder, ConsumerConnector, MessageStream, StreamError};
 
 /// Each partition has a replica on each of the three brokers, and begins at the broker with the same number.

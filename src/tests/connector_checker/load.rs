@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::support::Random;
 use crate::tests::connector_checker::topics::NAMES;
 use crate::tests::group_checker::pick;
-use crate::tests::simulation::SharedLink;
+use crate::tests::simulator::SharedLink;
 
 /// The bytes of a usual message. A fetch returns one for each partition, which is a *turn*.
 pub(super) const MESSAGE: usize = 16_000;

@@ -13,7 +13,7 @@ use crate::tests::simulated::members::old_logs::{
     OldCluster, OldLog, PRESENT, Past, UPGRADE, system_time, timed_message,
 };
 use crate::tests::simulated::members::{GROUP, TOPIC, connect, events_so_far, orders};
-use crate::tests::simulation::{SimulatedCluster, simulate_seed};
+use crate::tests::simulator::{SimulatedCluster, simulate_seed};
 use crate::{
     ConsumerConfigBuilder, ConsumerConnector, Error, Event, GroupAdmin, IncompleteReason,
     IsolationLevel, MessageStream, OffsetTime, ResetTarget, StreamError, TopicScan, TopicSelection,

@@ -16,7 +16,7 @@ use crate::tests::connector_checker::history::BrokerFault;
 use crate::tests::connector_checker::rules::Ledger;
 use crate::tests::connector_checker::servers::Servers;
 use crate::tests::connector_checker::topics::number;
-use crate::tests::simulation::{RequestTap, host, set_tap, sleep};
+use crate::tests::simulator::{RequestTap, host, set_tap, sleep};
 use crate::topics::TopicStamp;
 use crate::zk::tests::in_memory::Server;
 

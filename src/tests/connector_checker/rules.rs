@@ -13,7 +13,7 @@ use crate::tests::connector_checker::costs::Costs;
 use crate::tests::connector_checker::history::{History, Streams};
 use crate::tests::connector_checker::load::DISTANCE;
 use crate::tests::connector_checker::topics::{FOREIGN, Log, Topic, Topics, number};
-use crate::tests::simulation::now;
+use crate::tests::simulator::now;
 
 /// The facts of one history, as the applications and the servers see them.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use crate::tests::group_checker::pick;
 use crate::tests::search::search;
 use crate::tests::simulated::members::old_logs::{PRESENT, system_time, timed_message};
 use crate::tests::simulated::members::{GROUP, TOPIC};
-use crate::tests::simulation::{SimulatedCluster, network, now, simulate_seed, sleep, spawn};
+use crate::tests::simulator::{SimulatedCluster, network, now, simulate_seed, sleep, spawn};
 use crate::{ConsumerConfigBuilder, Error, IncompleteReason, StreamError, TopicScan};
 
 /// Also the brokers.

@@ -13,7 +13,7 @@ use crate::tests::connector_checker::history::{History, Outage};
 use crate::tests::connector_checker::load::{DISTANCE, FETCH, Load, MESSAGE, Quota, THROTTLE};
 use crate::tests::connector_checker::rules::Ledger;
 use crate::tests::connector_checker::topics::{FOREIGN, Log, NAMES, number};
-use crate::tests::simulation::{FOREVER, NetworkFault, Route, SimulatedCluster, network};
+use crate::tests::simulator::{FOREVER, NetworkFault, Route, SimulatedCluster, network};
 use crate::thread::Stopper;
 
 /// No lock is held across a point where the thread can change.

@@ -9,7 +9,7 @@ use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::search::search;
 use crate::tests::simulated::members::{GROUP, TOPIC, connect, take};
-use crate::tests::simulation::{NetworkFault, SimulatedCluster, network, simulate_seed, sleep};
+use crate::tests::simulator::{NetworkFault, SimulatedCluster, network, simulate_seed, sleep};
 
 const PAUSE: Duration = Duration::from_secs(20);
 

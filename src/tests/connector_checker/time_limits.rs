@@ -12,7 +12,7 @@ use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::search::search;
 use crate::tests::simulated::members::{GROUP, TOPIC, connect, timed};
-use crate::tests::simulation::{SimulatedCluster, simulate_seed, sleep};
+use crate::tests::simulator::{SimulatedCluster, simulate_seed, sleep};
 use crate::{ConsumerConnector, IncompleteReason};
 
 /// The time after its limit in which a run finishes its message and leaves.

@@ -19,7 +19,7 @@ use crate::tests::connector_checker::history::{BufferStep, History, Reaction, St
 use crate::tests::connector_checker::load::FETCH;
 use crate::tests::connector_checker::rules::Ledger;
 use crate::tests::connector_checker::servers::Servers;
-use crate::tests::simulation::{FOREVER, JoinHandle, now, set_host, sleep, sleep_until, spawn};
+use crate::tests::simulator::{FOREVER, JoinHandle, now, set_host, sleep, sleep_until, spawn};
 use crate::topics::{TopicChange, TopicStamp};
 
 /// How long an application that polls waits for a batch.

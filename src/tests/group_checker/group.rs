@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use crate::tests::group_checker::history::{History, Step};
 use crate::tests::group_checker::process::Process;
 use crate::tests::group_checker::rules::{Ledger, MAX_PARTITIONS, OWNERS, TOPIC};
-use crate::tests::simulation::{explore, now, sleep};
+use crate::tests::simulator::{explore, now, sleep};
 use crate::zk::tests::in_memory::MemoryZooKeeper;
 
 /// The time in which a group must settle after the last step.

@@ -21,7 +21,7 @@ use crate::stream::StreamQueues;
 use crate::tests::group_checker::first_starts::StartLedger;
 use crate::tests::group_checker::history::History;
 use crate::tests::group_checker::rules::{Ledger, OWNERS, Reader, TOPIC, number};
-use crate::tests::simulation::{JoinHandle, spawn};
+use crate::tests::simulator::{JoinHandle, spawn};
 use crate::zk::ZkClient;
 use crate::zk::tests::in_memory::MemoryZooKeeper;
 

@@ -18,7 +18,7 @@ use crate::tests::member_checker::rig::{Rig, id, number, partition};
 use crate::tests::member_checker::servers::Servers;
 use crate::tests::member_checker::setup::Setup;
 use crate::tests::search::seeds;
-use crate::tests::simulation::{JoinHandle, explore, interrupt_after, sleep, spawn};
+use crate::tests::simulator::{JoinHandle, explore, interrupt_after, sleep, spawn};
 
 #[test]
 fn abandoned_messages_break_no_rule() {

@@ -23,7 +23,7 @@ use crate::queue::{Offers, PartitionTopicInfo};
 use crate::stream::{Message, MessageStream, StreamQueues};
 use crate::sync;
 use crate::tests::member_checker::servers::{ModelBroker, Point, Servers, address, reach};
-use crate::tests::simulation::{JoinHandle, spawn, wait_for};
+use crate::tests::simulator::{JoinHandle, spawn, wait_for};
 use crate::thread::{StopSignal, Stopper};
 
 pub(super) struct Rig {

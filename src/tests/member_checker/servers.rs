@@ -23,7 +23,7 @@ use crate::protocol::{
 use crate::tests::member_checker::book::{Book, Checked};
 use crate::tests::member_checker::log::PRODUCER;
 use crate::tests::member_checker::setup::{FETCH_SIZE, Setup};
-use crate::tests::simulation;
+use crate::tests::simulator;
 use crate::thread::{StopSignal, Stopper};
 use crate::topics::{Sighting, Sightings};
 
@@ -55,7 +55,7 @@ thread_local!(pub(super) static INTERLUDE: RefCell<Option<Interlude>> = const { 
 pub(super) fn reach(point: Point) {
     match INTERLUDE.with_borrow(Clone::clone) {
         Some(interlude) => interlude(point),
-        None => simulation::switch(),
+        None => simulator::switch(),
     }
 }
 
@@ -361,7 +361,7 @@ impl LeaderConnection for ModelBroker {
         };
         if !has_data {
             // Without a round trip, a request that does not wait would stop the clock.
-            simulation::sleep(request.max_wait + Duration::from_micros(100));
+            simulator::sleep(request.max_wait + Duration::from_micros(100));
             *self.servers.long_polls.lock() +=
                 usize::from(request.max_wait == Duration::from_millis(100));
         }

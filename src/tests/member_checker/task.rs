@@ -10,7 +10,7 @@ use crate::queue::ChunkQueue;
 use crate::stream::{BatchLimits, Message, MessageStream, PolledStream};
 use crate::sync;
 use crate::tests::member_checker::servers::Servers;
-use crate::tests::simulation::wait_for;
+use crate::tests::simulator::wait_for;
 
 pub(super) struct Task<'a> {
     stream: PolledStream,

@@ -21,7 +21,7 @@ use crate::tests::member_checker::setup::{LARGE_QUEUE, Settings, Setup};
 #[cfg(feature = "async")]
 use crate::tests::member_checker::task::Task;
 use crate::tests::search::{seeds, shrink};
-use crate::tests::simulation::{explore, interrupt_after, spawn, switch, wait_for};
+use crate::tests::simulator::{explore, interrupt_after, spawn, switch, wait_for};
 
 #[test]
 fn random_orders_of_threads_break_no_rule() {

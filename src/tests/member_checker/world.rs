@@ -19,11 +19,11 @@ use crate::tests::member_checker::operation::{Handler, Op};
 use crate::tests::member_checker::rig::{Rig, id, number, partition};
 use crate::tests::member_checker::servers::{INTERLUDE, Point, Reply, Servers, reach};
 use crate::tests::member_checker::setup::Setup;
-use crate::tests::simulation;
+use crate::tests::simulator;
 
 /// Runs `ops` on short logs, and then lets the member finish without faults.
 pub(super) fn run(setup: Setup, ops: &[Op]) -> Checked {
-    simulation::alone(|| {
+    simulator::alone(|| {
         let servers = Servers::new(setup);
         for book in &servers.books {
             (0..setup.appends()).for_each(|_| book.lock().append(&setup, Content::Messages));
@@ -652,7 +652,7 @@ impl World {
     fn begin_round(&self, round: usize) {
         // After each pause, a fetcher spends a step on the topic id. So the next rounds must follow at once.
         if !self.servers().setup.settings.has_origins || round.is_multiple_of(4) {
-            simulation::sleep(Duration::from_millis(250));
+            simulator::sleep(Duration::from_millis(250));
         }
         // As the thread `job` does every three seconds, also if no stream waits for the group.
         if round % 12 == 11 {

@@ -10,7 +10,7 @@ pub(super) use crate::embedded::{
 };
 use crate::tests::simulated::members::events_so_far;
 pub(super) use crate::tests::simulated::members::{GROUP, TOPIC, connect, orders, take, timed};
-pub(super) use crate::tests::simulation::{
+pub(super) use crate::tests::simulator::{
     FOREVER, NetworkFault, Route, SimulatedCluster, network, now, simulate, sleep,
 };
 pub(super) use crate::{

@@ -61,7 +61,7 @@ pub(super) use super::harness::{millis, seconds};
 use crate::embedded::ClusterBuilder;
 pub(super) use crate::runtime::{now, receive_within, scope, sleep, spawn};
 pub(super) use crate::support::{Cluster, LIMIT, POLL, wait_until};
-pub(super) use crate::tests::simulation::{SimulatedCluster, simulate};
+pub(super) use crate::tests::simulator::{SimulatedCluster, simulate};
 
 /// The pause between two messages of a [`BrokerGroup`]. Each message costs CPU time.
 const PAUSE: Duration = millis(150);

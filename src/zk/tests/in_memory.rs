@@ -15,7 +15,7 @@ use crate::embedded::zookeeper::{
     Database, EmbeddedServer, EventSink, LocalEvents, Operation, WatchType, WriteOutcome,
 };
 use crate::embedded::{CreateMode, EmbeddedZooKeeper, LocalEvent, NodeError, Stat};
-use crate::tests::simulation::{in_network, now, sleep, sleep_until, switch};
+use crate::tests::simulator::{in_network, now, sleep, sleep_until, switch};
 use crate::thread::ShutdownableThread;
 use crate::zk::link::{Link, Pipeline};
 use crate::zk::request::{Outcome, ZkRequest, ZkResponse};

@@ -214,11 +214,11 @@ impl RequestHandler {
         self.shared.cluster.log_request(api, client_id.to_owned());
         let fault = self.faults.take_response(api);
         #[cfg(test)]
-        let fault =
-            match crate::tests::simulation::tap().map(|it| it.before(self.id, api, &request)) {
-                Some(std::ops::ControlFlow::Break(())) => return Reaction::Close,
-                tapped => fault.or(tapped.and_then(|it| it.continue_value()?)),
-            };
+        let fault = match crate::tests::simulator::tap().map(|it| it.before(self.id, api, &request))
+        {
+            Some(std::ops::ControlFlow::Break(())) => return Reaction::Close,
+            tapped => fault.or(tapped.and_then(|it| it.continue_value()?)),
+        };
         let context = RequestContext {
             version,
             client_id,
@@ -231,7 +231,7 @@ impl RequestHandler {
         };
         let response = execute(self, &request, &context);
         #[cfg(test)]
-        crate::tests::simulation::tap().inspect(|it| it.after(&request, &response));
+        crate::tests::simulator::tap().inspect(|it| it.after(&request, &response));
         let correlation_id = match fault {
             Some(ResponseFault::WrongCorrelationId) => header.correlation_id.wrapping_sub(1),
             _ => header.correlation_id,

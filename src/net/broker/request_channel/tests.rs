@@ -19,7 +19,7 @@ use crate::protocol::{
 };
 use crate::runtime::TcpStream;
 use crate::runtime::{now, spawn};
-use crate::tests::simulation::simulate;
+use crate::tests::simulator::simulate;
 
 use harness::*;
 

@@ -19,7 +19,7 @@ use crate::protocol::{
 };
 use crate::runtime::TcpStream;
 use crate::runtime::{now, sleep};
-use crate::tests::simulation::simulate;
+use crate::tests::simulator::simulate;
 
 /// Longer than any successful test takes.
 const LONG: Duration = Duration::from_secs(20);

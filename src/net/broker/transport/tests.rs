@@ -14,7 +14,7 @@ use crate::net::broker::canceller::Canceller;
 use crate::protocol::{ApiVersionsRequest, MetadataRequest};
 use crate::runtime::now;
 use crate::support::{LIMIT, security_fixture, wait_until};
-use crate::tests::simulation::simulate;
+use crate::tests::simulator::simulate;
 use script::Certificate::{Expired, OfStranger, Valid, WrongName};
 use script::Step::*;
 use script::{Step, channel, channel_at, serve};

@@ -17,7 +17,7 @@ use crate::protocol::{
     Request, TopicMetadata,
 };
 use crate::runtime::{now, receive_within, scope};
-use crate::tests::simulation::simulate;
+use crate::tests::simulator::simulate;
 
 use harness::*;
 

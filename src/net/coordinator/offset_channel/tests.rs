@@ -16,7 +16,7 @@ use crate::protocol::{
     FullOffsetFetchResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchResponse,
 };
 use crate::runtime::{now, scope, sleep};
-use crate::tests::simulation::simulate;
+use crate::tests::simulator::simulate;
 use crate::thread::{StopSignal, Stopper};
 
 use super::*;

@@ -3,7 +3,7 @@
 use super::*;
 use crate::error::IncompleteReason;
 use crate::events::LOGGED;
-use crate::tests::simulation::alone;
+use crate::tests::simulator::alone;
 
 const ACK: (&str, &str) = ("consumed.on", "ack");
 

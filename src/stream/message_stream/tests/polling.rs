@@ -5,7 +5,7 @@ use std::task::{Poll, Wake, Waker};
 
 use super::*;
 use crate::stream::PolledStream;
-use crate::tests::simulation::alone;
+use crate::tests::simulator::alone;
 
 #[test]
 fn a_message_that_no_poll_has_returned_is_not_in_flight() {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::monitoring::prometheus_text;
 use crate::support::Components;
 use crate::tests::simulated::harness::*;
-use crate::tests::simulation::simulate_seed;
+use crate::tests::simulator::simulate_seed;
 use crate::{BatchLimits, StreamError};
 
 const INTERVAL: Duration = seconds(30);

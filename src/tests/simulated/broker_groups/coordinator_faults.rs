@@ -6,7 +6,7 @@ use crate::Event;
 use crate::embedded::{Api, ConnectionFault};
 use crate::tests::simulated::members::one_coordinator::*;
 use crate::tests::simulated::members::*;
-use crate::tests::simulation::{FOREVER, NetworkFault, Route, network};
+use crate::tests::simulator::{FOREVER, NetworkFault, Route, network};
 
 const SESSION: Duration = seconds(10);
 

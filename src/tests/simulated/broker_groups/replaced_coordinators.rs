@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use crate::embedded::{Api, ClusterBuilder, ConnectionFault, EmbeddedCluster, ResponseFault};
 use crate::tests::simulated::members::one_coordinator::*;
 use crate::tests::simulated::members::*;
-use crate::tests::simulation::network;
+use crate::tests::simulator::network;
 use crate::{ConsumerConfigBuilder, ErrorCode, Event};
 
 const SESSION: Duration = seconds(10);

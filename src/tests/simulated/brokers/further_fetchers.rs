@@ -7,7 +7,7 @@ use std::num::NonZeroU32;
 use crate::support::Random;
 use crate::tests::search::seeds;
 use crate::tests::simulated::harness::*;
-use crate::tests::simulation::simulate_seed;
+use crate::tests::simulator::simulate_seed;
 use reading::{Reading, distant, further_fetchers, small, write};
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::embedded::{Api, BrokerVersion, EmbeddedCluster};
 use crate::sync::random;
 use crate::tests::simulated::members::*;
-use crate::tests::simulation::sleep;
+use crate::tests::simulator::sleep;
 use crate::{ConsumerConfigBuilder, ConsumerConnector, Event};
 
 /// A remote read that no fetch waits for.

@@ -4,7 +4,7 @@ use crate::embedded::{BrokerVersion, ConnectionFault, EmbeddedCluster};
 use crate::protocol::OffsetTime;
 use crate::tests::simulated::members::two_brokers::*;
 use crate::tests::simulated::members::*;
-use crate::tests::simulation::sleep;
+use crate::tests::simulator::sleep;
 use crate::{ConsumerConnector, Event};
 
 /// Returns the end of the log for a client that starts at broker 0.

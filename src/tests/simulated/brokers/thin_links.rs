@@ -2,7 +2,7 @@
 
 use crate::StreamError;
 use crate::tests::simulated::harness::*;
-use crate::tests::simulation::{SharedLink, spawn};
+use crate::tests::simulator::{SharedLink, spawn};
 
 /// In bytes a second. Each log needs 20 s.
 const RATE: usize = 10_000;

@@ -2,7 +2,7 @@
 
 use crate::sync::random;
 use crate::tests::simulated::harness::*;
-use crate::tests::simulation::{interrupt_after, spawn};
+use crate::tests::simulator::{interrupt_after, spawn};
 use crate::{ConnectorState, Error, StreamError};
 
 #[test]

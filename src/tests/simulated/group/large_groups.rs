@@ -1,7 +1,7 @@
 //! The requests that members send to ZooKeeper, and the warnings while a group grows.
 
 use crate::tests::simulated::harness::*;
-use crate::tests::simulation::{simulate_seed, spawn};
+use crate::tests::simulator::{simulate_seed, spawn};
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 use crate::{ConnectorState, TopicFilter};
 

@@ -2,7 +2,7 @@
 
 use crate::ConnectorState;
 use crate::tests::simulated::harness::*;
-use crate::tests::simulation::spawn;
+use crate::tests::simulator::spawn;
 
 #[test]
 fn a_second_seek_waits_for_the_join() {

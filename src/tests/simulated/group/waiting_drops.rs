@@ -4,7 +4,7 @@ use std::thread;
 
 use crate::tests::simulated::harness::*;
 use crate::tests::simulated::members::next;
-use crate::tests::simulation::spawn;
+use crate::tests::simulator::spawn;
 use crate::{ConnectorState, ConsumedOn};
 
 #[test]

@@ -2,7 +2,7 @@
 
 use crate::IncompleteReason::{self, CommitFailed, MissingMessages, ShutDown, TopicDeleted};
 use crate::tests::simulated::harness::*;
-use crate::tests::simulation::spawn;
+use crate::tests::simulator::spawn;
 use crate::{BatchLimits, ListenerResult, RebalanceListener};
 
 const DISK_FULL: &str = "the disk is full";

@@ -9,7 +9,7 @@ use crate::error::ErrorCode;
 use crate::protocol::{ListOffsetsRequest, OffsetTime};
 use crate::tests::simulated::harness::*;
 use crate::tests::simulated::members::old_logs::*;
-use crate::tests::simulation::{RequestTap, set_tap};
+use crate::tests::simulator::{RequestTap, set_tap};
 
 const LOG_END: i64 = 5;
 

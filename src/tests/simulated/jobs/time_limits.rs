@@ -8,7 +8,7 @@ use crate::support::observe_log;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulated::harness::*;
 use crate::tests::simulated::members::{consume, next};
-use crate::tests::simulation::spawn;
+use crate::tests::simulator::spawn;
 use crate::{ConnectorState, ConsumedOn, Error, StreamError};
 
 const LIMIT: Duration = seconds(5);

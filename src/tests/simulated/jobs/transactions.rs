@@ -10,7 +10,7 @@ use crate::sync::unix_millis;
 use crate::tests::group_checker::pick;
 use crate::tests::search::seeds;
 use crate::tests::simulated::harness::*;
-use crate::tests::simulation::simulate_seed;
+use crate::tests::simulator::simulate_seed;
 
 const MINUTE: i64 = 60_000;
 

@@ -31,7 +31,7 @@ fn a_commit_that_is_cancelled_in_its_write_hides_no_loss() {
         });
         let mut stream = crate::stream::PolledStream::new(stream);
         let (write, guard) = stream.begin_commit();
-        let cancelled = crate::tests::simulation::spawn(write);
+        let cancelled = crate::tests::simulator::spawn(write);
         sleep(millis(500));
         drop(guard);
         cancelled.join().unwrap().unwrap_err();

@@ -2,7 +2,7 @@
 
 use crate::embedded::ResponseFault;
 use crate::tests::simulated::harness::*;
-use crate::tests::simulation::spawn;
+use crate::tests::simulator::spawn;
 use crate::{Error, ErrorCode, OffsetsStorage};
 
 const LOADING: ErrorCode = ErrorCode::CoordinatorLoadInProgress;

@@ -9,7 +9,7 @@ use crate::protocol::{Codec, ProduceRequest};
 use crate::runtime::spawn;
 use crate::tests::simulated::members::old_logs::OldCluster;
 use crate::tests::simulated::producer::harness::*;
-use crate::tests::simulation::{RequestTap, set_tap};
+use crate::tests::simulator::{RequestTap, set_tap};
 
 #[test]
 fn messages_without_keys_rotate_across_calls() {

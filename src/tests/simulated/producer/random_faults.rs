@@ -10,7 +10,7 @@ use crate::runtime::spawn;
 use crate::support::{Random, search_depth};
 use crate::tests::search::seeds;
 use crate::tests::simulated::producer::harness::*;
-use crate::tests::simulation::simulate_seed;
+use crate::tests::simulator::simulate_seed;
 
 const SEEDS: u64 = 16;
 const BROKERS: i32 = 3;

@@ -2,7 +2,7 @@
 
 use crate::stream::{SEEK_WAIT, WARNING_WAIT};
 use crate::tests::simulated::harness::*;
-use crate::tests::simulation::spawn;
+use crate::tests::simulator::spawn;
 use crate::{ConsumedOn, IncompleteReason, Message, StreamError};
 
 #[test]

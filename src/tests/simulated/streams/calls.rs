@@ -72,7 +72,7 @@ mod task {
 
     use crate::stream::{MessageStream, PolledStream};
     use crate::tests::member_checker::Woken;
-    use crate::tests::simulation::now;
+    use crate::tests::simulator::now;
 
     /// Awaits one call after the other. `poll` gets the start of its call.
     pub(super) fn repeat<T>(

@@ -2,7 +2,7 @@
 
 use super::calls::BATCH_CALLS;
 use crate::tests::simulated::harness::*;
-use crate::tests::simulation::spawn;
+use crate::tests::simulator::spawn;
 use crate::{BatchLimits, IncompleteReason};
 
 const STOP_WAIT: Duration = seconds(3);

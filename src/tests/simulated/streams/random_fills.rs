@@ -13,7 +13,7 @@ use crate::runtime::spawn;
 use crate::support::Random;
 use crate::tests::search::seeds;
 use crate::tests::simulated::harness::*;
-use crate::tests::simulation::simulate_seed;
+use crate::tests::simulator::simulate_seed;
 use crate::{IsolationLevel, StreamError};
 
 const PARTITIONS: i32 = 4;

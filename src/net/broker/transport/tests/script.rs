@@ -26,7 +26,7 @@ use crate::protocol::{
 };
 use crate::runtime::{sleep, spawn};
 use crate::security::{provider, to_pem};
-use crate::tests::simulation::{TcpListener, TcpStream};
+use crate::tests::simulator::{TcpListener, TcpStream};
 
 pub(super) static TRUSTED: LazyLock<CertifiedIssuer<'static, KeyPair>> =
     LazyLock::new(|| authority("trusted"));

@@ -16,9 +16,9 @@ use parking_lot::Mutex;
 use crate::cluster::BrokerAddress;
 use crate::cluster::address_order::Ranks;
 use crate::tests::search::orders;
-use crate::tests::simulation::scheduler::{explore, host, now, restart_log_time, sleep};
-use crate::tests::simulation::shared_link::SharedLink;
-use crate::tests::simulation::wire::{CLIENT, SERVER, Wire};
+use crate::tests::simulator::scheduler::{explore, host, now, restart_log_time, sleep};
+use crate::tests::simulator::shared_link::SharedLink;
+use crate::tests::simulator::wire::{CLIENT, SERVER, Wire};
 
 /// Longer than any simulation.
 pub(crate) const FOREVER: Duration = Duration::from_secs(3600);

@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::tests::simulation::scheduler::now;
+use crate::tests::simulator::scheduler::now;
 
 /// Senders take turns in packets of this many milliseconds, as connections of TCP share a line.
 const PACKET_MILLIS: usize = 50;

@@ -9,8 +9,8 @@ use std::{fmt, io, thread};
 use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError};
 
 use crate::sync::real;
-use crate::tests::simulation::network::in_network;
-use crate::tests::simulation::scheduler::{
+use crate::tests::simulator::network::in_network;
+use crate::tests::simulator::scheduler::{
     has_threads, is_simulated, set_thread_name, sleep_until, sleep_while, spawn, switch, wait_for,
 };
 

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use socket2::Socket;
 
-use crate::tests::simulation::network::{Backlog, FOREVER, dial, in_network, network};
-use crate::tests::simulation::scheduler::{host, now, set_host, sleep, sleep_while};
-use crate::tests::simulation::wire::{CLIENT, SERVER, Wire};
+use crate::tests::simulator::network::{Backlog, FOREVER, dial, in_network, network};
+use crate::tests::simulator::scheduler::{host, now, set_host, sleep, sleep_while};
+use crate::tests::simulator::wire::{CLIENT, SERVER, Wire};
 
 #[derive(Debug)]
 pub(crate) enum TcpStream {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::tests::simulation::scheduler::{now, sleep_while};
+use crate::tests::simulator::scheduler::{now, sleep_while};
 
 pub(super) const CLIENT: usize = 0;
 pub(super) const SERVER: usize = 1;

@@ -377,7 +377,7 @@ mod tests {
     use std::sync::atomic::Ordering::SeqCst;
 
     use crate::tests::logged_warnings::warnings_of;
-    use crate::tests::simulation::{AtomicU64, Condvar, Mutex, RawThread};
+    use crate::tests::simulator::{AtomicU64, Condvar, Mutex, RawThread};
 
     use super::*;
 

@@ -10,9 +10,9 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
 pub(crate) use shuttle::thread::scope;
 
-pub(crate) use crate::tests::simulation::scheduler::{simulated_time_and_thread, without_steps};
-use crate::tests::simulation::{RawThread, receive, scheduler};
-pub(crate) use crate::tests::simulation::{TcpStream, now};
+pub(crate) use crate::tests::simulator::scheduler::{simulated_time_and_thread, without_steps};
+use crate::tests::simulator::{RawThread, receive, scheduler};
+pub(crate) use crate::tests::simulator::{TcpStream, now};
 
 pub(crate) struct JoinHandle<T> {
     thread: RawThread,

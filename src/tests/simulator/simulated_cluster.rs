@@ -6,7 +6,7 @@ use std::ops::{ControlFlow, Deref};
 use std::sync::{Arc, Weak};
 
 use crate::embedded::{Api, ClusterBuilder, EmbeddedCluster, ResponseFault};
-use crate::tests::simulation::Route;
+use crate::tests::simulator::Route;
 use crate::thread::ShutdownableThread;
 use crate::zk::tests::in_memory::MemoryZooKeeper;
 
