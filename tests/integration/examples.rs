@@ -7,9 +7,9 @@ use std::thread;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use rustix::process::Signal;
 
+use crate::kit::example::{RunningExample, example, produce_orders};
+use crate::kit::*;
 use crate::labs::programs::assert_passes;
-use crate::members::example::{RunningExample, example, produce_orders};
-use crate::members::*;
 use crate::support::*;
 
 const ALL: &[&str] = &[

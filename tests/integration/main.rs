@@ -18,8 +18,8 @@ mod packages;
 mod runner;
 mod source_tree;
 
-#[path = "../support/members/mod.rs"]
-mod members;
+#[path = "../support/kit/mod.rs"]
+mod kit;
 #[path = "../support/runtime.rs"]
 mod runtime;
 #[path = "../scenarios/mod.rs"]

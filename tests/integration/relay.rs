@@ -3,8 +3,8 @@
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::protocol::NewMessage;
 
-use crate::members::example::RunningExample;
-use crate::members::*;
+use crate::kit::example::RunningExample;
+use crate::kit::*;
 
 #[test]
 fn divides_the_values_once_both_topics_exist() {

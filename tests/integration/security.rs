@@ -13,8 +13,8 @@ use kafka_zk_consumer::{
     ConsumerConfigBuilder, ConsumerConnector, Error, ErrorCode, OffsetsStorage, SecurityProtocol,
 };
 
-use crate::members::secure_cluster::*;
-use crate::members::*;
+use crate::kit::secure_cluster::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

@@ -6,7 +6,7 @@ use std::thread;
 use kafka_zk_consumer::Event;
 
 use crate::brokers::{archives, old_logs};
-use crate::members::*;
+use crate::kit::*;
 use crate::scenarios::{
     broker_groups, for_broker_groups, leaving_zookeeper, offset_expiry, operations, transactions,
 };

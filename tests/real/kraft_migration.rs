@@ -3,7 +3,7 @@
 use std::io;
 use std::ops::Range;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

@@ -8,8 +8,8 @@
     clippy::unwrap_used
 )]
 
-#[path = "../support/members/mod.rs"]
-mod members;
+#[path = "../support/kit/mod.rs"]
+mod kit;
 #[path = "../support/runtime.rs"]
 mod runtime;
 #[path = "../scenarios/mod.rs"]

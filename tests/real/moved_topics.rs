@@ -5,7 +5,7 @@ use std::{env, fs, iter, thread};
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const GROUPS: [&str; 2] = ["slow", "quick"];

@@ -10,7 +10,7 @@ use assert_cmd::Command;
 use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::PartitionMetadata;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const PARTITIONS: i32 = 4;

@@ -10,7 +10,7 @@
 
 mod api;
 #[cfg(feature = "zstd")]
-#[path = "../support/members/archived.rs"]
+#[path = "../support/kit/archived.rs"]
 mod archived;
 #[path = "../support/cargo.rs"]
 mod cargo;

@@ -9,7 +9,7 @@ use kafka_zk_consumer::protocol::{
 };
 use kafka_zk_consumer::{AutoOffsetReset, ConsumerConfig, Event, TopicFilter, TopicPartition};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 pub(crate) fn reads_every_codec_with_only_bootstrap_servers(cluster: &mut impl Coordinators) {

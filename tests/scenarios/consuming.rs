@@ -9,7 +9,7 @@ use kafka_zk_consumer::protocol::{
 };
 use kafka_zk_consumer::{MessageStream, StreamError, TopicPartition};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const PARTITIONS: i32 = 4;

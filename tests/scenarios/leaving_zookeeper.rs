@@ -4,7 +4,7 @@ use std::thread;
 
 use kafka_zk_consumer::{Event, GroupCoordination};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::scenarios::broker_groups::is_rejected_commit;
 use crate::support::*;
 

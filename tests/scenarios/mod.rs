@@ -4,7 +4,7 @@
 //!   topics, outages, positions, ...     one function over a Version for each scenario
 //!        |
 //!        v
-//!   tests/support/members               members, their messages, and checks of both
+//!   tests/support/kit                   members, their messages, and checks of both
 //!        |
 //!        v
 //!   Version, Cluster (tests/support)

@@ -1,6 +1,6 @@
 //! The expiry of a group's offsets (KIP-211). The expected values are those of Kafka 4.4.
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const PLACE: Place<'_> = ("expiry", 0);

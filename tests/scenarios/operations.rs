@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kafka_zk_consumer::{Error, GroupAdmin};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// Threads that share repeated steps, because each step mostly waits for ZooKeeper.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kafka_zk_consumer::{AutoOffsetReset, ConsumedOn, Error, Event, MessageStream, TopicPartition};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 pub(crate) fn resets_missing_and_out_of_range_offsets(version: impl Version) {
@@ -293,7 +293,7 @@ fn store(shell: &ZooKeeperShell, group: &str, offset: &str) {
 }
 
 fn stored_offset(shell: &ZooKeeperShell, group: &str) -> Option<i64> {
-    crate::members::stored_offset(shell, group, "orders", 0)
+    crate::kit::stored_offset(shell, group, "orders", 0)
 }
 
 fn log_start(cluster: &impl Cluster) -> i64 {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kafka_zk_consumer::ConsumerConfigBuilder;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 pub(crate) const GROUP: &str = "resuming";

@@ -8,8 +8,8 @@ use kafka_zk_consumer::net::{
 use kafka_zk_consumer::protocol::MessageFormat;
 use kafka_zk_consumer::{ConsumerConfig, Error, TopicScan};
 
-use crate::members::old_logs::system_time;
-use crate::members::*;
+use crate::kit::old_logs::system_time;
+use crate::kit::*;
 use crate::support::*;
 
 pub(crate) fn scan_reads_a_window_unless_timestamps_are_missing(version: impl Version) {

@@ -6,7 +6,7 @@ use kafka_zk_consumer::net::{
 use kafka_zk_consumer::protocol::{Codec, MessageFormat};
 use kafka_zk_consumer::{ConsumerConfigBuilder, Error, Message};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 pub(crate) fn producer_sends_what_the_broker_can_store(version: impl Version) {

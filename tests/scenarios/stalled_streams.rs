@@ -5,7 +5,7 @@ use std::time::Duration;
 use kafka_zk_consumer::MessageStream;
 use kafka_zk_consumer::protocol::{Codec, MessageSetBuilder};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const TOPIC: &str = "orders";

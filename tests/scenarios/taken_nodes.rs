@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::{ConnectorState, ConsumerConnector, Error, Event, TopicPartition};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const PARTITIONS: i32 = 4;

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use kafka_zk_consumer::{AutoOffsetReset, ConnectorState, Event, TopicFilter, TopicPartition};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// Makes brokers create any topic named in a metadata request.

@@ -3,7 +3,7 @@
 use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::protocol::{FetchRequest, FetchedPartition, IsolationLevel};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// The special times of ListOffsets.

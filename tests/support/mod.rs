@@ -1,7 +1,7 @@
 //! Servers, tools and clients for tests and benchmarks.
 //!
 //! ```text
-//!   members     the group under test: members, their messages, and checks of both
+//!   kit         the group under test: members, their messages, and checks of both
 //!      |
 //!      v
 //!   Cluster, Version: a real or embedded cluster
@@ -11,7 +11,7 @@
 //!   clients     minimal clients of brokers and ZooKeeper
 //! ```
 //!
-//! Only `members` uses the crate, so the binaries of the tests include it themselves.
+//! Only `kit` uses the crate, so the binaries of the tests include it themselves.
 //! Everything else uses only std and other crates, so that unit tests and benchmarks can include it.
 //! Each binary also declares `runtime`: the clock, threads and sockets, which the unit tests can simulate.
 //! Every process ends with its owner, even if the owner is killed.

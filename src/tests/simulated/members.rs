@@ -1,44 +1,44 @@
-//! The members and checks of `tests/support/members`, on a simulated cluster.
+//! The members and checks of `tests/support/kit`, on a simulated cluster.
 
 // The other test binaries use the rest.
 #![allow(dead_code)]
 
-#[path = "../../../tests/support/members/blocking_listener.rs"]
+#[path = "../../../tests/support/kit/blocking_listener.rs"]
 mod blocking_listener;
-#[path = "../../../tests/support/members/broker_group.rs"]
+#[path = "../../../tests/support/kit/broker_group.rs"]
 mod broker_group;
-#[path = "../../../tests/support/members/embedded.rs"]
+#[path = "../../../tests/support/kit/embedded.rs"]
 mod embedded;
-#[path = "../../../tests/support/members/events.rs"]
+#[path = "../../../tests/support/kit/events.rs"]
 mod events;
-#[path = "../../../tests/support/members/job_cluster.rs"]
+#[path = "../../../tests/support/kit/job_cluster.rs"]
 pub(super) mod job_cluster;
-#[path = "../../../tests/support/members/journal.rs"]
+#[path = "../../../tests/support/kit/journal.rs"]
 mod journal;
-#[path = "../../../tests/support/members/kafka_offsets.rs"]
+#[path = "../../../tests/support/kit/kafka_offsets.rs"]
 pub(super) mod kafka_offsets;
-#[path = "../../../tests/support/members/member.rs"]
+#[path = "../../../tests/support/kit/member.rs"]
 mod member;
-#[path = "../../../tests/support/members/numbers.rs"]
+#[path = "../../../tests/support/kit/numbers.rs"]
 mod numbers;
-#[path = "../../../tests/support/members/old_logs.rs"]
+#[path = "../../../tests/support/kit/old_logs.rs"]
 pub(crate) mod old_logs;
-#[path = "../../../tests/support/members/one_coordinator.rs"]
+#[path = "../../../tests/support/kit/one_coordinator.rs"]
 pub(super) mod one_coordinator;
-#[path = "../../../tests/support/members/owners.rs"]
+#[path = "../../../tests/support/kit/owners.rs"]
 mod owners;
-#[path = "../../../tests/support/members/producer.rs"]
+#[path = "../../../tests/support/kit/producer.rs"]
 mod producer;
-#[path = "../../../tests/support/members/reader.rs"]
+#[path = "../../../tests/support/kit/reader.rs"]
 mod reader;
 #[cfg(feature = "security")]
-#[path = "../../../tests/support/members/secure_cluster.rs"]
+#[path = "../../../tests/support/kit/secure_cluster.rs"]
 pub(super) mod secure_cluster;
-#[path = "../../../tests/support/members/settings.rs"]
+#[path = "../../../tests/support/kit/settings.rs"]
 mod settings;
-#[path = "../../../tests/support/members/two_brokers.rs"]
+#[path = "../../../tests/support/kit/two_brokers.rs"]
 pub(super) mod two_brokers;
-#[path = "../../../tests/support/members/watch.rs"]
+#[path = "../../../tests/support/kit/watch.rs"]
 mod watch;
 
 pub(super) use std::time::Duration;

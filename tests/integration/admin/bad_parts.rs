@@ -5,7 +5,7 @@ use kafka_zk_consumer::embedded::AccessRight::{
 };
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
-use crate::members::*;
+use crate::kit::*;
 
 #[test]
 fn denied_groups_do_not_hide_the_others() {

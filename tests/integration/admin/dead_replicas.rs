@@ -5,7 +5,7 @@
 use kafka_zk_consumer::embedded::BrokerVersion::{self, V0_8_2, V0_10_2, V2_3, V4_4};
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const NODE: &str = "/brokers/topics/orders";

@@ -5,7 +5,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, EmbeddedZooKeeper};
 use serde_json::json;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const COPY: &str = "reset-offsets g --from-storage zookeeper";

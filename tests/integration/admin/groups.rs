@@ -4,7 +4,7 @@ use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseF
 use kafka_zk_consumer::protocol::NewMessage;
 use kafka_zk_consumer::{ConsumerConfig, Error, ErrorCode, GroupAdmin, ResetTarget};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::scenarios::operations;
 use crate::support::*;
 

@@ -2,7 +2,7 @@
 
 use kafka_zk_consumer::prometheus_text;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

@@ -4,7 +4,7 @@ use kafka_zk_consumer::Event;
 use kafka_zk_consumer::embedded::{AccessRight, Api, BrokerVersion};
 
 use super::{fault, kafka_4};
-use crate::members::*;
+use crate::kit::*;
 use crate::support::{LIMIT, wait_until};
 
 #[test]

@@ -9,8 +9,8 @@ mod transactions;
 use kafka_zk_consumer::embedded::{BrokerVersion, ClusterBuilder, EmbeddedCluster};
 use kafka_zk_consumer::{ConsumerConnector, Error};
 
-use crate::members::one_coordinator::*;
-use crate::members::*;
+use crate::kit::one_coordinator::*;
+use crate::kit::*;
 use crate::scenarios::{broker_groups, for_broker_groups, leaving_zookeeper};
 use crate::support::*;
 

@@ -4,7 +4,7 @@ use kafka_zk_consumer::GroupAdmin;
 use kafka_zk_consumer::embedded::Api;
 
 use super::{kafka_4, requests};
-use crate::members::*;
+use crate::kit::*;
 
 #[test]
 fn library_accepts_any_group_id() {

@@ -8,7 +8,7 @@ use kafka_zk_consumer::embedded::Api;
 use kafka_zk_consumer::{Event, GroupAdmin, StreamError};
 
 use super::{kafka_4, requests, wait_for_requests};
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const SHORT: Duration = Duration::from_secs(8);

@@ -3,7 +3,7 @@
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::{BrokerAddressMap, Event};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// A host name that never resolves (RFC 2606).

@@ -3,7 +3,7 @@
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

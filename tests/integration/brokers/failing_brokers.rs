@@ -8,7 +8,7 @@ use kafka_zk_consumer::embedded::{Api, ConnectionFault, CreateMode, ResponseFaul
 use kafka_zk_consumer::protocol::{MessageSetBuilder, RequiredAcks};
 use kafka_zk_consumer::{ErrorCode, Event};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// Damages the first responses to a new member, which must still read all messages.

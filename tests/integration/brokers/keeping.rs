@@ -5,7 +5,7 @@ use std::path::Path;
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
-use crate::members::*;
+use crate::kit::*;
 
 fn start(folder: &Path, brokers: i32) -> EmbeddedCluster {
     quick_cluster()

@@ -8,7 +8,7 @@ use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::{FetchRequest, MessageFormat, NewMessage, OffsetTime};
 use kafka_zk_consumer::{ConsumerConnector, StreamError, TopicPartition};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const FIRST_TIME: i64 = 1_000_000;

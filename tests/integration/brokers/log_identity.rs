@@ -12,8 +12,8 @@ use kafka_zk_consumer::{
     OffsetsStorage, ResetTarget, TopicFilter,
 };
 
-use crate::members::two_brokers::*;
-use crate::members::*;
+use crate::kit::two_brokers::*;
+use crate::kit::*;
 use crate::support::*;
 
 fn is_recreated(event: &Event) -> bool {

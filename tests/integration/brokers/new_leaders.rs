@@ -6,7 +6,7 @@ use kafka_zk_consumer::embedded::{Api, EmbeddedCluster, ResponseFault};
 use kafka_zk_consumer::protocol::OffsetTime;
 use kafka_zk_consumer::{Error, ErrorCode};
 
-use crate::members::*;
+use crate::kit::*;
 
 /// Starts a broker with seven messages that refuses the next lookups.
 fn refusing(lookups: usize) -> EmbeddedCluster {

@@ -11,7 +11,7 @@ use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::{OffsetCommitPartition, OffsetCommitRequest, OffsetFetchRequest};
 use kafka_zk_consumer::{AutoOffsetReset, ConsumerConfigBuilder, GroupAdmin, OffsetsStorage};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const BOTH_KINDS: [BrokerVersion; 2] = [BrokerVersion::V2_3, BrokerVersion::V4_4];

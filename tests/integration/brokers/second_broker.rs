@@ -2,8 +2,8 @@
 
 use kafka_zk_consumer::embedded::BrokerVersion;
 
-use crate::members::two_brokers::*;
-use crate::members::*;
+use crate::kit::two_brokers::*;
+use crate::kit::*;
 
 #[test]
 fn jobs_and_resets_use_the_end_of_the_real_leader() {

@@ -7,7 +7,7 @@ use kafka_zk_consumer::embedded::{
 };
 use kafka_zk_consumer::{ConsumerConnector, ErrorCode, Event};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// A cluster with the messages 0 to 99 in one partition.

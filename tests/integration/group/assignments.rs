@@ -10,7 +10,7 @@ use kafka_zk_consumer::{
     RoundRobinVersion,
 };
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::{ConsumerConnector, Error, Event, Events, TopicFilter};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

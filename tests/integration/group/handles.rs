@@ -6,7 +6,7 @@ use kafka_zk_consumer::{
     TopicPartition,
 };
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// Listener that owns a clone of its connector.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::{ConnectorState, Event};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

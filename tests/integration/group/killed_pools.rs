@@ -10,7 +10,7 @@ use std::{env, thread};
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::{ConsumedOn, Message};
 
-use crate::members::{KilledOnDrop, config, connect, quick_cluster, stored};
+use crate::kit::{KilledOnDrop, config, connect, quick_cluster, stored};
 use crate::support::Random;
 
 /// ZooKeeper address for the child process that runs [`member_with_a_thread_pool`].

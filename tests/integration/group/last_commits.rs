@@ -3,7 +3,7 @@
 use kafka_zk_consumer::ConsumerConfigBuilder;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

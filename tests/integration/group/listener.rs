@@ -9,7 +9,7 @@ use kafka_zk_consumer::{
     MessageStream, RebalanceListener, TopicPartition,
 };
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// Name, thread and partitions of a call.

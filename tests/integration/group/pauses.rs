@@ -3,7 +3,7 @@
 use kafka_zk_consumer::embedded::{BrokerVersion, CreateMode};
 use kafka_zk_consumer::{ConnectorState, ConsumerConnector};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

@@ -7,7 +7,7 @@ use kafka_zk_consumer::{
     AutoOffsetReset, ConsumerConfigBuilder, ConsumerConnector, Event, OffsetsStorage, TopicFilter,
 };
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

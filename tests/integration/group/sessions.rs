@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use kafka_zk_consumer::embedded::CreateMode;
 use kafka_zk_consumer::{ConsumerConnector, Event};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

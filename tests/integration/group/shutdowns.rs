@@ -8,7 +8,7 @@ use std::{env, fs, thread};
 use kafka_zk_consumer::embedded::{BrokerVersion, CreateMode, EmbeddedCluster};
 use kafka_zk_consumer::{ConnectorState, ConsumerConfigBuilder, ConsumerConnector, Error, Event};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const PARTITIONS: i32 = 4;

@@ -14,7 +14,7 @@ use kafka_zk_consumer::{
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::low_level::{exit, raise};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

@@ -16,6 +16,6 @@ use kafka_zk_consumer::{
     ConsumerConfigBuilder, ConsumerConnector, IncompleteReason, MessageStream,
 };
 
-use crate::members::job_cluster::*;
-use crate::members::*;
+use crate::kit::job_cluster::*;
+use crate::kit::*;
 use crate::support::*;

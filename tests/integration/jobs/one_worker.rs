@@ -7,7 +7,7 @@ use kafka_zk_consumer::{
 };
 
 use super::read_all;
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 fn config(cluster: &EmbeddedCluster, group: &str) -> ConsumerConfigBuilder {

@@ -9,7 +9,7 @@ use rustix::process::Signal;
 
 use super::kzc;
 use super::running::{Running, cluster, produce};
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

@@ -7,7 +7,7 @@ use kafka_zk_consumer::protocol::NewMessage;
 
 use super::kzc;
 use super::running::{cluster, consume, produce, run};
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// Appends `<prefix><number>` to a partition.

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 
 use super::jobs::{JOB, ranges_file};
 use super::running::{Running, cluster, consume, run, words};
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const GROUP: [&str; 3] = ["--group", "g", "--from-beginning"];

@@ -7,7 +7,7 @@ use tempfile::NamedTempFile;
 
 use super::kzc;
 use super::running::cluster;
-use crate::members::Operator;
+use crate::kit::Operator;
 
 const OPTION: &str = "--all-groups";
 

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use super::connecting::member;
 use super::kzc;
 use super::running::{Running, cluster, run};
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 pub(super) const HEADER: &str = "topic,partition,start,end\n";

@@ -3,8 +3,8 @@
 use jiff::{SignedDuration, Timestamp};
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
-use crate::members::old_logs::timed_message;
-use crate::members::{Operator, TOPIC, quick_cluster};
+use crate::kit::old_logs::timed_message;
+use crate::kit::{Operator, TOPIC, quick_cluster};
 
 const CONSUME: &str = "consume --topic orders --exit-at-end --from-time";
 const RESET: &str = "groups reset-offsets g --topic orders --to-datetime";

@@ -2,7 +2,7 @@
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::LIMIT;
 
 /// A job that logs a harmless warning.

@@ -5,9 +5,9 @@ use kafka_zk_consumer::embedded::BrokerVersion::{self, V2_3, V4_4};
 use kafka_zk_consumer::embedded::{Api, EmbeddedCluster};
 
 use super::kzc;
-use crate::members::old_logs::Past::{self, *};
-use crate::members::old_logs::{OldCluster, PRESENT, RECENT, UPGRADE, timed_message};
-use crate::members::*;
+use crate::kit::old_logs::Past::{self, *};
+use crate::kit::old_logs::{OldCluster, PRESENT, RECENT, UPGRADE, timed_message};
+use crate::kit::*;
 
 const STRICT: &str = "--fail-on-data-loss --quiet";
 

@@ -4,7 +4,7 @@ use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, TransactionId}
 use kafka_zk_consumer::protocol::NewMessage;
 
 use super::running::words;
-use crate::members::*;
+use crate::kit::*;
 use crate::support::{LIMIT, epoch_millis};
 
 const COMMITTED: &str = "--group g --from-beginning --property isolation.level=read_committed";

@@ -10,7 +10,7 @@ use rustix::process::Signal;
 
 use super::jobs::{HEADER, JOB, ranges_file};
 use super::running::{Running, cluster, consume, words};
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// Number of messages that fill a pipe several times, in one batch.

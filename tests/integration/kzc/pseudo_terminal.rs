@@ -6,7 +6,7 @@ use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::running::{Pipe, Running};
-use crate::members::KilledOnDrop;
+use crate::kit::KilledOnDrop;
 
 pub(super) const ENTER: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
 pub(super) const LEAVE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";

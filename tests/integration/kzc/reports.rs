@@ -9,7 +9,7 @@ use kafka_zk_consumer::embedded::{BrokerVersion, CreateMode, EmbeddedCluster};
 
 use super::kzc;
 use super::running::Running;
-use crate::members::*;
+use crate::kit::*;
 use crate::support::{Cluster, LIMIT};
 
 #[test]

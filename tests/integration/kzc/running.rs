@@ -10,7 +10,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::Signal;
 
 use super::kzc;
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// Starts a broker with the empty topic `orders`.

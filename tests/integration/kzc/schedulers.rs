@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::connecting::member;
 use super::jobs::{JOB, ranges_file};
 use super::running::{Running, cluster, run, words};
-use crate::members::*;
+use crate::kit::*;
 
 #[test]
 fn quiet_prints_warnings_only_after_a_failure() {

@@ -7,7 +7,7 @@ use kafka_zk_consumer::embedded::EmbeddedCluster;
 
 use super::connecting::member;
 use super::running::{Pipe, Running, cluster};
-use crate::members::{KilledOnDrop, Operator};
+use crate::kit::{KilledOnDrop, Operator};
 use crate::support::{LIMIT, wait_until};
 
 /// Returns the output of a shell command on a terminal of this type.

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 
 use super::kzc;
 use super::running::Running;
-use crate::members::{TOPIC, quick_cluster};
+use crate::kit::{TOPIC, quick_cluster};
 
 /// Longer than the limit of a test, so a run that waits for it fails its test.
 const LONG_WAIT: &str = "--property stop.wait.ms=600000";

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use super::programs::{assert_fails, assert_passes};
-use crate::members::example::example;
+use crate::kit::example::example;
 
 #[test]
 fn fetch_offset_moves_ahead_of_the_consumed_one() {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use super::programs::assert_passes;
-use crate::members::example::example;
-use crate::members::*;
+use crate::kit::example::example;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

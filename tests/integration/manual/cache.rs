@@ -6,8 +6,8 @@ use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
 use kafka_zk_consumer::embedded::ConnectionFault;
 
 use super::trial::{BATCH, Disk, MESSAGES, STARTS, Trial, expire_sessions};
-use crate::members::old_logs::{OldCluster, Past, timed_message};
-use crate::members::*;
+use crate::kit::old_logs::{OldCluster, Past, timed_message};
+use crate::kit::*;
 use crate::support::{LIMIT, wait_for, wait_until};
 
 /// The values with which each trial begins.

@@ -3,7 +3,7 @@
 use super::JOB;
 use super::programs::REFUSED;
 use super::trial::{Disk, MESSAGES, Trial};
-use crate::members::{GROUP, Operator};
+use crate::kit::{GROUP, Operator};
 
 const PAGE: &str = include_str!("../../../docs/troubleshooting.md");
 

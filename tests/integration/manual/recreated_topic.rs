@@ -2,8 +2,8 @@
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
-use crate::members::kafka_offsets::{cluster, dual, in_kafka};
-use crate::members::{Operator, TOPIC, connect, only_stream, orders, run_job_on, take};
+use crate::kit::kafka_offsets::{cluster, dual, in_kafka};
+use crate::kit::{Operator, TOPIC, connect, only_stream, orders, run_job_on, take};
 
 const COPY: &str = "reset-offsets g --topic orders --from-storage kafka --force --execute";
 

@@ -3,7 +3,7 @@
 use std::thread;
 
 use super::trial::{Disk, MESSAGES, STARTS, Trial};
-use crate::members::*;
+use crate::kit::*;
 use crate::support::{Cluster, LIMIT, wait_until};
 
 #[test]

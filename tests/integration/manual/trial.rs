@@ -9,8 +9,8 @@ use kafka_zk_consumer::embedded::{BrokerVersion, ClusterBuilder, EmbeddedCluster
 use tempfile::TempDir;
 
 use super::programs::{BLOCK, HOLD};
-use crate::members::old_logs::timed_message;
-use crate::members::{GROUP, KilledOnDrop, TOPIC, quick_cluster, stored};
+use crate::kit::old_logs::timed_message;
+use crate::kit::{GROUP, KilledOnDrop, TOPIC, quick_cluster, stored};
 use crate::support::{LIMIT, wait_for, wait_until};
 
 pub(super) const MESSAGES: i64 = 600;

@@ -8,7 +8,7 @@ use kafka_zk_consumer::protocol::OffsetTime;
 
 use super::programs::WINDOW;
 use super::trial::{Disk, STARTS, Trial, expire_sessions};
-use crate::members::*;
+use crate::kit::*;
 
 const WINDOWS: [&str; 2] = ["window", "released_window"];
 

@@ -6,8 +6,8 @@ use std::thread;
 use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
 use kafka_zk_consumer::{ConsumerConfigBuilder, Error, ErrorCode, OffsetsStorage};
 
-use crate::members::kafka_offsets::*;
-use crate::members::*;
+use crate::kit::kafka_offsets::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kafka_zk_consumer::embedded::CreateMode;
 use kafka_zk_consumer::{AutoOffsetReset, Error, Event};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

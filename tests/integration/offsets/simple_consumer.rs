@@ -9,7 +9,7 @@ use kafka_zk_consumer::protocol::{
 };
 use kafka_zk_consumer::{ConsumerConfigBuilder, Error, ErrorCode, OffsetsStorage, embedded};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// The version that the client assumes, and that of the broker.

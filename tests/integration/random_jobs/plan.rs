@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use rustix::process::Signal;
 
-use crate::members::old_logs::{PRESENT, Past};
+use crate::kit::old_logs::{PRESENT, Past};
 use crate::support::Random;
 
 /// The time of the first message after the past of a log.

@@ -7,8 +7,8 @@ use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, TransactionId};
 use kafka_zk_consumer::protocol::NewMessage;
 
-use crate::members::old_logs::{OldCluster, Past};
-use crate::members::{Coordinators, GROUP, offset_path, quick_cluster};
+use crate::kit::old_logs::{OldCluster, Past};
+use crate::kit::{Coordinators, GROUP, offset_path, quick_cluster};
 use crate::random_jobs::Tick;
 use crate::random_jobs::log::{FUTURE, Log, Message, NO_TIME};
 use crate::random_jobs::plan::{Change, Place};

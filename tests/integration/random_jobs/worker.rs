@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use serde_json::Value;
 
-use crate::members::{GROUP, KilledOnDrop};
+use crate::kit::{GROUP, KilledOnDrop};
 use crate::random_jobs::Tick;
 use crate::random_jobs::output::Output;
 use crate::random_jobs::plan::{Options, Setup, Sink};

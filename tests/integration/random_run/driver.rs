@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use kafka_zk_consumer::embedded::BrokerVersion;
 use parking_lot::RwLock;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::random_run::SETTLE_LIMIT;
 use crate::random_run::brokers::{BROKERS, Brokers};
 use crate::random_run::group::Group;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kafka_zk_consumer::{ConsumedOn, ConsumerConfigBuilder};
 use parking_lot::Mutex;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::random_run::brokers::MOVING;
 use crate::random_run::member::RandomMember;
 use crate::random_run::topic::Log;

@@ -2,7 +2,7 @@
 
 use kafka_zk_consumer::{AsyncMessageStream, BatchLimits, Message, StreamError};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::streams::async_streams::{join, receive, settings};
 use crate::support::*;
 

@@ -11,7 +11,7 @@ use kafka_zk_consumer::{
     Message, StreamError, prometheus_text,
 };
 
-use crate::members::*;
+use crate::kit::*;
 use crate::streams::async_streams::{join, receive, settings, wait_for_shutdown};
 use crate::support::*;
 

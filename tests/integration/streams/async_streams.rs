@@ -12,7 +12,7 @@ use kafka_zk_consumer::{
     ConsumerConnector, Error, IncompleteReason, Message, StreamError,
 };
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kafka_zk_consumer::{BatchLimits, TopicFilter};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

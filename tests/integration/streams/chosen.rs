@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kafka_zk_consumer::{ConnectorState, Error, Event};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use kafka_zk_consumer::protocol::OffsetTime;
 use kafka_zk_consumer::{AutoOffsetReset, Error, Event, StreamError};
 
-use crate::members::*;
+use crate::kit::*;
 
 #[test]
 fn pause_survives_a_killed_leader() {

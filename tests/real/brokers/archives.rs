@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::servers::run_kcat;
 use crate::support::*;
 

@@ -4,7 +4,7 @@ use std::process::Command;
 use std::{env, fs};
 
 use super::gaps::{append, leave_gap};
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// The variable that makes `child_process` run the cache.

@@ -2,7 +2,7 @@
 
 use kafka_zk_consumer::Event;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 pub(crate) fn a_steady_member_leaves_a_cut_off_leader(version: KafkaVersion) {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use kafka_zk_consumer::{OnBadMessage, StreamError};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// Messages per request. From 0.11 on, each request is one batch.

@@ -7,7 +7,7 @@ use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::OffsetTime;
 use kafka_zk_consumer::{ConsumerConfigBuilder, Event, IsolationLevel};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 pub(crate) fn job_waits_for_tiered_storage(version: &'static str) {

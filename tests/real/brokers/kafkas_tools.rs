@@ -1,6 +1,6 @@
 //! Messages of Kafka's producers, and stored offsets as shown by Kafka's tools.
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// Writes the message format of the version, with each codec that all versions know.

@@ -6,7 +6,7 @@ use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::{OffsetTime, Timestamp, TimestampType};
 use kafka_zk_consumer::{IsolationLevel, MessageStream};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// The topic chooses between the producer's and the broker's timestamp. Format 0 has none.

@@ -5,8 +5,8 @@ use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::{ListOffsetsRequest, OffsetTime};
 use kafka_zk_consumer::{ConsumerConfigBuilder, TopicPartition};
 
-use crate::members::old_logs::{OldBroker, OldCluster, PRESENT, Past, RECENT, UPGRADE};
-use crate::members::*;
+use crate::kit::old_logs::{OldBroker, OldCluster, PRESENT, Past, RECENT, UPGRADE};
+use crate::kit::*;
 use crate::support::*;
 
 pub(crate) fn embedded_brokers_find_the_same_times(version: KafkaVersion) {

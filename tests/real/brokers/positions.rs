@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use kafka_zk_consumer::protocol::OffsetTime;
 use kafka_zk_consumer::{AutoOffsetReset, StreamError};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 pub(crate) fn pauses_seeks_and_starts_by_time(version: KafkaVersion) {

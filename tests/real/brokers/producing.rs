@@ -11,7 +11,7 @@ use kafka_zk_consumer::net::{
 use kafka_zk_consumer::protocol::{FetchRequest, MessageAndOffset, OffsetTime};
 use kafka_zk_consumer::{Error, TopicPartition};
 
-use crate::members::{Coordinators, broker_config};
+use crate::kit::{Coordinators, broker_config};
 use crate::scenarios::sending::send_and_read;
 use crate::servers::run_kcat;
 use crate::support::*;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::scenarios::busy_logs::read_busy_log;
 use crate::scenarios::topics::AUTO_CREATE;
 use crate::support::*;

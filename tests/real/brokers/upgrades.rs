@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kafka_zk_consumer::protocol::{Codec, MessageSetBuilder};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// Follows Kafka's upgrade guide: new version first, then protocol and message format. One step is reverted.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::members::*;
 use super::mixed_round_robin::store_offsets;
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const GROUP: &str = "fenced";

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// Lines of a property file.

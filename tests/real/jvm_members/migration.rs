@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::members::*;
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const GROUP: &str = "moving";

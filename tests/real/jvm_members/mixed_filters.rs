@@ -9,7 +9,7 @@ use kafka_zk_consumer::{RoundRobinVersion, TopicFilter};
 
 use super::members::*;
 use super::mixed_round_robin::{round_robin_owners, store_offsets};
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const GROUP: &str = "filtered";

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::members::*;
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const GROUP: &str = "mixed";

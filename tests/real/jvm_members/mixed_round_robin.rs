@@ -7,7 +7,7 @@ use kafka_zk_consumer::RoundRobinVersion;
 use kafka_zk_consumer::net::java_hash;
 
 use super::members::*;
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const GROUP: &str = "round-robin";

@@ -4,7 +4,7 @@ use std::fs;
 use std::fs::File;
 
 use super::members::*;
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const GROUP: &str = "kept-by-brokers";

@@ -8,7 +8,7 @@ use kafka_zk_consumer::prometheus_text;
 use tempfile::TempDir;
 
 use super::members::*;
-use crate::members::*;
+use crate::kit::*;
 use crate::scenarios::operations::*;
 use crate::support::*;
 

@@ -8,7 +8,7 @@ use assert_cmd::Command;
 use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, OffsetsStorage};
 
 use super::zookeeper::{assert_acls, assert_fails, secure_zookeeper};
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const PROTOCOLS: [&str; 3] = ["SSL", "SASL_PLAINTEXT", "SASL_SSL"];

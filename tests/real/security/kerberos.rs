@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::zookeeper::assert_acls;
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 use realm::{Realm, address_of, by_name};
 

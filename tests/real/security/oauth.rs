@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, Error, Event, OauthToken};
 use tempfile::NamedTempFile;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const JAAS: &str = "sasl.jaas.config";

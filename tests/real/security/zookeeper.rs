@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, Error, Event};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const JAAS: &str = "zookeeper.sasl.jaas.config";

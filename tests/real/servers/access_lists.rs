@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use kafka_zk_consumer::{ConsumerConnector, Error};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const READ_AND_ADMIN: i32 = 17;

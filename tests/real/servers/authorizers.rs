@@ -7,7 +7,7 @@ use kafka_zk_consumer::{
     ConsumerConfig, ConsumerConnector, Error, ErrorCode, OffsetTime, OffsetsStorage, TopicPartition,
 };
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 /// Each resource with the right that the client lacks.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const PER_CODEC: usize = 50;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::Event;
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 #[test]

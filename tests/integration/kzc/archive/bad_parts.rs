@@ -7,8 +7,8 @@ use kafka_zk_consumer::embedded::AccessRight;
 use kafka_zk_consumer::embedded::BrokerVersion::{V2_3, V4_4};
 
 use super::fixture::Archive;
+use crate::kit::*;
 use crate::kzc::running::Running;
-use crate::members::*;
 use crate::support::*;
 
 #[test]

@@ -7,9 +7,9 @@ use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V4_4};
 use serde_json::{Value, json};
 
 use super::fixture::Archive;
+use crate::kit::old_logs::{OldCluster, PRESENT};
+use crate::kit::*;
 use crate::kzc::running::Running;
-use crate::members::old_logs::{OldCluster, PRESENT};
-use crate::members::*;
 use crate::support::{LIMIT, wait_until};
 
 const NEW_FOLDER: &str = "archive it to a new folder";

@@ -10,8 +10,8 @@ use kafka_zk_consumer::protocol::NewMessage;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::kit::*;
 use crate::kzc::kzc;
-use crate::members::*;
 
 pub(super) struct Archive {
     pub(super) cluster: EmbeddedCluster,

@@ -6,7 +6,7 @@ use kafka_zk_consumer::embedded::BrokerVersion::{V2_3, V4_4};
 use serde_json::Value;
 
 use super::fixture::Archive;
-use crate::members::*;
+use crate::kit::*;
 use crate::support::LIMIT;
 
 #[test]

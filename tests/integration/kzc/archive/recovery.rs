@@ -6,7 +6,7 @@ use std::path::Path;
 use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V4_4};
 
 use super::fixture::Archive;
-use crate::members::*;
+use crate::kit::*;
 use crate::support::LIMIT;
 
 #[test]

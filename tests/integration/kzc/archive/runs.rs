@@ -7,8 +7,8 @@ use kafka_zk_consumer::protocol::NewMessage;
 use kafka_zk_consumer::{ConsumerConnector, GroupAdmin, ResetTarget};
 
 use super::fixture::Archive;
+use crate::kit::*;
 use crate::kzc::running::Running;
-use crate::members::*;
 
 const DAY: i64 = 86_400_000;
 

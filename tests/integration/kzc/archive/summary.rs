@@ -7,7 +7,7 @@ use kafka_zk_consumer::protocol::NewMessage;
 use serde_json::{Value, json};
 
 use super::fixture::Archive;
-use crate::members::*;
+use crate::kit::*;
 
 #[test]
 fn an_open_transaction_differs_from_an_idle_partition() {

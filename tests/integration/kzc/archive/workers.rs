@@ -8,8 +8,8 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::process::Signal;
 
 use super::fixture::Archive;
+use crate::kit::*;
 use crate::kzc::running::Running;
-use crate::members::*;
 use crate::support::*;
 
 #[test]

@@ -3,8 +3,8 @@
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::protocol::NewMessage;
 
-use crate::members::old_logs::{OldCluster, Past, timed_message};
-use crate::members::*;
+use crate::kit::old_logs::{OldCluster, Past, timed_message};
+use crate::kit::*;
 
 /// Berlin, as a rule that needs no files. Its summer time ends on 2020-10-25.
 pub(super) const ZONE: &str = "CET-1CEST,M3.5.0,M10.5.0/3";

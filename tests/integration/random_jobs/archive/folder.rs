@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::members::{archived_files, archived_lines};
+use crate::kit::{archived_files, archived_lines};
 use crate::random_jobs::Tick;
 use crate::support::LIMIT;
 

@@ -8,7 +8,7 @@ use std::{fmt, thread};
 use kafka_zk_consumer::embedded::BrokerVersion;
 use rustix::process::Signal;
 
-use crate::members::quick_cluster;
+use crate::kit::quick_cluster;
 use crate::random_jobs::Tick;
 use crate::random_jobs::archive::folder::Folder;
 use crate::random_jobs::archive::plan::{Plan, Setup, Step};

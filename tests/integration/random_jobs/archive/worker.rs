@@ -7,7 +7,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::members::KilledOnDrop;
+use crate::kit::KilledOnDrop;
 use crate::random_jobs::Tick;
 use crate::random_jobs::archive::plan::{Options, Setup};
 

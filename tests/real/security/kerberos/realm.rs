@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::process::{Command, Output};
 
-use crate::members::*;
+use crate::kit::*;
 use crate::support::*;
 
 const PROTOCOLS: [&str; 2] = ["SASL_PLAINTEXT", "SASL_SSL"];
