@@ -8,15 +8,11 @@
     clippy::unwrap_used
 )]
 
-mod conventions;
-mod documents;
-mod import_graph;
-mod layering;
+mod guards;
 #[cfg(target_os = "linux")]
 mod packages;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod runner;
-mod source_tree;
 
 #[path = "../support/kit/mod.rs"]
 mod kit;

@@ -8,5 +8,5 @@ mod pages;
 mod sentences;
 // Only the rules for layers need all of it.
 #[allow(dead_code)]
-#[path = "../integration/source_tree.rs"]
+#[path = "../integration/guards/source_tree.rs"]
 mod source_tree;

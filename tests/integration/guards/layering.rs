@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::import_graph::ImportGraph;
-use crate::source_tree::{Source, assert_none, first_name, names_after, sources};
+use crate::guards::import_graph::ImportGraph;
+use crate::guards::source_tree::{Source, assert_none, first_name, names_after, sources};
 
 /// Modules that any layer may use.
 const LEAVES: [&str; 12] = [

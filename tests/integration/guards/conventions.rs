@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use crate::source_tree::{assert_none, sources};
+use crate::guards::source_tree::{assert_none, sources};
 
 #[test]
 fn no_two_types_have_the_same_name() {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use crate::source_tree::{Source, assert_none, files, sources, without_visibility};
+use crate::guards::source_tree::{Source, assert_none, files, sources, without_visibility};
 
 /// An async program calls its loop in this way, so that an error cannot skip the shutdown.
 const LOOP_CALL: &str = "let result = read(";
