@@ -71,11 +71,11 @@ simulations() {
         step filtered nice -n 5 cargo test "${features[@]}" --lib --bins -- "${simulated[@]}"
 }
 
-# Runs a longer random run, the ignored tests, and some without the default features.
+# Runs the random group for longer, the ignored tests, and some without the default features.
 # Only two of those with brokers run at a time, because these JVMs are larger.
 other_versions() {
     KZC_RANDOM_SECONDS=${KZC_RANDOM_SECONDS:-60} \
-        step filtered cargo test "${features[@]}" --test integration -- random_run::
+        step filtered cargo test "${features[@]}" --test integration -- random_group::
     step filtered cargo test "${features[@]}" --lib --test integration -- --ignored --test-threads=4
     step cargo build --locked --target "$(uname -m)-unknown-linux-musl"
     installed_brokers --test-threads=2 --ignored

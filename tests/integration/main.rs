@@ -35,9 +35,9 @@ mod labs;
 mod manual;
 mod offsets;
 mod on_embedded;
+mod random_group;
 #[cfg(target_os = "linux")]
 mod random_jobs;
-mod random_run;
 mod relay;
 #[cfg(feature = "security")]
 mod security;

@@ -12,11 +12,11 @@ use kafka_zk_consumer::{
 };
 use parking_lot::Mutex;
 
-use crate::random_run::delivery::Delivery;
-use crate::random_run::listener::ClaimListener;
-use crate::random_run::pool::Work;
-use crate::random_run::record::Record;
-use crate::random_run::{CALL_LIMIT, TOPIC};
+use crate::random_group::delivery::Delivery;
+use crate::random_group::listener::ClaimListener;
+use crate::random_group::pool::Work;
+use crate::random_group::record::Record;
+use crate::random_group::{CALL_LIMIT, TOPIC};
 
 /// Controls a member's threads.
 #[derive(Default)]

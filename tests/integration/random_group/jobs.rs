@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::random_run::CALL_LIMIT;
-use crate::random_run::record::Record;
+use crate::random_group::CALL_LIMIT;
+use crate::random_group::record::Record;
 
 /// How often the limits are checked.
 const STEP: Duration = Duration::from_millis(10);

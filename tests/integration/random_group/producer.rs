@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use crate::random_run::TOPIC;
-use crate::random_run::world::World;
+use crate::random_group::TOPIC;
+use crate::random_group::world::World;
 use crate::support::*;
 
 /// Writes to random partitions until the run is over. Each message begins with the numbers of its topic and its own.

@@ -9,16 +9,16 @@ use kafka_zk_consumer::embedded::BrokerVersion;
 use parking_lot::RwLock;
 
 use crate::kit::*;
-use crate::random_run::SETTLE_LIMIT;
-use crate::random_run::brokers::{BROKERS, Brokers};
-use crate::random_run::group::Group;
-use crate::random_run::jobs::Jobs;
-use crate::random_run::observer::observe;
-use crate::random_run::producer::produce;
-use crate::random_run::record::Record;
-use crate::random_run::topic::Topic;
-use crate::random_run::world::World;
-use crate::random_run::zookeeper::ZooKeeperFaults;
+use crate::random_group::SETTLE_LIMIT;
+use crate::random_group::brokers::{BROKERS, Brokers};
+use crate::random_group::group::Group;
+use crate::random_group::jobs::Jobs;
+use crate::random_group::observer::observe;
+use crate::random_group::producer::produce;
+use crate::random_group::record::Record;
+use crate::random_group::topic::Topic;
+use crate::random_group::world::World;
+use crate::random_group::zookeeper::ZooKeeperFaults;
 use crate::support::*;
 
 const FIRST_PARTITIONS: i32 = 4;

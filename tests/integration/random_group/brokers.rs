@@ -9,9 +9,9 @@ use kafka_zk_consumer::embedded::{
     Api, BrokerVersion, ConnectionFault, EmbeddedCluster, ResponseFault,
 };
 
-use crate::random_run::topic::Topic;
-use crate::random_run::world::World;
-use crate::random_run::{GROUP, TOPIC};
+use crate::random_group::topic::Topic;
+use crate::random_group::world::World;
+use crate::random_group::{GROUP, TOPIC};
 use crate::support::*;
 
 pub(super) const BROKERS: i32 = 3;

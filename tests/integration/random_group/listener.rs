@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use kafka_zk_consumer::{ConsumerConnector, ListenerResult, RebalanceListener, TopicPartition};
 
-use crate::random_run::record::Record;
+use crate::random_group::record::Record;
 
 static CLAIMS: AtomicI64 = AtomicI64::new(0);
 

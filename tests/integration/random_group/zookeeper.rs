@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::random_run::world::World;
-use crate::random_run::{GROUP, TOPIC};
+use crate::random_group::world::World;
+use crate::random_group::{GROUP, TOPIC};
 use crate::support::*;
 
 pub(super) struct ZooKeeperFaults {

@@ -38,7 +38,7 @@ mod zookeeper;
 
 use std::time::Duration;
 
-use crate::random_run::driver::Driver;
+use crate::random_group::driver::Driver;
 use crate::support::{from_environment, random_seed, search_depth};
 
 const TOPIC: &str = "numbers";

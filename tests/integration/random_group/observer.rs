@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::embedded::LocalSession;
 
-use crate::random_run::topic::Topic;
-use crate::random_run::world::World;
-use crate::random_run::{GROUP, TOPIC};
+use crate::random_group::topic::Topic;
+use crate::random_group::world::World;
+use crate::random_group::{GROUP, TOPIC};
 
 /// Reads all owners and offsets again and again until the run is over.
 pub(super) fn observe(world: &World) {

@@ -8,9 +8,9 @@ use std::time::Duration;
 use kafka_zk_consumer::Message;
 use parking_lot::Mutex;
 
-use crate::random_run::member::Orders;
-use crate::random_run::record::Record;
-use crate::random_run::topic::Log;
+use crate::random_group::member::Orders;
+use crate::random_group::record::Record;
+use crate::random_group::topic::Log;
 
 const THREADS: usize = 4;
 

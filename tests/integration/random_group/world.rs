@@ -6,9 +6,9 @@ use std::sync::atomic::AtomicBool;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use parking_lot::RwLock;
 
-use crate::random_run::jobs::Jobs;
-use crate::random_run::record::Record;
-use crate::random_run::topic::Topic;
+use crate::random_group::jobs::Jobs;
+use crate::random_group::record::Record;
+use crate::random_group::topic::Topic;
 
 pub(super) struct World {
     pub(super) cluster: EmbeddedCluster,

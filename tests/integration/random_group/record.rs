@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::random_run::claims::Claims;
-use crate::random_run::delivery::Delivery;
-use crate::random_run::topic::{Log, Topic};
+use crate::random_group::claims::Claims;
+use crate::random_group::delivery::Delivery;
+use crate::random_group::topic::{Log, Topic};
 
 /// Longest delay until a member notices that its session was expired early.
 const EXPIRY_NOTICED: Duration = Duration::from_millis(2500);

@@ -8,11 +8,11 @@ use kafka_zk_consumer::{ConsumedOn, ConsumerConfigBuilder};
 use parking_lot::Mutex;
 
 use crate::kit::*;
-use crate::random_run::brokers::MOVING;
-use crate::random_run::member::RandomMember;
-use crate::random_run::topic::Log;
-use crate::random_run::world::World;
-use crate::random_run::{GROUP, JOIN_LIMIT, LEAVE_LIMIT, TOPIC};
+use crate::random_group::brokers::MOVING;
+use crate::random_group::member::RandomMember;
+use crate::random_group::topic::Log;
+use crate::random_group::world::World;
+use crate::random_group::{GROUP, JOIN_LIMIT, LEAVE_LIMIT, TOPIC};
 use crate::support::*;
 const MAX_MEMBERS: usize = 5;
 

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use kafka_zk_consumer::Message;
 
-use crate::random_run::topic::Log;
+use crate::random_group::topic::Log;
 
 #[derive(Clone, Debug)]
 pub(super) struct Delivery {

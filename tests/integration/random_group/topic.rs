@@ -3,7 +3,7 @@
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::{Error, Message};
 
-use crate::random_run::TOPIC;
+use crate::random_group::TOPIC;
 
 /// The topic as it was last created.
 #[derive(Clone, Copy, Debug)]
