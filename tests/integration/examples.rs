@@ -36,7 +36,7 @@ fn a_service_commits_and_leaves_at_a_signal() {
 fn a_released_service_commits_and_leaves_at_a_signal() {
     // These have their own signal threads.
     for_each(ALL, |name| {
-        let example = format!("68510149/{name}");
+        let example = format!("v1_7_0/{name}");
         assert_leaves_at_signals("released_examples", &[("EXAMPLE", &example)]);
     });
 }

@@ -101,7 +101,7 @@ mod block {
 }
 
 mod released {
-    include!("../released/68510149/window.rs");
+    include!("../released/v1_7_0/window.rs");
 
     /// Does nothing unless one of the tests above has started the process.
     #[test]

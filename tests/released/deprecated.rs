@@ -1,4 +1,4 @@
-//! The names of 07693a1 that `src/deprecated` keeps return what they did there.
+//! The names of v0_1_0_first that `src/deprecated` keeps return what they did there.
 
 #![allow(deprecated)]
 

@@ -1,4 +1,4 @@
-//! Runs the programs in the pages and examples of 07693a1, changed only by the steps of `docs/upgrading_old.md`.
+//! Runs the programs in the pages and examples of v0_1_0_first, changed only by the steps of `docs/upgrading_old.md`.
 //!
 //! Most never end, and some read the working folder or the standard input. So each test starts a copy of this process.
 
@@ -93,43 +93,43 @@ fn counts_continue_at_their_own_offset() {
 #[allow(warnings, clippy::all)]
 mod printers {
     use super::redirected as kafka_zk_consumer;
-    include!("07693a1/examples/printers.rs");
+    include!("v0_1_0_first/examples/printers.rs");
     pub(super) const MAIN: fn() = || main().unwrap();
 }
 
 #[allow(warnings, clippy::all)]
 mod nightly {
     use super::redirected as kafka_zk_consumer;
-    include!("07693a1/examples/nightly.rs");
+    include!("v0_1_0_first/examples/nightly.rs");
     pub(super) const MAIN: fn() = || main().unwrap();
 }
 
 #[allow(warnings, clippy::all)]
 mod threads {
-    include!("07693a1/examples/threads.rs");
+    include!("v0_1_0_first/examples/threads.rs");
     pub(super) const MAIN: fn() = || main().unwrap();
 }
 
 #[allow(warnings, clippy::all)]
 mod batches {
-    include!("07693a1/examples/batches.rs");
+    include!("v0_1_0_first/examples/batches.rs");
     pub(super) const MAIN: fn() = || main().unwrap();
 }
 
 #[allow(warnings, clippy::all)]
 mod mirror {
-    include!("07693a1/examples/mirror.rs");
+    include!("v0_1_0_first/examples/mirror.rs");
 }
 
 #[allow(warnings, clippy::all)]
 mod cache {
-    include!("07693a1/examples/cache.rs");
+    include!("v0_1_0_first/examples/cache.rs");
     pub(super) const MAIN: fn() = || main().unwrap();
 }
 
 #[allow(warnings, clippy::all)]
 mod offsets_with_results {
-    include!("07693a1/examples/offsets_with_results.rs");
+    include!("v0_1_0_first/examples/offsets_with_results.rs");
 }
 
 /// The crate for programs that name `localhost:2181`. They must reach the cluster of the test instead.

@@ -1,4 +1,4 @@
-//! A program of fc53fac may import `*` from all modules, so a name that two of them export must be one item.
+//! A program of v0_1_0_second may import `*` from all modules, so a name that two of them export must be one item.
 
 // Some ambiguities are only warnings, and then the order of the imports decides.
 #![deny(ambiguous_glob_imports)]

@@ -1,4 +1,4 @@
-//! Runs the example of a release that the variable `EXAMPLE` names, such as `87511cdc/threads`.
+//! Runs the example of a release that the variable `EXAMPLE` names, such as `v1_3_0/threads`.
 //!
 //! Each needs its own process, because it reads the arguments, sets the logger and handles signals.
 
@@ -27,7 +27,7 @@ macro_rules! examples {
                     Some(($commit, stringify!($name))) => $release::$name::run().report(),
                 )+)+
                 _ => {
-                    eprintln!("set EXAMPLE to a commit and its example, such as 87511cdc/threads");
+                    eprintln!("set EXAMPLE to a commit and its example, such as v1_3_0/threads");
                     ExitCode::FAILURE
                 }
             }
@@ -36,12 +36,12 @@ macro_rules! examples {
 }
 
 examples! {
-    v1_1_0 = "2793cb9a":
+    v1_1_0 = "v1_1_0":
         batch_job, exactly_once, metrics, rebalance_listener, relay,
         #[cfg(feature = "async")] service, thread_pool, threads;
-    v1_2_0 = "595065f6": exactly_once;
-    v1_3_0 = "87511cdc": thread_pool, threads;
-    v1_7_0 = "68510149":
+    v1_2_0 = "v1_2_0": exactly_once;
+    v1_3_0 = "v1_3_0": thread_pool, threads;
+    v1_7_0 = "v1_7_0":
         batch_job, metrics, rebalance_listener, relay,
         #[cfg(feature = "async")] service, thread_pool, threads;
 }

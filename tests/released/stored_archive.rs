@@ -18,18 +18,12 @@ const BY_DAY: Fixture = Fixture {
 };
 
 const OF_E5FA48E2: Fixture = Fixture {
-    path: concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/fixtures/e5fa48e2/archive"
-    ),
+    path: concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/v0_3_0/archive"),
     options: "--topic orders",
 };
 
 const RESTARTED: Fixture = Fixture {
-    path: concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/fixtures/df696757/archive"
-    ),
+    path: concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/v0_5_0/archive"),
     options: "--whitelist .*",
 };
 

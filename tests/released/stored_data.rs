@@ -12,9 +12,9 @@ use tempfile::TempDir;
 
 pub(crate) const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
 
-const WITH_ZOOKEEPER: (BrokerVersion, &str) = (BrokerVersion::V2_3, "f04287a4/data-dir-2.3");
-const WITHOUT_ZOOKEEPER: (BrokerVersion, &str) = (BrokerVersion::V4_4, "f04287a4/data-dir-4.4");
-pub(crate) const WITH_IDS: (BrokerVersion, &str) = (BrokerVersion::V4_4, "3955cc92/data-dir-4.4");
+const WITH_ZOOKEEPER: (BrokerVersion, &str) = (BrokerVersion::V2_3, "v0_2_0/data-dir-2.3");
+const WITHOUT_ZOOKEEPER: (BrokerVersion, &str) = (BrokerVersion::V4_4, "v0_2_0/data-dir-4.4");
+pub(crate) const WITH_IDS: (BrokerVersion, &str) = (BrokerVersion::V4_4, "v0_4_0/data-dir-4.4");
 
 const IN_KAFKA: &str = "--group in-kafka --property offsets.storage=kafka";
 
@@ -30,13 +30,13 @@ const MESSAGES: [&str; 4] = [
 #[test]
 fn data_folders_keep_messages_and_offsets() {
     for (version, name) in [
-        (BrokerVersion::V0_8_2, "07693a1/data-dir-0.8.2"),
-        (BrokerVersion::V0_9_0, "07693a1/data-dir-0.9.0"),
-        (BrokerVersion::V0_10_0, "07693a1/data-dir"),
-        (BrokerVersion::V0_10_2, "07693a1/data-dir"),
-        (BrokerVersion::V0_11_0, "07693a1/data-dir-1.1"),
-        (BrokerVersion::V1_1, "07693a1/data-dir-1.1"),
-        (BrokerVersion::V2_3, "07693a1/data-dir-1.1"),
+        (BrokerVersion::V0_8_2, "v0_1_0_first/data-dir-0.8.2"),
+        (BrokerVersion::V0_9_0, "v0_1_0_first/data-dir-0.9.0"),
+        (BrokerVersion::V0_10_0, "v0_1_0_first/data-dir"),
+        (BrokerVersion::V0_10_2, "v0_1_0_first/data-dir"),
+        (BrokerVersion::V0_11_0, "v0_1_0_first/data-dir-1.1"),
+        (BrokerVersion::V1_1, "v0_1_0_first/data-dir-1.1"),
+        (BrokerVersion::V2_3, "v0_1_0_first/data-dir-1.1"),
         WITH_ZOOKEEPER,
     ] {
         let folder = data_folder(name);
@@ -58,13 +58,17 @@ fn data_folders_keep_messages_and_offsets() {
 
 #[test]
 fn exported_offsets_can_be_imported() {
-    let folder = data_folder("07693a1/data-dir");
+    let folder = data_folder("v0_1_0_first/data-dir");
     let cluster = start(BrokerVersion::V0_10_2, &folder);
-    let import = "groups reset-offsets copy --from-file 07693a1/exported-offsets.txt --execute";
+    let import =
+        "groups reset-offsets copy --from-file v0_1_0_first/exported-offsets.txt --execute";
     kzc(&cluster, import);
     assert_eq!(unread(&cluster, "--group copy"), MESSAGES[2..]);
     let export = "groups export-offsets in-zookeeper";
-    assert_eq!(kzc(&cluster, export), read("07693a1/exported-offsets.txt"));
+    assert_eq!(
+        kzc(&cluster, export),
+        read("v0_1_0_first/exported-offsets.txt")
+    );
 }
 
 #[test]
@@ -132,14 +136,14 @@ fn data_folder_keeps_the_id_of_a_topic() {
     let connector = ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap();
     let topics = connector.describe_topics(vec![String::from("orders")]);
     let id = format!("{:032x}", topics.unwrap()["orders"].id.unwrap());
-    let start = read("3955cc92/archive/_kzc/orders/start");
+    let start = read("v0_4_0/archive/_kzc/orders/start");
     assert!(start.contains(&format!("\"topic_id\":\"{id}\"")), "{id}");
 }
 
 /// The group has offsets of two deleted topics, and only `refunds` has the mark.
 #[test]
 fn stored_mark_prevents_a_second_report_of_a_deleted_topic() {
-    let (_folder, cluster) = open((BrokerVersion::V2_3, "3955cc92/data-dir-2.3"));
+    let (_folder, cluster) = open((BrokerVersion::V2_3, "v0_4_0/data-dir-2.3"));
     let job =
         "consume --whitelist .* --group nightly --from-beginning --exit-at-end --fail-on-data-loss";
     let stderr = String::from_utf8(command(&cluster, job).output().unwrap().stderr).unwrap();
@@ -153,8 +157,8 @@ fn stored_mark_prevents_a_second_report_of_a_deleted_topic() {
 fn ranges_files_select_the_same_messages() {
     let (_folder, cluster) = open(WITH_ZOOKEEPER);
     for (file, expected) in [
-        ("f04287a4/ranges.csv", &MESSAGES[1..3]),
-        ("f04287a4/ranges-apostrophe.csv", &["0\t0\tnull\trefund 1"]),
+        ("v0_2_0/ranges.csv", &MESSAGES[1..3]),
+        ("v0_2_0/ranges-apostrophe.csv", &["0\t0\tnull\trefund 1"]),
     ] {
         assert_eq!(messages(&cluster, &format!("--ranges {file}")), expected);
     }
@@ -169,7 +173,7 @@ fn csv_export_can_be_imported() {
             .produce("orders", partition, ["a", "b", "c"])
             .unwrap();
     }
-    let file = "f04287a4/exported-offsets.csv";
+    let file = "v0_2_0/exported-offsets.csv";
     kzc(
         &cluster,
         &format!("groups reset-offsets --from-file {file} --execute"),

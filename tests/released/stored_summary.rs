@@ -10,12 +10,12 @@ use crate::stored_data::{FIXTURES, WITH_IDS, command, copy, open, read};
 
 #[test]
 fn summary_of_a_complete_job_keeps_its_fields() {
-    assert_repeated(include_str!("../fixtures/e5fa48e2/summary.json"), "");
+    assert_repeated(include_str!("../fixtures/v0_3_0/summary.json"), "");
 }
 
 #[test]
 fn summary_of_a_failed_job_keeps_its_fields() {
-    let stored = include_str!("../fixtures/e5fa48e2/summary-failed.json");
+    let stored = include_str!("../fixtures/v0_3_0/summary-failed.json");
     assert_repeated(stored, "--property fetch.message.max.bytes=1000");
 }
 
@@ -24,14 +24,14 @@ fn summary_of_a_failed_job_keeps_its_fields() {
 fn archive_of_3955cc92_continues_with_the_same_summaries() {
     let ((_data, cluster), folder) = (open(WITH_IDS), tempfile::tempdir().unwrap());
     let archive = folder.path().join("archive");
-    copy(&Path::new(FIXTURES).join("3955cc92/archive"), &archive);
+    copy(&Path::new(FIXTURES).join("v0_4_0/archive"), &archive);
     let run = |name: &str| {
         let words = "archive archive --whitelist .* --compression none";
         assert_summary(&read(name), &cluster, words, folder.path());
     };
-    run("3955cc92/summary-failed.json");
+    run("v0_4_0/summary-failed.json");
     fs::remove_file(archive.join("_kzc/refunds/deleted")).unwrap();
-    run("3955cc92/summary.json");
+    run("v0_4_0/summary.json");
     let mut verify = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
     verify.args(["archive", "--verify"]).arg(archive);
     verify.assert().success();

@@ -80,7 +80,7 @@ fn ambiguous_input_causes_one_warning() {
 
 #[test]
 fn a_property_that_cannot_work_only_warns() {
-    // The release fc53fac ignores these keys.
+    // The release v0_1_0_second ignores these keys.
     let (_cluster, produce, consume) = cluster();
     assert_eq!(run(&produce, "one\n").0, 0);
     for (property, replacement) in [

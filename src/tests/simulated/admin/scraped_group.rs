@@ -16,7 +16,7 @@ const INTERVAL: Duration = seconds(30);
 const RULES: &str = "docs/examples/alerts.yml";
 
 /// The rules of 1.5.0, which users have copied. They were written for a `kzc_lag` as of the last fetch.
-const RELEASED_RULES: &str = "tests/released/86b1feeb/alerts.yml";
+const RELEASED_RULES: &str = "tests/released/v1_5_0/alerts.yml";
 
 /// Members that read two partitions. Both are on the brokers 1 and 2, and broker 0 is the coordinator.
 pub(super) struct ScrapedGroup {
