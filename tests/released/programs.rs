@@ -5,13 +5,13 @@
 use std::process::{ExitCode, Termination};
 
 macro_rules! examples {
-    ($($release:ident = $commit:literal: $($(#[$condition:meta])? $name:ident),+;)+) => {
+    ($($release:ident: $($(#[$condition:meta])? $name:ident),+;)+) => {
         // A later lint or deprecation must not force a change of released code.
         $(#[allow(warnings, clippy::all)]
         mod $release {$(
             $(#[$condition])?
             pub(super) mod $name {
-                include!(concat!($commit, "/examples/", stringify!($name), ".rs"));
+                include!(concat!(stringify!($release), "/examples/", stringify!($name), ".rs"));
 
                 pub(crate) fn run() -> impl crate::Termination {
                     main()
@@ -24,10 +24,10 @@ macro_rules! examples {
             match example.split_once('/') {
                 $($(
                     $(#[$condition])?
-                    Some(($commit, stringify!($name))) => $release::$name::run().report(),
+                    Some((stringify!($release), stringify!($name))) => $release::$name::run().report(),
                 )+)+
                 _ => {
-                    eprintln!("set EXAMPLE to a commit and its example, such as v1_3_0/threads");
+                    eprintln!("set EXAMPLE to a release and its example, such as v1_3_0/threads");
                     ExitCode::FAILURE
                 }
             }
@@ -36,12 +36,12 @@ macro_rules! examples {
 }
 
 examples! {
-    v1_1_0 = "v1_1_0":
+    v1_1_0:
         batch_job, exactly_once, metrics, rebalance_listener, relay,
         #[cfg(feature = "async")] service, thread_pool, threads;
-    v1_2_0 = "v1_2_0": exactly_once;
-    v1_3_0 = "v1_3_0": thread_pool, threads;
-    v1_7_0 = "v1_7_0":
+    v1_2_0: exactly_once;
+    v1_3_0: thread_pool, threads;
+    v1_7_0:
         batch_job, metrics, rebalance_listener, relay,
         #[cfg(feature = "async")] service, thread_pool, threads;
 }
