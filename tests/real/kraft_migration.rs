@@ -17,7 +17,7 @@ fn early_and_late_groups_read_each_message_once_on_3_9_2() {
         write(&cluster, topic, 0, 0..10);
     }
     let old = |group| {
-        let config = config(&zookeeper, group).zookeeper_session_timeout(LIMIT / 2);
+        let config = zookeeper_config(&zookeeper, group).zookeeper_session_timeout(LIMIT / 2);
         config.consumer_timeout(None)
     };
     assert_eq!(run_job_on(old("late"), "bills").0, values(0, 0..10));

@@ -22,7 +22,8 @@ pub(crate) fn read_busy_log(version: impl Version, duration: Duration) {
     let cluster = version.start(1);
     cluster.create_topic(TOPIC, 1, 1);
     let members = ["a", "b", "c", "d", "e", "f"].map(|group| {
-        let (connector, reader) = join(config(&cluster.connect_string(), group), &[TOPIC]);
+        let (connector, reader) =
+            join(zookeeper_config(&cluster.connect_string(), group), &[TOPIC]);
         (connector.events(), connector, reader)
     });
     let leader = cluster.address(cluster.leader(TOPIC, 0));

@@ -17,7 +17,7 @@ fn cluster<V: Version>(version: V, brokers: i32, partitions: i32) -> V::Cluster 
 }
 
 fn join(cluster: &impl Cluster, name: &str, streams: usize) -> InProcess {
-    let config = config(&cluster.connect_string(), GROUP).consumer_id(name);
+    let config = zookeeper_config(&cluster.connect_string(), GROUP).consumer_id(name);
     InProcess::join(config, TOPIC, streams)
 }
 
@@ -38,7 +38,8 @@ pub(crate) fn shares_partitions_between_members_with_topics(version: impl Versio
         first.count() >= 6 && second.count() >= 2
     });
 
-    let third = connect(config(&cluster.connect_string(), GROUP).consumer_id("consumer3"));
+    let third =
+        connect(zookeeper_config(&cluster.connect_string(), GROUP).consumer_id("consumer3"));
     // A member without topics must not change the assignment.
     let none: [(&str, usize); 0] = [];
     assert!(third.create_message_streams(none).unwrap().is_empty());
@@ -74,7 +75,8 @@ pub(crate) fn rebalances_a_thousand_partitions(version: impl Version) {
         cluster.create_topic(topic, 100, 1);
     }
     let shell = cluster.shell();
-    let connect = |name| connect(config(&cluster.connect_string(), GROUP).consumer_id(name));
+    let connect =
+        |name| connect(zookeeper_config(&cluster.connect_string(), GROUP).consumer_id(name));
     let join = |connector: &ConsumerConnector| {
         let counts = topics.iter().map(|topic| (topic.as_str(), 1));
         connector.create_message_streams(counts).unwrap()

@@ -64,7 +64,7 @@ fn produce_all_kinds(cluster: &impl Cluster, topic: &str) {
 }
 
 fn consume_all(cluster: &impl Cluster, group: &str, streams: usize) {
-    let config = config(&cluster.connect_string(), group);
+    let config = zookeeper_config(&cluster.connect_string(), group);
     let connector = connect(config.consumer_timeout(Some(Duration::from_secs(3))));
     let mut topics = connector
         .create_message_streams([("orders", streams)])

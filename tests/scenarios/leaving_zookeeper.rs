@@ -96,7 +96,7 @@ pub(crate) fn stopped_group_migrates_and_rolls_back(cluster: &(impl Cluster + Co
         group.join_with(
             "old",
             connect(
-                config(&cluster.connect_string(), group.name)
+                zookeeper_config(&cluster.connect_string(), group.name)
                     .zookeeper_session_timeout(LIMIT / 4)
                     .drain_timeout(LIMIT),
             ),

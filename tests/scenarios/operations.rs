@@ -59,7 +59,7 @@ pub(crate) fn reads_and_dry_runs_change_nothing(cluster: &impl Cluster) {
 pub(crate) fn offsets_never_pass_the_log_end(cluster: &impl Cluster, samples: u64) {
     cluster.create_topic("busy", 1, 1);
     let producer = NumberedProducer::start(cluster, "busy", 1, Duration::from_millis(1));
-    let settings = || config(&cluster.connect_string(), "busy");
+    let settings = || zookeeper_config(&cluster.connect_string(), "busy");
     let member = InProcess::join(settings().set("auto.commit.interval.ms", "5"), "busy", 1);
     let admin = GroupAdmin::connect(&settings().build().unwrap()).unwrap();
     let sample = || {
@@ -83,7 +83,7 @@ pub(crate) fn deletion_keeps_a_joining_member(cluster: &impl Cluster, runs: u64)
     produce(cluster, "race", 1, 0, 1);
     let zookeeper = cluster.connect_string();
     let settings = |group: &str| {
-        config(&zookeeper, group)
+        zookeeper_config(&zookeeper, group)
             .consumer_id("a")
             .auto_commit_enable(false)
             .zookeeper_session_timeout(LIMIT / 4)

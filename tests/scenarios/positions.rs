@@ -24,7 +24,7 @@ pub(crate) fn resets_missing_and_out_of_range_offsets(version: impl Version) {
             store(&cluster.shell(), group, offset);
         }
         let connector = connect(
-            config(&cluster.connect_string(), group)
+            zookeeper_config(&cluster.connect_string(), group)
                 .auto_offset_reset(rule)
                 .fetch_wait_max(Duration::ZERO),
         );
@@ -77,7 +77,8 @@ pub(crate) fn resets_the_offset_when_the_log_start_moves_past_it(version: impl V
     let cluster = version.start_with(1, &settings);
     cluster.create_topic("orders", 1, 1);
     // This member has queued chunks when the start of the log moves.
-    let slow = connect(config(&cluster.connect_string(), "slow").fetch_message_max_bytes(500));
+    let slow =
+        connect(zookeeper_config(&cluster.connect_string(), "slow").fetch_message_max_bytes(500));
     let mut slow_stream = only_stream(&slow, "orders");
     produce_to(&cluster, "orders", 0, 0..20);
     assert_eq!(take(&mut slow_stream, 1), [0]);
@@ -94,7 +95,7 @@ pub(crate) fn resets_the_offset_when_the_log_start_moves_past_it(version: impl V
         let first = log_start(&cluster);
         let group = format!("smallest-{round}");
         store(&cluster.shell(), &group, "1");
-        let late = connect(config(&cluster.connect_string(), &group));
+        let late = connect(zookeeper_config(&cluster.connect_string(), &group));
         let numbers = take(&mut only_stream(&late, "orders"), 100);
         shut_down(&late);
         // Retry if the start moved during the read.
@@ -105,8 +106,8 @@ pub(crate) fn resets_the_offset_when_the_log_start_moves_past_it(version: impl V
         }
     }
 
-    let end =
-        config(&cluster.connect_string(), "largest").auto_offset_reset(AutoOffsetReset::Largest);
+    let end = zookeeper_config(&cluster.connect_string(), "largest")
+        .auto_offset_reset(AutoOffsetReset::Largest);
     let end = connect(end);
     let mut stream = only_stream(&end, "orders");
     find_event(&end.events(), "a reported reset", |event| {
@@ -162,7 +163,7 @@ pub(crate) fn consumed_on_decides_if_the_last_message_repeats(version: impl Vers
         ("next", ConsumedOn::Next, 4),
         ("return", ConsumedOn::Return, 5),
     ] {
-        let settings = config(&cluster.connect_string(), group).consumed_on(rule);
+        let settings = zookeeper_config(&cluster.connect_string(), group).consumed_on(rule);
         let first = connect(settings.clone());
         let mut stream = only_stream(&first, "orders");
         assert_eq!(take(&mut stream, 5), [0, 1, 2, 3, 4]);
@@ -187,8 +188,8 @@ pub(crate) fn commits_by_timer_and_by_call(version: impl Version) {
     cluster.create_topic("orders", 1, 1);
     produce_to(&cluster, "orders", 0, 0..10);
 
-    let timed =
-        config(&cluster.connect_string(), "timed").auto_commit_interval(Duration::from_millis(100));
+    let timed = zookeeper_config(&cluster.connect_string(), "timed")
+        .auto_commit_interval(Duration::from_millis(100));
     let timed = connect(timed);
     let mut stream = only_stream(&timed, "orders");
     assert_eq!(take(&mut stream, 4).len(), 4);
@@ -202,7 +203,7 @@ pub(crate) fn commits_by_timer_and_by_call(version: impl Version) {
     shut_down(&timed);
 
     // Without auto-commit, messages after the last commit are repeated.
-    let by_hand = config(&cluster.connect_string(), "by-hand").auto_commit_enable(false);
+    let by_hand = zookeeper_config(&cluster.connect_string(), "by-hand").auto_commit_enable(false);
     let first = connect(by_hand.clone());
     let mut stream = only_stream(&first, "orders");
     assert_eq!(take(&mut stream, 4), [0, 1, 2, 3]);
@@ -252,7 +253,7 @@ pub(crate) fn writes_an_explicit_offset_again(version: impl Version) {
     let cluster = version.start(1);
     let connect_string = cluster.connect_string();
     let shell = cluster.shell();
-    let member = connect(config(&connect_string, "given"));
+    let member = connect(zookeeper_config(&connect_string, "given"));
     let path = "/consumers/given/offsets/elsewhere/7";
     let given = [(TopicPartition::new("elsewhere", 7), 5)];
     assert_eq!(member.commit_offsets_for(given.clone()).unwrap(), given);

@@ -31,7 +31,7 @@ pub(crate) fn next_member_continues_after_a_shutdown(version: impl Version) {
     produce(&cluster, TOPIC, PARTITIONS, 0, 400);
     let mut seen = Numbers::new();
     for stop_after in [1, 77, 150, 333] {
-        let config = config(&cluster.connect_string(), GROUP);
+        let config = zookeeper_config(&cluster.connect_string(), GROUP);
         for (partition, numbers) in read_some(config, stop_after) {
             seen.entry(partition).or_default().extend(numbers);
         }
@@ -40,7 +40,7 @@ pub(crate) fn next_member_continues_after_a_shutdown(version: impl Version) {
             assert_eq!(usize::try_from(offset).unwrap(), count, "{partition}");
         }
     }
-    let last = InProcess::join(config(&cluster.connect_string(), GROUP), TOPIC, 2);
+    let last = InProcess::join(zookeeper_config(&cluster.connect_string(), GROUP), TOPIC, 2);
     let taken: usize = seen.values().map(Vec::len).sum();
     wait_until(LIMIT, "the rest", || last.count() + taken >= 1_200);
     for (partition, numbers) in numbers(last.leave()) {
@@ -97,7 +97,7 @@ pub(crate) fn shutdown_repeats_at_most_one_message_per_stream(version: impl Vers
     let mut all = Vec::new();
     let mut sent = Vec::new();
     for number in 1..=MEMBERS {
-        let config = config(&cluster.connect_string(), GROUP);
+        let config = zookeeper_config(&cluster.connect_string(), GROUP);
         let member = InProcess::join(config, TOPIC, 2);
         wait_until(LIMIT, "some messages", || member.count() >= 50);
         if number == MEMBERS {
@@ -173,6 +173,6 @@ pub(crate) fn repeats_only_uncommitted_messages_after_a_kill(version: impl Versi
 }
 
 pub(crate) fn join(cluster: &impl Cluster, name: &str) -> InProcess {
-    let config = config(&cluster.connect_string(), GROUP).consumer_id(name);
+    let config = zookeeper_config(&cluster.connect_string(), GROUP).consumer_id(name);
     InProcess::join(config, TOPIC, 1)
 }

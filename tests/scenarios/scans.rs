@@ -15,7 +15,9 @@ use crate::support::*;
 pub(crate) fn scan_reads_a_window_unless_timestamps_are_missing(version: impl Version) {
     let cluster = version.start(1);
     cluster.create_topic(TOPIC, 3, 1);
-    let config = config(&cluster.connect_string(), GROUP).build().unwrap();
+    let config = zookeeper_config(&cluster.connect_string(), GROUP)
+        .build()
+        .unwrap();
     let mut producer = TopicProducer::connect(&config, TOPIC, Partitioner::HashCode).unwrap();
     // Retention would delete much older messages.
     let first = epoch_millis() - 60_000;

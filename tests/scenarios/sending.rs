@@ -13,7 +13,7 @@ pub(crate) fn producer_sends_what_the_broker_can_store(version: impl Version) {
     let cluster = version.start(1);
     cluster.create_topic(TOPIC, 3, 1);
     send_and_read(
-        config(&cluster.connect_string(), GROUP),
+        zookeeper_config(&cluster.connect_string(), GROUP),
         &cluster.address(0),
     );
 }

@@ -17,7 +17,7 @@ pub(crate) fn unread_stream_does_not_delay_others(version: impl Version) {
     cluster.create_topic(TOPIC, 4, 1);
     produce_to_all(&cluster, 0..500);
     let settings = |member: &str| {
-        config(&cluster.connect_string(), "g")
+        zookeeper_config(&cluster.connect_string(), "g")
             .consumer_id(member)
             .fetch_message_max_bytes(1000)
     };
@@ -82,7 +82,7 @@ pub(crate) fn unread_member_stays_within_its_queue_limit(version: impl Version) 
     for partition in 0..4 {
         produce_large(&cluster, partition, 0..10);
     }
-    let settings = config(&cluster.connect_string(), "idle")
+    let settings = zookeeper_config(&cluster.connect_string(), "idle")
         .fetch_message_max_bytes(100_000)
         .queued_max_bytes(400_000)
         .queued_max_message_chunks(1000);
@@ -91,7 +91,7 @@ pub(crate) fn unread_member_stays_within_its_queue_limit(version: impl Version) 
     wait_until(LIMIT, "both queues to be filled", || {
         idle.stats().bytes > 230_000
     });
-    let other = connect(config(&cluster.connect_string(), "other"));
+    let other = connect(zookeeper_config(&cluster.connect_string(), "other"));
     let reader = Reader::start([only_stream(&other, TOPIC)]);
     for partition in 0..4 {
         reader.wait_for_numbers(TOPIC, partition, 0..10);
@@ -109,7 +109,7 @@ pub(crate) fn unread_member_stays_within_its_queue_limit(version: impl Version) 
 pub(crate) fn delivers_large_messages_through_small_queues(version: impl Version) {
     let cluster = version.start(1);
     cluster.create_topic(TOPIC, 8, 1);
-    let settings = config(&cluster.connect_string(), "g")
+    let settings = zookeeper_config(&cluster.connect_string(), "g")
         .fetch_message_max_bytes(100_000)
         .queued_max_bytes(100_000);
     let connector = connect(settings);
@@ -148,7 +148,7 @@ pub(crate) fn delivers_compressed_sets_larger_than_the_queues(version: impl Vers
                 .unwrap();
         }
     }
-    let settings = config(&cluster.connect_string(), "g")
+    let settings = zookeeper_config(&cluster.connect_string(), "g")
         .fetch_message_max_bytes(10_000)
         .queued_max_bytes(20_000);
     let connector = connect(settings);
@@ -163,7 +163,7 @@ pub(crate) fn idle_partitions_do_not_cause_a_busy_loop(version: impl Version) {
     // The space reserved by the request itself was counted as a full queue, which caused a busy loop.
     let cluster = version.start(1);
     cluster.create_topic(TOPIC, 8, 1);
-    let settings = config(&cluster.connect_string(), "g")
+    let settings = zookeeper_config(&cluster.connect_string(), "g")
         .fetch_message_max_bytes(5000)
         .queued_max_bytes(5000)
         .fetch_wait_max(Duration::from_millis(400));

@@ -16,7 +16,7 @@ pub(crate) fn consumes_topics_and_partitions_created_later(version: impl Version
     cluster.create_topic("now", 1, 1);
     produce_to(&cluster, "now", 0, 0..10);
     let (connector, reader) = join(
-        config(&cluster.connect_string(), "g"),
+        zookeeper_config(&cluster.connect_string(), "g"),
         &["now", "later", "never"],
     );
     let events = connector.events();
@@ -52,7 +52,7 @@ pub(crate) fn next_job_reads_an_added_partition_from_its_start(version: impl Ver
     let cluster = version.start(1);
     cluster.create_topic(TOPIC, 1, 1);
     produce_to(&cluster, TOPIC, 0, 0..3);
-    let config = config(&cluster.connect_string(), GROUP)
+    let config = zookeeper_config(&cluster.connect_string(), GROUP)
         .zookeeper_session_timeout(STEADY)
         .auto_offset_reset(AutoOffsetReset::Largest);
     assert_eq!(run_job_on(config.clone(), TOPIC).0, [""; 0]);
@@ -67,7 +67,7 @@ pub(crate) fn consumes_a_topic_again_after_its_recreation(version: impl Version)
     cluster.create_topic("steady", 1, 1);
     cluster.create_topic("phoenix", 2, 1);
     let (connector, reader) = join(
-        config(&cluster.connect_string(), "g"),
+        zookeeper_config(&cluster.connect_string(), "g"),
         &["phoenix", "steady"],
     );
     let mut total = 0;
@@ -119,7 +119,7 @@ pub(crate) fn reads_a_recreated_topic_from_its_first_message(version: impl Versi
     // The group continued at the offset of the earlier topic, so the messages before it never arrived.
     let cluster = version.start(1);
     let read = |rule, numbers: std::ops::Range<i64>| {
-        let settings = config(&cluster.connect_string(), "g").auto_offset_reset(rule);
+        let settings = zookeeper_config(&cluster.connect_string(), "g").auto_offset_reset(rule);
         let connector = connect(settings);
         let mut stream = only_stream(&connector, "phoenix");
         for number in numbers {
@@ -148,7 +148,7 @@ pub(crate) fn filter_follows_created_and_deleted_topics(version: impl Version) {
     let cluster = version.start_with(1, AUTO_CREATE);
     cluster.create_topic("steady", 1, 1);
     cluster.create_topic("bills", 1, 1);
-    let connector = connect(config(&cluster.connect_string(), "g"));
+    let connector = connect(zookeeper_config(&cluster.connect_string(), "g"));
     let filter = TopicFilter::whitelist("steady, phoenix-[0-9]").unwrap();
     let streams = connector.create_message_streams_by_filter(&filter, 2);
     let reader = Reader::start(streams.unwrap());
@@ -196,7 +196,10 @@ pub(crate) fn starts_each_partition_once_its_leader_is_up(version: impl Version)
         cluster.stop_broker(broker);
         cluster.wait_until_deregistered(broker);
     }
-    let (connector, reader) = join(config(&cluster.connect_string(), "g"), &["orders"]);
+    let (connector, reader) = join(
+        zookeeper_config(&cluster.connect_string(), "g"),
+        &["orders"],
+    );
     wait_until(LIMIT, "the member to wait for brokers", || {
         connector.state() == ConnectorState::WaitingForBrokers
     });

@@ -32,7 +32,7 @@ fn live_group_migrates_from_zookeeper() {
     cluster.zookeeper().refuse_connections(false).unwrap();
     leaving_zookeeper::stopped_group_migrates_and_rolls_back(&cluster);
     leaving_zookeeper::migrates_and_rolls_back(&cluster, |topic, properties| {
-        let config = config(&cluster.connect_string(), topic)
+        let config = zookeeper_config(&cluster.connect_string(), topic)
             .zookeeper_session_timeout(STEADY)
             .drain_timeout(LIMIT);
         let old = InProcess::join(config.properties(properties.iter().copied()), topic, 1);

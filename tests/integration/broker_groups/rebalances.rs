@@ -46,7 +46,7 @@ fn a_thousand_partitions_need_few_metadata_requests() {
         (joining.join().unwrap(), count, took)
     };
     cluster.zookeeper().refuse_connections(false).unwrap();
-    let old = config(&cluster.connect_string(), "old").zookeeper_session_timeout(STEADY);
+    let old = zookeeper_config(&cluster.connect_string(), "old").zookeeper_session_timeout(STEADY);
     let (_, _, with_zookeeper) = first_rebalance(old, "old");
     let (_leader, count, took) = first_rebalance(of("a"), "a");
     // Two brokers get each request for topics, and each new connection checks the cluster id.

@@ -27,7 +27,7 @@ fn consumer_reads_only_committed_messages_from_0_11_on() {
         cluster.abort(open(&cluster));
         cluster.commit(open(&cluster));
         open(&cluster);
-        let config = config(&cluster.connect_string(), GROUP);
+        let config = zookeeper_config(&cluster.connect_string(), GROUP);
         let config = config.isolation_level(IsolationLevel::ReadCommitted);
         assert_eq!(run_job_on(config, "orders").0, ["a", "b"]);
     }

@@ -171,7 +171,8 @@ fn check_mixed_log(cluster: &EmbeddedCluster) {
     let description = cluster.describe();
     let partition = description.partition(TOPIC, 0).unwrap();
     let expected: Vec<i64> = (0..partition.log_end).collect();
-    let config = config(&cluster.connect_string(), "all").zookeeper_session_timeout(STEADY);
+    let config =
+        zookeeper_config(&cluster.connect_string(), "all").zookeeper_session_timeout(STEADY);
     let (connector, reader) = join(config, &[TOPIC]);
     wait_until(LIMIT, "all messages", || {
         reader.offsets(TOPIC, 0).len() >= expected.len()

@@ -10,7 +10,7 @@ use std::{env, thread};
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::{ConsumedOn, Message};
 
-use crate::kit::{KilledOnDrop, config, connect, quick_cluster, stored};
+use crate::kit::{KilledOnDrop, connect, quick_cluster, stored, zookeeper_config};
 use crate::support::Random;
 
 /// ZooKeeper address for the child process that runs [`member_with_a_thread_pool`].
@@ -128,7 +128,7 @@ impl PoolProcess {
 
 /// Runs in the child process.
 fn member_with_a_thread_pool(zookeeper: &str) {
-    let config = config(zookeeper, "g")
+    let config = zookeeper_config(zookeeper, "g")
         .consumer_id("pool")
         .zookeeper_session_timeout(Duration::from_secs(60))
         .auto_commit_interval(Duration::from_millis(2))

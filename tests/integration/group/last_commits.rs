@@ -44,7 +44,7 @@ fn ensemble(cluster: &EmbeddedCluster) -> ([Relay; 3], ConsumerConfigBuilder) {
     let list = servers.each_ref().map(Relay::connect_string).join(",");
     (
         servers,
-        config(&list, GROUP).zookeeper_session_timeout(STEADY),
+        zookeeper_config(&list, GROUP).zookeeper_session_timeout(STEADY),
     )
 }
 

@@ -166,7 +166,7 @@ struct ProgramRun {
 fn run_program(program: impl FnOnce(ConsumerConfigBuilder)) -> ProgramRun {
     const ZOOKEEPER: &str = "KZC_SIGNALS_ZOOKEEPER";
     if let Ok(zookeeper) = env::var(ZOOKEEPER) {
-        program(config(&zookeeper, GROUP).zookeeper_session_timeout(STEADY));
+        program(zookeeper_config(&zookeeper, GROUP).zookeeper_session_timeout(STEADY));
         // As with musl, no destructor of the thread runs after `main`.
         exit(0);
     }

@@ -63,7 +63,7 @@ fn an_error_of_main_ends_the_process_and_the_member() {
 /// Fails while a task still has a message. Only a shutdown commits or ends the session within the test.
 #[tokio::main]
 async fn failing_main(zookeeper: &str) -> Result<(), Box<dyn std::error::Error>> {
-    let config = config(zookeeper, GROUP)
+    let config = zookeeper_config(zookeeper, GROUP)
         .consumer_id("a")
         .zookeeper_session_timeout(Duration::from_secs(60))
         .consumed_on(ConsumedOn::Ack)

@@ -12,7 +12,8 @@ pub(crate) fn a_steady_member_leaves_a_cut_off_leader(version: KafkaVersion) {
     let leader = Kafka::start(version, 1, &relay.connect_string(), &[]);
     cluster.brokers().push(leader);
     cluster.create_topic(TOPIC, 2, 2);
-    let settings = config(&cluster.connect_string(), GROUP).zookeeper_session_timeout(STEADY);
+    let settings =
+        zookeeper_config(&cluster.connect_string(), GROUP).zookeeper_session_timeout(STEADY);
     // The simulator checks the 30 seconds. Here, only the timer must not be what finds the new leader.
     let (connector, reader) = join(settings.metadata_max_age(100 * LIMIT), &[TOPIC]);
     produce_to(&cluster, TOPIC, 1, 0..3);

@@ -60,7 +60,8 @@ pub(crate) fn damage_on_disk_loses_one_batch_and_is_reported(version: KafkaVersi
         cluster.wait_for_leaders(topic);
     }
 
-    let settings = config(&cluster.connect_string(), "g").on_bad_message(OnBadMessage::Skip);
+    let settings =
+        zookeeper_config(&cluster.connect_string(), "g").on_bad_message(OnBadMessage::Skip);
     let (connector, reader) = join(settings, &topics);
     for topic in &topics {
         wait_until(LIMIT, &format!("the end of {topic}"), || {
@@ -116,7 +117,7 @@ pub(crate) fn oversized_message_is_reported_or_delivered(version: KafkaVersion) 
     produce_to(&cluster, "orders", 0, 6..10);
     produce_to(&cluster, "orders", 1, 0..100);
 
-    let settings = config(&cluster.connect_string(), "g")
+    let settings = zookeeper_config(&cluster.connect_string(), "g")
         .fetch_message_max_bytes(1000)
         .on_bad_message(OnBadMessage::Skip);
     let (connector, reader) = join(settings, &["orders"]);

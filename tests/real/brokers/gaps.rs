@@ -56,7 +56,7 @@ pub(crate) fn job_ends_at_a_gap_or_a_marker(version: KafkaVersion) {
     leave_gap(&cluster.broker(0).partition_folder("orders", 0));
     cluster.broker(0).restart();
     cluster.wait_for_leaders("orders");
-    let settings = || config(&cluster.connect_string(), "g");
+    let settings = || zookeeper_config(&cluster.connect_string(), "g");
     assert_job(&cluster.broker_list(), settings(), &[0, 1, 2], GAP_END);
     if version >= KafkaVersion::V0_11_0_3 {
         assert_jobs_end_at_markers(&cluster.broker_list(), settings);

@@ -16,7 +16,7 @@ pub(crate) fn delivers_messages_of_the_matching_producer(version: KafkaVersion) 
         expected.extend(lines);
     }
     expected.sort();
-    let (connector, reader) = join(config(&cluster.connect_string(), "g"), &["words"]);
+    let (connector, reader) = join(zookeeper_config(&cluster.connect_string(), "g"), &["words"]);
     wait_until(LIMIT, "all words", || {
         reader.all_values().len() >= expected.len()
     });
@@ -29,7 +29,7 @@ pub(crate) fn kafkas_tool_reads_our_offsets(version: KafkaVersion) {
     let cluster = RealCluster::start(version, 1);
     cluster.create_topic("orders", 2, 1);
     produce_to(&cluster, "orders", 0, 0..10);
-    let connector = connect(config(&cluster.connect_string(), "g").consumer_id("ours"));
+    let connector = connect(zookeeper_config(&cluster.connect_string(), "g").consumer_id("ours"));
     let mut stream = only_stream(&connector, "orders");
     for offset in 0..7 {
         let message = stream.next().unwrap().unwrap();

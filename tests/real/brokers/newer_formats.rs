@@ -28,7 +28,7 @@ pub(crate) fn timestamps_follow_the_topic_configuration(version: KafkaVersion) {
         let brokers = cluster.broker_list();
         ConsoleProducer::produce(version, &brokers, topic, "gzip", &["a", "b"]);
         let after = now();
-        let connector = connect(config(&cluster.connect_string(), topic));
+        let connector = connect(zookeeper_config(&cluster.connect_string(), topic));
         let mut stream = only_stream(&connector, topic);
         for _ in 0..2 {
             let message = stream.next().unwrap().unwrap();
@@ -70,7 +70,7 @@ pub(crate) fn delivers_headers_in_order(version: KafkaVersion) {
     BrokerConnection::open(&cluster.broker_list())
         .and_then(|mut broker| broker.produce_batch("orders", 0, None, &batch.encode(None)))
         .unwrap();
-    let connector = connect(config(&cluster.connect_string(), "g"));
+    let connector = connect(zookeeper_config(&cluster.connect_string(), "g"));
     let mut stream = only_stream(&connector, "orders");
     let with = stream.next().unwrap().unwrap();
     let found: Vec<_> = with.headers().collect();
@@ -87,7 +87,7 @@ pub(crate) fn delivers_zstd_messages_of_kafkas_producer(version: KafkaVersion) {
     let lines: Vec<String> = (0..50).map(|n| n.to_string()).collect();
     let words: Vec<&str> = lines.iter().map(String::as_str).collect();
     ConsoleProducer::produce(version, &cluster.broker_list(), "words", "zstd", &words);
-    let (connector, reader) = join(config(&cluster.connect_string(), "g"), &["words"]);
+    let (connector, reader) = join(zookeeper_config(&cluster.connect_string(), "g"), &["words"]);
     reader.wait_for_numbers("words", 0, 0..50);
     reader.leave(&connector);
 }
@@ -103,8 +103,8 @@ pub(crate) fn read_committed_hides_open_and_aborted_transactions(version: KafkaV
     let open = begin(&cluster, "open", &["3"]);
     cluster.produce("orders", 0, &["4"]);
 
-    let settings =
-        config(&cluster.connect_string(), "g").isolation_level(IsolationLevel::ReadCommitted);
+    let settings = zookeeper_config(&cluster.connect_string(), "g")
+        .isolation_level(IsolationLevel::ReadCommitted);
     let connector = connect(settings);
     let mut stream = only_stream(&connector, "orders");
     assert_next(&mut stream, 3, b"0");
@@ -136,7 +136,10 @@ pub(crate) fn delivers_transactions_without_their_markers(version: KafkaVersion)
     cluster.produce("orders", 0, &["5"]);
     let open = begin(&cluster, "third", &["6"]);
 
-    let (connector, reader) = join(config(&cluster.connect_string(), "g"), &["orders"]);
+    let (connector, reader) = join(
+        zookeeper_config(&cluster.connect_string(), "g"),
+        &["orders"],
+    );
     reader.wait_for_numbers("orders", 0, 0..7);
     assert_eq!(reader.offsets("orders", 0), [0, 1, 2, 4, 5, 7, 8]);
     open.commit();

@@ -21,7 +21,7 @@ pub(crate) fn embedded_brokers_find_the_same_times(version: KafkaVersion) {
         cluster.address(0),
         &cluster.broker(0).partition_folder(TOPIC, 0),
     );
-    let settings = config(&cluster.connect_string(), GROUP);
+    let settings = zookeeper_config(&cluster.connect_string(), GROUP);
     compare(&real, settings, embedded_version(version));
 }
 

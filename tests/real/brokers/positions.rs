@@ -14,7 +14,7 @@ pub(crate) fn pauses_seeks_and_starts_by_time(version: KafkaVersion) {
     for from in (0..200).step_by(20) {
         produce_to(&cluster, "orders", 0, from..from + 20);
     }
-    let settings = config(&cluster.connect_string(), "g");
+    let settings = zookeeper_config(&cluster.connect_string(), "g");
     let connector = connect(settings.auto_offset_reset(AutoOffsetReset::None));
     let mut stream = only_stream(&connector, "orders");
     let missing = |offset| StreamError::NoOffset {
@@ -62,7 +62,7 @@ pub(crate) fn next_job_continues_where_the_last_one_ended(version: KafkaVersion)
         produce_to(&cluster, "orders", partition, 0..300);
     }
     // The last partition is empty, and its position is after the end of its log.
-    let member = || connect(config(&cluster.connect_string(), "g").stop_at_end(true));
+    let member = || connect(zookeeper_config(&cluster.connect_string(), "g").stop_at_end(true));
     let connector = member();
     connector.commit_offsets_for([(orders(2), 1_000)]).unwrap();
     let reader = Reader::read_to_the_end(streams(&connector, "orders", 2));

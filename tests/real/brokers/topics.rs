@@ -16,7 +16,8 @@ pub(crate) fn recreates_none_of_many_deleted_topics(version: KafkaVersion) {
         cluster.create_topic(name, 2, 1);
     }
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let settings = config(&cluster.connect_string(), "g").refresh_leader_backoff(Duration::ZERO);
+    let settings =
+        zookeeper_config(&cluster.connect_string(), "g").refresh_leader_backoff(Duration::ZERO);
     let (connector, reader) = join(settings, &names);
     for name in &names {
         produce_to(&cluster, name, 1, 0..3);

@@ -94,7 +94,10 @@ pub(crate) fn reads_a_log_with_all_formats_of_the_broker(version: KafkaVersion) 
     }
 
     // Read from the start, and from the middle of a compressed set of each format.
-    let (connector, reader) = join(config(&cluster.connect_string(), "all"), &["orders"]);
+    let (connector, reader) = join(
+        zookeeper_config(&cluster.connect_string(), "all"),
+        &["orders"],
+    );
     reader.wait_for_numbers("orders", 0, 0..end);
     assert_eq!(
         reader.offsets("orders", 0),
@@ -106,7 +109,10 @@ pub(crate) fn reads_a_log_with_all_formats_of_the_broker(version: KafkaVersion) 
         let group = format!("from-{start}");
         let path = format!("/consumers/{group}/offsets/orders/0");
         cluster.shell().put(&path, &start.to_string()).unwrap();
-        let (connector, reader) = join(config(&cluster.connect_string(), &group), &["orders"]);
+        let (connector, reader) = join(
+            zookeeper_config(&cluster.connect_string(), &group),
+            &["orders"],
+        );
         reader.wait_for_numbers("orders", 0, start..end);
         shut_down(&connector);
         reader.finish();

@@ -121,7 +121,7 @@ fn share(version: KafkaVersion, strategy: Strategy) {
     let target = mirrored.broker_list();
     let mut mirror = MirrorMaker::start(version, whitelist, 2, &of_mirror, &target);
     // Reads the copies of the mirror.
-    let connector = connect(config(&mirrored.connect_string(), "copies"));
+    let connector = connect(zookeeper_config(&mirrored.connect_string(), "copies"));
     let filter = TopicFilter::whitelist("orders-.*").unwrap();
     let streams = connector.create_message_streams_by_filter(&filter, 1);
     let copies = Reader::start(streams.unwrap());

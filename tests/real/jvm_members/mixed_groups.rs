@@ -145,7 +145,7 @@ fn shares_only_topics_of_both_filters() {
         cluster.create_topic(topic, 2, 1);
     }
     let shell = cluster.shell();
-    let ours = connect(config(&cluster.connect_string(), GROUP).consumer_id("b"));
+    let ours = connect(zookeeper_config(&cluster.connect_string(), GROUP).consumer_id("b"));
     let _unread = ours.create_message_streams(topics.map(|topic| (topic, 1)));
     for topic in topics {
         wait_for_range(&shell, GROUP, topic, 2, &["mixed_b-0"]);

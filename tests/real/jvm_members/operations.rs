@@ -370,7 +370,8 @@ impl Comparison {
     fn metrics(&self) {
         let members = ["x", "y"].map(|group| {
             InProcess::join(
-                config(&self.cluster.connect_string(), group).zookeeper_session_timeout(LIMIT / 4),
+                zookeeper_config(&self.cluster.connect_string(), group)
+                    .zookeeper_session_timeout(LIMIT / 4),
                 TOPIC,
                 1,
             )

@@ -21,7 +21,10 @@ mod on_0_9_0_1 {
     #[test]
     fn reads_with_each_key_store() {
         let (cluster, _) = start(KafkaVersion::V0_9_0_1, &["SSL"]);
-        check_certificates(&config(&cluster.connect_string(), GROUP), &["TLSv1.2"]);
+        check_certificates(
+            &zookeeper_config(&cluster.connect_string(), GROUP),
+            &["TLSv1.2"],
+        );
     }
 
     #[test]
@@ -94,7 +97,7 @@ mod on_1_1_1 {
         let settings = [(JAAS_FILE, jaas.as_str()), ("zookeeper.set.acl", "true")];
         let cluster = RealCluster::start_on(zookeeper, version, 1, &settings, false);
         let text = "only sasl:kafka can write to /consumers, as created by Kafka 1.1.0 to 2.0.0 (KAFKA-7287)";
-        assert_fails(config(&cluster.connect_string(), GROUP), text);
+        assert_fails(zookeeper_config(&cluster.connect_string(), GROUP), text);
     }
 }
 
@@ -220,7 +223,7 @@ fn share_group_with_java(cluster: &RealCluster) {
         cluster.shell(),
         security_fixture("consumer.jaas"),
     );
-    let ours = config(&zookeeper, GROUP)
+    let ours = zookeeper_config(&zookeeper, GROUP)
         .consumer_id("ours")
         .set(JAAS_FILE, &jaas);
     let (connector, reader) = join(ours.clone(), &[TOPIC]);

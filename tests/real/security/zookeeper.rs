@@ -302,7 +302,7 @@ fn try_join(config: ConsumerConfigBuilder) -> Result<(), Error> {
 }
 
 fn member(zookeeper: &str) -> ConsumerConfigBuilder {
-    config(zookeeper, GROUP)
+    zookeeper_config(zookeeper, GROUP)
         .zookeeper_session_timeout(Duration::from_secs(60))
         .zookeeper_connection_timeout(LIMIT)
 }

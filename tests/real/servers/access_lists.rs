@@ -84,7 +84,7 @@ fn kzc_consume_reports_a_denied_read_without_v() {
 
 /// Joins the group and leaves it.
 fn join(zookeeper: &str, group: &str) -> Result<(), Error> {
-    let config = config(zookeeper, group)
+    let config = zookeeper_config(zookeeper, group)
         .rebalance_backoff(LIMIT)
         .rebalance_max_retries(2);
     let connector = ConsumerConnector::connect(config.build()?)?;

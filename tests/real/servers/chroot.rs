@@ -36,7 +36,7 @@ fn uses_a_chroot_but_does_not_create_it() {
     }
 
     let missing = format!("{}/kafka/none", zookeeper.connect_string());
-    let missing = config(&missing, "g").build().unwrap();
+    let missing = zookeeper_config(&missing, "g").build().unwrap();
     let error = ConsumerConnector::connect(missing).unwrap_err();
     assert!(
         matches!(&error, Error::MissingChroot { chroot, hosts }
@@ -45,7 +45,10 @@ fn uses_a_chroot_but_does_not_create_it() {
     );
     assert_eq!(root.children("/kafka").unwrap(), ["one"]);
 
-    let (connector, reader) = join(config(&connect_string, "g").consumer_id("m"), &["orders"]);
+    let (connector, reader) = join(
+        zookeeper_config(&connect_string, "g").consumer_id("m"),
+        &["orders"],
+    );
     reader.wait_for_numbers("orders", 0, 0..10);
     assert_eq!(
         root.children("/kafka/one/consumers/g/ids").unwrap(),
@@ -56,7 +59,10 @@ fn uses_a_chroot_but_does_not_create_it() {
         "g_m-0"
     );
     // Watches must work below a chroot as well.
-    let (second, other) = join(config(&connect_string, "g").consumer_id("n"), &["orders"]);
+    let (second, other) = join(
+        zookeeper_config(&connect_string, "g").consumer_id("n"),
+        &["orders"],
+    );
     shut_down(&connector);
     wait_until(LIMIT, "the second member to take over", || {
         second.owned_partitions().len() == 1

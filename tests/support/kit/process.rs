@@ -11,7 +11,7 @@ use rustix::process::Signal;
 
 use crate::support::{LIMIT, send_signal, wait_for, wait_until};
 
-/// `kzc consume` with the settings of [`config`], for [`Process::start`].
+/// `kzc consume` with the settings of [`zookeeper_config`], for [`Process::start`].
 pub(crate) fn kzc_consume(zookeeper: &str, group: &str, topic: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kzc"));
     command

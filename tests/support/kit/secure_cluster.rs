@@ -21,7 +21,7 @@ pub(crate) fn start(builder: ClusterBuilder) -> Servers {
 pub(crate) fn member(cluster: &EmbeddedCluster, version: BrokerVersion) -> ConsumerConfigBuilder {
     let config = match version {
         BrokerVersion::V4_4 => broker_config(&cluster.addresses(), GROUP),
-        _ => config(&cluster.connect_string(), GROUP).zookeeper_session_timeout(STEADY),
+        _ => zookeeper_config(&cluster.connect_string(), GROUP).zookeeper_session_timeout(STEADY),
     };
     config.properties(cluster.client_properties())
 }

@@ -20,7 +20,7 @@ pub(crate) const STEADY: Duration = Duration::from_secs(30);
 pub(crate) const SHORT_SESSION: Duration = Duration::from_secs(8);
 
 /// No test reaches the auto-commit interval of one minute.
-pub(crate) fn config(zookeeper: &str, group: &str) -> ConsumerConfigBuilder {
+pub(crate) fn zookeeper_config(zookeeper: &str, group: &str) -> ConsumerConfigBuilder {
     init_logger();
     ConsumerConfig::builder()
         .zookeeper_connect(zookeeper)
@@ -36,7 +36,7 @@ pub(crate) fn config(zookeeper: &str, group: &str) -> ConsumerConfigBuilder {
 
 /// Stores offsets in Kafka only, and retries while the coordinator restarts.
 pub(crate) fn config_in_kafka(zookeeper: &str, group: &str) -> ConsumerConfigBuilder {
-    config(zookeeper, group)
+    zookeeper_config(zookeeper, group)
         .offsets_storage(OffsetsStorage::Kafka)
         .dual_commit_enabled(false)
         .offsets_channel_backoff(Duration::from_millis(300))
@@ -45,7 +45,7 @@ pub(crate) fn config_in_kafka(zookeeper: &str, group: &str) -> ConsumerConfigBui
 
 /// For the member `<GROUP>_<id>`, which commits often.
 pub(crate) fn member_config(zookeeper: &str, id: &str, session: Duration) -> ConsumerConfigBuilder {
-    config(zookeeper, GROUP)
+    zookeeper_config(zookeeper, GROUP)
         .consumer_id(id)
         .zookeeper_session_timeout(session)
         .auto_commit_interval(Duration::from_millis(200))
@@ -53,7 +53,7 @@ pub(crate) fn member_config(zookeeper: &str, id: &str, session: Duration) -> Con
 
 /// For embedded clusters, which respond quickly. Commits often, and gives up the first rebalance after few attempts.
 pub(crate) fn quick_config(cluster: &EmbeddedCluster, group: &str) -> ConsumerConfigBuilder {
-    config(&cluster.connect_string(), group)
+    zookeeper_config(&cluster.connect_string(), group)
         .auto_commit_interval(Duration::from_millis(200))
         .rebalance_backoff(Duration::from_millis(200))
         .rebalance_max_retries(4)

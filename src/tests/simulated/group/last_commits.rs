@@ -38,7 +38,8 @@ fn only_a_member_warns_that_it_can_stay_in_its_group() {
     ] {
         simulate(move || {
             let cluster = SimulatedCluster::start(quick_cluster().topic(TOPIC, 1, 1));
-            let config = config(&cluster.connect_string(), GROUP).zookeeper_session_timeout(STEADY);
+            let config = zookeeper_config(&cluster.connect_string(), GROUP)
+                .zookeeper_session_timeout(STEADY);
             let connector = if has_group {
                 connect(config)
             } else {
