@@ -87,7 +87,7 @@ fn a_broker_without_the_protocol_receives_nothing() {
         let config = quick_config(&cluster, GROUP)
             .security_protocol(SaslPlaintext)
             .properties(login);
-        let (connector, _reader) = join(config, &[TOPIC]);
+        let (connector, _reader) = join_reading(config, &[TOPIC]);
         wait_for_text(&connector, "no SASL_PLAINTEXT listener");
         wait_for_text(&connector, "no metadata");
         assert_eq!(requests(&cluster), []);
@@ -138,7 +138,7 @@ fn a_rotated_password_is_read_from_the_jaas_file() {
     let config = quick_config(&cluster, GROUP)
         .security_protocol(SaslPlaintext)
         .set("sasl.mechanism", "PLAIN");
-    let (_connector, reader) = join(
+    let (_connector, reader) = join_reading(
         config.set(JAAS_FILE, file.path().to_str().unwrap()),
         &[TOPIC],
     );
@@ -153,7 +153,7 @@ fn a_denied_fetch_names_the_user_and_no_secret() {
     let cluster = start(secure(V2_3, SaslSsl));
     let fault = ResponseFault::Error(ErrorCode::TopicAuthorizationFailed);
     cluster.spoil_response(0, Api::Fetch, fault).unwrap();
-    let (connector, _reader) = join(member(&cluster, V2_3), &[TOPIC]);
+    let (connector, _reader) = join_reading(member(&cluster, V2_3), &[TOPIC]);
     wait_for_text(&connector, "alice is not authorized to read topic orders");
     assert!(!format!("{connector:?} {cluster:?}").contains("alice-secret"));
 }

@@ -44,7 +44,8 @@ pub(crate) fn reads_every_codec_with_only_bootstrap_servers(cluster: &mut impl C
         "bootstrap.servers=127.0.0.1:1,{server}\ngroup.id=codecs\nauto.offset.reset=smallest\n"
     );
     std::fs::write(&file, text).unwrap();
-    let (connector, reader) = join(ConsumerConfig::builder().load(&file).unwrap(), &["codecs"]);
+    let (connector, reader) =
+        join_reading(ConsumerConfig::builder().load(&file).unwrap(), &["codecs"]);
     reader.until_count("codecs", 5);
     reader.assert_once_in_order(1, 5);
     connector.shutdown();

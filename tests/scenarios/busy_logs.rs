@@ -23,7 +23,7 @@ pub(crate) fn read_busy_log(version: impl Version, duration: Duration) {
     cluster.create_topic(TOPIC, 1, 1);
     let members = ["a", "b", "c", "d", "e", "f"].map(|group| {
         let (connector, reader) =
-            join(zookeeper_config(&cluster.connect_string(), group), &[TOPIC]);
+            join_reading(zookeeper_config(&cluster.connect_string(), group), &[TOPIC]);
         (connector.events(), connector, reader)
     });
     let leader = cluster.address(cluster.leader(TOPIC, 0));

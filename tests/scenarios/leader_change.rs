@@ -184,7 +184,8 @@ fn assert_after_an_unclean_election(
     let mut cluster = version.start_with(2, &overrides);
     cluster.create_topic(TOPIC, 1, 2);
     produce(&cluster, TOPIC, 1, 0, 10);
-    let (connector, reader) = join(zookeeper_config(&cluster.connect_string(), GROUP), &[TOPIC]);
+    let (connector, reader) =
+        join_reading(zookeeper_config(&cluster.connect_string(), GROUP), &[TOPIC]);
     let mut expected: Vec<String> = (0..10).map(|number| numbered(0, number)).collect();
     let wait_for = |expected: &[String]| {
         wait_until(LIMIT, &format!("{expected:?}"), || {

@@ -15,7 +15,7 @@ pub(crate) fn consumes_topics_and_partitions_created_later(version: impl Version
     let cluster = version.start_with(1, AUTO_CREATE);
     cluster.create_topic("now", 1, 1);
     produce_to(&cluster, "now", 0, 0..10);
-    let (connector, reader) = join(
+    let (connector, reader) = join_reading(
         zookeeper_config(&cluster.connect_string(), "g"),
         &["now", "later", "never"],
     );
@@ -66,7 +66,7 @@ pub(crate) fn consumes_a_topic_again_after_its_recreation(version: impl Version)
     let cluster = version.start_with(1, AUTO_CREATE);
     cluster.create_topic("steady", 1, 1);
     cluster.create_topic("phoenix", 2, 1);
-    let (connector, reader) = join(
+    let (connector, reader) = join_reading(
         zookeeper_config(&cluster.connect_string(), "g"),
         &["phoenix", "steady"],
     );
@@ -196,7 +196,7 @@ pub(crate) fn starts_each_partition_once_its_leader_is_up(version: impl Version)
         cluster.stop_broker(broker);
         cluster.wait_until_deregistered(broker);
     }
-    let (connector, reader) = join(
+    let (connector, reader) = join_reading(
         zookeeper_config(&cluster.connect_string(), "g"),
         &["orders"],
     );

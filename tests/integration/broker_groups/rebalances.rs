@@ -63,7 +63,7 @@ fn missing_topic_is_reported_and_read_once_it_exists() {
         .topic("order", 1, 1)
         .start()
         .unwrap();
-    let (connector, reader) = join(broker_config(&cluster.servers(), GROUP), &[TOPIC]);
+    let (connector, reader) = join_reading(broker_config(&cluster.servers(), GROUP), &[TOPIC]);
     assert!(events_so_far(&connector).any(|it| it.to_string().ends_with("did you mean order?")));
     cluster.create(TOPIC, 1);
     produce_first(cluster.servers(), TOPIC, 0);

@@ -173,7 +173,7 @@ fn check_mixed_log(cluster: &EmbeddedCluster) {
     let expected: Vec<i64> = (0..partition.log_end).collect();
     let config =
         zookeeper_config(&cluster.connect_string(), "all").zookeeper_session_timeout(STEADY);
-    let (connector, reader) = join(config, &[TOPIC]);
+    let (connector, reader) = join_reading(config, &[TOPIC]);
     wait_until(LIMIT, "all messages", || {
         reader.offsets(TOPIC, 0).len() >= expected.len()
     });

@@ -15,9 +15,9 @@ fn only_a_kept_partition_stays_paused() {
             BrokerVersion::V4_4 => broker_config(&cluster.servers(), GROUP),
             _ => steady_config(&cluster, GROUP),
         };
-        let (first, reader) = join(config.clone(), &[TOPIC]);
+        let (first, reader) = join_reading(config.clone(), &[TOPIC]);
         first.pause(&[orders(0), orders(1)]).unwrap();
-        let (second, _by_second) = join(config, &[TOPIC]);
+        let (second, _by_second) = join_reading(config, &[TOPIC]);
         wait_for_partitions(&first, 1);
         let kept = first.owned_partitions();
         second.shutdown();
@@ -36,7 +36,7 @@ fn only_a_kept_partition_stays_paused() {
 fn pause_ends_if_a_partition_moves_between_failed_attempts() {
     let cluster = quick_cluster().topic(TOPIC, 4, 1).start().unwrap();
     let config = |id| steady_config(&cluster, GROUP).consumer_id(id);
-    let (member, _reader) = join(config("b"), &[TOPIC]);
+    let (member, _reader) = join_reading(config("b"), &[TOPIC]);
     member.pause(&member.owned_partitions()).unwrap();
     // Every attempt fails while another session owns partition 3.
     let stranger = cluster.zookeeper().local_session();
@@ -44,7 +44,7 @@ fn pause_ends_if_a_partition_moves_between_failed_attempts() {
     let mode = CreateMode::Ephemeral;
     stranger.create(&owner_path(3), b"g_c-0", mode).unwrap();
     // This member gets the partitions 0 and 1.
-    join(config("a"), &[TOPIC]).0.shutdown();
+    join_reading(config("a"), &[TOPIC]).0.shutdown();
     wait_until(LIMIT, "a conflict", || {
         matches!(member.state(), ConnectorState::Rebalancing { last_failure: Some(reason), .. }
             if reason.contains("g_c-0"))

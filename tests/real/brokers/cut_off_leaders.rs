@@ -15,7 +15,7 @@ pub(crate) fn a_steady_member_leaves_a_cut_off_leader(version: KafkaVersion) {
     let settings =
         zookeeper_config(&cluster.connect_string(), GROUP).zookeeper_session_timeout(STEADY);
     // The simulator checks the 30 seconds. Here, only the timer must not be what finds the new leader.
-    let (connector, reader) = join(settings.metadata_max_age(100 * LIMIT), &[TOPIC]);
+    let (connector, reader) = join_reading(settings.metadata_max_age(100 * LIMIT), &[TOPIC]);
     produce_to(&cluster, TOPIC, 1, 0..3);
     reader.wait_for_numbers(TOPIC, 1, 0..3);
     cluster.wait_for_isr(TOPIC, 2, 2);

@@ -62,7 +62,7 @@ pub(crate) fn damage_on_disk_loses_one_batch_and_is_reported(version: KafkaVersi
 
     let settings =
         zookeeper_config(&cluster.connect_string(), "g").on_bad_message(OnBadMessage::Skip);
-    let (connector, reader) = join(settings, &topics);
+    let (connector, reader) = join_reading(settings, &topics);
     for topic in &topics {
         wait_until(LIMIT, &format!("the end of {topic}"), || {
             reader.offsets(topic, 0).last() == Some(&(BATCH * BATCHES - 1))
@@ -120,7 +120,7 @@ pub(crate) fn oversized_message_is_reported_or_delivered(version: KafkaVersion) 
     let settings = zookeeper_config(&cluster.connect_string(), "g")
         .fetch_message_max_bytes(1000)
         .on_bad_message(OnBadMessage::Skip);
-    let (connector, reader) = join(settings, &["orders"]);
+    let (connector, reader) = join_reading(settings, &["orders"]);
     reader.wait_for_numbers("orders", 1, 0..100);
     wait_until(LIMIT, "the last message", || {
         reader.offsets("orders", 0).last() == Some(&9)

@@ -16,7 +16,8 @@ pub(crate) fn delivers_messages_of_the_matching_producer(version: KafkaVersion) 
         expected.extend(lines);
     }
     expected.sort();
-    let (connector, reader) = join(zookeeper_config(&cluster.connect_string(), "g"), &["words"]);
+    let (connector, reader) =
+        join_reading(zookeeper_config(&cluster.connect_string(), "g"), &["words"]);
     wait_until(LIMIT, "all words", || {
         reader.all_values().len() >= expected.len()
     });

@@ -87,7 +87,8 @@ pub(crate) fn delivers_zstd_messages_of_kafkas_producer(version: KafkaVersion) {
     let lines: Vec<String> = (0..50).map(|n| n.to_string()).collect();
     let words: Vec<&str> = lines.iter().map(String::as_str).collect();
     ConsoleProducer::produce(version, &cluster.broker_list(), "words", "zstd", &words);
-    let (connector, reader) = join(zookeeper_config(&cluster.connect_string(), "g"), &["words"]);
+    let (connector, reader) =
+        join_reading(zookeeper_config(&cluster.connect_string(), "g"), &["words"]);
     reader.wait_for_numbers("words", 0, 0..50);
     reader.leave(&connector);
 }
@@ -136,7 +137,7 @@ pub(crate) fn delivers_transactions_without_their_markers(version: KafkaVersion)
     cluster.produce("orders", 0, &["5"]);
     let open = begin(&cluster, "third", &["6"]);
 
-    let (connector, reader) = join(
+    let (connector, reader) = join_reading(
         zookeeper_config(&cluster.connect_string(), "g"),
         &["orders"],
     );

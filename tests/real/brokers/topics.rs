@@ -18,7 +18,7 @@ pub(crate) fn recreates_none_of_many_deleted_topics(version: KafkaVersion) {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let settings =
         zookeeper_config(&cluster.connect_string(), "g").refresh_leader_backoff(Duration::ZERO);
-    let (connector, reader) = join(settings, &names);
+    let (connector, reader) = join_reading(settings, &names);
     for name in &names {
         produce_to(&cluster, name, 1, 0..3);
         reader.wait_for_numbers(name, 1, 0..3);

@@ -94,7 +94,7 @@ pub(crate) fn reads_a_log_with_all_formats_of_the_broker(version: KafkaVersion) 
     }
 
     // Read from the start, and from the middle of a compressed set of each format.
-    let (connector, reader) = join(
+    let (connector, reader) = join_reading(
         zookeeper_config(&cluster.connect_string(), "all"),
         &["orders"],
     );
@@ -109,7 +109,7 @@ pub(crate) fn reads_a_log_with_all_formats_of_the_broker(version: KafkaVersion) 
         let group = format!("from-{start}");
         let path = format!("/consumers/{group}/offsets/orders/0");
         cluster.shell().put(&path, &start.to_string()).unwrap();
-        let (connector, reader) = join(
+        let (connector, reader) = join_reading(
             zookeeper_config(&cluster.connect_string(), &group),
             &["orders"],
         );

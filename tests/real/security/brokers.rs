@@ -226,7 +226,7 @@ fn share_group_with_java(cluster: &RealCluster) {
     let ours = zookeeper_config(&zookeeper, GROUP)
         .consumer_id("ours")
         .set(JAAS_FILE, &jaas);
-    let (connector, reader) = join(ours.clone(), &[TOPIC]);
+    let (connector, reader) = join_reading(ours.clone(), &[TOPIC]);
     reader.until_count(TOPIC, 10);
     let options = ConsoleConsumerOptions {
         properties: &[

@@ -247,7 +247,7 @@ fn check_unsigned_tokens(version: KafkaVersion) {
     assert!(error.chain().contains("insufficient_scope"), "{error:?}");
 
     let options = "unsecuredLoginListClaim_scope=\",read\" unsecuredLoginLifetimeSeconds=\"2\"";
-    let (connector, reader) = join(base.set(JAAS, login(options)), &[TOPIC]);
+    let (connector, reader) = join_reading(base.set(JAAS, login(options)), &[TOPIC]);
     let (start, mut count) = (Instant::now(), 0);
     while start.elapsed() < Duration::from_secs(10) {
         produce(&cluster, TOPIC, 2, count, count + 1);

@@ -45,7 +45,7 @@ fn uses_a_chroot_but_does_not_create_it() {
     );
     assert_eq!(root.children("/kafka").unwrap(), ["one"]);
 
-    let (connector, reader) = join(
+    let (connector, reader) = join_reading(
         zookeeper_config(&connect_string, "g").consumer_id("m"),
         &["orders"],
     );
@@ -59,7 +59,7 @@ fn uses_a_chroot_but_does_not_create_it() {
         "g_m-0"
     );
     // Watches must work below a chroot as well.
-    let (second, other) = join(
+    let (second, other) = join_reading(
         zookeeper_config(&connect_string, "g").consumer_id("n"),
         &["orders"],
     );

@@ -33,7 +33,10 @@ pub(crate) fn only_stream(connector: &ConsumerConnector, topic: &str) -> Message
 }
 
 /// Joins with one stream per topic, each read by a thread.
-pub(crate) fn join(config: ConsumerConfigBuilder, topics: &[&str]) -> (ConsumerConnector, Reader) {
+pub(crate) fn join_reading(
+    config: ConsumerConfigBuilder,
+    topics: &[&str],
+) -> (ConsumerConnector, Reader) {
     let connector = connect(config);
     let streams = connector
         .create_message_streams(topics.iter().map(|topic| (*topic, 1)))

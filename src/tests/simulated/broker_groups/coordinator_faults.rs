@@ -139,7 +139,7 @@ fn shutdown_does_not_wait_for_a_silent_coordinator() {
         let cluster = SimulatedCluster::start(kafka_4().topic(TOPIC, 1, 1));
         produce_first(cluster.servers(), TOPIC, 0);
         let config = broker_config(&cluster.servers(), GROUP).offsets_channel_socket_timeout(LIMIT);
-        let (connector, reader) = join(config, &[TOPIC]);
+        let (connector, reader) = join_reading(config, &[TOPIC]);
         reader.until_count(TOPIC, 1);
         cluster.disturb(0, ConnectionFault::Silence).unwrap();
         let ((), took) = timed(|| connector.shutdown());

@@ -34,7 +34,7 @@ fn a_member_waits_without_blocking_the_group() {
 
             // This join ends only after the first member has joined again.
             cluster.create_topic("bills", 1, 1).unwrap();
-            let (second, _reader) = join(config("second"), &["bills"]);
+            let (second, _reader) = join_reading(config("second"), &["bills"]);
             assert_eq!(second.owned_partitions().len(), 1);
 
             cluster.commit_transaction(transaction).unwrap();

@@ -87,7 +87,7 @@ fn member_reads_tiered_storage_slower_than_its_wait() {
         let cluster = cluster_of(BrokerVersion::V4_4, 1);
         let time = millis(400);
         cluster.slow_remote_reads("orders", 0, 6, time).unwrap();
-        let (connector, reader) = join(config(&cluster, BrokerVersion::V4_4), &["orders"]);
+        let (connector, reader) = join_reading(config(&cluster, BrokerVersion::V4_4), &["orders"]);
         reader.until_count("orders", 10);
         assert_eq!(reader.leave(&connector), values(0, 0..10));
     });
@@ -173,7 +173,7 @@ fn member_checks_a_gap_once_and_continues() {
     simulate(|| {
         let cluster = cluster_of(BrokerVersion::V4_4, 1);
         cluster.compact("orders", 0, 6..10).unwrap();
-        let (connector, reader) = join(config(&cluster, BrokerVersion::V4_4), &["orders"]);
+        let (connector, reader) = join_reading(config(&cluster, BrokerVersion::V4_4), &["orders"]);
         reader.until_count("orders", 6);
         let mut requests = Vec::new();
         let count = |all: &[(Api, String)], api| all.iter().filter(|it| it.0 == api).count();
@@ -197,7 +197,7 @@ fn gaps_take_no_room_of_a_response() {
         let cluster = cluster_of(BrokerVersion::V2_3, 2);
         (0..2).for_each(|it| cluster.compact("orders", it, 6..10).unwrap());
         let config = config(&cluster, BrokerVersion::V2_3).set("fetch.max.bytes", "1");
-        let (connector, reader) = join(config, &["orders"]);
+        let (connector, reader) = join_reading(config, &["orders"]);
         reader.until_count("orders", 12);
         sleep(seconds(1));
         cluster.take_requests();

@@ -15,7 +15,7 @@ fn an_expiring_session_is_renewed_without_loss() {
         let lifetime = seconds(2);
         let cluster = start(secure(V2_3, SaslSsl).connections_max_reauth(lifetime));
         let producer = producer(&cluster, member(&cluster, V2_3));
-        let (connector, reader) = join(member(&cluster, V2_3), &[TOPIC]);
+        let (connector, reader) = join_reading(member(&cluster, V2_3), &[TOPIC]);
         producer.send(&ProduceRequest::default()).unwrap();
         for number in 5..30 {
             produce_numbers(&cluster, TOPIC, 2, number..number + 1);
@@ -33,7 +33,7 @@ fn an_expiring_session_is_renewed_without_loss() {
 fn logins_with_a_wrong_password_become_less_frequent() {
     simulate(|| {
         let cluster = start(secure(V2_3, SaslPlaintext));
-        let (connector, reader) = join(member(&cluster, V2_3), &[TOPIC]);
+        let (connector, reader) = join_reading(member(&cluster, V2_3), &[TOPIC]);
         reader.until_numbers(2, 5);
         cluster.set_password("alice", "changed");
         cluster.take_requests();
@@ -62,7 +62,7 @@ fn a_member_keeps_its_lease_after_a_change_of_its_password() {
             .rebalance_timeout(seconds(2))
             .drain_timeout(seconds(1))
             .metadata_max_age(millis(500));
-        let (connector, reader) = join(config, &[TOPIC]);
+        let (connector, reader) = join_reading(config, &[TOPIC]);
         reader.until_numbers(2, 5);
         cluster.set_password("alice", "changed");
         cluster.take_requests();
