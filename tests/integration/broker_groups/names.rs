@@ -3,7 +3,7 @@
 use kafka_zk_consumer::GroupAdmin;
 use kafka_zk_consumer::embedded::Api;
 
-use super::{kafka_4, requests};
+use super::{kafka_4, requests_of};
 use crate::kit::*;
 
 #[test]
@@ -31,7 +31,7 @@ fn library_accepts_any_group_id() {
         );
         drop(stream);
         connector.shutdown();
-        assert!(!requests(&cluster, name, &[Api::Fetch]).is_empty());
+        assert!(!requests_of(&cluster, name, &[Api::Fetch]).is_empty());
         assert_eq!(admin.groups().unwrap(), [name]);
         admin.delete(name, None).unwrap();
     }

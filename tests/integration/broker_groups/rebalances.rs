@@ -7,7 +7,7 @@ use std::time::Duration;
 use kafka_zk_consumer::embedded::Api;
 use kafka_zk_consumer::{Event, GroupAdmin, StreamError};
 
-use super::{kafka_4, requests, wait_for_requests};
+use super::{kafka_4, requests_of, wait_for_requests};
 use crate::kit::*;
 use crate::support::*;
 
@@ -41,7 +41,7 @@ fn a_thousand_partitions_need_few_metadata_requests() {
         cluster.take_requests();
         let joining = thread::spawn(move || only_stream(&connector, TOPIC));
         let ((), took) = timed(|| expect_calls(&calls, &["assign"]));
-        let count = requests(&cluster, id, &[Api::Metadata]).len();
+        let count = requests_of(&cluster, id, &[Api::Metadata]).len();
         drop(release);
         (joining.join().unwrap(), count, took)
     };

@@ -16,7 +16,7 @@ pub(crate) fn kafka_4() -> ClusterBuilder {
 }
 
 /// Takes the requests of a client that are of one of these types.
-pub(crate) fn requests(cluster: &EmbeddedCluster, client: &str, apis: &[Api]) -> Vec<Api> {
+pub(crate) fn requests_of(cluster: &EmbeddedCluster, client: &str, apis: &[Api]) -> Vec<Api> {
     let all = cluster.take_requests().into_iter();
     all.filter(|(api, id)| id == client && apis.contains(api))
         .map(|(api, _)| api)
@@ -27,7 +27,7 @@ pub(crate) fn requests(cluster: &EmbeddedCluster, client: &str, apis: &[Api]) ->
 pub(crate) fn wait_for_requests(cluster: &EmbeddedCluster, client: &str, api: Api, count: usize) {
     let mut seen = 0;
     wait_until(LIMIT, &format!("{count} {api:?} of {client}"), || {
-        seen += requests(cluster, client, &[api]).len();
+        seen += requests_of(cluster, client, &[api]).len();
         seen >= count
     });
 }

@@ -39,7 +39,7 @@ fn recovers_from_each_fault_of_leave_group() {
             .spoil_response(0, Api::LeaveGroup, fault(code))
             .unwrap();
         leaving.leave();
-        let count = requests(&cluster, "b", &[Api::LeaveGroup]).len();
+        let count = requests_of(&cluster, "b", &[Api::LeaveGroup]).len();
         group.wait_for_owners(&[&staying]);
         let is_retriable = code <= 16;
         assert!(count > usize::from(is_retriable), "{count}");

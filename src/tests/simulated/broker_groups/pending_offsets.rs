@@ -23,7 +23,7 @@ fn a_member_waits_without_blocking_the_group() {
             cluster.take_requests();
             let mut seen = Vec::new();
             wait_until(LIMIT, "three more requests", || {
-                seen.extend(requests(
+                seen.extend(requests_of(
                     &cluster,
                     "first",
                     &[Api::OffsetFetch, Api::JoinGroup],

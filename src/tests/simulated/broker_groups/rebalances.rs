@@ -19,7 +19,7 @@ fn stops_revokes_commits_and_joins_despite_a_slow_listener() {
         let (connector, calls, release) = blocking_in("revoke", config);
         let slow = group.join_with("a", connector);
         group.wait_for_owners(&[&slow]);
-        let steps = || requests(&cluster, "a", &[Api::OffsetCommit, Api::JoinGroup]);
+        let steps = || requests_of(&cluster, "a", &[Api::OffsetCommit, Api::JoinGroup]);
         let other = scope(|scope| {
             let other = scope.spawn(|| group.join("b"));
             expect_calls(&calls, &["assign", "revoke"]);
