@@ -34,11 +34,11 @@ fn consumer_config_needs_no_further_key() {
 #[test]
 fn groups_read_over_each_protocol_and_mechanism() {
     for version in [V0_9_0, V0_10_2, V2_3, V4_4] {
-        assert_reads(member(&start(secure(version, Ssl)), version));
+        assert_reads(member(&start_secure(secure(version, Ssl)), version));
     }
     for version in [V0_10_2, V2_3, V4_4] {
         for protocol in [SaslPlaintext, SaslSsl] {
-            let cluster = start(secure(version, protocol));
+            let cluster = start_secure(secure(version, protocol));
             cluster.set_password("a=b,c", "p\u{e4}ss");
             for mechanism in ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"] {
                 let config = member(&cluster, version)
@@ -66,7 +66,7 @@ fn a_login_sends_api_versions_once_and_tokens_by_version() {
             &[ApiVersions, SaslHandshake, SaslAuthenticate, Produce],
         ),
     ] {
-        let cluster = start(secure(version, SaslPlaintext));
+        let cluster = start_secure(secure(version, SaslPlaintext));
         let config = member(&cluster, version).set("sasl.mechanism", "PLAIN");
         producer(&cluster, config)
             .send(&ProduceRequest::default())
@@ -78,7 +78,7 @@ fn a_login_sends_api_versions_once_and_tokens_by_version() {
 #[test]
 fn a_broker_without_the_protocol_receives_nothing() {
     for version in [V0_8_2, V2_3] {
-        let cluster = start(secure(version, SecurityProtocol::Plaintext));
+        let cluster = start_secure(secure(version, SecurityProtocol::Plaintext));
         let login = [
             ("sasl.mechanism", "PLAIN"),
             ("sasl.username", "a"),
@@ -97,7 +97,7 @@ fn a_broker_without_the_protocol_receives_nothing() {
 #[test]
 fn connecting_fails_only_if_every_broker_rejects_the_login() {
     for version in [V2_3, V4_4] {
-        let cluster = start(secure(version, SaslSsl).brokers(2));
+        let cluster = start_secure(secure(version, SaslSsl).brokers(2));
         let wrong = member(&cluster, version).set("sasl.password", "wrong");
         let error = ConsumerConnector::connect(wrong.build().unwrap()).unwrap_err();
         assert!(
@@ -116,7 +116,7 @@ fn connecting_fails_only_if_every_broker_rejects_the_login() {
 
 #[test]
 fn an_unreachable_server_does_not_hide_a_wrong_password() {
-    let cluster = start(secure(V4_4, SaslPlaintext));
+    let cluster = start_secure(secure(V4_4, SaslPlaintext));
     let config = member(&cluster, V4_4)
         .bootstrap_servers(format!("{},127.0.0.1:1", cluster.bootstrap()[0]))
         .set("sasl.password", "wrong");
@@ -126,7 +126,7 @@ fn an_unreachable_server_does_not_hide_a_wrong_password() {
 
 #[test]
 fn a_rotated_password_is_read_from_the_jaas_file() {
-    let cluster = start(secure(V2_3, SaslPlaintext));
+    let cluster = start_secure(secure(V2_3, SaslPlaintext));
     let file = tempfile::NamedTempFile::new().unwrap();
     let rotate = |password| {
         let login = format!("PlainLoginModule required username=alice password={password}");
@@ -150,7 +150,7 @@ fn a_rotated_password_is_read_from_the_jaas_file() {
 
 #[test]
 fn a_denied_fetch_names_the_user_and_no_secret() {
-    let cluster = start(secure(V2_3, SaslSsl));
+    let cluster = start_secure(secure(V2_3, SaslSsl));
     let fault = ResponseFault::Error(ErrorCode::TopicAuthorizationFailed);
     cluster.spoil_response(0, Api::Fetch, fault).unwrap();
     let (connector, _reader) = join_reading(member(&cluster, V2_3), &[TOPIC]);

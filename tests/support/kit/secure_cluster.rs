@@ -14,7 +14,7 @@ pub(crate) fn secure(version: BrokerVersion, protocol: SecurityProtocol) -> Clus
         .user("alice", "alice-secret")
 }
 
-pub(crate) fn start(builder: ClusterBuilder) -> Servers {
+pub(crate) fn start_secure(builder: ClusterBuilder) -> Servers {
     with_numbers(builder.offsets_topic(1, 1), 2, 5)
 }
 

@@ -13,7 +13,7 @@ use crate::tests::simulated::members::*;
 fn an_expiring_session_is_renewed_without_loss() {
     simulate(|| {
         let lifetime = seconds(2);
-        let cluster = start(secure(V2_3, SaslSsl).connections_max_reauth(lifetime));
+        let cluster = start_secure(secure(V2_3, SaslSsl).connections_max_reauth(lifetime));
         let producer = producer(&cluster, member(&cluster, V2_3));
         let (connector, reader) = join_reading(member(&cluster, V2_3), &[TOPIC]);
         producer.send(&ProduceRequest::default()).unwrap();
@@ -32,7 +32,7 @@ fn an_expiring_session_is_renewed_without_loss() {
 #[test]
 fn logins_with_a_wrong_password_become_less_frequent() {
     simulate(|| {
-        let cluster = start(secure(V2_3, SaslPlaintext));
+        let cluster = start_secure(secure(V2_3, SaslPlaintext));
         let (connector, reader) = join_reading(member(&cluster, V2_3), &[TOPIC]);
         reader.until_numbers(2, 5);
         cluster.set_password("alice", "changed");
@@ -57,7 +57,7 @@ fn logins_with_a_wrong_password_become_less_frequent() {
 #[test]
 fn a_member_keeps_its_lease_after_a_change_of_its_password() {
     simulate(|| {
-        let cluster = start(secure(V4_4, SaslPlaintext).brokers(2));
+        let cluster = start_secure(secure(V4_4, SaslPlaintext).brokers(2));
         let config = member(&cluster, V4_4)
             .rebalance_timeout(seconds(2))
             .drain_timeout(seconds(1))
