@@ -2,6 +2,7 @@
 //!
 //! - `connector_checker`: histories of whole connectors, on a simulated cluster and network
 //! - `group_checker`: histories of a group, on a ZooKeeper in memory
+//! - `kit`: the clusters, members and checks that tests in the simulator share
 //! - `logged_warnings`: records the warnings of a call
 //! - `member_checker`: searches the orders of one member's operations and threads
 //! - `memory_bound`: the memory formula of `queued.max.bytes`
@@ -17,6 +18,8 @@
 mod connector_checker;
 #[cfg(feature = "embedded")]
 mod group_checker;
+#[cfg(feature = "embedded")]
+pub(crate) mod kit;
 pub(crate) mod logged_warnings;
 mod member_checker;
 #[cfg(all(feature = "embedded", feature = "zstd"))]

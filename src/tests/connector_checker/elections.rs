@@ -10,8 +10,8 @@ use crate::config::{GroupCoordination, OffsetsStorage};
 use crate::embedded::{BrokerVersion, ConnectionFault, EmbeddedCluster};
 use crate::support::Random;
 use crate::tests::group_checker::pick;
+use crate::tests::kit::{GROUP, TOPIC, connect, events_so_far, orders, take};
 use crate::tests::search::search;
-use crate::tests::simulated::members::{GROUP, TOPIC, connect, events_so_far, orders, take};
 use crate::tests::simulator::{SimulatedCluster, simulate_seed, sleep};
 use crate::{ConsumerConfigBuilder, ConsumerConnector, Event, MessageStream};
 

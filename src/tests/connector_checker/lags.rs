@@ -12,8 +12,8 @@ use crate::embedded::{BrokerVersion, ConnectionFault, EmbeddedCluster};
 use crate::support::Random;
 use crate::tests::connector_checker::layout::Layout;
 use crate::tests::group_checker::pick;
+use crate::tests::kit::{GROUP, TOPIC, connect, orders, timed};
 use crate::tests::search::search;
-use crate::tests::simulated::members::{GROUP, TOPIC, connect, orders, timed};
 use crate::tests::simulator::{SimulatedCluster, network, set_host, simulate_seed, sleep};
 use crate::{ConsumerConfigBuilder, ConsumerConnector, MessageStream, StreamError};
 

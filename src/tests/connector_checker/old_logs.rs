@@ -8,11 +8,11 @@ use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::{BrokerVersion, EmbeddedCluster};
 use crate::support::Random;
 use crate::tests::group_checker::pick;
-use crate::tests::search::search;
-use crate::tests::simulated::members::old_logs::{
+use crate::tests::kit::old_logs::{
     OldCluster, OldLog, PRESENT, Past, UPGRADE, system_time, timed_message,
 };
-use crate::tests::simulated::members::{GROUP, TOPIC, connect, events_so_far, orders};
+use crate::tests::kit::{GROUP, TOPIC, connect, events_so_far, orders};
+use crate::tests::search::search;
 use crate::tests::simulator::{SimulatedCluster, simulate_seed};
 use crate::{
     ConsumerConfigBuilder, ConsumerConnector, Error, Event, GroupAdmin, IncompleteReason,

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use crate::embedded::{BrokerVersion, EmbeddedCluster};
 use crate::support::Random;
 use crate::tests::group_checker::pick;
+use crate::tests::kit::old_logs::{PRESENT, system_time, timed_message};
+use crate::tests::kit::{GROUP, TOPIC};
 use crate::tests::search::search;
-use crate::tests::simulated::members::old_logs::{PRESENT, system_time, timed_message};
-use crate::tests::simulated::members::{GROUP, TOPIC};
 use crate::tests::simulator::{SimulatedCluster, network, now, simulate_seed, sleep, spawn};
 use crate::{ConsumerConfigBuilder, Error, IncompleteReason, StreamError, TopicScan};
 

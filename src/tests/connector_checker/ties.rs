@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::embedded::EmbeddedCluster;
 use crate::support::Random;
 use crate::tests::group_checker::pick;
+use crate::tests::kit::{GROUP, TOPIC, connect, take};
 use crate::tests::search::search;
-use crate::tests::simulated::members::{GROUP, TOPIC, connect, take};
 use crate::tests::simulator::{NetworkFault, SimulatedCluster, network, simulate_seed, sleep};
 
 const PAUSE: Duration = Duration::from_secs(20);

@@ -10,8 +10,8 @@ use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::{AccessRight, BrokerVersion, EmbeddedCluster};
 use crate::support::Random;
 use crate::tests::group_checker::pick;
+use crate::tests::kit::{GROUP, TOPIC, connect, timed};
 use crate::tests::search::search;
-use crate::tests::simulated::members::{GROUP, TOPIC, connect, timed};
 use crate::tests::simulator::{SimulatedCluster, simulate_seed, sleep};
 use crate::{ConsumerConnector, IncompleteReason};
 

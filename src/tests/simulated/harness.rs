@@ -8,8 +8,8 @@ use crate::config::{GroupCoordination, OffsetsStorage};
 pub(super) use crate::embedded::{
     Api, BrokerVersion, ClusterBuilder, ConnectionFault, EmbeddedCluster,
 };
-use crate::tests::simulated::members::events_so_far;
-pub(super) use crate::tests::simulated::members::{GROUP, TOPIC, connect, orders, take, timed};
+use crate::tests::kit::events_so_far;
+pub(super) use crate::tests::kit::{GROUP, TOPIC, connect, orders, take, timed};
 pub(super) use crate::tests::simulator::{
     FOREVER, NetworkFault, Route, SimulatedCluster, network, now, simulate, sleep,
 };
@@ -24,11 +24,11 @@ pub(super) const PROTOCOLS: &[SecurityProtocol] = &[
     SecurityProtocol::SaslSsl,
 ];
 
-pub(super) const fn millis(count: u64) -> Duration {
+pub(crate) const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-pub(super) const fn seconds(count: u64) -> Duration {
+pub(crate) const fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
 }
 

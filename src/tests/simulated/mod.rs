@@ -15,15 +15,14 @@
 //! A test imports one of these:
 //!
 //! - `harness`: clusters and members with the default settings
-//! - `members`: the members of the integration tests, with their short timeouts
+//! - `tests::kit`: the members of the integration tests, with their short timeouts
 
 mod admin;
 mod broker_groups;
 mod brokers;
 mod group;
-mod harness;
+pub(crate) mod harness;
 mod jobs;
-pub(crate) mod members;
 mod offsets;
 mod producer;
 #[cfg(feature = "security")]

@@ -75,7 +75,7 @@ pub(crate) use watch::*;
 /// The pause between two messages of a [`BrokerGroup`].
 const PAUSE: std::time::Duration = std::time::Duration::from_millis(40);
 
-/// A running cluster. `src/tests/simulated/members.rs` includes the same files with a simulated one.
+/// A running cluster. `src/tests/kit.rs` includes the same files with a simulated one.
 type Servers = kafka_zk_consumer::embedded::EmbeddedCluster;
 
 fn start_servers(builder: kafka_zk_consumer::embedded::ClusterBuilder) -> Servers {

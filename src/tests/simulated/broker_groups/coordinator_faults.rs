@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::Event;
 use crate::embedded::{Api, ConnectionFault};
-use crate::tests::simulated::members::one_coordinator::*;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::one_coordinator::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::{FOREVER, NetworkFault, Route, network};
 
 const SESSION: Duration = seconds(10);

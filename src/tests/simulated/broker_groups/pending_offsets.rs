@@ -2,8 +2,8 @@
 
 use crate::embedded::Api;
 use crate::embedded::TransactionId;
-use crate::tests::simulated::members::one_coordinator::*;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::one_coordinator::*;
+use crate::tests::kit::*;
 use crate::{Event, GroupAdmin, ResetTarget};
 
 const SHORT: Duration = millis(1);

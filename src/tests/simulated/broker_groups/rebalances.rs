@@ -1,8 +1,8 @@
 //! Rebalances that wait for a member or a timer.
 
 use crate::embedded::Api;
-use crate::tests::simulated::members::one_coordinator::*;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::one_coordinator::*;
+use crate::tests::kit::*;
 use crate::{ConsumerConfig, Error, Event};
 
 const SHORT: Duration = seconds(8);

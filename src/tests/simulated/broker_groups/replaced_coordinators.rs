@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use crate::embedded::{Api, ClusterBuilder, ConnectionFault, EmbeddedCluster, ResponseFault};
-use crate::tests::simulated::members::one_coordinator::*;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::one_coordinator::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::network;
 use crate::{ConsumerConfigBuilder, ErrorCode, Event};
 

@@ -1,7 +1,7 @@
 //! Consumers of brokers that fail.
 
 use crate::embedded::{Api, ConnectionFault, EmbeddedCluster, ResponseFault};
-use crate::tests::simulated::members::*;
+use crate::tests::kit::*;
 
 const SOCKET_TIMEOUT: Duration = millis(500);
 

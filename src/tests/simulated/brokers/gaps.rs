@@ -2,7 +2,7 @@
 
 use crate::embedded::{Api, BrokerVersion, EmbeddedCluster};
 use crate::sync::random;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::sleep;
 use crate::{ConsumerConfigBuilder, ConsumerConnector, Event};
 

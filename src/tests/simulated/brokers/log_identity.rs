@@ -1,7 +1,7 @@
 //! Logs that are replaced while a member gets no error.
 
-use crate::tests::simulated::members::two_brokers::*;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::two_brokers::*;
+use crate::tests::kit::*;
 
 #[test]
 fn a_partition_that_was_not_fetched_notices_a_new_topic() {

@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use crate::Event;
 use crate::embedded::BrokerVersion;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::*;
 
 /// Starts a broker with a quota and one message of 1,000 bytes.
 fn limited(version: BrokerVersion, bytes_per_second: u32) -> SimulatedCluster {

@@ -2,8 +2,8 @@
 
 use crate::embedded::{BrokerVersion, ConnectionFault, EmbeddedCluster};
 use crate::protocol::OffsetTime;
-use crate::tests::simulated::members::two_brokers::*;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::two_brokers::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::sleep;
 use crate::{ConsumerConnector, Event};
 

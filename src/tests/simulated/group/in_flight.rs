@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::embedded::EmbeddedCluster;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::*;
 use crate::{
     ConnectorState, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, ListenerResult,
     Message, MessageStream, RebalanceListener, TopicPartition,

@@ -1,7 +1,7 @@
 //! A coordinator or ZooKeeper fails just before a shutdown.
 
 use crate::embedded::{BrokerVersion, ConnectionFault};
-use crate::tests::simulated::members::*;
+use crate::tests::kit::*;
 use crate::zk::SHUTDOWN_GRACE;
 use crate::{ConsumerConnector, Event};
 

@@ -3,7 +3,7 @@
 use crossbeam_channel::Sender;
 
 use crate::runtime::JoinHandle;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::*;
 use crate::zk::SHUTDOWN_GRACE;
 use crate::{
     ConsumerConnector, Error, ListenerResult, OffsetsStorage, RebalanceListener, TopicPartition,

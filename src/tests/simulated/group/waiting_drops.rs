@@ -2,8 +2,8 @@
 
 use std::thread;
 
+use crate::tests::kit::next;
 use crate::tests::simulated::harness::*;
-use crate::tests::simulated::members::next;
 use crate::tests::simulator::spawn;
 use crate::{ConnectorState, ConsumedOn};
 

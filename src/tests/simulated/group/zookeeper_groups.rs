@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::embedded::CreateMode;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::*;
 use crate::{ConnectorState, Error, TopicFilter};
 
 #[test]

@@ -1,8 +1,8 @@
 //! Workers that end beside others.
 
+use crate::tests::kit::job_cluster::*;
+use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
-use crate::tests::simulated::members::job_cluster::*;
-use crate::tests::simulated::members::*;
 
 #[test]
 fn a_shutdown_while_a_worker_leaves_causes_no_warning() {

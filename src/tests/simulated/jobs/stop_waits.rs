@@ -4,9 +4,9 @@ use crate::IncompleteReason::{CommitFailed, OtherMember, Stalled};
 use crate::IsolationLevel::{ReadCommitted, ReadUncommitted};
 use crate::embedded::{BrokerVersion, EmbeddedCluster};
 use crate::protocol::NewMessage;
-use crate::tests::simulated::members::job_cluster::*;
-use crate::tests::simulated::members::one_coordinator::kafka_4;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::job_cluster::*;
+use crate::tests::kit::one_coordinator::kafka_4;
+use crate::tests::kit::*;
 use crate::{ConsumedOn, ConsumerConnector, MessageStream};
 
 /// `stop.wait.ms` of a worker that must give up.

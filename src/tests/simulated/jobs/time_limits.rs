@@ -5,9 +5,9 @@ use crate::IncompleteReason::{
 };
 use crate::embedded::AccessRight::ReadTopic;
 use crate::support::observe_log;
+use crate::tests::kit::{consume, next};
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulated::harness::*;
-use crate::tests::simulated::members::{consume, next};
 use crate::tests::simulator::spawn;
 use crate::{ConnectorState, ConsumedOn, Error, StreamError};
 

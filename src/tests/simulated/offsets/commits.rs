@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::{Api, ConnectionFault, EmbeddedCluster, ResponseFault};
-use crate::tests::simulated::members::kafka_offsets::*;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::kafka_offsets::*;
+use crate::tests::kit::*;
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 use crate::{ConsumerConnector, Error, ErrorCode, Event, MessageStream};
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::embedded::AccessRight;
 use crate::protocol::{Codec, ProduceRequest};
 use crate::runtime::spawn;
-use crate::tests::simulated::members::old_logs::OldCluster;
+use crate::tests::kit::old_logs::OldCluster;
 use crate::tests::simulated::producer::harness::*;
 use crate::tests::simulator::{RequestTap, set_tap};
 

@@ -4,9 +4,9 @@ use crate::SecurityProtocol::{SaslPlaintext, SaslSsl};
 use crate::embedded::BrokerVersion::{V2_3, V4_4};
 use crate::embedded::{Api, EmbeddedCluster};
 use crate::protocol::ProduceRequest;
+use crate::tests::kit::secure_cluster::*;
+use crate::tests::kit::*;
 use crate::tests::simulated::harness::requests;
-use crate::tests::simulated::members::secure_cluster::*;
-use crate::tests::simulated::members::*;
 
 /// The producer never retries, so it fails unless it reconnects before the request.
 #[test]

@@ -3,7 +3,7 @@
 use crate::embedded::EmbeddedCluster;
 use crate::protocol::{Codec, MessageSetBuilder, RequiredAcks};
 use crate::support::Random;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::*;
 use crate::{ConsumerConfigBuilder, Event, MessageStream, OnBadMessage, StreamError};
 
 const FETCH_SIZE: i32 = 1000;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::BatchLimits;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::*;
 
 #[test]
 fn one_stream_reads_several_topics_in_order() {

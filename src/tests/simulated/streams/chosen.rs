@@ -1,6 +1,6 @@
 //! Streams of chosen partitions.
 
-use crate::tests::simulated::members::*;
+use crate::tests::kit::*;
 
 #[test]
 fn chosen_partitions_start_at_stored_offsets_or_a_seek() {

@@ -2,7 +2,7 @@
 
 use crate::OnBadMessage;
 use crate::monitoring::prometheus_text;
-use crate::tests::simulated::members::*;
+use crate::tests::kit::*;
 
 #[test]
 fn expired_messages_count_but_a_first_start_does_not() {

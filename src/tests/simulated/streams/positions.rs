@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::tests::simulated::members::*;
+use crate::tests::kit::*;
 use crate::{AutoOffsetReset, Event, StreamError};
 
 #[test]

@@ -1,0 +1,83 @@
+//! The members and checks of `tests/support/kit`, on a simulated cluster.
+
+// The other test binaries use the rest.
+#![allow(dead_code)]
+
+#[path = "../../tests/support/kit/blocking_listener.rs"]
+mod blocking_listener;
+#[path = "../../tests/support/kit/broker_group.rs"]
+mod broker_group;
+#[path = "../../tests/support/kit/embedded.rs"]
+mod embedded;
+#[path = "../../tests/support/kit/events.rs"]
+mod events;
+#[path = "../../tests/support/kit/job_cluster.rs"]
+pub(crate) mod job_cluster;
+#[path = "../../tests/support/kit/journal.rs"]
+mod journal;
+#[path = "../../tests/support/kit/kafka_offsets.rs"]
+pub(crate) mod kafka_offsets;
+#[path = "../../tests/support/kit/member.rs"]
+mod member;
+#[path = "../../tests/support/kit/numbers.rs"]
+mod numbers;
+#[path = "../../tests/support/kit/old_logs.rs"]
+pub(crate) mod old_logs;
+#[path = "../../tests/support/kit/one_coordinator.rs"]
+pub(crate) mod one_coordinator;
+#[path = "../../tests/support/kit/owners.rs"]
+mod owners;
+#[path = "../../tests/support/kit/producer.rs"]
+mod producer;
+#[path = "../../tests/support/kit/reader.rs"]
+mod reader;
+#[cfg(feature = "security")]
+#[path = "../../tests/support/kit/secure_cluster.rs"]
+pub(crate) mod secure_cluster;
+#[path = "../../tests/support/kit/settings.rs"]
+mod settings;
+#[path = "../../tests/support/kit/two_brokers.rs"]
+pub(crate) mod two_brokers;
+#[path = "../../tests/support/kit/watch.rs"]
+mod watch;
+
+pub(crate) use std::time::Duration;
+
+pub(crate) use crossbeam_channel::unbounded;
+
+pub(crate) use self::blocking_listener::*;
+pub(crate) use self::broker_group::*;
+pub(crate) use self::embedded::*;
+pub(crate) use self::events::*;
+pub(crate) use self::journal::*;
+pub(crate) use self::member::*;
+pub(crate) use self::numbers::*;
+pub(crate) use self::owners::*;
+pub(crate) use self::producer::*;
+pub(crate) use self::reader::*;
+pub(crate) use self::settings::*;
+pub(crate) use self::watch::*;
+use crate::embedded::ClusterBuilder;
+pub(crate) use crate::runtime::{now, receive_within, scope, sleep, spawn};
+pub(crate) use crate::support::{Cluster, LIMIT, POLL, wait_until};
+pub(crate) use crate::tests::simulated::harness::{millis, seconds};
+pub(crate) use crate::tests::simulator::{SimulatedCluster, simulate};
+
+/// The pause between two messages of a [`BrokerGroup`]. Each message costs CPU time.
+const PAUSE: Duration = millis(150);
+
+type Servers = SimulatedCluster;
+
+fn start_servers(builder: ClusterBuilder) -> Servers {
+    SimulatedCluster::start(builder)
+}
+
+/// Reads a node of ZooKeeper.
+pub(crate) fn node(cluster: &SimulatedCluster, path: &str) -> Option<String> {
+    Some(cluster.sessions.with(|it| it.node(path))?.0)
+}
+
+/// Offset of the group `g` for a partition of `orders`.
+pub(crate) fn stored(cluster: &SimulatedCluster, partition: i32) -> Option<i64> {
+    node(cluster, &offset_path(GROUP, TOPIC, partition)).map(|it| it.parse().unwrap())
+}
