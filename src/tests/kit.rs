@@ -1,4 +1,4 @@
-//! The members and checks of `tests/support/kit`, on a simulated cluster.
+//! The kit on a simulated cluster. `tests/support/kit/mod.rs` lists its helpers.
 
 // The other test binaries use the rest.
 #![allow(dead_code)]
@@ -7,6 +7,8 @@
 mod blocking_listener;
 #[path = "../../tests/support/kit/broker_group.rs"]
 mod broker_group;
+#[path = "../../tests/support/kit/defaults.rs"]
+mod defaults;
 #[path = "../../tests/support/kit/embedded.rs"]
 mod embedded;
 #[path = "../../tests/support/kit/events.rs"]
@@ -41,12 +43,11 @@ pub(crate) mod two_brokers;
 #[path = "../../tests/support/kit/watch.rs"]
 mod watch;
 
-pub(crate) use std::time::Duration;
-
 pub(crate) use crossbeam_channel::unbounded;
 
 pub(crate) use self::blocking_listener::*;
 pub(crate) use self::broker_group::*;
+pub(crate) use self::defaults::*;
 pub(crate) use self::embedded::*;
 pub(crate) use self::events::*;
 pub(crate) use self::journal::*;
@@ -57,11 +58,14 @@ pub(crate) use self::producer::*;
 pub(crate) use self::reader::*;
 pub(crate) use self::settings::*;
 pub(crate) use self::watch::*;
-use crate::embedded::ClusterBuilder;
+pub(crate) use crate::TopicPartition;
+use crate::config::{GroupCoordination, OffsetsStorage};
+pub(crate) use crate::embedded::ConnectionFault;
 pub(crate) use crate::runtime::{now, receive_within, scope, sleep, spawn};
 pub(crate) use crate::support::{Cluster, LIMIT, POLL, wait_until};
-pub(crate) use crate::tests::simulated::harness::{millis, seconds};
-pub(crate) use crate::tests::simulator::{SimulatedCluster, simulate};
+pub(crate) use crate::tests::simulator::{
+    FOREVER, NetworkFault, Route, SimulatedCluster, network, simulate,
+};
 
 /// The pause between two messages of a [`BrokerGroup`]. Each message costs CPU time.
 const PAUSE: Duration = millis(150);
@@ -80,4 +84,60 @@ pub(crate) fn node(cluster: &SimulatedCluster, path: &str) -> Option<String> {
 /// Offset of the group `g` for a partition of `orders`.
 pub(crate) fn stored(cluster: &SimulatedCluster, partition: i32) -> Option<i64> {
     node(cluster, &offset_path(GROUP, TOPIC, partition)).map(|it| it.parse().unwrap())
+}
+
+/// Runs a test on one partition, with each place for the members and the offsets of the group.
+pub(crate) fn in_each_kind_of_group(test: fn(&SimulatedCluster, ConsumerConfigBuilder)) {
+    for (coordination, storage) in [
+        (GroupCoordination::ZooKeeper, OffsetsStorage::ZooKeeper),
+        (GroupCoordination::ZooKeeper, OffsetsStorage::Kafka),
+        (GroupCoordination::Kafka, OffsetsStorage::Kafka),
+    ] {
+        println!("members in {coordination}, offsets in {storage}");
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            let config = config(&cluster)
+                .zookeeper_connect(cluster.connect_string())
+                .group_coordination(coordination)
+                .offsets_storage(storage)
+                .dual_commit_enabled(false);
+            test(&cluster, config);
+        });
+    }
+}
+
+/// Cuts all members off until their sessions have ended, calls `change`, and waits until they have joined again.
+pub(crate) fn during_outage(cluster: &SimulatedCluster, change: impl FnOnce()) {
+    const OUTAGE_MILLIS: u64 = 90_000;
+    let (outage, end) = (millis(OUTAGE_MILLIS), now() + millis(OUTAGE_MILLIS));
+    for client in 0..cluster.sessions.clients() {
+        cluster
+            .sessions
+            .with(|it| it.disconnect(client, 0, OUTAGE_MILLIS));
+    }
+    network(|it| {
+        it.cut(Route::All, Some(Duration::ZERO));
+        it.disturb(Route::All, NetworkFault::Close(usize::MAX), outage);
+    });
+    sleep(outage * 2 / 3);
+    change();
+    sleep(end.saturating_duration_since(now()) + seconds(20));
+}
+
+/// Counts the connections of all clients so far.
+pub(crate) fn connections() -> usize {
+    network(|it| it.connections(Route::All))
+}
+
+/// Takes the events so far, and returns the warnings and errors.
+pub(crate) fn warnings(connector: &ConsumerConnector) -> Vec<Event> {
+    let mut warnings = events(connector);
+    warnings.retain(|it| it.level() <= log::Level::Warn);
+    warnings
+}
+
+#[track_caller]
+pub(crate) fn assert_no_warning(connector: &ConsumerConnector) {
+    let warnings = warnings(connector);
+    assert!(warnings.is_empty(), "{warnings:?}");
 }

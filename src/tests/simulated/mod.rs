@@ -12,16 +12,12 @@
 //! - `security`: TLS and logins
 //! - `streams`: the messages and errors that a stream returns
 //!
-//! A test imports one of these:
-//!
-//! - `harness`: clusters and members with the default settings
-//! - `tests::kit`: the members of the integration tests, with their short timeouts
+//! A test gets its helpers with `use crate::tests::kit::*;`.
 
 mod admin;
 mod broker_groups;
 mod brokers;
 mod group;
-pub(crate) mod harness;
 mod jobs;
 mod offsets;
 mod producer;

@@ -1,6 +1,31 @@
-//! The group under test: its members, the messages that they read, and checks of both.
+//! The helpers that tests share, on the real clock and in the simulator.
 //!
 //! ```text
+//! use crate::kit::*;                        in src: use crate::tests::kit::*;
+//!
+//! cluster   modern()                        one broker of 4.4
+//!           quick_cluster()                 0.8.2, allows short sessions
+//!           start(builder, partitions)      "0" and "1" in each partition
+//!           with_numbers(builder, partitions, end)
+//! config    config(&cluster)                default timers: for the simulator
+//!           steady_config(&cluster, group)  short pauses: for the real clock
+//!           zookeeper_config(address, group), broker_config(servers, group)
+//! member    connect(config)                 a connector
+//!           join(config)                    and its stream
+//!           join_reading(config, topics)    and a Reader thread
+//!           Member::join(config, &journal)  one of several, with a shared record
+//! messages  orders(0), take(&mut stream, 2), produce_numbers, values
+//! events    events, wait_for_event          in src also warnings, assert_no_warning
+//! waits     wait_until(LIMIT, what, condition), timed, seconds, millis
+//! simulator simulate, network, sleep, now, spawn
+//! kzc       Operator, Process      real clock only
+//! ```
+//!
+//! On the real clock, `wait_until` and `LIMIT` come with `use crate::support::*;`.
+//! A special fixture, such as `old_logs` or `job_cluster`, needs its own import. These are the files:
+//!
+//! ```text
+//!   defaults               configurations and clusters with the default timers
 //!   settings, embedded     configurations and clusters with short timeouts
 //!   numbers, producer      messages "<partition>/<number>", written once or all the time
 //!   reader                 threads that collect the messages of streams
@@ -29,6 +54,7 @@
 mod archived;
 mod blocking_listener;
 mod broker_group;
+mod defaults;
 mod embedded;
 mod events;
 pub(crate) mod example;
@@ -57,6 +83,8 @@ pub(crate) use archived::*;
 #[allow(unused_imports)]
 pub(crate) use blocking_listener::*;
 pub(crate) use broker_group::*;
+#[allow(unused_imports)]
+pub(crate) use defaults::*;
 pub(crate) use embedded::*;
 pub(crate) use events::*;
 pub(crate) use journal::*;

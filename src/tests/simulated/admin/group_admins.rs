@@ -2,7 +2,7 @@
 
 use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::AccessRight::{DescribeGroup, DescribeTopic};
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{Error, GroupAdmin, GroupMonitor, ResetTarget};
 
 #[test]

@@ -10,7 +10,7 @@ use crate::embedded::AccessRight;
 use crate::monitoring::prometheus_text;
 use crate::protocol::NewMessage;
 use crate::support::observe_log;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{OffsetsStorage, StreamError};
 
 /// The documented age of the lag.

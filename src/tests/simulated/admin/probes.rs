@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::runtime::{JoinHandle, spawn};
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 const LIMIT: Duration = seconds(10);
 

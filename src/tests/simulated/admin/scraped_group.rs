@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::monitoring::prometheus_text;
 use crate::support::Components;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::simulate_seed;
 use crate::{BatchLimits, StreamError};
 

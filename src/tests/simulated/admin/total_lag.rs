@@ -1,7 +1,7 @@
 //! The guide's total lag, which must be unknown instead of too low.
 
 use crate::RebalanceListener;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 include!("../../../../tests/integration/manual/blocks/lag.rs");
 

@@ -2,7 +2,7 @@
 
 use crate::embedded::AccessRight::{DescribeGroup, DescribeTopic, ReadGroup, ReadTopic};
 use crate::embedded::BrokerVersion::{V0_11_0, V4_4};
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn a_denied_topic_shows_in_the_health_until_it_is_granted() {

@@ -2,7 +2,7 @@
 
 use crate::embedded::ResponseFault;
 use crate::runtime::spawn;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{Error, ErrorCode, ListenerResult, RebalanceListener};
 
 const STOP_WAIT: Duration = seconds(60);

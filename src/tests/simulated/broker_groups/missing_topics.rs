@@ -1,6 +1,6 @@
 //! Followers that get no partition of a topic that they name.
 
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 const MISSPELT: &str = "ordrs";
 

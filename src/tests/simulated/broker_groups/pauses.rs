@@ -2,8 +2,7 @@
 
 use crate::ErrorCode;
 use crate::embedded::ResponseFault;
-use crate::tests::kit::{blocking_in, expect_calls, spawn, wait_for_event};
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn a_partition_that_leaves_in_a_failed_start_is_resumed() {

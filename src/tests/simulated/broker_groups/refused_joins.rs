@@ -1,7 +1,7 @@
 //! Members that cannot join their group.
 
 use crate::embedded::ResponseFault;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{Error, ErrorCode, GroupAdmin};
 
 const STRATEGY: &str = "partition.assignment.strategy";

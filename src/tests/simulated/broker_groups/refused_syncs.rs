@@ -3,7 +3,7 @@
 use crate::ErrorCode::{IllegalGeneration, NotCoordinator, RebalanceInProgress};
 use crate::embedded::ResponseFault;
 use crate::runtime::spawn;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{Error, ErrorCode};
 
 const SESSION: Duration = seconds(6);

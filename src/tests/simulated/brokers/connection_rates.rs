@@ -1,7 +1,7 @@
 //! Brokers that close all new connections of a member, as at `connection_creation_rate`.
 
 use crate::embedded::ResponseFault;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{ErrorCode, OffsetsStorage};
 
 /// With and without ZooKeeper.

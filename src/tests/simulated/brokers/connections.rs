@@ -2,7 +2,7 @@
 
 use crate::net::{Broker, CallEnd, ConnectionPool, SimpleConsumer};
 use crate::protocol::FetchRequest;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::thread::Stopper;
 
 #[test]

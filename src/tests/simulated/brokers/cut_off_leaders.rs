@@ -3,8 +3,8 @@
 use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
 use crate::embedded::CreateMode;
+use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
-use crate::tests::simulated::harness::*;
 use crate::{ConsumerConfig, StreamError};
 
 /// The documented time until a message of the new leader arrives.

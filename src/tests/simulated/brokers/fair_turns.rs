@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use crate::embedded::AccessRight;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 /// The size of a message, of which a fetch returns one.
 const SIZE: usize = 1000;

@@ -1,7 +1,7 @@
 //! Topics that are created again with fewer partitions, and brokers that do not know an added one.
 
 use crate::tests::kit::old_logs::OldCluster;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{GroupAdmin, GroupMonitor, OffsetsStorage, PartitionStatus};
 
 #[test]

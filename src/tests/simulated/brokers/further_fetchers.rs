@@ -5,8 +5,8 @@ mod reading;
 use std::num::NonZeroU32;
 
 use crate::support::Random;
+use crate::tests::kit::*;
 use crate::tests::search::seeds;
-use crate::tests::simulated::harness::*;
 use crate::tests::simulator::simulate_seed;
 use reading::{Reading, distant, further_fetchers, small, write};
 

@@ -1,6 +1,6 @@
 //! Members whose partitions are all idle.
 
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn an_idle_fetcher_sends_ten_requests_a_second() {

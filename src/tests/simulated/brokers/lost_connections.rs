@@ -1,6 +1,6 @@
 //! Connections that are closed, or dropped in silence.
 
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn forgotten_connections_to_six_brokers_cost_no_lease() {

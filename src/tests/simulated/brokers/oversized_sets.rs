@@ -4,7 +4,7 @@ use crate::protocol::{
     Codec, MessageFormat, MessageSet, MessageSetBuilder, NewMessage, OffsetTime, RequiredAcks,
 };
 use crate::support::Random;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 const MIB: i32 = 1 << 20;
 

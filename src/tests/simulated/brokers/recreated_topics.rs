@@ -6,7 +6,7 @@ use crate::embedded::ResponseFault;
 use crate::error::{ErrorCode, IncompleteReason};
 use crate::protocol::OffsetTime;
 use crate::stream::Message;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
 
 const NEW: [&str; 3] = ["a", "b", "c"];

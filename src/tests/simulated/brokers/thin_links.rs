@@ -1,7 +1,7 @@
 //! Responses that need longer than the timeouts.
 
 use crate::StreamError;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::{SharedLink, spawn};
 
 /// In bytes a second. Each log needs 20 s.

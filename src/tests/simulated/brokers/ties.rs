@@ -3,8 +3,7 @@
 use crate::admin::{GroupAdmin, ResetTarget};
 use crate::config::{GroupCoordination, OffsetsStorage};
 use crate::tests::kit::two_brokers::{ROUNDS, run_job, write};
-use crate::tests::kit::{assert_silent, values};
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 const STATE: &str = "/brokers/topics/orders/partitions/0/state";
 

@@ -2,7 +2,7 @@
 
 use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::BrokerVersion::{V0_9_0, V2_3, V4_4};
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{ConsumerConfig, Error, GroupAdmin, OffsetsStorage, ResetTarget};
 
 #[test]

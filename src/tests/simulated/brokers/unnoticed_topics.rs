@@ -2,8 +2,8 @@
 
 use crate::StreamError;
 use crate::config::{AutoOffsetReset, GroupCoordination, OffsetsStorage};
+use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
-use crate::tests::simulated::harness::*;
 
 const MAX_AGE: Duration = seconds(20);
 const WARNING: &str = "topic orders was deleted and created again, but this reader";

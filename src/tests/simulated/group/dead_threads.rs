@@ -1,7 +1,7 @@
 //! The shutdown after the death of a thread. A real panic would fail a simulation; `tests::panicking_logger` has those.
 
 use crate::sync::random;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::{interrupt_after, spawn};
 use crate::{ConnectorState, Error, StreamError};
 

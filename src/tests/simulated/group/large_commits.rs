@@ -1,7 +1,7 @@
 //! A last commit that takes many round trips.
 
 use crate::config::OffsetsStorage;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 
 #[test]

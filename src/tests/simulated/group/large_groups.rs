@@ -1,6 +1,6 @@
 //! The requests that members send to ZooKeeper, and the warnings while a group grows.
 
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::{simulate_seed, spawn};
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
 use crate::{ConnectorState, TopicFilter};

@@ -1,7 +1,7 @@
 //! Members that delay or disturb their group.
 
 use crate::GroupAdmin;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn a_join_that_the_coordinator_holds_warns_once() {

@@ -1,7 +1,7 @@
 //! Jobs that had nothing to do, and join their group later.
 
 use crate::ConnectorState;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
 
 #[test]

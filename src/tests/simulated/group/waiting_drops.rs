@@ -2,8 +2,7 @@
 
 use std::thread;
 
-use crate::tests::kit::next;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
 use crate::{ConnectorState, ConsumedOn};
 

@@ -6,7 +6,6 @@ use super::overtaken::{gaps, meet_gap, read_through, small_queue};
 use crate::tests::kit::job_cluster::*;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
-use crate::tests::simulated::harness::named;
 use crate::{
     BoundedOutcome, BoundedStream, ConsumerConfigBuilder, ConsumerConnector, IncompleteReason,
     StreamError,

@@ -1,7 +1,7 @@
 //! The log of a job whose application ignores its errors.
 
 use crate::support::observe_log;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn a_job_that_fails_at_a_dead_broker_logs_one_error() {

@@ -1,7 +1,7 @@
 //! Jobs that are shut down before their end, and cannot commit.
 
 use crate::IncompleteReason::{self, CommitFailed, MissingMessages, ShutDown, TopicDeleted};
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
 use crate::{BatchLimits, ListenerResult, RebalanceListener};
 

@@ -8,7 +8,7 @@ use crate::embedded::ResponseFault;
 use crate::error::ErrorCode;
 use crate::protocol::{ListOffsetsRequest, OffsetTime};
 use crate::tests::kit::old_logs::*;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::{RequestTap, set_tap};
 
 const LOG_END: i64 = 5;

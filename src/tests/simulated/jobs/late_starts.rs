@@ -3,9 +3,8 @@
 use crate::IncompleteReason::MissingMessages;
 use crate::protocol::OffsetTime::{Earliest, Latest, Timestamp};
 use crate::protocol::{NewMessage, OffsetTime};
-use crate::tests::kit::Reader;
 use crate::tests::kit::job_cluster::incomplete;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 const START: OffsetTime = Timestamp(101);
 const END: OffsetTime = Timestamp(109);

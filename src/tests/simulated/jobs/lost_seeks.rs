@@ -1,7 +1,7 @@
 //! Jobs in a new group whose session ends after their first seek.
 
+use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
-use crate::tests::simulated::harness::*;
 
 const WARNING: &str = "a rebalance has undone an uncommitted seek";
 

@@ -5,7 +5,6 @@ use std::ops::Range;
 use crate::IncompleteReason::{MissingMessages, ShutDown};
 use crate::tests::kit::job_cluster::*;
 use crate::tests::kit::*;
-use crate::tests::simulated::harness::named;
 use crate::{ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Event, Message, MessageStream};
 
 #[test]

@@ -246,31 +246,25 @@ fn read_until_the_limit(streams: impl IntoIterator<Item = MessageStream>) -> Rea
 
 #[test]
 fn a_silent_leader_delays_the_other_partitions_only_briefly() {
-    use crate::tests::simulated::harness as with;
     simulate(|| {
-        let cluster = with::start(with::modern().brokers(3), 3);
-        let (route, silence) = (cluster.route_to(2), with::NetworkFault::Silence);
-        with::network(|it| it.disturb(route, silence, with::FOREVER));
-        let config = with::config(&cluster).stop_at_end(true);
-        let (_, took) = timed(|| with::take(&mut with::join(config).1, 4));
+        let cluster = start(modern().brokers(3), 3);
+        let (route, silence) = (cluster.route_to(2), NetworkFault::Silence);
+        network(|it| it.disturb(route, silence, FOREVER));
+        let config = config(&cluster).stop_at_end(true);
+        let (_, took) = timed(|| take(&mut join(config).1, 4));
         assert!(took < seconds(25), "{took:?}");
     });
 }
 
 #[test]
 fn the_error_names_a_leader_that_has_gone_silent() {
-    use crate::tests::simulated::harness as with;
     simulate(|| {
-        let cluster = with::start(with::modern().brokers(3), 3);
-        let (connector, stream) = with::join(
-            with::config(&cluster)
-                .stop_at_end(true)
-                .stop_wait(seconds(15)),
-        );
+        let cluster = start(modern().brokers(3), 3);
+        let (connector, stream) = join(config(&cluster).stop_at_end(true).stop_wait(seconds(15)));
         sleep(seconds(1));
-        let (route, silence) = (cluster.route_to(2), with::NetworkFault::Silence);
-        with::network(|it| it.disturb(route, silence, with::FOREVER));
-        connector.seek(&with::orders(2), 0).unwrap();
+        let (route, silence) = (cluster.route_to(2), NetworkFault::Silence);
+        network(|it| it.disturb(route, silence, FOREVER));
+        connector.seek(&orders(2), 0).unwrap();
         let errors = Vec::from_iter(stream.filter_map(|it| Some(it.err()?.to_string())));
         assert!(
             matches!(&errors[..], [it] if it.ends_with("does not respond")),

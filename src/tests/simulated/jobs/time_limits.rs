@@ -5,9 +5,8 @@ use crate::IncompleteReason::{
 };
 use crate::embedded::AccessRight::ReadTopic;
 use crate::support::observe_log;
-use crate::tests::kit::{consume, next};
+use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
-use crate::tests::simulated::harness::*;
 use crate::tests::simulator::spawn;
 use crate::{ConnectorState, ConsumedOn, Error, StreamError};
 

@@ -3,7 +3,7 @@
 use crate::protocol::OffsetTime;
 use crate::support::observe_log;
 use crate::sync::unix_millis;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn repeated_lookups_warn_once_of_a_log_without_timestamps() {

@@ -6,8 +6,8 @@ use crate::embedded::AccessRight;
 use crate::protocol::MessageFormat;
 use crate::runtime::spawn;
 use crate::tests::kit::old_logs::{OldCluster, PRESENT, Past, RECENT, system_time, timed_message};
+use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
-use crate::tests::simulated::harness::*;
 use crate::{Error, IncompleteReason, IsolationLevel, TopicFilter, TopicScan};
 
 use BrokerVersion::{V0_8_2, V0_10_0, V2_3, V4_4};

@@ -8,8 +8,8 @@ use crate::protocol::NewMessage;
 use crate::support::{Random, observe_log};
 use crate::sync::unix_millis;
 use crate::tests::group_checker::pick;
+use crate::tests::kit::*;
 use crate::tests::search::seeds;
-use crate::tests::simulated::harness::*;
 use crate::tests::simulator::simulate_seed;
 
 const MINUTE: i64 = 60_000;

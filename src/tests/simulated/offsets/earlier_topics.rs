@@ -2,7 +2,7 @@
 
 use crate::config::{AutoOffsetReset, GroupCoordination, OffsetsStorage};
 use crate::embedded::CreateMode;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{GroupAdmin, ResetTarget};
 
 #[test]

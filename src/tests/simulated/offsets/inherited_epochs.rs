@@ -1,8 +1,7 @@
 //! Logs that change while a member with offsets in ZooKeeper rebalances.
 
 use crate::AutoOffsetReset::{self, Largest, Smallest};
-use crate::tests::kit::{offset_path, produce_numbers, values};
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn an_unclean_election_is_noticed_after_rebalances() {

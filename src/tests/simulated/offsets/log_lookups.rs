@@ -3,7 +3,7 @@
 use crate::Error;
 use crate::protocol::OffsetTime;
 use crate::tests::kit::old_logs::*;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn a_missing_topic_fails_only_its_own_range() {

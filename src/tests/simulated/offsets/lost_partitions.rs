@@ -1,7 +1,7 @@
 //! Commits of a job that has lost uncommitted messages.
 
 use crate::Error;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn a_commit_waits_for_a_lost_partition_for_stop_wait_ms() {

@@ -1,7 +1,7 @@
 //! Commits that the coordinator refuses while the member keeps its partitions.
 
 use crate::embedded::ResponseFault;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
 use crate::{Error, ErrorCode, OffsetsStorage};
 

@@ -2,7 +2,7 @@
 
 use crate::embedded::{AccessRight, ResponseFault};
 use crate::error::ErrorCode;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
 use crate::{
     AutoOffsetReset, GroupCoordination, ListenerResult, OffsetsStorage, RebalanceListener,

@@ -3,8 +3,7 @@
 use crate::AutoOffsetReset;
 use crate::events::POSSIBLE_LOSS;
 use crate::support::observe_log;
-use crate::tests::kit::offset_path;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn the_first_member_reports_once_what_it_skips() {

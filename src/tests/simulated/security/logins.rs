@@ -6,7 +6,6 @@ use crate::embedded::{Api, EmbeddedCluster};
 use crate::protocol::ProduceRequest;
 use crate::tests::kit::secure_cluster::*;
 use crate::tests::kit::*;
-use crate::tests::simulated::harness::requests;
 
 /// The producer never retries, so it fails unless it reconnects before the request.
 #[test]

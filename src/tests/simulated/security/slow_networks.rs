@@ -1,6 +1,6 @@
 //! Distant brokers with a login.
 
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn a_distant_name_with_three_addresses_costs_no_lease() {

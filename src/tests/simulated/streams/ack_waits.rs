@@ -1,7 +1,7 @@
 //! Streams that wait for an acknowledgement or a seek.
 
 use crate::stream::{SEEK_WAIT, WARNING_WAIT};
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
 use crate::{ConsumedOn, IncompleteReason, Message, StreamError};
 

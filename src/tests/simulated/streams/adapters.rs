@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::runtime::spawn;
 use crate::sync::Mutex;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{BatchLimits, ConsumedOn, IncompleteReason, Message, StreamError};
 
 const MESSAGES: usize = 1000;

@@ -1,6 +1,6 @@
 //! The calls that read a stream, behind one interface.
 
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{BatchLimits, Message, StreamError};
 
 pub(super) type Batch = Result<Vec<Message>, StreamError>;

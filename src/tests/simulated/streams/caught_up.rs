@@ -8,7 +8,7 @@ use crate::config::AutoOffsetReset::{Largest, Smallest};
 use crate::embedded::AccessRight::{DescribeTopic, ReadTopic};
 use crate::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
 use crate::support::wait_until;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{ConsumedOn, ListenerResult, RebalanceListener, StreamError};
 
 #[test]

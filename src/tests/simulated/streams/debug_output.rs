@@ -1,6 +1,6 @@
 //! A program can log its streams and messages.
 
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn debug_output_consumes_nothing_and_omits_the_content() {

@@ -1,7 +1,7 @@
 //! Batches of a job that cannot become full.
 
 use super::calls::BATCH_CALLS;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
 use crate::{BatchLimits, IncompleteReason};
 

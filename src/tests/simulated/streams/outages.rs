@@ -3,7 +3,7 @@
 use super::ack_waits::with_acks;
 use super::calls::{BATCH_CALLS, Call, SINGLE_CALLS};
 use crate::stream::SEEK_WAIT;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
 use crate::{IncompleteReason, Message, StreamError};
 

@@ -1,7 +1,7 @@
 //! The counter of possible skips.
 
 use crate::monitoring::prometheus_text;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{AutoOffsetReset, OffsetTime, OffsetsStorage, TopicFilter};
 
 #[test]

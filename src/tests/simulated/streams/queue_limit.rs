@@ -1,6 +1,6 @@
 //! The meaning of `queued.max.message.chunks`.
 
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 #[test]
 fn one_response_exceeds_the_limit_and_then_fetching_stops() {

@@ -11,8 +11,8 @@ use crate::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
 use crate::protocol::NewMessage;
 use crate::runtime::spawn;
 use crate::support::Random;
+use crate::tests::kit::*;
 use crate::tests::search::seeds;
-use crate::tests::simulated::harness::*;
 use crate::tests::simulator::simulate_seed;
 use crate::{IsolationLevel, StreamError};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 use crate::{Error, Message};
 
 #[test]

@@ -1,7 +1,7 @@
 //! Streams that wait for `consumer.timeout.ms`.
 
 use crate::StreamError;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 const TIMEOUT: Duration = seconds(5);
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::StreamError;
 use crate::cluster::OFFSETS_TOPIC;
-use crate::tests::simulated::harness::*;
+use crate::tests::kit::*;
 
 /// A connection carries about 50 messages a second.
 const VALUE: [u8; 4000] = [b'x'; 4000];
