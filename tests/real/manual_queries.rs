@@ -6,6 +6,7 @@ use assert_cmd::Command;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::protocol::NewMessage;
 
+use crate::kit::kzc_command;
 use crate::support::{Components, LIMIT};
 
 /// 2026-12-24 at 08:30 in UTC.
@@ -111,9 +112,9 @@ fn cluster() -> EmbeddedCluster {
 fn archive(page: &str, cluster: &EmbeddedCluster, folder: &Path, options: &[&str]) {
     let arguments = between(page, "\nkzc archive ", "\n");
     let arguments = arguments.replace("localhost:2181", &cluster.connect_string());
-    let mut kzc = Command::new(env!("CARGO_BIN_EXE_kzc"));
+    let mut kzc = kzc_command();
     kzc.arg("archive").args(arguments.split(' ')).args(options);
-    kzc.current_dir(folder).timeout(LIMIT).assert().success();
+    kzc.current_dir(folder).assert().success();
 }
 
 /// Runs the first query of a page, and returns its rows as CSV.

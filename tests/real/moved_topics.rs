@@ -169,7 +169,7 @@ fn move_topic_in(folder: &Path, old: &impl Cluster, new: &str) -> Result<String,
         format!("zookeeper.connect={zookeeper}\nzookeeper.session.timeout.ms=30000"),
     );
     write("the new", format!("bootstrap.servers={new}"));
-    let tools = Path::new(env!("CARGO_BIN_EXE_kzc")).parent().unwrap();
+    let tools = Path::new(KZC).parent().unwrap();
     let path = env::var_os("PATH").unwrap();
     let path = iter::once(tools.to_owned()).chain(env::split_paths(&path));
     let output = assert_cmd::Command::new("bash")

@@ -6,6 +6,7 @@ use std::time::Duration;
 use assert_cmd::Command;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
+use crate::kit::kzc_command;
 use crate::support::{Components, LIMIT};
 
 const PAGE: &str = include_str!("../../docs/drills.md");
@@ -79,7 +80,7 @@ fn program(client: &str) -> String {
 
 /// Runs Python through one drill, checks the verdict, and returns the report.
 fn drill(name: &str, arguments: &[&str], passes: bool) -> String {
-    let ended = Command::new(env!("CARGO_BIN_EXE_kzc"))
+    let ended = kzc_command()
         .args(["drill", name, "--kafka-version", "4.4", "--", "python3"])
         .args(arguments)
         .env("PYTHONPATH", Components::python_clients())

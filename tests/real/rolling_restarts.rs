@@ -203,7 +203,7 @@ impl WindowReader {
         let Range { start, end } = times(first_time);
         let (program, words) = match self {
             Self::Kzc => (
-                env!("CARGO_BIN_EXE_kzc").into(),
+                KZC.into(),
                 format!(
                     "consume --config consumer.properties --topic {TOPIC} --fail-on-data-loss \
                      --from-time {start} --until-time {end}"

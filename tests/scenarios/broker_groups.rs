@@ -229,7 +229,7 @@ pub(super) fn is_rejected_commit(event: &Event) -> bool {
 }
 
 fn kzc(cluster: &impl Coordinators, words: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kzc"));
+    let mut command = Command::new(KZC);
     command.args(words.split(' '));
     command.args(["--bootstrap-server", &cluster.servers().join(",")]);
     command

@@ -586,7 +586,7 @@ fn odd_names_are_not_printed_as_other_groups() {
         "a%20b,orders,0,0\n"
     );
     let words = ["groups", "delete", "a\nb", "--topic", "x", "--broker"];
-    let mut command = assert_cmd::Command::cargo_bin("kzc").unwrap();
+    let mut command = kzc_command();
     let output = command.args(words).arg(&cluster.servers()[0]).unwrap();
     assert!(output.stderr.starts_with(b"a%0Ab: no offsets of x"));
     assert_eq!(kzc.reports("export-offsets", 1, "control characters"), "");

@@ -221,11 +221,7 @@ struct Top {
 
 impl Top {
     fn start(kzc: &Operator, terminal: Option<(usize, usize)>) -> Self {
-        let line = format!(
-            "echo $$; exec '{}' top g --interval 0.2 {}",
-            env!("CARGO_BIN_EXE_kzc"),
-            kzc.options
-        );
+        let line = format!("echo $$; exec '{KZC}' top g --interval 0.2 {}", kzc.options);
         let mut command = Command::new(terminal.map_or("sh", |_| "script"));
         match terminal {
             Some((width, height)) => command.args([

@@ -134,7 +134,7 @@ fn lead_job() -> Numbers {
         cluster.address(0),
         SHORT.as_millis()
     );
-    let mut other = Process::start(Command::new(env!("CARGO_BIN_EXE_kzc")).args(words.split(' ')));
+    let mut other = Process::start(Command::new(KZC).args(words.split(' ')));
     // The broker lists a request before it adds the member.
     let admin = GroupAdmin::connect(&config("admin").build().unwrap()).unwrap();
     wait_until(LIMIT, "three members", || {

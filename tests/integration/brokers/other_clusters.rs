@@ -109,7 +109,7 @@ fn produce_writes_nothing_to_another_cluster() {
             BrokerVersion::V4_4 => [String::from("--broker"), home.servers().remove(0)],
             _ => [String::from("--zookeeper"), home.connect_string()],
         };
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kzc"));
+        let mut command = Command::new(KZC);
         command.args(["produce", "--topic", TOPIC]).args(to);
         command.stdin(Stdio::piped()).stderr(Stdio::piped());
         let mut kzc = KilledOnDrop(command.spawn().unwrap());

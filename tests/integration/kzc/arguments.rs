@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::embedded::{ConnectionFault, EmbeddedCluster};
 
+use crate::kit::kzc_command;
+
 const CONSUME: [&str; 5] = ["consume", "--zookeeper", "localhost:1", "--topic", "orders"];
 const PERF: [&str; 5] = ["perf", "--zookeeper", "localhost:1", "--topic", "orders"];
 
@@ -235,9 +237,7 @@ fn names_a_zookeeper_address_that_never_responds() {
     // The system completes the connection, although no program accepts it.
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let output = assert_cmd::Command::cargo_bin("kzc")
-        .unwrap()
-        .env_remove("RUST_LOG")
+    let output = kzc_command()
         .args(["produce", "--topic", "orders", "--broker", &address])
         .timeout(Duration::from_secs(8))
         .output()

@@ -9,6 +9,7 @@ use rustix::process::Signal;
 
 use super::kzc;
 use super::running::Running;
+use crate::kit::KZC;
 use crate::support::*;
 
 /// A right program. `$0` is `kzc`.
@@ -122,7 +123,7 @@ fn a_process_outside_the_group_prevents_a_verdict() {
 fn the_property_file_has_an_absolute_path() {
     let script = r#"cd / && [ -f "$CONSUMER_PROPERTIES" ] && exit 7"#;
     let folder = tempfile::tempdir().unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_kzc"))
+    let output = Command::new(KZC)
         .args(words("read", script))
         .current_dir(folder.path())
         .env("TMPDIR", ".")
@@ -157,7 +158,7 @@ fn a_closed_output_ends_the_drills_and_their_processes() {
 }
 
 fn words<'a>(options: &'a str, script: &'a str) -> Vec<&'a str> {
-    let command = ["--", "sh", "-c", script, env!("CARGO_BIN_EXE_kzc")];
+    let command = ["--", "sh", "-c", script, KZC];
     let options = options.split_whitespace();
     ["drill"]
         .into_iter()

@@ -3,7 +3,6 @@
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
 use crate::kit::*;
-use crate::support::LIMIT;
 
 /// A job that logs a harmless warning.
 const JOB: &str = "consume --topic orders --from-beginning --exit-at-end --csv-reporter-enabled";
@@ -50,11 +49,10 @@ fn an_archive_reports_a_deleted_topic_with_any_other_filter() {
 
 /// Runs a command successfully with `filter` in `RUST_LOG`. Returns standard error.
 fn log_of(cluster: &EmbeddedCluster, filter: &str, words: &str) -> String {
-    let result = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"))
+    let result = kzc_command()
         .env("RUST_LOG", filter)
         .args(words.split(' '))
         .args(["--zookeeper", &cluster.connect_string()])
-        .timeout(LIMIT)
         .assert()
         .success();
     String::from_utf8(result.get_output().stderr.clone()).unwrap()

@@ -37,11 +37,11 @@ mod without_group;
 
 use std::time::Duration;
 
+use crate::kit::kzc_command;
+
 /// Runs `kzc` to its end. Returns the exit status, standard output and standard error.
 fn kzc(words: &[&str], input: &str) -> (i32, String, String) {
-    let output = assert_cmd::Command::cargo_bin("kzc")
-        .unwrap()
-        .env_remove("RUST_LOG")
+    let output = kzc_command()
         .env_remove("ZOOKEEPER")
         .args(words)
         .write_stdin(input)

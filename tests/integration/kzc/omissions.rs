@@ -91,11 +91,7 @@ fn an_output_like_pythons_devnull_causes_no_mail() {
     let cluster = cluster_with_orders(1, 3);
     for (options, is_reported) in [(&[][..], true), (&["--quiet"], false)] {
         let output = assert_cmd::Command::new("sh")
-            .args([
-                "-c",
-                r#"exec "$0" "$@" 1<>/dev/null"#,
-                env!("CARGO_BIN_EXE_kzc"),
-            ])
+            .args(["-c", r#"exec "$0" "$@" 1<>/dev/null"#, KZC])
             .args(words(&cluster, "consume", options))
             .args(["--from-beginning", "--exit-at-end", STRICT])
             .timeout(LIMIT)

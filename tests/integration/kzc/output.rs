@@ -263,7 +263,7 @@ fn a_quiet_run_warns_if_it_overwrites_and_commits() {
         file.seek(SeekFrom::Start(position)).unwrap();
         let more = format!("{group} --from-beginning --exit-at-end --quiet --summary-json");
         let more = Vec::from_iter(more.split_whitespace());
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kzc"));
+        let mut command = Command::new(KZC);
         command
             .args(words(&cluster, "consume", &more))
             .arg(&summary);

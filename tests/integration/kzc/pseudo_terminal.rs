@@ -6,7 +6,7 @@ use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::running::{Pipe, Running};
-use crate::kit::KilledOnDrop;
+use crate::kit::{KZC, KilledOnDrop};
 
 pub(super) const ENTER: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
 pub(super) const LEAVE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
@@ -25,10 +25,9 @@ pub(super) struct PseudoTerminal {
 impl PseudoTerminal {
     /// Starts the demo at 80 by 24, without colours. After Ctrl-Z, a line of input continues it.
     pub(super) fn start(arguments: &str) -> Self {
-        let kzc = env!("CARGO_BIN_EXE_kzc");
         let command = format!(
             "set -m; trap : INT QUIT; ulimit -c 0; stty cols 80 rows 24; tty; stty -g; \
-             sh -c 'echo $$; exec \"$0\" demo {arguments}' '{kzc}'; status=$?; \
+             sh -c 'echo $$; exec \"$0\" demo {arguments}' '{KZC}'; status=$?; \
              if [ $status = 147 ]; then echo stopped $(stty -g); read line; fg; status=$?; fi; \
              echo status $status $(stty -g)"
         );

@@ -152,7 +152,7 @@ impl Consumer {
     fn start(cluster: &EmbeddedCluster, more: &[&str]) -> Self {
         let zookeeper = cluster.connect_string();
         let words = ["consume", "--zookeeper", &zookeeper, "--group", "g"];
-        let mut child = Command::new(env!("CARGO_BIN_EXE_kzc"))
+        let mut child = Command::new(KZC)
             .args(words)
             .args(more)
             .env("RUST_LOG", "kafka_zk_consumer=info")

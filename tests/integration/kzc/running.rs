@@ -65,7 +65,7 @@ impl Running {
     pub(super) fn start_within(wrapper: &[&str], words: &[&str]) -> Self {
         let child = Command::new(wrapper[0])
             .args(&wrapper[1..])
-            .arg(env!("CARGO_BIN_EXE_kzc"))
+            .arg(KZC)
             .env_remove("RUST_LOG")
             .args(words)
             .stdin(Stdio::piped())

@@ -7,7 +7,7 @@ use kafka_zk_consumer::embedded::EmbeddedCluster;
 
 use super::connecting::member;
 use super::running::{Pipe, Running, cluster};
-use crate::kit::{KilledOnDrop, Operator};
+use crate::kit::{KZC, KilledOnDrop, Operator};
 use crate::support::{LIMIT, wait_until};
 
 /// Returns the output of a shell command on a terminal of this type.
@@ -17,7 +17,7 @@ pub(super) fn on_terminal(kind: &str, command: &str) -> String {
 
 /// As [`on_terminal`], and passes each line to `on_line` while the command runs.
 fn watch_terminal(kind: &str, command: &str, on_line: impl Fn(&str)) -> String {
-    let command = command.replace("kzc", env!("CARGO_BIN_EXE_kzc"));
+    let command = command.replace("kzc", KZC);
     let command = format!("stty cols 80 rows 30; {command}");
     let script = Command::new("script")
         .env("TERM", kind)
@@ -38,10 +38,10 @@ fn watch_terminal(kind: &str, command: &str, on_line: impl Fn(&str)) -> String {
 
 /// Runs `kzc top` between two calls of `stty -g`, and types `keys` after its first table.
 fn type_into_top(cluster: &EmbeddedCluster, redirection: &str, keys: &str) -> String {
-    let (kzc, zookeeper) = (env!("CARGO_BIN_EXE_kzc"), cluster.connect_string());
+    let zookeeper = cluster.connect_string();
     let command = format!(
         "trap : INT QUIT; ulimit -c 0; stty -g; \
-         '{kzc}' top g --zookeeper {zookeeper} {redirection}; echo status $?; stty -g"
+         '{KZC}' top g --zookeeper {zookeeper} {redirection}; echo status $?; stty -g"
     );
     let script = Command::new("script")
         .envs([("TERM", "xterm"), ("SHELL", "/bin/sh")])

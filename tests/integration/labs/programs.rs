@@ -3,6 +3,8 @@
 use std::ffi::OsStr;
 use std::time::Duration;
 
+use crate::kit::kzc_command;
+
 /// Runs a drill that must pass.
 #[track_caller]
 pub(crate) fn assert_passes(drill: &str, program: &[impl AsRef<OsStr>]) {
@@ -19,7 +21,7 @@ pub(super) fn assert_fails(drill: &str, program: &[impl AsRef<OsStr>], reason: &
 }
 
 fn run_drill(drill: &str, program: &[impl AsRef<OsStr>]) -> (Option<i32>, String) {
-    let output = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"))
+    let output = kzc_command()
         .args(["drill", drill, "--"])
         .args(program)
         .timeout(Duration::from_secs(180))

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use serde_json::Value;
 
-use crate::kit::{GROUP, KilledOnDrop};
+use crate::kit::{GROUP, KZC, KilledOnDrop};
 use crate::random_jobs::Tick;
 use crate::random_jobs::output::Output;
 use crate::random_jobs::plan::{Options, Setup, Sink};
@@ -148,7 +148,7 @@ fn command(sink: Sink, file: &Path) -> Command {
     let mut command = Command::new("sh");
     command
         .args(["-c", &format!("{preparation}; exec \"$0\" \"$@\"")])
-        .args([env!("CARGO_BIN_EXE_kzc"), "consume", "-v"])
+        .args([KZC, "consume", "-v"])
         .args(["--print", "topic,partition,offset,value"])
         .env_remove("RUST_LOG")
         .env("NO_COLOR", "1")

@@ -140,9 +140,9 @@ impl Archive {
         let folder = self.folder.path();
         let words = format!("archive {} {}", folder.display(), self.options);
         let (_, stderr) = self.kzc.run(&words, "", 0);
-        let mut verify = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
+        let mut verify = kzc_command();
         verify.args(["archive", "--verify"]).arg(folder);
-        verify.timeout(LIMIT).assert().success();
+        verify.assert().success();
         let mut messages = Messages::new();
         for name in archived_files(folder) {
             for line in archived_lines(&folder.join(name)).unwrap() {

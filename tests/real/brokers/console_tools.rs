@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use crate::kit::kzc_command;
 use crate::support::*;
 
 /// A line for each form of a message in Kafka 0.8.
@@ -18,9 +19,9 @@ fn java(class_path: &str, class: &str, line: &str, input: &str) -> String {
 }
 
 fn kzc(command: &str, line: &str, input: &str) -> String {
-    let mut kzc = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
+    let mut kzc = kzc_command();
     let kzc = kzc.arg(command).args(line.split_whitespace());
-    let output = kzc.write_stdin(input).timeout(LIMIT).assert().success();
+    let output = kzc.write_stdin(input).assert().success();
     String::from_utf8(output.get_output().stdout.clone()).unwrap()
 }
 

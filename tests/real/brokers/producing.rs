@@ -11,7 +11,7 @@ use kafka_zk_consumer::net::{
 use kafka_zk_consumer::protocol::{FetchRequest, MessageAndOffset, OffsetTime};
 use kafka_zk_consumer::{Error, TopicPartition};
 
-use crate::kit::{Coordinators, broker_config};
+use crate::kit::{Coordinators, broker_config, kzc_command};
 use crate::scenarios::sending::send_and_read;
 use crate::servers::run_kcat;
 use crate::support::*;
@@ -40,9 +40,9 @@ pub(crate) fn kzc_produces_what_the_broker_can_store(version: KafkaVersion) {
 fn check_large_input(brokers: &str, fallback: Option<&str>) {
     let lines: String = (0..150_000).map(|number| format!("{number}\n")).collect();
     let line = format!("produce --broker {brokers} --topic large --compression lz4");
-    let mut kzc = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
+    let mut kzc = kzc_command();
     let kzc = kzc.args(line.split(' ')).write_stdin(lines.clone());
-    kzc.timeout(LIMIT).assert().success();
+    kzc.assert().success();
     let arguments = ["-C", "-t", "large", "-o", "beginning", "-eq"];
     assert!(run_kcat(brokers, fallback, &arguments, "") == lines);
 }
@@ -147,8 +147,8 @@ fn check(brokers: &str, fallback: Option<&str>, has_time: bool, has_headers: boo
     let line = format!(
         "consume --broker {brokers} --topic {TOPIC} --partition 0 --offset -2 --exit-at-end"
     );
-    let mut kzc = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
-    let last = kzc.args(line.split(' ')).timeout(LIMIT).assert();
+    let mut kzc = kzc_command();
+    let last = kzc.args(line.split(' ')).assert();
     last.success().stdout("snappy\nlz4\n");
 }
 
@@ -162,8 +162,8 @@ fn reading_a_missing_partition_creates_no_topic() {
         "consume --broker {} --topic typo --partition 0",
         cluster.broker_list()
     );
-    let mut kzc = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
-    kzc.args(line.split(' ')).timeout(LIMIT).assert().code(1);
+    let mut kzc = kzc_command();
+    kzc.args(line.split(' ')).assert().code(1);
     assert_eq!(
         cluster.shell().children("/brokers/topics").unwrap(),
         [TOPIC]
@@ -172,13 +172,11 @@ fn reading_a_missing_partition_creates_no_topic() {
 
 /// Returns whether `kzc produce` succeeded, and standard error.
 fn produce(brokers: &str, codec: &str, header: &[&str]) -> (bool, String) {
-    let output = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"))
-        .env_remove("RUST_LOG")
+    let output = kzc_command()
         .args(["produce", "--broker", brokers, "--topic", TOPIC])
         .args(["--key-separator", ":", "--compression", codec])
         .args(header)
         .write_stdin(format!("key:{codec}\n"))
-        .timeout(LIMIT)
         .output()
         .unwrap();
     let stderr = String::from_utf8(output.stderr).unwrap();
@@ -259,8 +257,7 @@ fn version_probes_do_not_disturb_a_0_9_broker() {
 pub(crate) fn names_a_broker_port_used_for_zookeeper(version: KafkaVersion) {
     let cluster = RealCluster::start(version, 1);
     let address = cluster.broker_list();
-    let output = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"))
-        .timeout(LIMIT)
+    let output = kzc_command()
         .args(["consume", "--topic", "orders", "--zookeeper", &address])
         .output()
         .unwrap();

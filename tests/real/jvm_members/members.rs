@@ -26,7 +26,7 @@ pub(super) fn properties<'a>(group: &'a str, more: &[(&'a str, &'a str)]) -> Pro
 
 /// Starts one of our members in a separate process.
 pub(super) fn ours(cluster: &RealCluster, selector: &[&str], properties: &Properties) -> Process {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kzc"));
+    let mut command = Command::new(KZC);
     command
         .env_remove("RUST_LOG")
         .args(["consume", "--zookeeper", &cluster.connect_string()])

@@ -194,7 +194,7 @@ fn check_unknown_version(realm: &Realm) {
     let client = realm.client(&realm.keytab("clients", "alice"));
     let config = realm.kdc.write("producer.properties", &client);
     let broker = by_name(realm.listeners.address("SASL_PLAINTEXT"));
-    assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"))
+    kzc_command()
         .args([
             "produce", "--config", &config, "--broker", &broker, "--topic", "other",
         ])

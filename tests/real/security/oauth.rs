@@ -3,7 +3,6 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use assert_cmd::Command;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, Error, Event, OauthToken};
@@ -183,13 +182,9 @@ impl OauthCluster {
         ] {
             fs::write(&file, lines.concat() + more).unwrap();
             self.endpoint.respond_with(responses);
-            let mut kzc = Command::new(env!("CARGO_BIN_EXE_kzc"));
+            let mut kzc = kzc_command();
             kzc.args(["topics", "--config"]).arg(file.path());
-            let output = kzc
-                .env("RUST_LOG", "trace")
-                .timeout(LIMIT)
-                .output()
-                .unwrap();
+            let output = kzc.env("RUST_LOG", "trace").output().unwrap();
             let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
             assert_eq!(output.status.success(), expected == TOPIC, "{text}");
             assert!(text.contains(expected) && text.contains("DEBUG"), "{text}");

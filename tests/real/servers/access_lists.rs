@@ -68,9 +68,7 @@ fn kzc_consume_reports_a_denied_read_without_v() {
     root.put("/brokers/topics/t", topic).unwrap();
     for path in ["/brokers/topics/t", "/brokers/ids"] {
         root.set_permissions(path, ADMIN).unwrap();
-        let output = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"))
-            .timeout(LIMIT)
-            .env_remove("RUST_LOG")
+        let output = kzc_command()
             .args(["consume", "--topic", "t", "--group", "g"])
             .args(["--zookeeper", &zookeeper.connect_string()])
             .output()

@@ -18,7 +18,7 @@
 //! events    events, wait_for_event          in src also warnings, assert_no_warning
 //! waits     wait_until(LIMIT, what, condition), timed, seconds, millis
 //! simulator simulate, network, sleep, now, spawn
-//! kzc       Operator, Process      real clock only
+//! kzc       KZC, kzc_command(), Operator, Process      real clock only
 //! ```
 //!
 //! On the real clock, `wait_until` and `LIMIT` come with `use crate::support::*;`.
@@ -30,7 +30,7 @@
 //!   numbers, producer      messages "<partition>/<number>", written once or all the time
 //!   reader                 threads that collect the messages of streams
 //!   member, journal        members of one test, and all their deliveries in order
-//!   process                members in other processes
+//!   process                kzc, and members in other processes
 //!   example                the programs of docs/examples
 //!   owners, watch          owner nodes and stored offsets in ZooKeeper
 //!   broker_group           a group without ZooKeeper, and the clusters for it

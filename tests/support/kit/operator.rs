@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::kzc_command;
 use crate::support::{Cluster, LIMIT, ZooKeeperShell};
 
 /// Runs `kzc` with the address of one cluster.
@@ -32,8 +33,7 @@ impl Operator {
     /// Checks the exit status. Returns standard output and standard error.
     #[track_caller]
     pub(crate) fn run(&self, words: &str, input: &str, status: i32) -> (String, String) {
-        let output = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"))
-            .env_remove("RUST_LOG")
+        let output = kzc_command()
             .args(words.split_whitespace().chain(self.options.split(' ')))
             .write_stdin(input)
             .timeout(2 * LIMIT)

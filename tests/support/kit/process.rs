@@ -1,4 +1,4 @@
-//! Members in other processes.
+//! `kzc`, and members in other processes.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -11,9 +11,19 @@ use rustix::process::Signal;
 
 use crate::support::{LIMIT, send_signal, wait_for, wait_until};
 
+/// The path of the `kzc` of this build.
+pub(crate) const KZC: &str = env!("CARGO_BIN_EXE_kzc");
+
+/// Returns a command for `kzc` without `RUST_LOG`, whose timeout is [`LIMIT`].
+pub(crate) fn kzc_command() -> assert_cmd::Command {
+    let mut command = assert_cmd::Command::new(KZC);
+    command.env_remove("RUST_LOG").timeout(LIMIT);
+    command
+}
+
 /// `kzc consume` with the settings of [`zookeeper_config`], for [`Process::start`].
 pub(crate) fn kzc_consume(zookeeper: &str, group: &str, topic: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kzc"));
+    let mut command = Command::new(KZC);
     command
         .env_remove("RUST_LOG")
         .args(["consume", "--zookeeper", zookeeper])

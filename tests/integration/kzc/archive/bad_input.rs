@@ -6,6 +6,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use kafka_zk_consumer::embedded::BrokerVersion::V0_8_2;
 
 use super::fixture::Archive;
+use crate::kit::kzc_command;
 use crate::kzc::running::Running;
 
 #[test]
@@ -31,7 +32,7 @@ fn a_url_is_refused_unless_it_is_an_existing_archive() {
     let run = |folder: &str| {
         let mut words = archive.words(&[]);
         words[1] = folder.to_owned();
-        let mut kzc = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
+        let mut kzc = kzc_command();
         kzc.current_dir(parent).args(words).assert()
     };
     for url in [

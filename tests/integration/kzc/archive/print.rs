@@ -25,7 +25,7 @@ fn the_recipe_of_the_manual_restores_all_or_fails() {
         .replace("/data/kafka", "\"$1\"")
         .replace("localhost:2181", &archive.cluster.connect_string());
     let mut bash = assert_cmd::Command::new("bash");
-    bash.args(["-c", &script, env!("CARGO_BIN_EXE_kzc")])
+    bash.args(["-c", &script, KZC])
         .arg(&archive.root)
         .timeout(LIMIT);
     bash.assert().success();

@@ -8,6 +8,7 @@ use kafka_zk_consumer::embedded::BrokerVersion::{self, V0_8_2, V2_3, V4_4};
 
 use super::old_topic::{TODAY, ZONE, empty_cluster, old_cluster};
 use crate::guards::source_tree::assert_none;
+use crate::kit::KZC;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -121,7 +122,7 @@ impl Recipe {
         let script = format!(
             "exec >steps 2>&1\n{FUNCTIONS}\n{before}\nbash -e -o pipefail recipe >out 2>log\n{{ {after}\n}} >result"
         );
-        let programs = Path::new(env!("CARGO_BIN_EXE_kzc")).parent().unwrap();
+        let programs = Path::new(KZC).parent().unwrap();
         let path = format!("{}:{}", programs.display(), env::var("PATH").unwrap());
         // Unlike `Child::kill`, `timeout` also ends the processes that the script has started.
         Command::new("timeout")

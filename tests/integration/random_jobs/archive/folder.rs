@@ -7,9 +7,8 @@ use std::path::Path;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::kit::{archived_files, archived_lines};
+use crate::kit::{archived_files, archived_lines, kzc_command};
 use crate::random_jobs::Tick;
-use crate::support::LIMIT;
 
 pub(super) struct Folder {
     root: TempDir,
@@ -75,11 +74,10 @@ impl Folder {
             return;
         }
         let allows_moved = now.is_multiple_of(2);
-        let output = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"))
+        let output = kzc_command()
             .args(["archive", "--verify", "--json"])
             .args(allows_moved.then_some("--allow-moved"))
             .arg(self.path())
-            .timeout(LIMIT)
             .output()
             .unwrap();
         let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();

@@ -7,7 +7,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::kit::KilledOnDrop;
+use crate::kit::{KZC, KilledOnDrop};
 use crate::random_jobs::Tick;
 use crate::random_jobs::archive::plan::{Options, Setup};
 
@@ -43,13 +43,7 @@ impl Worker {
         let wait = if options.is_patient { 30_000 } else { 100 };
         let mut command = Command::new("sh");
         command
-            .args([
-                "-c",
-                &script,
-                env!("CARGO_BIN_EXE_kzc"),
-                "archive",
-                "--json",
-            ])
+            .args(["-c", &script, KZC, "archive", "--json"])
             .arg(folder)
             .args(address)
             .args(setup.subscription.split(' '))

@@ -128,7 +128,7 @@ impl Realm {
              rebalance.backoff.ms=500\nrebalance.max.retries=60\nauto.commit.interval.ms=200\n{properties}"
         );
         let config = self.kdc.write("client.properties", &properties);
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kzc"));
+        let mut command = Command::new(KZC);
         command
             .args([
                 "consume",
