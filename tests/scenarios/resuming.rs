@@ -13,9 +13,9 @@ pub(crate) const TOPIC: &str = "orders";
 pub(crate) const PARTITIONS: i32 = 3;
 const PACE: Duration = Duration::from_millis(10);
 
-pub(crate) fn cluster<V: Version>(version: V) -> V::Cluster {
+pub(crate) fn cluster<V: Version>(version: V, partitions: i32) -> V::Cluster {
     let cluster = version.start(1);
-    cluster.create_topic(TOPIC, PARTITIONS, 1);
+    cluster.create_topic(TOPIC, partitions, 1);
     cluster
 }
 
@@ -26,7 +26,7 @@ pub(crate) fn stored(shell: &ZooKeeperShell) -> BTreeMap<i32, i64> {
 }
 
 pub(crate) fn next_member_continues_after_a_shutdown(version: impl Version) {
-    let cluster = cluster(version);
+    let cluster = cluster(version, PARTITIONS);
     let shell = cluster.shell();
     produce(&cluster, TOPIC, PARTITIONS, 0, 400);
     let mut seen = Numbers::new();
@@ -52,7 +52,7 @@ pub(crate) fn next_member_continues_after_a_shutdown(version: impl Version) {
 
 pub(crate) fn continues_from_kafka_offsets_after_coordinator_restart(version: impl Version) {
     // Kafka 0.8.2.2: an error of the coordinator was read as a missing offset.
-    let mut cluster = cluster(version);
+    let mut cluster = cluster(version, PARTITIONS);
     produce(&cluster, TOPIC, PARTITIONS, 0, 200);
     let mut seen = Numbers::new();
     for stop_after in [1, 77, 150] {
@@ -92,7 +92,7 @@ fn read_some(config: ConsumerConfigBuilder, count: usize) -> Numbers {
 
 pub(crate) fn shutdown_repeats_at_most_one_message_per_stream(version: impl Version) {
     const MEMBERS: usize = 10;
-    let cluster = cluster(version);
+    let cluster = cluster(version, PARTITIONS);
     let flow = NumberedProducer::start(&cluster, TOPIC, PARTITIONS, PACE);
     let mut all = Vec::new();
     let mut sent = Vec::new();
@@ -134,7 +134,7 @@ fn numbers_up_to(ends: &[i64]) -> Vec<String> {
 }
 
 pub(crate) fn repeats_only_uncommitted_messages_after_a_kill(version: impl Version) {
-    let cluster = cluster(version);
+    let cluster = cluster(version, PARTITIONS);
     let shell = cluster.shell();
     produce(&cluster, TOPIC, PARTITIONS, 0, 100);
     let mut kzc = Process::start(

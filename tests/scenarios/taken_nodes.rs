@@ -4,20 +4,15 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::{ConnectorState, ConsumerConnector, Error, Event, TopicPartition};
 
+use super::resuming::cluster;
 use crate::kit::*;
 use crate::support::*;
 
 const PARTITIONS: i32 = 4;
 const PACE: Duration = Duration::from_millis(10);
 
-fn cluster<V: Version>(version: V) -> V::Cluster {
-    let cluster = version.start(1);
-    cluster.create_topic(TOPIC, PARTITIONS, 1);
-    cluster
-}
-
 pub(crate) fn rejects_an_id_in_use_after_a_bounded_wait(version: impl Version) {
-    let cluster = cluster(version);
+    let cluster = cluster(version, PARTITIONS);
     let other = cluster.shell();
     other.put(&format!("/consumers/{GROUP}/ids"), "").unwrap();
     other.create_ephemeral(&id_path("a"), "{}").unwrap();
@@ -49,7 +44,7 @@ pub(crate) fn rejects_an_id_in_use_after_a_bounded_wait(version: impl Version) {
 
 pub(crate) fn retries_until_another_owner_releases_a_partition(version: impl Version) {
     // Kafka 0.8.2.2: a rebalance gave up silently after its last attempt.
-    let cluster = cluster(version);
+    let cluster = cluster(version, PARTITIONS);
     let zookeeper = cluster.connect_string();
     let shell = cluster.shell();
     let journal = Journal::default();
@@ -131,7 +126,7 @@ fn take_partition(zookeeper: &str, partition: i32) -> ZooKeeperShell {
 }
 
 pub(crate) fn failed_start_reports_its_cause_and_cleans_up(version: impl Version) {
-    let cluster = cluster(version);
+    let cluster = cluster(version, PARTITIONS);
     let zookeeper = cluster.connect_string();
     let other = cluster.shell();
     other
@@ -177,7 +172,7 @@ pub(crate) fn failed_start_reports_its_cause_and_cleans_up(version: impl Version
 }
 
 pub(crate) fn restores_deleted_nodes(version: impl Version) {
-    let cluster = cluster(version);
+    let cluster = cluster(version, PARTITIONS);
     let zookeeper = cluster.connect_string();
     let shell = cluster.shell();
     let journal = Journal::default();

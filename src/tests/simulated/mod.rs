@@ -13,10 +13,12 @@
 //! - `streams`: the messages and errors that a stream returns
 //!
 //! A test gets its helpers with `use crate::tests::kit::*;`.
+//! `four_messages` has a cluster that tests of two folders share.
 
 mod admin;
 mod broker_groups;
 mod brokers;
+mod four_messages;
 mod group;
 mod jobs;
 mod offsets;
