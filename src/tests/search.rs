@@ -41,15 +41,7 @@ pub(super) fn search<H: Clone + Display, S: Clone>(
 
 /// Returns the seeds of a random search that has `count` of them in CI.
 pub(super) fn seeds(count: u64) -> Seeds {
-    first_seeds(search_depth(count))
-}
-
-/// Returns the seeds for at least `count` orders of the threads in a named test.
-pub(super) fn orders(count: u64) -> Seeds {
-    first_seeds(search_depth(count).max(count))
-}
-
-fn first_seeds(count: u64) -> Seeds {
+    let count = search_depth(count);
     let first = from_environment("KZC_CHECKER_SEED").unwrap_or(0);
     Seeds {
         remaining: first..first + count,

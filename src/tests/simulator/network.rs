@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 
 use crate::cluster::BrokerAddress;
 use crate::cluster::address_order::Ranks;
-use crate::tests::search::orders;
+use crate::tests::search::seeds;
 use crate::tests::simulator::scheduler::{explore, host, now, restart_log_time, sleep};
 use crate::tests::simulator::shared_link::SharedLink;
 use crate::tests::simulator::wire::{CLIENT, SERVER, Wire};
@@ -80,10 +80,10 @@ pub(crate) enum NetworkFault {
     Distance(Duration),
 }
 
-/// Runs a named test with sockets in memory, in a few orders of its threads.
+/// Runs a named test with sockets in memory, in one order of its threads, or in two in CI.
 pub(crate) fn simulate(test: impl Fn() + Send + Sync + 'static) {
     let test = Arc::new(test);
-    for seed in orders(2) {
+    for seed in seeds(2) {
         println!("seed {seed}");
         let test = Arc::clone(&test);
         simulate_seed(seed, move || test());
