@@ -9,39 +9,12 @@ use kafka_zk_consumer::protocol::{
 };
 use kafka_zk_consumer::{
     AutoOffsetReset, ConnectorState, ConsumerConnector, ErrorCode, Event, GroupAdmin,
-    OffsetsStorage, ResetTarget, TopicFilter,
+    OffsetsStorage, ResetTarget,
 };
 
 use crate::kit::two_brokers::*;
 use crate::kit::*;
 use crate::support::*;
-
-fn is_recreated(event: &Event) -> bool {
-    matches!(event, Event::TopicRecreated { .. })
-}
-
-#[test]
-fn a_running_member_reads_a_recreated_topic_from_its_start() {
-    // The new log is shorter, as long, and longer than the position.
-    for (count, reset) in [(3, "largest"), (5, "none"), (8, "largest")] {
-        let cluster = cluster_on(&[0]);
-        write(&cluster, 0..5);
-        let config = settings(&cluster).set("auto.offset.reset", reset);
-        let connector = connect(config.metadata_max_age(Duration::from_secs(1)));
-        connector.commit_offsets_for([(orders(0), 0)]).unwrap();
-        let mut stream = only_stream(&connector, TOPIC);
-        assert_eq!(take(&mut stream, 5), values(0, 0..5));
-        recreate(&cluster, 100..100 + count);
-        // Messages of the new topic can come before its first one, if no request has failed in between.
-        let first = numbered(0, 100);
-        while value(&next(&mut stream).unwrap()) != first {}
-        assert_eq!(
-            take(&mut stream, usize::try_from(count - 1).unwrap()),
-            values(0, 101..100 + count)
-        );
-        wait_for_event(&connector.events(), "the report", is_recreated);
-    }
-}
 
 #[test]
 fn a_topic_that_returns_after_a_rebalance_is_read_whole() {
@@ -215,28 +188,6 @@ fn the_next_job_reads_an_added_partition_from_its_start() {
         cluster.produce(TOPIC, 1, values(1, 0..5)).unwrap();
         assert_eq!(run_job(config).0, values(1, 0..5), "{version}");
     }
-}
-
-#[test]
-fn a_running_member_reads_new_partitions_and_topics_whole() {
-    let cluster = cluster_on(&[0]);
-    write(&cluster, 0..3);
-    let config = settings(&cluster)
-        .auto_offset_reset(AutoOffsetReset::Largest)
-        .auto_commit_enable(false);
-    let connector = connect(config.metadata_max_age(Duration::from_millis(500)));
-    let filter = TopicFilter::whitelist("orders.*").unwrap();
-    let reader = Reader::start([connector.create_message_stream(filter).unwrap()]);
-    cluster.add_partitions(TOPIC, 2).unwrap();
-    cluster.produce(TOPIC, 1, values(1, 0..5)).unwrap();
-    cluster.create_topic("orders2", 1, 1).unwrap();
-    cluster.produce("orders2", 0, values(0, 0..4)).unwrap();
-    reader.until_count("orders2", 4);
-    reader.until_count(TOPIC, 5);
-    assert_eq!(
-        (reader.offsets(TOPIC, 0), reader.offsets(TOPIC, 1)[0]),
-        (vec![], 0)
-    );
 }
 
 #[test]

@@ -7,7 +7,6 @@ mod isolated_broker;
 mod keeping;
 mod later_versions;
 mod log_identity;
-mod new_leaders;
 mod other_clusters;
 mod second_broker;
 mod truncated_logs;

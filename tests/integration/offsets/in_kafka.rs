@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread;
 
 use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
-use kafka_zk_consumer::{ConsumerConfigBuilder, Error, ErrorCode, OffsetsStorage};
+use kafka_zk_consumer::{Error, ErrorCode, OffsetsStorage};
 
 use crate::kit::kafka_offsets::*;
 use crate::kit::*;
@@ -65,37 +65,6 @@ fn commits_survive_the_death_of_each_coordinator() {
     for (group, last) in groups {
         let first = read_some(in_kafka(&cluster).group_id(&group), 1);
         assert_eq!(first, last.into_inner(), "of {group}");
-    }
-}
-
-#[test]
-fn damaged_offset_responses_are_not_used() {
-    for version in VERSIONS {
-        let cluster = cluster(1).version(version).start().unwrap();
-        produce_numbers(&cluster, "orders", 1, 0..10);
-        assert_eq!(read_some(in_kafka(&cluster), 4), 0);
-        for fault in [
-            ResponseFault::Error(ErrorCode::UnknownTopicOrPartition),
-            ResponseFault::Error(ErrorCode::CoordinatorLoadInProgress),
-            ResponseFault::Error(ErrorCode::CoordinatorNotAvailable),
-            ResponseFault::Error(ErrorCode::NotCoordinator),
-            ResponseFault::Error(ErrorCode::UnknownServerError),
-            ResponseFault::HalfFrame,
-            ResponseFault::NoResponse,
-            ResponseFault::WrongCorrelationId,
-        ] {
-            cluster.spoil_response(0, Api::OffsetFetch, fault).unwrap();
-            if !matches!(
-                fault,
-                ResponseFault::Error(ErrorCode::UnknownTopicOrPartition)
-            ) {
-                cluster
-                    .spoil_response(0, Api::FindCoordinator, fault)
-                    .unwrap();
-            }
-        }
-        assert_eq!(read_some(in_kafka(&cluster), 1), 4, "{version}");
-        assert_eq!(cluster.responses_to_spoil(0).unwrap(), 0);
     }
 }
 
@@ -220,11 +189,6 @@ fn retries_explicit_commits_but_not_those_of_the_timer() {
     });
     connector.shutdown();
     assert_eq!(read_some(in_kafka(&cluster), 1), 4);
-}
-
-/// Reads `count` messages, commits and leaves. Returns the first offset.
-fn read_some(config: ConsumerConfigBuilder, count: i64) -> i64 {
-    read_some_of(&connect(config), count)
 }
 
 /// Stops the committing threads, even if the test fails.

@@ -54,3 +54,8 @@ pub(crate) fn read_some_of(connector: &ConsumerConnector, count: i64) -> i64 {
     );
     first
 }
+
+/// Reads `count` messages, commits and leaves. Returns the first offset.
+pub(crate) fn read_some(config: ConsumerConfigBuilder, count: i64) -> i64 {
+    read_some_of(&connect(config), count)
+}

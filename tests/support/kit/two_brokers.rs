@@ -40,3 +40,7 @@ pub(crate) fn recreate(cluster: &EmbeddedCluster, numbers: std::ops::Range<i32>)
     cluster.create_assigned_topic(TOPIC, &[vec![0]]).unwrap();
     write(cluster, numbers);
 }
+
+pub(crate) fn is_recreated(event: &Event) -> bool {
+    matches!(event, Event::TopicRecreated { .. })
+}

@@ -1,0 +1,39 @@
+//! Offsets stored in Kafka.
+
+use crate::ErrorCode;
+use crate::embedded::ResponseFault;
+use crate::tests::kit::kafka_offsets::*;
+use crate::tests::kit::*;
+
+#[test]
+fn damaged_offset_responses_are_not_used() {
+    for version in VERSIONS {
+        simulate(move || {
+            let cluster = SimulatedCluster::start(cluster(1).version(version));
+            produce_numbers(&cluster, "orders", 1, 0..10);
+            assert_eq!(read_some(in_kafka(&cluster), 4), 0);
+            for fault in [
+                ResponseFault::Error(ErrorCode::UnknownTopicOrPartition),
+                ResponseFault::Error(ErrorCode::CoordinatorLoadInProgress),
+                ResponseFault::Error(ErrorCode::CoordinatorNotAvailable),
+                ResponseFault::Error(ErrorCode::NotCoordinator),
+                ResponseFault::Error(ErrorCode::UnknownServerError),
+                ResponseFault::HalfFrame,
+                ResponseFault::NoResponse,
+                ResponseFault::WrongCorrelationId,
+            ] {
+                cluster.spoil_response(0, Api::OffsetFetch, fault).unwrap();
+                if !matches!(
+                    fault,
+                    ResponseFault::Error(ErrorCode::UnknownTopicOrPartition)
+                ) {
+                    cluster
+                        .spoil_response(0, Api::FindCoordinator, fault)
+                        .unwrap();
+                }
+            }
+            assert_eq!(read_some(in_kafka(&cluster), 1), 4, "{version}");
+            assert_eq!(cluster.responses_to_spoil(0).unwrap(), 0);
+        });
+    }
+}
