@@ -18,6 +18,7 @@ fn a_shutdown_closes_all_connections() {
         let connector = connect(config.set("offsets.storage", "kafka"));
         let mut stream = only_stream(&connector, TOPIC);
         take(&mut stream, 8);
+        assert!(relay.open() > 0, "{version}");
         connector.shutdown();
         wait_until(LIMIT, "closed connections", || relay.open() == 0);
     }

@@ -437,7 +437,8 @@ fn perf_warns_of_a_timeout_before_the_end() {
     let cluster = cluster(1);
     fill(&cluster, 0, "l", 10);
     let more = "--property fetch.min.bytes=5000000 --property fetch.wait.max.ms=25000";
-    let (_, _, stderr) = run(&cluster, "perf", &Vec::from_iter(more.split(' ')));
+    let (status, _, stderr) = run(&cluster, "perf", &Vec::from_iter(more.split(' ')));
+    assert_eq!(status, 0, "{stderr}");
     assert!(stderr.contains("raise consumer.timeout.ms"), "{stderr}");
 }
 

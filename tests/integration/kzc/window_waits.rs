@@ -104,15 +104,16 @@ fn a_sample_reads_the_live_partitions_at_once() {
 fn a_window_with_a_typo_fails_at_once() {
     let cluster = cluster();
     cluster.create_topic("small", 1, 1).unwrap();
-    for selection in [
-        "--topic ordres",
-        "--include ordres.*",
-        "--topic orders --partition 7",
-        "--topic orders --topic ordres --partition 1",
-        "--topic orders --topic small --partition 1",
+    for (selection, expected, name) in [
+        ("--topic ordres", 1, "ordres"),
+        ("--include ordres.*", 1, "ordres.*"),
+        ("--topic orders --partition 7", 2, "orders/7"),
+        ("--topic orders --topic ordres --partition 1", 1, "ordres"),
+        ("--topic orders --topic small --partition 1", 1, "small/1"),
     ] {
         let (status, _, stderr) = run(&cluster, &format!("{selection} --from-time 1h {LONG_WAIT}"));
-        assert!(status > 0, "{selection}: {stderr}");
+        assert_eq!(status, expected, "{selection}: {stderr}");
+        assert!(stderr.contains(name), "{selection}: {stderr}");
         assert!(!stderr.contains(RETRY), "{selection}: {stderr}");
     }
 }
