@@ -7,6 +7,7 @@ use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use serde_json::Value;
 
 use crate::stored_data::{FIXTURES, WITH_IDS, command, copy, open, read};
+use crate::wait::LIMIT;
 
 #[test]
 fn summary_of_a_complete_job_keeps_its_fields() {
@@ -34,7 +35,7 @@ fn archive_of_3955cc92_continues_with_the_same_summaries() {
     run("v0_4_0/summary.json");
     let mut verify = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kzc"));
     verify.args(["archive", "--verify"]).arg(archive);
-    verify.assert().success();
+    verify.timeout(LIMIT).assert().success();
 }
 
 /// Runs the job with `options`.

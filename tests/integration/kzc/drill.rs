@@ -2,14 +2,13 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 use std::thread;
 
 use rustix::process::Signal;
 
 use super::kzc;
 use super::running::Running;
-use crate::kit::KZC;
+use crate::kit::{KZC, kzc_command};
 use crate::support::*;
 
 /// A right program. `$0` is `kzc`.
@@ -123,7 +122,7 @@ fn a_process_outside_the_group_prevents_a_verdict() {
 fn the_property_file_has_an_absolute_path() {
     let script = r#"cd / && [ -f "$CONSUMER_PROPERTIES" ] && exit 7"#;
     let folder = tempfile::tempdir().unwrap();
-    let output = Command::new(KZC)
+    let output = kzc_command()
         .args(words("read", script))
         .current_dir(folder.path())
         .env("TMPDIR", ".")

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{self, Seek, SeekFrom};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use rustix::fs::{Mode, OFlags, open};
@@ -267,9 +267,12 @@ fn a_quiet_run_warns_if_it_overwrites_and_commits() {
         command
             .args(words(&cluster, "consume", &more))
             .arg(&summary);
-        let output = command.stdout(file).output().unwrap();
-        let stderr = String::from_utf8(output.stderr).unwrap();
-        assert!(output.status.success(), "{label}: {stderr}");
+        // `kzc_command` would replace the file by a pipe.
+        command.stdout(file).stderr(Stdio::piped());
+        let mut child = KilledOnDrop(command.spawn().unwrap());
+        let status = wait_for(LIMIT, "kzc to end", || child.0.try_wait().unwrap());
+        let stderr = io::read_to_string(child.0.stderr.take().unwrap()).unwrap();
+        assert!(status.success(), "{label}: {stderr}");
         for text in [stderr, fs::read_to_string(summary).unwrap()] {
             let has_cure = text.contains("StandardOutput=append: in systemd, or >>");
             assert_eq!(has_cure, warns, "{label}: {text}");

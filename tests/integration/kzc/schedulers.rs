@@ -101,7 +101,7 @@ fn a_quiet_job_warns_once_of_a_deleted_topic_and_succeeds() {
         "--quiet",
     ]);
     let warnings = || {
-        let output = std::process::Command::new(KZC).args(&job).output().unwrap();
+        let output = kzc_command().args(&job).output().unwrap();
         let stderr = String::from_utf8(output.stderr).unwrap();
         assert!(output.status.success(), "{stderr}");
         let warning = |it: &str| it.strip_prefix("warning: ").unwrap().to_owned();

@@ -16,6 +16,7 @@ use crate::protocol::{
     FullOffsetFetchResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchResponse,
 };
 use crate::runtime::{now, scope, sleep};
+use crate::support::LIMIT;
 use crate::tests::simulator::simulate;
 use crate::thread::{StopSignal, Stopper};
 
@@ -378,7 +379,9 @@ fn stop_ends_search_and_wait_for_response() {
             bench.channel.channel.options.backoff = LONG;
             scope(|scope| {
                 let call = scope.spawn(|| bench.commit());
+                let deadline = now() + LIMIT;
                 while broker.received().is_empty() {
+                    assert!(now() < deadline, "the commit never arrives");
                     sleep(Duration::from_millis(1));
                 }
                 let stopped = now();
@@ -413,7 +416,9 @@ fn call_ends_when_caller_is_no_longer_entitled() {
     };
     std::thread::scope(|scope| {
         let call = scope.spawn(commit);
+        let deadline = now() + LIMIT;
         while keeper.received().is_empty() {
+            assert!(now() < deadline, "the commit never arrives");
             std::thread::yield_now();
         }
         is_entitled.store(false, Ordering::Relaxed);
