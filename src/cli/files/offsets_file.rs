@@ -437,37 +437,72 @@ mod tests {
         assert_eq!(read(TWO_GROUPS, "", false).unwrap(), "a t/0:5 b t/1:7");
         assert_eq!(read(TWO_GROUPS, "b", true).unwrap(), "b t/1:7");
         assert_eq!(read("a,t,0,5", "b c", true).unwrap(), "b t/0:5 c t/0:5");
-        for (text, groups, is_explicit, part) in [
-            ("a,t,0,5", "b", false, "of group `a`, but group.id is `b`"),
-            (TWO_GROUPS, "a", false, "line 2: the offset is of group `b`"),
-            (TWO_GROUPS, "c", true, "such as `a`, but not `c`"),
-            (TWO_GROUPS, "a b c", true, "no offsets of `c`"),
+        for (label, text, groups, is_explicit, part) in [
             (
+                "another group",
+                "a,t,0,5",
+                "b",
+                false,
+                "of group `a`, but group.id is `b`",
+            ),
+            (
+                "a second group",
+                TWO_GROUPS,
+                "a",
+                false,
+                "line 2: the offset is of group `b`",
+            ),
+            (
+                "a missing group",
+                TWO_GROUPS,
+                "c",
+                true,
+                "such as `a`, but not `c`",
+            ),
+            (
+                "one of three is missing",
+                TWO_GROUPS,
+                "a b c",
+                true,
+                "no offsets of `c`",
+            ),
+            (
+                "the column consumer",
                 "consumer,topic,partition,offset\na,t,0,5",
                 "b",
                 false,
                 "of group `a`",
             ),
             (
+                "the column Groups",
                 "topic,partition,offset,Groups\nt,0,5,a",
                 "b",
                 false,
                 "of group `a`",
             ),
             (
+                "an unknown column",
                 "Gruppe,topic,partition,offset\na,t,0,5",
                 "b",
                 false,
                 "column `Gruppe`",
             ),
             (
+                "a column without a name",
                 ",topic,partition,offset\na,t,0,5",
                 "b",
                 false,
                 "column with `a`",
             ),
-            ("t,0,5", "", false, "line 1: the line has no group"),
+            (
+                "no group",
+                "t,0,5",
+                "",
+                false,
+                "line 1: the line has no group",
+            ),
         ] {
+            println!("{label}");
             let error = read(text, groups, is_explicit).unwrap_err();
             assert!(error.contains(part), "{error}");
         }

@@ -101,8 +101,12 @@ mod tests {
     fn only_a_partition_with_an_id_needs_a_check_after_a_pause() {
         let start = Instant::now();
         let timer = IdTimer::new(start);
-        for (has_id, pause, is_due) in [(true, 200, false), (true, 201, true), (false, 201, false)]
-        {
+        for (label, has_id, pause, is_due) in [
+            ("a pause at the limit", true, 200, false),
+            ("a longer pause", true, 201, true),
+            ("no id", false, 201, false),
+        ] {
+            println!("{label}");
             let mut seen = LastSeen::new(has_id, start);
             let now = start + Duration::from_millis(pause);
             assert_eq!(timer.on_partition(&mut seen, now), is_due);

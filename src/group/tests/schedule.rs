@@ -22,13 +22,19 @@ fn triggers_share_one_rebalance_at_the_earliest_time() {
 
 #[test]
 fn pause_after_a_failure_depends_on_its_cause() {
-    for (error, retry, pause) in [
-        (FAILURE, Retry::AfterBackoff, 300),
-        (FAILURE, blocked(None), 300),
-        (FAILURE, Retry::Early, 100),
-        (FAILURE, Retry::AtOnce, 50),
-        (Error::GroupChanged, Retry::AfterBackoff, 50),
+    for (label, error, retry, pause) in [
+        ("after the backoff", FAILURE, Retry::AfterBackoff, 300),
+        ("blocked", FAILURE, blocked(None), 300),
+        ("early", FAILURE, Retry::Early, 100),
+        ("at once", FAILURE, Retry::AtOnce, 50),
+        (
+            "a changed group",
+            Error::GroupChanged,
+            Retry::AfterBackoff,
+            50,
+        ),
     ] {
+        println!("{label}");
         let (now, mut schedule) = triggered();
         schedule.on_failure(now, &FAILURE, Retry::AtOnce);
         schedule.on_failure(now, &error, retry);

@@ -72,12 +72,13 @@ fn a_commit_reports_each_other_value_that_it_replaces() {
 #[test]
 fn a_recreated_topic_gets_no_offset_of_the_deleted_one() {
     // Only chosen partitions outside a job continue in the new topic.
-    for (is_member, is_job, offset, stored) in [
-        (true, "false", 1, 5),
-        (true, "false", 0, 0),
-        (false, "true", 1, 5),
-        (false, "false", 1, 1),
+    for (label, is_member, is_job, offset, stored) in [
+        ("a member", true, "false", 1, 5),
+        ("a member that commits 0", true, "false", 0, 0),
+        ("chosen partitions in a job", false, "true", 1, 5),
+        ("chosen partitions outside a job", false, "false", 1, 1),
     ] {
+        println!("{label}");
         simulate(move || {
             let mut store = Store::new(&[("stop.at.end", is_job)]);
             store.call.session = store.call.session.filter(|_| is_member);
@@ -95,11 +96,12 @@ fn a_commit_is_undone_only_if_it_would_apply_to_a_new_topic() {
     let recreate: fn(&Store) = Store::recreate_topic;
     let delete: fn(&Store) = |it| it.cluster.delete_topic("orders").unwrap();
     // The change comes before the write, or before the check that follows it.
-    for (target, skip, change, stored) in [
-        (Target::Set, 0, recreate, None),
-        (Target::Set, 0, delete, Some(1)),
-        (Target::Stat, 1, recreate, Some(1)),
+    for (label, target, skip, change, stored) in [
+        ("recreated before the write", Target::Set, 0, recreate, None),
+        ("deleted before the write", Target::Set, 0, delete, Some(1)),
+        ("recreated after it", Target::Stat, 1, recreate, Some(1)),
     ] {
+        println!("{label}");
         simulate(move || {
             let store = started_at_5(&[]);
             store.arm(target, skip, Fault::Delay(500));

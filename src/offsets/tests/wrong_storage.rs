@@ -8,13 +8,19 @@ use crate::tests::logged_warnings::warnings_of;
 #[test]
 fn a_usable_offset_in_the_other_storage_is_reported_once() {
     type Change = fn(&Store);
-    let rows: [(i64, Change, bool); 4] = [
-        (0, |_| (), true),
-        (-1, |_| (), false),
-        (5, Store::recreate_topic, false),
-        (5, |it| it.commit(0, 0).unwrap(), false),
+    let rows: [(&str, i64, Change, bool); 4] = [
+        ("a usable offset", 0, |_| (), true),
+        ("an unknown offset", -1, |_| (), false),
+        ("a recreated topic", 5, Store::recreate_topic, false),
+        (
+            "an offset in both storages",
+            5,
+            |it| it.commit(0, 0).unwrap(),
+            false,
+        ),
     ];
-    for (offset, change, is_reported) in rows {
+    for (label, offset, change, is_reported) in rows {
+        println!("{label}");
         simulate(move || {
             let store = Store::on(BrokerVersion::V2_3, IN_KAFKA);
             store.put(&offset.to_string());

@@ -171,18 +171,19 @@ mod tests {
     #[test]
     fn ends_an_incomplete_line_that_is_not_a_label() {
         let path = tempfile::NamedTempFile::new().unwrap();
-        for (before, line_end, redirection, moves_group, after) in [
-            ("a\nb", "\n", ">>", false, "a\nb\n"),
-            ("a\n", "\n", ">>", false, "a\n"),
-            ("", "\n", ">>", false, ""),
-            ("a\nb", "\n", ">", false, "a\nb"),
-            ("a\nb", "\n", ">", true, "a\nb\n"),
-            ("a\nb", "\n", "<>", true, "a\nb"),
-            ("a\0", "\0", ">>", false, "a\0"),
-            ("title\n", "\0", ">>", false, "title\n"),
-            ("a", "--", ">>", false, "a--"),
-            ("a", "", ">>", false, "a"),
+        for (label, before, line_end, redirection, moves_group, after) in [
+            ("an incomplete line", "a\nb", "\n", ">>", false, "a\nb\n"),
+            ("a complete line", "a\n", "\n", ">>", false, "a\n"),
+            ("an empty file", "", "\n", ">>", false, ""),
+            ("a label", "a\nb", "\n", ">", false, "a\nb"),
+            ("the group moves", "a\nb", "\n", ">", true, "a\nb\n"),
+            ("not at the end", "a\nb", "\n", "<>", true, "a\nb"),
+            ("ends with NUL", "a\0", "\0", ">>", false, "a\0"),
+            ("a title line", "title\n", "\0", ">>", false, "title\n"),
+            ("a long separator", "a", "--", ">>", false, "a--"),
+            ("no separator", "a", "", ">>", false, "a"),
         ] {
+            println!("{label}");
             fs::write(&path, before).unwrap();
             let appends = redirection == ">>";
             let file = File::options().write(true).append(appends).open(&path);

@@ -7,12 +7,13 @@ use super::*;
 
 #[test]
 fn an_early_commit_has_only_due_and_changed_partitions() {
-    for (consumed, is_due, is_revoked, is_written) in [
-        (6, true, false, true),
-        (5, true, false, false),
-        (6, false, false, false),
-        (6, true, true, false),
+    for (label, consumed, is_due, is_revoked, is_written) in [
+        ("due and changed", 6, true, false, true),
+        ("unchanged", 5, true, false, false),
+        ("not due", 6, false, false, false),
+        ("revoked", 6, true, true, false),
     ] {
+        println!("{label}");
         let bench = CommitHarness::new();
         let info = bench.own();
         info.mark_consumed(consumed, 0);
@@ -64,12 +65,13 @@ fn the_last_commit_covers_a_message_that_ends_during_it() {
 
 #[test]
 fn only_a_dry_run_in_zookeeper_resets_no_recreated_topic() {
-    for (automatic, has_committed, is_permanent, resets) in [
-        ("false", false, true, false),
-        ("true", false, true, true),
-        ("false", true, true, true),
-        ("false", false, false, true),
+    for (label, automatic, has_committed, is_permanent, resets) in [
+        ("a dry run in ZooKeeper", "false", false, true, false),
+        ("automatic commits", "true", false, true, true),
+        ("after a manual commit", "false", true, true, true),
+        ("a dry run in Kafka", "false", false, false, true),
     ] {
+        println!("{label}");
         let bench = CommitHarness::with(&[("auto.commit.enable", automatic)], is_permanent);
         let info = bench.own();
         if has_committed {

@@ -78,9 +78,12 @@ fn a_cancelled_commit_stores_nothing() {
 
 #[test]
 fn a_commit_makes_exactly_the_configured_attempts() {
-    for (may_retry, is_shut_down, attempts) in
-        [(true, false, 3), (false, false, 1), (true, true, 1)]
-    {
+    for (label, may_retry, is_shut_down, attempts) in [
+        ("with retries", true, false, 3),
+        ("without retries", false, false, 1),
+        ("after a shutdown", true, true, 1),
+    ] {
+        println!("{label}");
         let bench = CommitHarness::with(&[("offsets.commit.max.retries", "2")], false);
         bench.own();
         (0..5).for_each(|_| bench.fail(Err(unreachable_store())));
