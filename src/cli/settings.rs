@@ -460,6 +460,7 @@ mod tests {
             (&["--property", "group.id=c"], "c", largest),
             (&["--group", "b", "--from-beginning"], "b", smallest),
         ] {
+            println!("more {more:?}, group {group:?}");
             let settings = settings("consume", &[&file, more].concat()).unwrap();
             let config = &settings.config;
             let is_temporary = !settings.has_named_group();

@@ -279,6 +279,7 @@ pub(super) mod tests {
             ("a=\\ud83d\\u0041", 1, "`\\ud83d`"),
             ("a=\\ude00", 1, "`\\ude00`"),
         ] {
+            println!("text {text:?}, line {line:?}");
             let (number, reason) = parse(text).unwrap_err();
             assert_eq!(number, line, "{text:?}");
             assert!(reason.contains(escape), "{reason}");

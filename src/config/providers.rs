@@ -240,6 +240,7 @@ mod tests {
                 "${a}${b:c}${env:",
             ),
         ] {
+            println!("value {value:?}, more {more:?}");
             assert_eq!(client_id(value, more).as_deref(), Ok(expected));
         }
     }
@@ -266,6 +267,7 @@ mod tests {
                 "vault.class`: is missing",
             ),
         ] {
+            println!("value {value:?}, more {more:?}");
             let error = client_id(value, more).unwrap_err();
             assert!(
                 error.contains(expected) && !error.contains("hunt"),

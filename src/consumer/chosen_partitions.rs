@@ -146,6 +146,7 @@ mod tests {
                 "orders/0 is listed twice",
             ),
         ] {
+            println!("partitions {partitions:?}, streams {streams:?}");
             let refusal = refusal(partitions, streams);
             assert!(refusal.contains(part), "{refusal}");
         }

@@ -282,6 +282,7 @@ mod tests {
         let old = include_str!("../../tests/fixtures/zookeeper/k082-zk-broker-ids.json");
         let new = include_str!("../../tests/fixtures/zookeeper/k090-zk-broker-ids.json");
         for (file, version, port) in [(old, 1, 31_092), (new, 2, 31_192)] {
+            println!("version {version:?}, port {port:?}");
             let brokers: Value = serde_json::from_str(file).unwrap();
             for (id, port) in [("0", port), ("1", port + 1)] {
                 let json = brokers[id].as_str().unwrap();
@@ -321,6 +322,7 @@ mod tests {
             (OF_2_8, 5, "kafka1:9092"),
             (OF_3_9, 5, "localhost:9092"),
         ] {
+            println!("json {json:?}, version {version:?}");
             listens(json, version, address);
         }
     }
@@ -359,6 +361,7 @@ mod tests {
                 ["no listener PLAINTEXT", "INTERNAL://10.0.0.7:9092"],
             ),
         ] {
+            println!("json {json:?}, listener {listener:?}");
             let reason = address_of(json, listener).unwrap_err();
             assert!(parts.iter().all(|part| reason.contains(part)), "{reason}");
         }

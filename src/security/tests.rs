@@ -151,6 +151,7 @@ fn risky_and_ignored_settings_cause_one_warning() {
         ),
         ("", "zookeeper.digest.auth=a:b", "unencrypted"),
     ] {
+        println!("base {base:?}, more {more:?}");
         let text = format!("zookeeper.connect=h|{base}|{more}");
         let properties = Properties::select(&pairs(&text).collect()).unwrap();
         let warnings = load(&text).unwrap().warnings(&properties, true);
@@ -453,6 +454,7 @@ fn valid_jaas_lines_yield_their_account() {
             "\"\\\t;//}",
         ),
     ] {
+        println!("mechanism {mechanism:?}, line {line:?}");
         let credentials = load(&format!(
             "{SASL}|sasl.mechanism={mechanism}|sasl.jaas.config={line}"
         ))
@@ -548,6 +550,7 @@ fn scram_matches_the_test_vectors() {
             "v=ZQnYEgWQMFmmsM8aQMF0nDDCy/AgCzkwk8CmMZYcMg0vSVlKDanekLtifDSeVGT4+5ZxXnJq199RVG2rR7N7Zw==",
         ),
     ] {
+        println!("hash {hash:?}");
         let proof = client(&pencil(), hash).respond(CHALLENGE).unwrap();
         assert!(proof.message.ends_with(expected));
         proof.verify(signature).unwrap();
@@ -566,6 +569,7 @@ fn scram_rejects_a_hostile_challenge() {
         ("4096", "1000001", "1000001 iterations"),
         ("s=W", "s=!", "salt"),
     ] {
+        println!("part {part:?}, replacement {replacement:?}");
         let error = client(&pencil(), ScramHash::Sha256)
             .respond(&CHALLENGE.replace(part, replacement))
             .err()

@@ -14,6 +14,7 @@ use crate::{
 #[test]
 fn a_thread_that_drops_its_stream_outlives_the_shutdown() {
     for (name, has_hook, count) in [("reader", false, 1), ("main", true, 1), ("main", false, 2)] {
+        println!("name {name:?}, has_hook {has_hook:?}");
         let cluster = slow_cluster();
         let connector = connect(config(&cluster).consumed_on(ConsumedOn::Ack));
         if has_hook {

@@ -38,6 +38,7 @@ fn only_tests_without_jvms_get_more_threads() {
         ("only ignored tests", TEST, "--ignored", 2, None, ""),
         ("also ignored tests", TEST, ignored, 2, None, ""),
     ] {
+        println!("{case}");
         let folder = tempfile::tempdir().unwrap();
         let program = folder.path().join(name);
         symlink("/bin/sh", &program).unwrap();

@@ -80,6 +80,7 @@ fn stored_identity_reveals_another_log() {
         (WITHOUT_IDS, "refund", "another message at offset 10"),
         (BrokerVersion::V4_4, "order", "belongs to cluster"),
     ] {
+        println!("version {version:?}, word {word:?}");
         for fixture in [&BY_DAY, &OF_E5FA48E2] {
             let (folder, cluster) = open(fixture, version, word);
             let error = run(fixture, folder.path(), &cluster, 1)["errors"].to_string();

@@ -20,6 +20,7 @@ pub(crate) fn resets_missing_and_out_of_range_offsets(version: impl Version) {
         ("h", AutoOffsetReset::Smallest, Some("10"), 0),
     ];
     for (group, rule, stored, expected) in cases {
+        println!("group {group:?}, rule {rule:?}, stored {stored:?}");
         if let Some(offset) = stored {
             store(&cluster.shell(), group, offset);
         }
@@ -163,6 +164,7 @@ pub(crate) fn consumed_on_decides_if_the_last_message_repeats(version: impl Vers
         ("next", ConsumedOn::Next, 4),
         ("return", ConsumedOn::Return, 5),
     ] {
+        println!("group {group:?}, rule {rule:?}");
         let settings = zookeeper_config(&cluster.connect_string(), group).consumed_on(rule);
         let first = connect(settings.clone());
         let mut stream = only_stream(&first, "orders");

@@ -222,6 +222,7 @@ mod tests {
                 "1970-01-01 00:00:00:000, 3, 5.0000, 0.2000, 1000, 2.0000",
             ),
         ] {
+            println!("row {row:?}");
             assert_eq!(row, expected);
             assert_eq!(header.split(", ").count(), row.split(", ").count());
         }

@@ -528,6 +528,7 @@ mod tests {
             ("/consumers/a/offsets/t/0:-2", "a", "offset is `-2`"),
             ("t,0,-1\nt,1,7", "a", "offset is `-1`"),
         ] {
+            println!("text {text:?}, groups {groups:?}");
             let error = read(text, groups, true).unwrap_err();
             assert!(error.contains(part), "{error}");
         }

@@ -236,6 +236,7 @@ fn the_error_for_a_low_number_names_the_minimum() {
         ("offsets.commit.max.retries", "-1", "0"),
         ("offsets.channel.socket.timeout.ms", "0", "1"),
     ] {
+        println!("key {key:?}, value {value:?}");
         refused(
             &[(key, value)],
             key,

@@ -343,6 +343,7 @@ fn a_claim_conflicts_with_an_equal_node_of_another_session(kind: ServerKind) {
 
     // The first node has the right text but another session, and the last one is missing.
     for (number, thread, is_lost) in [(0, 0, true), (1, 0, false), (1, 1, true), (3, 0, true)] {
+        println!("number {number:?}, thread {thread:?}");
         let lost = group
             .owners
             .first_lost(&[claim_of(number, thread)])

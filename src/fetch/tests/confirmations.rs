@@ -24,6 +24,7 @@ fn lasting_failure_to_confirm_leaders_is_reported_once() {
 fn short_failures_to_confirm_leaders_are_not_reported() {
     // The second outage hides the broker from only one confirmation.
     for (max_age, outage, pause) in [("1000", 8, 3), ("30000", 35, 30)] {
+        println!("max_age {max_age:?}, outage {outage:?}");
         simulate(move || {
             let harness = fetching(max_age);
             for _ in 0..3 {

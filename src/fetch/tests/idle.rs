@@ -59,6 +59,7 @@ fn partitions_at_an_open_transaction_use_long_polls() {
 #[test]
 fn only_backlogs_count_towards_the_size_of_a_response() {
     for (most, last, fitting) in [("1", 1000, 1), ("3500", 1000, 3), ("3500", 9, 5)] {
+        println!("most {most:?}, last {last:?}");
         let mut rounds = Rounds::new(7, 2000, usize::MAX);
         rounds.context = unconnected_context(Context::with(&[("fetch.max.bytes", most)]).0);
         rounds.fetch();

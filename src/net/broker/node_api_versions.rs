@@ -134,6 +134,7 @@ mod tests {
     #[test]
     fn uses_highest_common_version() {
         for ((least, most), common) in [((0, 0), 0), ((0, 3), 3), ((0, 11), 11), ((4, 18), 11)] {
+            println!("least {least:?}, most {most:?}");
             let supported = fetch(least, most);
             assert_eq!(
                 supported

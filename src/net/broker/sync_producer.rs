@@ -356,6 +356,7 @@ mod tests {
             (12, V2, (7, 2, times)),
         ];
         for (highest, format, expected) in cases {
+            println!("highest {highest:?}, format {format:?}");
             let (version, set) = arrived(highest, format, &[]).unwrap();
             let mut messages = set.messages().map(Result::unwrap);
             let times = [(); 2].map(|()| messages.next().unwrap().timestamp);

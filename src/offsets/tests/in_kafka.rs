@@ -21,6 +21,7 @@ fn a_failed_lookup_is_retried_and_is_no_missing_offset() {
                 (&[LOADING; 3], Err(LOADING), 3),
                 (&[DENIED], Err(DENIED), 1),
             ] {
+                println!("codes {codes:?}, expected {expected:?}");
                 assert_eq!(start_after(&store, codes), expected, "{version} {codes:?}");
                 assert_eq!(store.requests(Api::OffsetFetch), requests);
             }

@@ -15,6 +15,7 @@ fn an_offset_counts_unless_it_has_the_id_of_another_topic() {
         (1, 0, At(7), false, Some(3)),
         (1, 2, First, false, None),
     ] {
+        println!("{committed:?} {present:?} {start:?} {is_current:?}");
         let found = [(orders(0), (7, origin(committed, 1)))];
         let stored = start_offsets(&[orders(0)], &topic(present, 1), &found.into());
         assert_eq!(stored.offsets[&orders(0)], start);
@@ -39,6 +40,7 @@ fn a_partition_counts_as_added_until_all_have_offsets() {
         (4, 1, 0..0, 4),
         (1, 2, 1..4, 2),
     ] {
+        println!("with_offsets {with_offsets:?}, id {id:?}, added {added:?}");
         let found = (0..with_offsets).map(|it| (orders(it), (7, origin(1, 2))));
         let stored = start_offsets(&[0, 1, 2, 3].map(orders), &topic(id, 4), &found.collect());
         assert_eq!(stored.added, added.map(orders).collect());
@@ -49,6 +51,7 @@ fn a_partition_counts_as_added_until_all_have_offsets() {
 #[test]
 fn a_larger_offset_in_zookeeper_has_no_leader_epoch() {
     for (offset, start, leader_epoch) in [(6, 7, Some(3)), (7, 7, Some(3)), (8, 8, None)] {
+        println!("offset {offset:?}, start {start:?}");
         let found = [(orders(0), (7, origin(1, 1)))];
         let in_kafka = start_offsets(&[orders(0)], &topic(1, 1), &found.into());
         let both = in_kafka.merged(StoredOffsets::from_iter([(orders(0), At(offset))]));

@@ -91,6 +91,7 @@ fn only_the_present_leader_ends_a_failure_and_sets_the_lag() {
         (late, Some(failure), None),
         (fetch(&mut state), None, Some(9)),
     ] {
+        println!("obstacle {obstacle:?}, end {end:?}");
         state.on_log_end(ticket, Some(9), Some(9), Instant::now());
         assert_eq!(Progress::of(&state).obstacle, obstacle);
         assert_eq!(state.gap.high_watermark(), end);
@@ -154,6 +155,7 @@ fn only_a_leader_that_can_have_lost_messages_is_checked() {
         ("that leader has restarted after a fetch", true, 3, true),
         ("the topic was created again", true, 0, false),
     ] {
+        println!("{label}");
         let mut state = stored_at_5_in_epoch_3();
         if has_fetched {
             assert!(receive_batch(&mut state, 5, 3));
@@ -178,6 +180,7 @@ fn a_commit_has_the_leader_epoch_of_the_message_before_it() {
         ("damage has lowered an epoch", 2, 7, Some(3)),
         ("damage has raised it above the leader's", 9, 7, None),
     ] {
+        println!("{label}");
         let mut state = stored_at_5_in_epoch_3();
         state.leaders.set_epoch(Some(4));
         assert!(receive_batch(&mut state, 5, 3));

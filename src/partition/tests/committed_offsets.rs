@@ -14,6 +14,7 @@ fn only_a_seek_or_a_truncation_undoes_a_commit_ahead() {
         (|it| skip_to(it, 11), 20),
     ];
     for (row, (step, expected)) in rows.into_iter().enumerate() {
+        println!("row {row}");
         let mut state = PartitionState::new(Some(5));
         receive(&mut state, 10);
         state.allow_commit(&partition(), 20).unwrap();

@@ -229,6 +229,7 @@ fn error_contains_unknown_format_or_codec() {
         (17, 4, CorruptReason::Codec(4)),
         (17, 0xff, CorruptReason::Codec(7)),
     ] {
+        println!("position {position:?}, value {value:?}");
         let mut entry = plain(3..4).as_bytes().to_vec();
         entry[position] = value;
         assert_eq!(*first_error(&with_checksum(entry)).reason(), reason);
@@ -253,6 +254,7 @@ fn rejects_lengths_beyond_the_message() {
         (22, 2, "value"),
         (22, -7, "value"),
     ] {
+        println!("position {position:?}, length {length:?}");
         let mut entry = plain(3..4).as_bytes().to_vec();
         entry[position..position + 4].copy_from_slice(&i32::to_be_bytes(length));
         let error = first_error(&with_checksum(entry));

@@ -234,6 +234,7 @@ fn the_common_name_only_replaces_missing_dns_names() {
         ("10.0.0.1", None, "10.0.0.1", false),
         ("kafka.test\0.other.test", None, HOST, false),
     ] {
+        println!("common_name {common_name:?}, alternative {alternative:?}, host {host:?}");
         let server = Peer::server(CommonName, &root, |it| {
             *it = CertificateParams::new(Vec::from_iter(alternative.map(String::from))).unwrap();
             it.distinguished_name = parameters(common_name).distinguished_name;
@@ -299,6 +300,7 @@ fn usage_and_netscape_type_count_unless_pinned() {
             "nsCertType",
         ),
     ] {
+        println!("id {id:?}, value {value:?}");
         for form in [Modern, CommonName, Authority, Pinned] {
             let server = Peer::server(form, &root, |it| {
                 it.custom_extensions.push(extension(id, value));
@@ -401,6 +403,7 @@ fn weak_certificates_fail_with_their_cause() {
             "fewer than 2048 bits",
         ),
     ] {
+        println!("name {name:?}, authority {authority:?}, key {key:?}");
         let server = Peer::of_fixtures(store(name).trusted, &security_fixture(key));
         let error = server.connect("localhost", store(authority).trusted.remove(0), &[]);
         assert_has(error, expected, Version1);

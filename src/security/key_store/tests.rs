@@ -70,6 +70,7 @@ fn a_recommended_command_writes_to_a_new_file() {
         ),
         (StoreError::Jceks, "new.p12", "", "-destkeystore new-2.p12 "),
     ] {
+        println!("error {error:?}, name {name:?}, key {key:?}");
         let text = error.describe(folder.path().join(name).to_str().unwrap(), key);
         assert!(text.contains(expected), "{text}");
     }

@@ -285,6 +285,7 @@ fn the_earlier_expiry_counts_unless_the_claim_has_passed() {
         ("opaque", "60", Some(1060)),
         (r#"{"exp":1e300}"#, "-1", None),
     ] {
+        println!("claims {claims:?}, expires_in {expires_in:?}");
         let token = format!("a.{}.c", URL_SAFE_NO_PAD.encode(claims));
         let body = format!(r#"{{"access_token":"{token}","expires_in":{expires_in}}}"#);
         let response = HttpResponse {

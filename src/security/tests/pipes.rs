@@ -80,6 +80,7 @@ fn only_a_password_from_a_pipe_has_a_note() {
             [true, false],
         ),
     ] {
+        println!("{label}");
         let (_reader, path) = pipe(jaas("alice"));
         let builder = builder(&format!("{SASL}|{more}")).set(keys::JAAS_FILE, path);
         let credentials = builder.build().unwrap().security().credentials();

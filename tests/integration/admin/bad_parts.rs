@@ -88,6 +88,7 @@ fn a_denied_command_fails_with_its_right() {
             "DESCRIBE",
         ),
     ] {
+        println!("right {right:?}, name {name:?}, words {words:?}");
         cluster.set_denied(right, name, true);
         kzc.reports(words, 1, cure);
         cluster.set_denied(right, name, false);

@@ -38,6 +38,7 @@ fn only_a_listing_that_lacks_replicas_reads_the_node() {
         ),
         (V4_4, "topics", false),
     ] {
+        println!("version {version:?}, words {words:?}");
         let cluster = with_dead_brokers(version);
         cluster.create_assigned_topic("whole", &[vec![0]]).unwrap();
         let shell = cluster.shell();

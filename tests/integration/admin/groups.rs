@@ -260,6 +260,7 @@ fn an_import_notes_copies_beside_the_group_of_the_file() {
         ("no group in the file", "a f", "orders,0,7", ""),
         ("both in the file", "a g", "a,orders,0,7\ng,orders,0,7", ""),
     ] {
+        println!("{label}");
         let words = format!("groups reset-offsets {names} --from-file - --execute");
         let (_, stderr) = kzc.run(&words, file, 0);
         let notes = stderr.lines().filter(|it| it.contains("copies those of a"));
@@ -309,6 +310,7 @@ fn absolute_reset_of_a_topic_creates_the_group() {
             ("d", "--to-datetime 2015-03-01T00:00:00", "0"),
             ("e", "--by-duration 6h", "0"),
         ] {
+            println!("group {group:?}, target {target:?}");
             let words = format!("groups reset-offsets {group} --topic orders {target} --execute");
             assert!(kzc.run(&words, "", 0).1.contains("creates it"), "{words}");
             assert_eq!(kzc.offsets(group), [offset]);

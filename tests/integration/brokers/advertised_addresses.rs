@@ -39,6 +39,7 @@ fn reads_through_the_broker_address_map() {
         (BrokerVersion::V0_8_2, "2001:db8::7", "[2001:DB8:0::7]"),
         (BrokerVersion::V2_3, "2001:db8::7", "[2001:DB8:0::7]"),
     ] {
+        println!("version {version:?}, host {host:?}");
         let cluster = cluster(version, host);
         let map = map(&cluster, advertised);
         let connector = connect(steady_config(&cluster, "mapped").broker_address_map(&map));

@@ -27,6 +27,7 @@ fn round_robin_uses_the_order_of_the_configured_version() {
         ("later", RoundRobinVersion::V0_10_2, ["b-0", "a-0"]),
         ("new", RoundRobinVersion::V1_0, ["a-0", "b-0"]),
     ] {
+        println!("group {group:?}, version {version:?}");
         let a = connect(round_robin(&cluster, group, "a", version));
         let _by_a = a.create_message_streams(topics).unwrap();
         let b = connect(round_robin(&cluster, group, "b", version));

@@ -63,6 +63,7 @@ fn filter_excludes_internal_topics_as_configured() {
         ("without", true, vec!["orders"]),
         ("with", false, vec!["__consumer_offsets", "orders"]),
     ] {
+        println!("group {group:?}, excluded {excluded:?}");
         let connector = connect(steady_config(&cluster, group).exclude_internal_topics(excluded));
         let filter = TopicFilter::blacklist("bills").unwrap();
         let _streams = connector.create_message_streams_by_filter(&filter, 1);
@@ -102,6 +103,7 @@ fn an_idle_stream_names_no_excluded_topic() {
             "the topics that pass the blacklist",
         ),
     ] {
+        println!("group {group:?}");
         let connector = connect(steady_config(&cluster, group));
         let _streams = connector
             .create_message_streams_by_filter(&filter.unwrap(), 2)
@@ -209,6 +211,7 @@ fn rejects_a_filter_that_cannot_be_evaluated() {
         (&orders, 2_000_000, "2000000 streams"),
         (&endless, 1, long.as_str()),
     ] {
+        println!("streams {streams:?}, part {part:?}");
         match connector.create_message_streams_by_filter(filter, streams) {
             Err(error @ Error::InvalidArgument { .. }) => {
                 assert!(error.to_string().contains(part), "{error}");

@@ -61,6 +61,7 @@ fn an_offset_after_a_restarted_log_is_a_loss_with_largest() {
         (Largest, 0, &[(0, MissingMessages)][..]),
         (Smallest, 20, &[]),
     ] {
+        println!("rule {rule:?}, count {count:?}");
         in_both_modes(1, 20, |cluster| {
             commit(cluster, [50]);
             let config = || {
@@ -129,6 +130,7 @@ fn a_new_group_has_lost_nothing() {
 fn messages_that_expire_during_a_job_fail_it_with_any_rule() {
     use AutoOffsetReset::{Largest, None, Smallest};
     for (rule, count, committed) in [(Smallest, 10, 100), (Largest, 10, 100), (None, 0, 3)] {
+        println!("rule {rule:?}, count {count:?}");
         in_both_modes(2, 100, |cluster| {
             commit(cluster, [0, 100]);
             let config = cluster.config().auto_offset_reset(rule);

@@ -87,6 +87,7 @@ fn resets_a_position_after_the_log_as_configured() {
         ("small", AutoOffsetReset::Smallest, 10),
         ("large", AutoOffsetReset::Largest, 0),
     ] {
+        println!("group {group:?}, choice {choice:?}");
         let connector = connect(config(&cluster, group).auto_offset_reset(choice));
         connector.commit_offsets_for([(orders(0), 15)]).unwrap();
         let job = read_all(streams(&connector, "orders", 1));

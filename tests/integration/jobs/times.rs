@@ -28,6 +28,7 @@ fn each_job_reads_up_to_the_first_message_at_its_time() {
         (150, &[], &[]),
         (999, &[2, 3], &[0]),
     ] {
+        println!("time {time:?}");
         let (connector, stream) = worker(steady_config(&cluster, "g").stop_at_time(Some(time)));
         let reader = read_all([stream]);
         assert_eq!(

@@ -281,6 +281,7 @@ fn reports_members_that_get_in_the_way() {
             "need the same partition.assignment.strategy",
         ),
     ] {
+        println!("first {first:?}, second {second:?}");
         let cluster = cluster(4);
         let first = member(&cluster, first);
         let shell = cluster.shell();

@@ -103,6 +103,7 @@ fn a_bare_print_key_is_false_with_a_warning() {
             ("=false", "one\n", 0),
             ("=true", "Partition:0\tone\n", 0),
         ] {
+            println!("value {value:?}");
             let line = format!("{consume} {option} print.partition{value}");
             let (status, stdout, stderr) = run(&line, "");
             assert_eq!((status, stdout.as_str()), (0, printed), "{line}: {stderr}");
@@ -157,6 +158,7 @@ fn a_number_of_the_wrong_size_stops_or_is_skipped() {
     assert_eq!(run(&produce, "\0\x01\nabc\n\0\x02\n").0, 0);
     let line = format!("{consume} --value-deserializer {CLASSES}.ShortDeserializer");
     for (more, status, printed) in [("", 1, "1\n"), ("--skip-message-on-error", 0, "1\n2\n")] {
+        println!("more {more:?}");
         let result = run(&format!("{line} {more}"), "");
         assert_eq!((result.0, result.1.as_str()), (status, printed));
         assert!(result.2.contains("offset 1 of t/0"), "{}", result.2);

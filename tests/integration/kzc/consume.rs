@@ -108,6 +108,7 @@ fn whitelist_and_blacklist_select_topics() {
         ("--whitelist", "bills, orders-us", ["bills", "orders-us"]),
         ("--blacklist", "orders-eu", ["bills", "orders-us"]),
     ] {
+        println!("flag {flag:?}, regex {regex:?}");
         let expected = expected.map(|topic| format!("{topic}\tof {topic}"));
         let two = ["--streams", "2", "--max-messages", "2"];
         for end in [&two[..], &["--exit-at-end"]] {
@@ -131,6 +132,7 @@ fn whitelist_and_blacklist_select_topics() {
             "kzc: no topic matches returns\n",
         ),
     ] {
+        println!("regex {regex:?}, end {end:?}");
         let (status, lines, stderr) = read("--whitelist", regex, end);
         assert_eq!((status, lines.len()), (expected, 0), "{stderr}");
         assert!(stderr.contains(reason), "{stderr}");
@@ -235,6 +237,7 @@ fn reads_a_partition_from_an_offset_without_the_group() {
         ),
         ("2", "0", "orders/2 does not exist"),
     ] {
+        println!("partition {partition:?}, offset {offset:?}");
         let more = ["--partition", partition, "--offset", offset];
         let (status, _, stderr) = run(&cluster, "consume", &more);
         assert_eq!(status, 2, "{stderr}");

@@ -54,6 +54,7 @@ fn a_window_before_the_log_warns_or_fails() {
             (23, 24, " --fail-on-data-loss --partition 0", 1, 0),
             (25, 26, " --fail-on-data-loss", 0, 4),
         ] {
+            println!("from {from:?}, until {until:?}, flag {flag:?}");
             let words = format!(
                 "--topic orders --from-time 2020-12-{from} --until-time 2020-12-{until}{flag}"
             );
@@ -239,6 +240,7 @@ fn a_bad_range_names_its_line_and_keeps_the_file() {
         ("or/ders,0,0,1", 2, "invalid topic name"),
         ("orders,1,2,end", 2, "end is `end`"),
     ] {
+        println!("row {row}");
         let text = format!("{HEADER}orders,0,0,2\n\n{row}\n");
         let (_folder, file) = ranges_file(&text);
         let words = format!("--ranges {file} --ranges-out {file}");
@@ -424,6 +426,7 @@ fn a_quiet_job_warns_if_its_offsets_in_kafka_may_have_expired() {
         (&new, String::from("any"), true),
         (&new, String::from("any"), false),
     ] {
+        println!("group {group:?}, warns {warns:?}");
         let (status, _, text) = run_words(cluster, &format!("{job} --group {group}"));
         assert_eq!(
             (status, text.contains("passes over")),

@@ -28,6 +28,7 @@ fn a_wrong_timestamp_is_reported_if_it_ends_a_window() {
         ("--from-time 2023-01-01 --until-time 2024-01-01", 0, 1),
         ("--from-time 2023-01-01", 2, 0),
     ] {
+        println!("window {window:?}");
         assert_eq!(job(&kzc, window), (messages, vec![]));
         let (count, lines) = job(&kzc, &format!("{window} {STRICT}"));
         assert_eq!((count, lines.len()), (messages, warnings), "{lines:?}");

@@ -103,6 +103,7 @@ fn a_closed_descriptor_causes_a_warning() {
         (&["--exit-at-end"], ">&-", true),
         (&JOB, "> /dev/null", false),
     ] {
+        println!("more {more:?}, redirection {redirection:?}");
         let mut running = redirected(&cluster, "consume", more, redirection);
         assert_eq!(running.end(), 0);
         assert_eq!(running.stderr().contains("output is closed"), warns);
@@ -212,6 +213,7 @@ fn a_quiet_run_warns_once_if_it_commits_to_a_deleted_file() {
         ("renamed", rename, true, 0),
         ("deleted, without commits", delete, false, 0),
     ] {
+        println!("{label}");
         let cluster = cluster(1);
         let (_folder, file) = ranges_file("");
         // As `tail -f` does, this descriptor outlasts the name.
@@ -257,6 +259,7 @@ fn a_quiet_run_warns_if_it_overwrites_and_commits() {
         ("dry", write, 0, "--group g --no-commit", false, "c\nb\n"),
         ("no group", write, 0, "", false, "c\nb\n"),
     ] {
+        println!("{label}");
         let (folder, path) = ranges_file("a\nb\n");
         let summary = folder.path().join("summary.json");
         let mut file = fs::File::from(open(&path, flags | OFlags::CLOEXEC, Mode::empty()).unwrap());

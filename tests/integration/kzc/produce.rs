@@ -106,6 +106,7 @@ fn reports_what_an_old_broker_cannot_store() {
         #[cfg(feature = "zstd")]
         ("zstd", r#"{"value":""}"#, 1, "do not support zstd"),
     ] {
+        println!("codec {codec:?}, line {line:?}");
         let (status, stderr) = produce(to, "orders", &["--json", "--compression", codec], line);
         assert!(status == expected && stderr.contains(part), "{stderr}");
         assert!(!stderr.contains("--partitioner"), "{stderr}");
@@ -243,6 +244,7 @@ fn rejected_line_reports_the_number_produced() {
             ],
         ),
     ] {
+        println!("more {more:?}, input {input:?}");
         let (status, stderr) = produce(to, "orders", more, input);
         assert_eq!(status, 1);
         for part in parts {

@@ -53,6 +53,7 @@ fn a_quiet_poll_warns_only_if_it_has_reached_no_leader() {
             (&cluster, "--quiet --topic up --topic down", None),
             (&cluster, "--quiet --topic missing", None),
         ] {
+            println!("topics {topics:?}, warning {warning:?}");
             let kzc = Operator::of(cluster);
             scope.spawn(move || {
                 let (_, stderr) = kzc.run(&format!("consume {topics} --timeout-ms 4000"), "", 0);
@@ -278,6 +279,7 @@ fn a_result_in_a_redirected_stream_outlasts_later_lines() {
         ("/dev/stdout", ">>log 2>log", "echo last"),
         ("/dev/fd/3", "2>log 3>&2", "echo last >&2"),
     ] {
+        println!("path {path:?}, redirection {redirection:?}, next_line {next_line:?}");
         let (_folder, file) = ranges_file("");
         let script = format!(r#"exec {redirection}; "$0" "$@" && {next_line}"#);
         let script = script.replace("log", &file);

@@ -113,6 +113,7 @@ fn check_operator_commands() {
             ("groups check g", 3, ""),
             ("groups delete h --execute", 0, ""),
         ] {
+            println!("line {line:?}");
             assert_rejected(line);
             let (status, stdout, stderr) = kzc(&words(line), offsets);
             assert_eq!(status, expected_status, "{line}: {stderr}");

@@ -131,6 +131,7 @@ fn top_hides_typed_keys_and_restores_the_terminal() {
         ("", "typed\x03", 0),
         ("", "typed\x1c", 131),
     ] {
+        println!("redirection {redirection:?}, keys {keys:?}");
         let shown = type_into_top(&cluster, redirection, keys);
         let modes = shown.lines().next().unwrap();
         let end = format!("status {status}\r\n{modes}\r\n");
@@ -190,6 +191,7 @@ fn consume_reports_why_it_waits() {
         ("orders", "--group new --no-commit", "--from-beginning also"),
         ("orders", "", "--from-beginning also reads old ones"),
     ] {
+        println!("topic {topic:?}, more {more:?}");
         let end = "--max-messages 1 --timeout-ms 120000";
         let command = format!("kzc consume --zookeeper {zookeeper} --topic {topic} {end} {more}");
         let shown = watch_terminal("xterm", &command, |line| {

@@ -179,6 +179,7 @@ fn check_certificates(base: &ConsumerConfigBuilder, tls_versions: &[&str]) {
             ("test-trust.jks", "test-client.jks", "key-secret"),
             ("test-trust.p12", "test-client.p12", "changeit"),
         ] {
+            println!("trust_store {trust_store:?}, key_store {key_store:?}");
             let config = anonymous
                 .clone()
                 .set("ssl.truststore.location", security_fixture(trust_store))
@@ -209,6 +210,7 @@ fn check_wrong_listeners(plaintext: &str, listeners: &SecureListeners) {
         (listeners.address("SSL"), "PLAINTEXT", "requires TLS"),
         (listeners.address("SASL_SSL"), "SSL", "requires a login"),
     ] {
+        println!("address {address:?}, protocol {protocol:?}");
         assert_rejected(
             over(broker_config(&[address.into()], GROUP), protocol),
             text,

@@ -180,6 +180,7 @@ impl OauthCluster {
                 "invalid_client",
             ),
         ] {
+            println!("more {more:?}, expected {expected:?}");
             fs::write(&file, lines.concat() + more).unwrap();
             self.endpoint.respond_with(responses);
             let mut kzc = kzc_command();

@@ -43,6 +43,7 @@ fn denied_access_names_node_and_permission(version: ZooKeeperVersion) {
         ("i", "/kafka/consumers", READ_AND_ADMIN, "CREATE"),
         ("h", "/kafka/brokers/ids", ADMIN, "READ"),
     ] {
+        println!("group {group:?}, path {path:?}, permissions {permissions:?}");
         if path.ends_with("owners") {
             root.delete(&format!("{path}/t")).unwrap();
         }

@@ -57,6 +57,7 @@ fn failures_of_the_store_fail_the_commit() {
         (|| Err(Error::Closed.into()), "closed", 1),
     ];
     for (commit, text, attempts) in cases {
+        println!("text {text:?}, attempts {attempts:?}");
         let (connector, store) = with_store(&cluster, commit);
         let error = connector.commit_offsets_for([(orders(0), 1)]).unwrap_err();
         assert!(error.chain().ends_with(text), "{error:?}");

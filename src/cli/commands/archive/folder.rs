@@ -259,6 +259,7 @@ mod tests {
             (&["_kzc"], false, "has the receipts"),
             (&["_KZC"], true, "has the receipts"),
         ] {
+            println!("topics {topics:?}, ignores_case {ignores_case:?}");
             let error = check(topics, ignores_case).unwrap_err();
             assert!(error.contains(part), "{error}");
         }

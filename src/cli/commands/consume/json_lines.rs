@@ -226,6 +226,7 @@ mod tests {
             (Base64, None, r#""value_base64":"""#),
             (Base64, Some(b"[1]"), r#""value_base64":"WzFd""#),
         ] {
+            println!("values {values:?}, value {value:?}");
             let expected = format!(r#""key":null,"key_base64":"",{expected}"#);
             assert_eq!(fields(values, None, value), expected);
         }

@@ -138,6 +138,7 @@ mod tests {
             (4, Some("hot"), 950_000),
             (20_000, None, 8_000_000),
         ] {
+            println!("partitions {partitions:?}, key {key:?}");
             let mut batch = LineBatch::of(partitions);
             while batch.offer(key, &value) {}
             assert!((least..LIMITS.total).contains(&batch.messages.bytes()));

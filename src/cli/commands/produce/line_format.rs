@@ -172,6 +172,7 @@ mod tests {
             ("-::-", None, None),
             ("a:b", None, Some("a:b")),
         ] {
+            println!("text {text:?}");
             let message = keyed(true).parse(text.as_bytes()).unwrap().unwrap();
             assert_eq!(message.key.as_deref(), key.map(str::as_bytes), "{text}");
             assert_eq!(message.value.as_deref(), value.map(str::as_bytes), "{text}");

@@ -271,6 +271,7 @@ fn log_append_time_replaces_the_timestamps() {
         (BrokerVersion::V0_10_2, MessageFormat::V1, 2, 3),
         (BrokerVersion::V2_3, MessageFormat::V2, 3, 4),
     ] {
+        println!("version {version:?}");
         let builder = EmbeddedCluster::builder()
             .version(version)
             .log_append_time();
@@ -297,6 +298,7 @@ fn finds_offsets_by_message_timestamps() {
     let set = new_set(MessageFormat::V1, Some(Codec::Gzip), &["a", "b", "c"]);
     assert_eq!(client.produce(0, &set, 2).error, None);
     for (time, offset, found) in [(0, 0, 1_000), (1_001, 1, 2_000), (3_000, 2, 3_000)] {
+        println!("time {time:?}, offset {offset:?}");
         let response = client.offset_at(OffsetTime::Timestamp(time));
         assert_eq!(
             (response.offset(), response.timestamp),

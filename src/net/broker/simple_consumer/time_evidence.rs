@@ -236,6 +236,7 @@ mod tests {
             (Start, 3, Absent, None, Some(2), "3 exact older"),
             (End, 2, Absent, None, None, "2 exact"),
         ] {
+            println!("{bound:?} {listed:?} {preceding:?} {files:?} {oldest:?}");
             let evidence = TimeEvidence {
                 bound,
                 preceding,

@@ -62,6 +62,7 @@ fn each_failure_names_its_cause_and_cure() {
         ("SSL", vec![Receive, Send(ALERT)], "no common cipher suite; the broker needs Java 8 or later"),
     ];
     for (protocol, steps, expected) in rows {
+        println!("protocol {protocol:?}, steps {steps:?}");
         let error = failure(protocol, &[], steps);
         assert!(error.contains(expected), "{expected}: {error}");
     }
@@ -101,6 +102,7 @@ fn continues_with_the_next_address_of_a_name() {
             [vec![Tls(Valid)], login()].concat(),
         ),
     ] {
+        println!("protocol {protocol:?}, failing {failing:?}");
         let name = name_of(&[serve(failing), serve(working)]);
         let mut channel = channel_at(&name, "kafka", protocol, &[], Canceller::new());
         channel.call(&ApiVersionsRequest, 0).unwrap();

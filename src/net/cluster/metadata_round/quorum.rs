@@ -294,6 +294,7 @@ mod tests {
             ("two epochs", vec![new(1), new(2)], None),
             ("one epoch", vec![new(1)], None),
         ] {
+            println!("{label}");
             let mut quorum = Quorum::default();
             for (broker, topic) in (1..).zip(topics) {
                 quorum.add(opinion(broker, &[1, 2, 3], topic));

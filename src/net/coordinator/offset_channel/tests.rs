@@ -98,6 +98,7 @@ fn uses_versions_of_coordinators_registration() {
         (Some(4), (2, 2), &[(18, 0), (8, 2), (9, 2)]),
         (Some(5), (9, 9), &[(18, 0), (8, 6), (9, 7)]),
     ] {
+        println!("registration {registration:?}, served {served:?}");
         let keeper = keeper(served.0, served.1);
         let guide = guide(vec![named(keeper.as_broker(5))]);
         let registration = registration.map(|version| (5, version));

@@ -18,6 +18,7 @@ fn a_lost_partition_repeats_after_a_failure_that_was_seen() {
         (|it| it.commit(&[(partition(0), 6)]), true),
     ];
     for (row, (call, repeats)) in rows.into_iter().enumerate() {
+        println!("row {row}");
         let bench = CommitHarness::new();
         let info = bench.own();
         bench.fail(Err(unreachable_store()));

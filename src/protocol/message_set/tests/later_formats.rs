@@ -174,6 +174,7 @@ fn rejects_wrapper_with_another_format_inside() {
 #[test]
 fn set_ends_at_entry_too_short_for_its_format() {
     for (format, size, least) in [(MessageFormat::V1, 21, 22), (MessageFormat::V2, 48, 49)] {
+        println!("format {format:?}, size {size:?}");
         let good = set(format, None, 0..1);
         let mut short = good.as_bytes().to_vec();
         short[..8].copy_from_slice(&1i64.to_be_bytes());
@@ -272,6 +273,7 @@ fn rejects_records_that_do_not_fit_before_the_first_one() {
         ("the last offset is too low", 0..12, 11),
         ("the records count from 1", 1..11, 10),
     ] {
+        println!("{label}");
         let records = Vec::from_iter(offsets.map(|it| record(&[&[0, 0, 2 * it, 1, 1, 0]])));
         let set = batch_of(records.len().try_into().unwrap(), &records.concat());
         assert_eq!(outcomes(&set), [Err((10, Some(20)))], "{label}");
@@ -372,6 +374,7 @@ fn an_abort_covers_only_its_transaction_up_to_its_marker() {
         ),
         ("a message outside the transaction is lost", outside, &[1]),
     ] {
+        println!("{label}");
         let set = joined(&[&of_transaction(1, 0), &between, &of_transaction(1, 2)]);
         let committed = set.committed_messages(&[AbortedTransaction {
             producer_id: 1,

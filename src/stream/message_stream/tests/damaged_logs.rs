@@ -71,6 +71,7 @@ fn a_restart_within_a_batch_reports_its_low_offsets() {
         ("two records share an offset", vec![0, 1, 1, 2], 2),
         ("the last offset goes back", vec![0, 1, 2, 0], 3),
     ] {
+        println!("{label}");
         let batch = MisnumberedBatch { records, last: 3 };
         for codec in [None, Some(Codec::Gzip)] {
             let set = batch.stored(&[0, 1, 2, 3], codec);

@@ -29,6 +29,7 @@ fn a_job_waits_for_a_moving_coordinator() {
         (Api::JoinGroup, ErrorCode::NotCoordinator, 25),
         (Api::JoinGroup, ErrorCode::CoordinatorLoadInProgress, 25),
     ] {
+        println!("api {api:?}, code {code:?}");
         simulate(move || {
             let cluster = start(modern(), 1);
             for _ in 0..refusals {

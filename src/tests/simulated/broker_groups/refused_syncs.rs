@@ -20,6 +20,7 @@ fn a_job_fails_after_its_stop_wait_session_and_retries() {
         ("consumer.timeout.ms", "100", STOP_WAIT),
         ("rebalance.max.retries", "301", PAUSE * 300),
     ] {
+        println!("key {key:?}, value {value:?}");
         simulate(move || {
             let cluster = start(modern(), 1);
             refuse(&cluster, RebalanceInProgress, STOP_WAIT * 2);

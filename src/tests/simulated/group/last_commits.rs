@@ -36,6 +36,7 @@ fn only_a_member_warns_that_it_can_stay_in_its_group() {
         ("chosen partitions", true, false),
         ("no group", false, false),
     ] {
+        println!("{label}");
         simulate(move || {
             let cluster = SimulatedCluster::start(quick_cluster().topic(TOPIC, 1, 1));
             let config = zookeeper_config(&cluster.connect_string(), GROUP)

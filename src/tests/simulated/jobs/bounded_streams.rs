@@ -34,6 +34,7 @@ fn a_bounded_stream_that_must_stop_at_a_gap_warns() {
         ("another member", false, true, false),
         ("a shutdown", false, false, true),
     ] {
+        println!("{label}");
         simulate(move || {
             in_both_modes(1, 30, |cluster| {
                 let config = small_queue(cluster).fail_on_data_loss(fails_on_loss);
@@ -104,6 +105,7 @@ fn a_stall_after_a_passed_gap_is_no_truncation() {
 #[test]
 fn a_bounded_stream_reports_a_real_truncation() {
     for (reset, position, log_end) in [("smallest", 5, 10), ("largest", 15, 10), ("none", 15, 15)] {
+        println!("reset {reset:?}, position {position:?}");
         simulate(move || {
             in_both_modes(1, 30, |cluster| {
                 commit(cluster, [0]);

@@ -21,6 +21,7 @@ fn only_a_lookup_of_earliest_accepts_a_late_start() {
         ("a fallback", 5, &[START, END, Earliest], false),
         ("a fallback, emptied log", 10, &[START, Earliest], false),
     ] {
+        println!("{label}");
         simulate(move || {
             let window = Window::start(log_start, 1);
             for time in times {

@@ -170,6 +170,7 @@ fn another_member_need_not_commit_the_last_markers() {
             (1, ReadUncommitted, false),
             (0, ReadCommitted, false),
         ] {
+            println!("offset {offset:?}, isolation {isolation:?}");
             let servers = SimulatedCluster::start(kafka_4().topic(TOPIC, 6, 1));
             for end in [
                 EmbeddedCluster::commit_transaction,

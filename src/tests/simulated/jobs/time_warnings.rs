@@ -38,6 +38,7 @@ fn the_end_of_a_log_without_timestamps_is_not_too_early() {
             (0, future, 2, 0),
             (0, past, 0, 1),
         ] {
+            println!("partition {partition:?}, time {time:?}, offset {offset:?}");
             let lines = warnings_with("a whole segment too early", || {
                 let found = connector.offsets_for_times([(orders(partition), time)]);
                 assert_eq!(found.unwrap(), [(orders(partition), offset)]);

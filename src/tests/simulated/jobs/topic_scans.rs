@@ -25,6 +25,7 @@ fn reads_whole_logs_and_windows_of_logs_with_a_past() {
         (Past::EndsWithMarker, &[0, 1, 2], &[1]),
     ];
     for (past, whole, part) in rows {
+        println!("past {past:?}");
         for version in [V2_3, V4_4] {
             simulate(move || {
                 let cluster = with_pasts(modern().version(version), &[past]);
@@ -193,6 +194,7 @@ fn refuses_wrong_times_before_it_connects() {
             (scan().since(ancient), "since", "before 1970"),
             (scan().until(ancient), "until", "before 1970"),
         ] {
+            println!("method {method:?}, cause {cause:?}");
             assert_refused(&scan, &cluster, method, cause);
             assert_eq!(connections(), 0, "{scan:?}");
         }

@@ -69,6 +69,7 @@ fn a_copy_of_a_valid_offset_over_an_old_znode_has_no_note() {
         ("one broker of 0.10.2", V4_4, Some(4), 1, false),
         ("one broker of 0.10.1", V4_4, Some(3), 1, true),
     ] {
+        println!("{label}");
         simulate(move || {
             let cluster = start(modern().version(version), 1);
             let config = config(&cluster)

@@ -38,6 +38,7 @@ fn only_a_listener_makes_a_kept_partition_start_again() {
             ("smallest", AutoOffsetReset::Smallest, false),
             ("listener", AutoOffsetReset::Largest, true),
         ] {
+            println!("group {group:?}");
             let manual = config(cluster).group_id(group).auto_commit_enable(false);
             let manual = manual
                 .auto_offset_reset(rule)
@@ -119,6 +120,7 @@ fn offsets_in_the_other_storage_fail_a_job_or_warn() {
         (ZooKeeper, Kafka, GroupCoordination::ZooKeeper),
         (ZooKeeper, Kafka, GroupCoordination::Kafka),
     ] {
+        println!("storage {storage:?}, used {used:?}, coordination {coordination:?}");
         simulate(move || {
             let version = match coordination {
                 GroupCoordination::Kafka => BrokerVersion::V4_4,

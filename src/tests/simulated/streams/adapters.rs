@@ -25,6 +25,7 @@ fn a_failed_store_loses_messages_except_in_process_batch() {
         ("process_batch", with_process_batch, 0),
     ];
     for (name, program, lost) in programs {
+        println!("name {name:?}");
         simulate(move || {
             let cluster = start(modern(), 1);
             cluster.produce(TOPIC, 0, ["x"; MESSAGES - 2]).unwrap();

@@ -39,6 +39,7 @@ fn oversized_message_reports_the_fetch_size_it_needs() {
         // The reported size is sufficient, but one byte less is not.
         let needed = i32::try_from(needed).unwrap();
         for (group, size, outcome) in [("enough", needed, 11), ("short", needed - 1, 10)] {
+            println!("group {group:?}, size {size:?}");
             let settings = settings(&cluster, group, OnBadMessage::Skip);
             let connector = connect(settings.fetch_message_max_bytes(size));
             let reader = Reader::start([only_stream(&connector, "orders")]);

@@ -39,6 +39,7 @@ fn a_new_group_gets_the_next_message_after_a_wait_for_it() {
         ("waits", Largest, true, 1),
         ("smallest", Smallest, false, 3),
     ] {
+        println!("{label}");
         for version in [V0_8_2, V4_4] {
             simulate(move || {
                 let cluster = start(modern().version(version), 1);

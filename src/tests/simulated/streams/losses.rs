@@ -10,6 +10,7 @@ fn expired_messages_count_but_a_first_start_does_not() {
         let cluster = cluster_with_orders(1, 10);
         cluster.set_log_start("orders", 0, 4).unwrap();
         for (group, stored, losses) in [("new", None, 0), ("old", Some(2), 1)] {
+            println!("group {group:?}, stored {stored:?}");
             let connector = connect(steady_config(&cluster, group));
             if let Some(offset) = stored {
                 connector.commit_offsets_for([(orders(0), offset)]).unwrap();

@@ -15,6 +15,7 @@ fn a_pause_outlasts_the_wait_for_a_seek() {
     for &call in BATCH_CALLS.iter().chain(SINGLE_CALLS) {
         // A job waits at its limit, or at its end.
         for (is_job, limit, delay) in [(false, 2, 0), (false, 2, 9), (true, 2, 9), (true, 3, 0)] {
+            println!("is_job {is_job:?}, limit {limit:?}, delay {delay:?}");
             simulate(move || recover(call, is_job, limit, seconds(delay)));
         }
     }

@@ -83,6 +83,7 @@ fn a_start_time_before_the_log_warns_once_despite_quiet() {
         (1, "1970-01-10", 0),
         (1, "1970-01-05", 1),
     ] {
+        println!("log_start {log_start:?}, time {time:?}");
         let archive = Archive::new(V4_4, 1, 0);
         archive.add_days(0, 3, 100);
         archive.cluster.set_log_start(TOPIC, 0, log_start).unwrap();
@@ -102,6 +103,7 @@ fn without_timestamps_the_oldest_file_decides_the_warning() {
         (PRESENT + 5000, 1, 2, unknown),
         (PRESENT + 5000, 3, 0, "has no message from before"),
     ] {
+        println!("written {written:?}, log_start {log_start:?}, stored {stored:?}");
         let archive = Archive::new(V0_8_2, 1, 3);
         archive.cluster.expire(&orders(0), log_start);
         archive.cluster.date_files(&orders(0), written);

@@ -192,6 +192,7 @@ fn from_group_accepts_a_name_as_the_list_prints_it() {
         ("the listed form", &[("a b", 3)][..], vec![3, 4]),
         ("an exact name wins", &[("a b", 3), ("a%20b", 4)], vec![4]),
     ] {
+        println!("{label}");
         let archive = Archive::new(V0_8_2, 1, 5);
         let session = archive.cluster.zookeeper().local_session();
         for (group, offset) in groups {

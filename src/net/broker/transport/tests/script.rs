@@ -31,7 +31,7 @@ use crate::tests::simulator::{TcpListener, TcpStream};
 pub(super) static TRUSTED: LazyLock<CertifiedIssuer<'static, KeyPair>> =
     LazyLock::new(|| authority("trusted"));
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(super) enum Step {
     Tls(Certificate),
     /// Requires a client certificate.
@@ -53,7 +53,7 @@ pub(super) enum Step {
     Meet(Sender<()>),
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Certificate {
     Valid,
     WrongName,
