@@ -16,8 +16,6 @@ use crate::job::log_status::LogStatus;
 pub(super) struct ReachedTimeLimit {
     /// Whether automatic commits store the progress in a group, so that the next run continues.
     pub(super) is_resumable: bool,
-    /// Whether messages were still in flight at the last commit.
-    pub(super) has_late_messages: bool,
     /// Noted before the shutdown, which forgets the dropped messages, and makes running requests fail.
     obstacles: BTreeMap<TopicPartition, Shortfall>,
 }
@@ -41,7 +39,6 @@ impl ReachedTimeLimit {
             });
         Self {
             is_resumable,
-            has_late_messages: false,
             obstacles: obstacles.collect(),
         }
     }

@@ -254,19 +254,6 @@ fn the_limit_reports_the_partition_of_a_dropped_stream() {
 }
 
 #[test]
-fn a_late_message_counts_only_without_progress() {
-    in_each_kind_of_group(|cluster, config| {
-        cluster.produce(TOPIC, 0, ["2"]).unwrap();
-        for (returned, expected) in [(1, &[CommitFailed][..]), (2, &[])] {
-            let (connector, mut stream) = join(job(&config));
-            take(&mut stream, returned);
-            reach_limit(&connector);
-            assert_eq!(reasons(stream), expected, "{returned} returned");
-        }
-    });
-}
-
-#[test]
 fn a_second_call_replaces_the_limit_of_a_service() {
     in_each_kind_of_group(|_, config| {
         for first in [LIMIT / 2, 2 * LIMIT, Duration::MAX] {
