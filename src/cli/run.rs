@@ -11,7 +11,7 @@ use clap_complete::Shell;
 use kafka_zk_consumer::quoting::shell_option;
 
 use crate::cli::arguments::{Arguments, Command};
-use crate::cli::commands::admin::{groups, top, topics, with_subcommand};
+use crate::cli::commands::admin::{groups, top, topics, translate_kafka_flags};
 use crate::cli::commands::archive::archive;
 use crate::cli::commands::consume::consume;
 #[cfg(feature = "embedded")]
@@ -61,7 +61,7 @@ pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
         let parsed = Arguments::try_parse_from(&words);
         parsed.map_err(|error| with_time_tip(with_kcat_tips(error, &words), &words))
     };
-    let arguments = match with_subcommand(words.collect()).and_then(parse) {
+    let arguments = match translate_kafka_flags(words.collect()).and_then(parse) {
         Ok(arguments) => arguments,
         Err(error) => {
             print_refusal(&error);

@@ -9,8 +9,7 @@ use kafka_zk_consumer::{ArgumentFault, Error, TopicPartition};
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::table_line::{SEPARATORS, excerpt, is_title};
-use crate::cli::files::text_table::{TextTable, quote, whole_number};
-use crate::cli::printable::printable;
+use crate::cli::files::text_table::{TextTable, line_excerpt, whole_number};
 use crate::cli::warning_kind::{WarningKind, warning};
 
 const COLUMNS: [&str; 4] = ["group", "topic", "partition", "offset"];
@@ -98,8 +97,7 @@ impl OffsetsFile {
             (None, _, Some(missing)) if found.len() > 1 => {
                 let (name, missing) = (self.table.name(), excerpt(missing));
                 return Err(ExitError::Usage(format!(
-                    "{name}: the file has no offsets of `{}`",
-                    printable(&missing)
+                    "{name}: the file has no offsets of `{missing}`"
                 )));
             }
             (Some((other, _)), Some(_), None) => warning!(
@@ -277,7 +275,7 @@ impl GroupOffsets {
             table.check_titles(&titles, topic, ZNODE)?;
             self.add(line, cells).map_err(fail)?;
             if offset == UNKNOWN {
-                let (name, text) = (table.name(), quote(raw));
+                let (name, text) = (table.name(), line_excerpt(raw));
                 warning!(
                     WarningKind::Setting,
                     "{name}, line {line}: skipped, because -1 is no offset: {text}"

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use crate::cli::printable::printable;
 
 /// Maximum number of characters that an error quotes from a file.
-const QUOTED: usize = 100;
+const MAX_EXCERPT_CHARS: usize = 100;
 
 pub(super) const SEPARATORS: [char; 3] = [',', ';', '\t'];
 
@@ -147,7 +147,7 @@ pub(super) fn is_number(word: &str) -> bool {
 }
 
 pub(super) fn excerpt(text: &str) -> String {
-    match text.char_indices().nth(QUOTED) {
+    match text.char_indices().nth(MAX_EXCERPT_CHARS) {
         Some((end, _)) => format!("{}...", printable(text.get(..end).unwrap_or_default())),
         None => printable(text),
     }

@@ -19,7 +19,7 @@ use crate::cli::printable::printable;
 use crate::cli::warning_kind::{WarningKind, warning};
 
 /// Maximum size of a file, in MiB.
-const LARGEST: usize = 16;
+const MAX_FILE_MIB: usize = 16;
 
 /// Maximum number of cells in a row, as in Excel.
 const MAX_CELLS: usize = 16_384;
@@ -68,11 +68,11 @@ impl TextTable {
                 "{name}: the file is a workbook or an archive, not text; save the table as CSV"
             )));
         }
-        if bytes.len() > LARGEST << 20 {
+        if bytes.len() > MAX_FILE_MIB << 20 {
             let count = |end| memchr::memchr_iter(end, bytes).count();
             let line = count(b'\n').max(count(b'\r')) + 1;
             return Err(ExitError::Usage(format!(
-                "{name}, line {line}: the file is larger than {LARGEST} MiB; split it"
+                "{name}, line {line}: the file is larger than {MAX_FILE_MIB} MiB; split it"
             )));
         }
         let table = Self {
@@ -186,7 +186,7 @@ impl TextTable {
     pub(crate) fn locate(&self, line: usize, reason: impl Display) -> String {
         let reason = printable(&reason.to_string());
         let text = self.text.lines().nth(line.saturating_sub(1));
-        let text = quote(text.unwrap_or_default());
+        let text = line_excerpt(text.unwrap_or_default());
         format!("{}, line {line}: {reason}\n  {text}", self.name)
     }
 
@@ -310,7 +310,7 @@ impl TextTable {
 }
 
 /// Returns the printable beginning of a line.
-pub(super) fn quote(line: &str) -> String {
+pub(super) fn line_excerpt(line: &str) -> String {
     excerpt(&line.replace(['\t', CELL_BREAK], " "))
 }
 
@@ -333,7 +333,7 @@ pub(crate) fn whole_number<T: TryFrom<u64>>(column: &str, cell: &str) -> Result<
 
 /// Reads one byte more than the limit, if there is one.
 fn read_limited(source: impl Read) -> io::Result<Vec<u8>> {
-    let limit = u64::try_from(LARGEST << 20).unwrap_or_default();
+    let limit = u64::try_from(MAX_FILE_MIB << 20).unwrap_or_default();
     let mut bytes = Vec::new();
     source.take(limit + 1).read_to_end(&mut bytes)?;
     Ok(bytes)

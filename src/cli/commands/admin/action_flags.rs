@@ -45,7 +45,7 @@ const UNSUPPORTED: [(&str, &str); 3] = [
 /// Converts `kzc groups --describe` and the like into a subcommand. Returns other command lines unchanged.
 ///
 /// Also rejects the actions of `kafka-topics` that `kzc topics` lacks.
-pub(crate) fn with_subcommand(mut words: Vec<OsString>) -> Result<Vec<OsString>, Error> {
+pub(crate) fn translate_kafka_flags(mut words: Vec<OsString>) -> Result<Vec<OsString>, Error> {
     let is_verbose = |word: &OsString| ["-v", "-vv", "-vvv", "--verbose"].contains(&name_of(word));
     // The first word is the program, and `-v` can come before or after the command.
     let arguments = words.iter().enumerate().skip(1);
@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     fn convert(line: &str) -> Result<String, String> {
-        let words = with_subcommand(line.split(' ').map(OsString::from).collect());
+        let words = translate_kafka_flags(line.split(' ').map(OsString::from).collect());
         let words = words.map_err(|error| error.to_string())?;
         Ok(words.join(&OsString::from(" ")).into_string().unwrap())
     }

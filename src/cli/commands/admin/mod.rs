@@ -20,7 +20,7 @@ mod table;
 mod top;
 mod topics;
 
-pub(crate) use action_flags::with_subcommand;
+pub(crate) use action_flags::translate_kafka_flags;
 pub(crate) use groups::groups;
 pub(crate) use top::top;
 pub(crate) use topics::topics;

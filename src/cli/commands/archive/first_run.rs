@@ -14,7 +14,7 @@ use crate::cli::commands::archive::arguments::ArchiveArguments;
 use crate::cli::commands::archive::backlog::LogExtent;
 use crate::cli::commands::archive::log_mark::LogMark;
 use crate::cli::commands::archive::receipt::LineOptions;
-use crate::cli::commands::archive::source::{LogRanges, Source};
+use crate::cli::commands::archive::source::{LogExtents, Source};
 use crate::cli::commands::archive::starts::{Starts, TopicStart};
 use crate::cli::exit_error::ExitError;
 use crate::cli::listed_names::exact_names;
@@ -53,7 +53,7 @@ pub(super) fn choose_starts(
     source: &Source<'_>,
     starts: &Starts,
     new: &BTreeSet<String>,
-    logs: &LogRanges,
+    logs: &LogExtents,
 ) -> Result<BTreeMap<String, TopicStart>, ExitError> {
     let new_topics = Vec::from_iter(source.topics.iter().filter(|(name, _)| new.contains(*name)));
     let with_option = new_topics
@@ -110,7 +110,7 @@ fn resolve_start_option(
     arguments: &ArchiveArguments,
     source: &Source<'_>,
     partitions: &BTreeSet<TopicPartition>,
-    logs: &LogRanges,
+    logs: &LogExtents,
 ) -> Result<BTreeMap<TopicPartition, i64>, ExitError> {
     if partitions.is_empty() {
         return Ok(BTreeMap::new());

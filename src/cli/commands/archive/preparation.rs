@@ -23,7 +23,7 @@ use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::report::{RunReport, error_text, failure};
 use crate::cli::commands::archive::setback::Setback;
-use crate::cli::commands::archive::source::{LogRanges, Source};
+use crate::cli::commands::archive::source::{LogExtents, Source};
 use crate::cli::commands::archive::starts::{Starts, TopicStart};
 use crate::cli::commands::archive::stray_files::refuse_stray_files;
 use crate::cli::exit_error::ExitError;
@@ -38,7 +38,7 @@ const CHECKED_RECEIPTS: u64 = 256;
 pub(super) struct PreparedRun {
     pub(super) backlogs: Vec<Backlog>,
     pub(super) starts: BTreeMap<String, TopicStart>,
-    pub(super) logs: LogRanges,
+    pub(super) logs: LogExtents,
 }
 
 /// The topics of a run, on their way through the checks.
@@ -114,7 +114,7 @@ impl<'a> Preparation<'a> {
         &mut self,
         filter: Option<&str>,
         lines: LineOptions,
-    ) -> Result<(Starts, LogRanges), ExitError> {
+    ) -> Result<(Starts, LogExtents), ExitError> {
         let topics = self.source.topics.values();
         let partition_count: usize = topics.map(|it| it.partitions.len()).sum();
         let recent = CHECKED_RECEIPTS / partition_count.max(1) as u64;
@@ -234,7 +234,7 @@ impl CandidateTopic<'_> {
     }
 
     /// Reads the stored start of the topic. Finds none if the topic is new, or its folders were moved away.
-    fn read_start(&mut self, root: &Path, starts: &Starts, logs: &LogRanges) -> io::Result<()> {
+    fn read_start(&mut self, root: &Path, starts: &Starts, logs: &LogExtents) -> io::Result<()> {
         if self.backlogs.iter().any(|it| it.chain.count() > 0) {
             starts.require_listed(self.name)?;
         }
@@ -263,7 +263,7 @@ impl CandidateTopic<'_> {
     }
 
     /// Whether the topic was created again since `start`, or one of its logs ends before that start.
-    fn is_replaced(&self, start: &TopicStart, logs: &LogRanges) -> bool {
+    fn is_replaced(&self, start: &TopicStart, logs: &LogExtents) -> bool {
         let mark = start.log.continued_in(self.description);
         if let Err(setback) = mark.and_then(|it| it.require_proof()) {
             return matches!(setback, Setback::Replaced(_));
@@ -279,7 +279,7 @@ impl CandidateTopic<'_> {
     /// Fails if the topic has files without a receipt, whose messages we would store twice.
     ///
     /// Lists the files only if the run can add some, because an old archive has many.
-    fn check_files(&self, root: &Path, logs: &LogRanges) -> io::Result<()> {
+    fn check_files(&self, root: &Path, logs: &LogExtents) -> io::Result<()> {
         let is_done = |it: &Backlog| it.has_reached(logs.get(it.partition()));
         if self.backlogs.iter().all(is_done) {
             return Ok(());

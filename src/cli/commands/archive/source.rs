@@ -25,9 +25,9 @@ use crate::cli::terminal_log::warn_once_for_topic;
 use crate::cli::warning_kind::{WarningKind, warning};
 
 /// The offsets of each requested log, or the reason why they are unknown.
-pub(super) struct LogRanges(BTreeMap<TopicPartition, Result<LogExtent, Setback>>);
+pub(super) struct LogExtents(BTreeMap<TopicPartition, Result<LogExtent, Setback>>);
 
-impl LogRanges {
+impl LogExtents {
     /// Returns `None` if the request has failed for this partition.
     pub(super) fn get(&self, partition: &TopicPartition) -> Option<&LogExtent> {
         self.0.get(partition)?.as_ref().ok()
@@ -142,7 +142,7 @@ impl<'a> Source<'a> {
     pub(super) fn extents<'p>(
         &self,
         partitions: impl Iterator<Item = &'p TopicPartition>,
-    ) -> LogRanges {
+    ) -> LogExtents {
         let partitions = Vec::from_iter(partitions.cloned());
         let (found, failed) = match self.connector.log_range_results(partitions.clone()) {
             Ok(results) => (results.found, results.failed),
@@ -160,7 +160,7 @@ impl<'a> Source<'a> {
     /// Adds the ends that open transactions hide. They are only reported, so a failed request is no error.
     ///
     /// If a log has 100..175 and a transaction is open from 160, `read_committed` gives 100..160, and we add the 175.
-    fn with_high_watermarks(&self, mut logs: BTreeMap<TopicPartition, Range<i64>>) -> LogRanges {
+    fn with_high_watermarks(&self, mut logs: BTreeMap<TopicPartition, Range<i64>>) -> LogExtents {
         let mut hidden = BTreeMap::new();
         if self.config.isolation_level() == IsolationLevel::ReadCommitted {
             let ends = logs.keys().map(|it| (it.clone(), OffsetTime::Latest));
@@ -185,7 +185,7 @@ impl<'a> Source<'a> {
                 }),
             )
         });
-        LogRanges(extents.collect())
+        LogExtents(extents.collect())
     }
 
     /// Returns the offset of `--from-time` in each log, and warns of a possible loss.

@@ -36,8 +36,8 @@ struct FirstRun {
     filter: Option<String>,
     topics: BTreeMap<String, TopicStart>,
     /// Whether the run wrote topic files before this file. Only version 0.3.0 did not.
-    #[serde(default)]
-    has_own_files: bool,
+    #[serde(default, rename = "has_own_files")]
+    has_topic_files: bool,
 }
 
 /// Where the archive of a topic begins. This is stored data.
@@ -105,7 +105,7 @@ impl Starts {
     pub(super) fn had_topic_file(&self, topic: &str) -> bool {
         self.runs
             .iter()
-            .any(|it| it.has_own_files && it.topics.contains_key(topic))
+            .any(|it| it.has_topic_files && it.topics.contains_key(topic))
     }
 
     /// Returns the start of `topic` in the newest run file that lists it.
@@ -181,7 +181,7 @@ impl Starts {
         let mut run = FirstRun {
             filter: filter.map(str::to_owned),
             topics: topics.clone(),
-            has_own_files: true,
+            has_topic_files: true,
         };
         loop {
             run.topics.retain(|it, _| !self.had_topic_file(it));

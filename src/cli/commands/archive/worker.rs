@@ -14,7 +14,7 @@ use crate::cli::commands::archive::comparison::{compare_last_messages, finish_ca
 use crate::cli::commands::archive::log_mark::RESTART;
 use crate::cli::commands::archive::report::RunReport;
 use crate::cli::commands::archive::setback::Setback;
-use crate::cli::commands::archive::source::{LogRanges, Source};
+use crate::cli::commands::archive::source::{LogExtents, Source};
 use crate::cli::commands::archive::stage::Stage;
 use crate::cli::commands::archive::starts::TopicStart;
 use crate::cli::commands::archive::transfer::{BATCH, FetchPlan, TransferContext};
@@ -44,7 +44,7 @@ pub(super) struct Worker<'a> {
 
 impl Worker<'_> {
     /// Archives each partition up to its goal. `logs` were requested after the receipts were read.
-    pub(super) fn run(&self, backlogs: Vec<Backlog>, logs: &LogRanges, report: &mut RunReport) {
+    pub(super) fn run(&self, backlogs: Vec<Backlog>, logs: &LogExtents, report: &mut RunReport) {
         report.partitions = backlogs.len();
         let stop_wait = self.source.config.stop_wait();
         let mut has_warned = false;
@@ -130,7 +130,7 @@ impl Worker<'_> {
     }
 
     /// Tries each of the sorted `backlogs` once.
-    fn round(&self, backlogs: Vec<Backlog>, logs: &LogRanges) -> Vec<Outcome> {
+    fn round(&self, backlogs: Vec<Backlog>, logs: &LogExtents) -> Vec<Outcome> {
         let mut outcomes = Vec::new();
         let mut behind = Vec::new();
         let mut caught_up = Vec::new();
@@ -202,7 +202,7 @@ impl Worker<'_> {
     }
 
     /// Completes the writes that earlier runs have left open, checks the log, and returns the offsets to fetch.
-    fn prepare(&self, backlog: &mut Backlog, logs: &LogRanges) -> Result<FetchPlan, Setback> {
+    fn prepare(&self, backlog: &mut Backlog, logs: &LogExtents) -> Result<FetchPlan, Setback> {
         // A killed worker can have committed files without publishing them.
         backlog.chain.finish()?;
         let log = logs.result(backlog.partition())?;

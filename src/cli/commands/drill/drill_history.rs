@@ -40,7 +40,7 @@ pub(super) struct DrillHistory {
     /// The copy that got a signal, and the words for that, such as "was killed".
     fault: Option<(usize, &'static str)>,
     commits: u64,
-    /// The story of the first broken rule.
+    /// The explanation of the first broken rule.
     violation: Option<String>,
 }
 
@@ -109,16 +109,17 @@ impl DrillHistory {
         self.ledger.read(Some(id.number()), 0, 0);
         if is_repeat && is_new_reader && offset == 0 {
             let committed = committed.map_or(String::from("nothing"), |it| it.to_string());
-            let first = self.deeds(1, last, Some(committed));
-            let story = format!("{first}; copy {copy} read from the beginning");
-            self.breaks(DrillRule::Resumes, partition, &story);
+            let first = self.describe_progress(1, last, Some(committed));
+            let explanation = format!("{first}; copy {copy} read from the beginning");
+            self.record_violation(DrillRule::Resumes, partition, &explanation);
         }
         if is_repeat {
-            let story = format!("copy {copy} printed {offset} twice, the second time after {last}");
-            self.breaks(DrillRule::Once, partition, &story);
+            let explanation =
+                format!("copy {copy} printed {offset} twice, the second time after {last}");
+            self.record_violation(DrillRule::Once, partition, &explanation);
         } else if offset < last {
-            let story = format!("copy {copy} printed {offset} after {last}, out of order");
-            self.breaks(DrillRule::InOrder, partition, &story);
+            let explanation = format!("copy {copy} printed {offset} after {last}, out of order");
+            self.record_violation(DrillRule::InOrder, partition, &explanation);
         }
     }
 
@@ -138,8 +139,8 @@ impl DrillHistory {
         if let Some(before) = stored.replace(offset).filter(|before| *before > offset) {
             let cause = self.fault.map(|(copy, it)| format!("copy {copy} {it}; "));
             let cause = cause.unwrap_or_default();
-            let story = format!("{cause}the commit went back from {before} to {offset}");
-            self.breaks(DrillRule::CommitsAdvance, partition, &story);
+            let explanation = format!("{cause}the commit went back from {before} to {offset}");
+            self.record_violation(DrillRule::CommitsAdvance, partition, &explanation);
         }
     }
 
@@ -201,14 +202,14 @@ impl DrillHistory {
             return self.stall(&[partition], end);
         };
         let last = offset.checked_sub(1);
-        let story = match last.and_then(|last| Some((last, log.printer(last)?))) {
+        let explanation = match last.and_then(|last| Some((last, log.printer(last)?))) {
             None => format!("copy {reader} began at {next}"),
             Some((last, copy)) if copy == reader => {
                 format!("copy {copy} printed up to {last}, and then {next}")
             }
             Some((last, copy)) => {
                 let committed = log.commits.get(&next).map(ToString::to_string);
-                let first = self.deeds(copy, last, committed);
+                let first = self.describe_progress(copy, last, committed);
                 format!("{first}; copy {reader} began at {next}")
             }
         };
@@ -218,7 +219,7 @@ impl DrillHistory {
             others => format!(", and {others} elsewhere"),
         };
         Some(format!(
-            "{TOPIC}/{partition}: {story}; {count} lost{others}"
+            "{TOPIC}/{partition}: {explanation}; {count} lost{others}"
         ))
     }
 
@@ -242,7 +243,7 @@ impl DrillHistory {
     }
 
     /// Describes how far a copy came in a partition.
-    fn deeds(&self, copy: usize, last: usize, committed: Option<String>) -> String {
+    fn describe_progress(&self, copy: usize, last: usize, committed: Option<String>) -> String {
         let mut text = format!("copy {copy} printed up to {last}");
         text.extend(committed.map(|offset| format!(", committed {offset}")));
         let fault = self.fault.filter(|(victim, _)| *victim == copy);
@@ -250,9 +251,9 @@ impl DrillHistory {
         text
     }
 
-    fn breaks(&mut self, rule: DrillRule, partition: usize, story: &str) {
+    fn record_violation(&mut self, rule: DrillRule, partition: usize, explanation: &str) {
         if self.rules.contains(&rule) && self.violation.is_none() {
-            self.violation = Some(format!("{TOPIC}/{partition}: {story}"));
+            self.violation = Some(format!("{TOPIC}/{partition}: {explanation}"));
         }
     }
 }

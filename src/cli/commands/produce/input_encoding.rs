@@ -5,7 +5,7 @@ use std::mem;
 use crate::cli::status_line::print_status;
 
 /// The byte order mark in UTF-8.
-pub(super) const MARK: &[u8] = b"\xef\xbb\xbf";
+pub(super) const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 /// Maximum number of bytes that wait for the end of the first line.
 const MAX_HELD: usize = 16 << 20;
@@ -13,7 +13,7 @@ const MAX_HELD: usize = 16 << 20;
 /// Number of bytes that show whether unconverted input looks like UTF-16.
 const SAMPLE: usize = 1024;
 
-type Unit = fn([u8; 2]) -> u16;
+type DecodeUnit = fn([u8; 2]) -> u16;
 
 /// Converts input that starts with a UTF-16 byte order mark and a line of text. Other bytes stay unchanged.
 ///
@@ -35,7 +35,7 @@ enum InputEncoding {
     #[default]
     Unknown,
     Bytes,
-    Utf16(Unit),
+    Utf16(DecodeUnit),
 }
 
 impl InputDecoder {
@@ -79,7 +79,7 @@ impl InputDecoder {
     }
 
     fn detect(&mut self, is_end: bool) -> InputEncoding {
-        let (unit, rest): (Unit, _) = match self.held.as_slice() {
+        let (unit, rest): (DecodeUnit, _) = match self.held.as_slice() {
             [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
             [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
             [0xfe | 0xff] if !is_end => return InputEncoding::Unknown,
@@ -133,7 +133,7 @@ fn likely_encoding(start: &[u8]) -> Option<&'static str> {
 }
 
 /// Returns whether the input starts with four ASCII characters, or with one and a whole line of text.
-fn starts_with_text(start: &[u8], unit: Unit) -> bool {
+fn starts_with_text(start: &[u8], unit: DecodeUnit) -> bool {
     let mut units = start.as_chunks().0.iter().copied().map(unit);
     let ascii = units
         .clone()

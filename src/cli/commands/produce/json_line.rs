@@ -9,7 +9,7 @@ use kafka_zk_consumer::net::for_kzc::{InputHeader, InputMessage, InputTimestamp,
 use serde_json::Value;
 
 use crate::cli::commands::produce::header_limit::{MAX_HEADERS, too_many_headers};
-use crate::cli::commands::produce::json_scan::{CURE, extract_json_value};
+use crate::cli::commands::produce::json_scan::{OMIT_JSON_HINT, extract_json_value};
 use crate::cli::printable::printable;
 
 /// Fields that describe the origin of a message. The new topic has its own values.
@@ -128,7 +128,7 @@ fn check_empty(rest: &Object) -> Result<(), String> {
     rest.keys().next().map_or(Ok(()), |name| {
         let name: String = name.chars().take(40).collect();
         Err(format!(
-            "the field `{}` is unknown; {CURE}",
+            "the field `{}` is unknown; {OMIT_JSON_HINT}",
             printable(&name)
         ))
     })

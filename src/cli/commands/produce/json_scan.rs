@@ -7,10 +7,10 @@ use serde::de::IgnoredAny;
 
 use crate::cli::commands::produce::header_limit::{MAX_HEADERS, too_many_headers};
 
-/// A header has up to four marks. A tree of millions of small values would need gigabytes.
-const MAX_MARKS: usize = 4 * MAX_HEADERS + 20;
+/// A header has up to four JSON nodes. A tree of millions of small values would need gigabytes.
+const MAX_JSON_NODES: usize = 4 * MAX_HEADERS + 20;
 
-pub(super) const CURE: &str = "to send the whole line as a value, omit --json";
+pub(super) const OMIT_JSON_HINT: &str = "to send the whole line as a value, omit --json";
 
 /// A line with a placeholder for `value_json`, and the bytes of that field unless it is null.
 type SplitLine<'a> = (Cow<'a, [u8]>, Option<&'a [u8]>);
@@ -31,9 +31,9 @@ pub(super) fn extract_json_value(line: &[u8]) -> Result<SplitLine<'_>, String> {
     Ok((rest, json))
 }
 
-/// Locates `value_json`. Fails for more than [`MAX_MARKS`] commas and opening brackets outside it and strings.
+/// Locates `value_json`. Fails for more than [`MAX_JSON_NODES`] commas and opening brackets outside it and strings.
 fn scan(line: &[u8]) -> Result<Option<Range<usize>>, String> {
-    let (mut marks, mut depth, mut next) = (0, 0_usize, 0);
+    let (mut json_nodes, mut depth, mut next) = (0, 0_usize, 0);
     let (mut string_start, mut field, mut items) = (None, None, 0);
     let mut json = None;
     while let Some(byte) = line.get(next) {
@@ -54,18 +54,19 @@ fn scan(line: &[u8]) -> Result<Option<Range<usize>>, String> {
                 // Otherwise each later colon of an invalid line would start another search.
                 field = None;
             }
-            (b'[' | b'{', None) => (marks, depth) = (marks + 1, depth + 1),
+            (b'[' | b'{', None) => (json_nodes, depth) = (json_nodes + 1, depth + 1),
             (b']' | b'}', None) => depth = depth.saturating_sub(1),
-            (b',', None) => (marks, items) = (marks + 1, items + usize::from(depth == 2)),
+            (b',', None) => (json_nodes, items) = (json_nodes + 1, items + usize::from(depth == 2)),
             _ => {}
         }
-        if marks > MAX_MARKS {
+        if json_nodes > MAX_JSON_NODES {
             let has_many_headers = field == Some(b"headers".as_slice()) && items >= MAX_HEADERS;
             return Err(if has_many_headers {
                 too_many_headers()
             } else {
                 format!(
-                    "the line has an array or object that is too long, but keys and values must be strings; {CURE}"
+                    "the line has an array or object that is too long, but keys and values must be strings; \
+                     {OMIT_JSON_HINT}"
                 )
             });
         }

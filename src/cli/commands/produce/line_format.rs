@@ -10,7 +10,7 @@ use crate::cli::commands::produce::json_line::parse_json;
 use crate::cli::printable::printable;
 
 /// Maximum size of a message, in MiB. Sending it needs several copies.
-const LARGEST: usize = 16;
+const MAX_MESSAGE_MIB: usize = 16;
 
 #[derive(Debug)]
 pub(super) enum LineFormat {
@@ -45,9 +45,9 @@ impl LineFormat {
     /// Returns the maximum size of a line, in MiB.
     pub(super) fn longest_line(&self) -> usize {
         match self {
-            Self::Text(_) => LARGEST,
+            Self::Text(_) => MAX_MESSAGE_MIB,
             // JSON needs six bytes for a control character, and some for the names of the fields.
-            Self::Json => 6 * LARGEST + 1,
+            Self::Json => 6 * MAX_MESSAGE_MIB + 1,
         }
     }
 
@@ -68,9 +68,9 @@ fn within_limit(message: ParsedMessage<'_>) -> Result<ParsedMessage<'_>, String>
     let fields = message.key.iter().chain(&message.value).map(|it| it.len());
     let headers = message.headers.iter();
     let headers = headers.map(|(name, value)| name.len() + value.as_ref().map_or(0, Vec::len));
-    if fields.chain(headers).sum::<usize>() > LARGEST << 20 {
+    if fields.chain(headers).sum::<usize>() > MAX_MESSAGE_MIB << 20 {
         return Err(format!(
-            "the message is larger than the limit of {LARGEST} MiB"
+            "the message is larger than the limit of {MAX_MESSAGE_MIB} MiB"
         ));
     }
     Ok(message)
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn the_limit_of_a_message_covers_all_its_parts() {
-        let bytes = vec![0; (LARGEST << 20) - 2];
+        let bytes = vec![0; (MAX_MESSAGE_MIB << 20) - 2];
         let message = |key: &'static [u8]| InputMessage {
             key: Some(key.into()),
             value: Some(bytes.as_slice().into()),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kafka_zk_consumer::net::for_kzc::InputMessage;
 
-use crate::cli::commands::produce::input_encoding::{InputDecoder, MARK};
+use crate::cli::commands::produce::input_encoding::{InputDecoder, UTF8_BOM};
 use crate::cli::commands::produce::line_batch::LineBatch;
 use crate::cli::commands::produce::line_format::LineFormat;
 use crate::cli::commands::produce::standard_input::Piece;
@@ -151,13 +151,13 @@ impl LineReader {
 
     fn parse(&mut self, line: Range<usize>, batch: &mut LineBatch<'_>) -> Result<(), NoLine> {
         let whole = self.text.consume(line);
-        let line = whole.strip_prefix(MARK).filter(|_| self.number == 1);
+        let line = whole.strip_prefix(UTF8_BOM).filter(|_| self.number == 1);
         // An editor saves an empty file as only the mark.
         if line.is_some_and(<[u8]>::is_empty) {
             return Ok(());
         }
         let line = line.unwrap_or(whole);
-        if line.starts_with(MARK) && !mem::replace(&mut self.has_later_mark, true) {
+        if line.starts_with(UTF8_BOM) && !mem::replace(&mut self.has_later_mark, true) {
             log::warn!(
                 "line {} starts with a byte order mark, which stays in the line and changes its key or value; \
                  if the input joins several files, send each on its own",
