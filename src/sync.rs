@@ -5,7 +5,7 @@
 //! A thread takes locks in this order, and never holds two alternatives of one line (`embedded` and `cli` have
 //! separate locks):
 //!
-//! 1. `Lifecycle::shutting_down`, then `Lifecycle::stage`, then `Lifecycle::skipped_join`.
+//! 1. `Lifecycle::has_shut_down`, then `Lifecycle::stage`, then `Lifecycle::skipped_join`.
 //! 2. `Committer::writing`, then `Committer::seeking_or_pausing`.
 //! 3. A connection: `CoordinatorChannel::coordinator` or `SimpleConsumer::channel`.
 //! 4. `TopicTracker::history`, then `Pauses::paused`, `Job::locked` or `Fetcher::partitions`.

@@ -384,7 +384,7 @@ impl Behaviour {
 mod tests {
     use super::*;
     use crate::protocol::{
-        FullCommitRequest, FullFetchRequest, FullMetadataRequest, FullOffsetFetchRequest,
+        FetchRequestWithIds, FullCommitRequest, FullMetadataRequest, FullOffsetFetchRequest,
     };
 
     #[test]
@@ -413,7 +413,7 @@ mod tests {
     fn all_supported_versions_can_be_decoded() {
         let known = [
             ProduceRequest::VERSIONS,
-            FullFetchRequest::VERSIONS,
+            FetchRequestWithIds::VERSIONS,
             ListOffsetsRequest::VERSIONS,
             FullMetadataRequest::VERSIONS,
             FullCommitRequest::VERSIONS,

@@ -24,9 +24,9 @@ use crate::coordination::{BrokerRegistry, GroupRegistry, TopicCount, TopicRegist
 use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::group::delivery::{Delivery, ThreadPartition};
-use crate::group::job_release::{JobRelease, unfinished};
+use crate::group::job_release::{JobRebalanceTrigger, unfinished};
 use crate::group::member::group_view::GroupView;
-use crate::group::topic_checks::find_begun_topics;
+use crate::group::topic_checks::record_topics_with_offsets;
 use crate::sync::unix_millis;
 use crate::topics::{Sighting, TopicHistory};
 use crate::zk::ZkClient;
@@ -43,7 +43,7 @@ pub(crate) struct Member {
     pub(crate) view: GroupView,
     pub(crate) delivery: Arc<Delivery>,
     /// Decides when a job must rebalance for the sake of other members.
-    pub(super) release: JobRelease,
+    pub(super) release: JobRebalanceTrigger,
     brokers: BrokerRegistry,
     /// The ids of all members, as of the last attempt.
     pub(super) members: Vec<String>,
@@ -80,7 +80,7 @@ impl Member {
             id,
             zk,
             delivery,
-            release: JobRelease::default(),
+            release: JobRebalanceTrigger::default(),
             members: Vec::new(),
             claimed: BTreeSet::new(),
         }
@@ -264,7 +264,7 @@ impl Member {
     /// the group is new to the topic, but otherwise we report the skipped messages.
     fn record_topics_with_offsets(&self) {
         let is_in_kafka = self.delivery.context.config.stores_offsets_in_kafka();
-        find_begun_topics(&self.delivery, self.view.has_filter(), || {
+        record_topics_with_offsets(&self.delivery, self.view.has_filter(), || {
             // Without brokers, the request for the offsets would only delay `NoBrokers`. This error does not fail the
             // rebalance: it leaves the check to the next attempt.
             if is_in_kafka && self.brokers.is_empty()? {

@@ -40,7 +40,7 @@ struct PendingRebalance {
     /// How long the last failure had lasted. `None` unless it was a conflict.
     conflict_age: Option<Duration>,
     /// Whether the owner of the obstacle may assign the partitions by another rule.
-    has_rival: bool,
+    owner_outlived_session: bool,
     /// The reasons of failed attempts, to report each once.
     reported: ReportedReasons,
     /// The same for [`Event::RebalanceFailed`].
@@ -119,7 +119,7 @@ impl RebalanceSchedule {
         }
         pending.conflict_age = pending.age_of(error, &reason, now);
         pending.last_failure = Some(reason.clone());
-        pending.has_rival = matches!(retry, Retry::AfterChangeOf { expiry: Some(it), .. } if pending.conflict_age >= Some(it));
+        pending.owner_outlived_session = matches!(retry, Retry::AfterChangeOf { expiry: Some(it), .. } if pending.conflict_age >= Some(it));
         let (pause, obstacle) = match retry {
             // The state has changed since the failed attempt, so there is no reason to wait.
             _ if matches!(error, Error::GroupChanged) => (SHORTEST_BACKOFF, None),
@@ -217,7 +217,7 @@ impl RebalanceSchedule {
         }
         let pending = self.pending.as_mut()?;
         let (attempts, mut reason) = (pending.failed_attempts, pending.last_failure.clone()?);
-        if pending.has_rival {
+        if pending.owner_outlived_session {
             reason = format!("{reason} ({SLOW_OWNER}; also, {SAME_STRATEGY}; {RESTART_OWNER})");
         }
         let is_new = pending.reported_failed.is_new(&reason);
@@ -250,7 +250,7 @@ impl PendingRebalance {
             last_failure: None,
             conflicts: BTreeMap::new(),
             conflict_age: None,
-            has_rival: false,
+            owner_outlived_session: false,
             reported: ReportedReasons::default(),
             reported_failed: ReportedReasons::default(),
         }

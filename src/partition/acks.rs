@@ -196,7 +196,7 @@ impl Unacknowledged {
     }
 
     /// Takes back a message of a discarded batch.
-    pub(crate) fn discard(&mut self, id: MessageId) {
+    pub(crate) fn mark_for_redelivery(&mut self, id: MessageId) {
         if self.acknowledge(id) {
             self.discarded = Some(self.discarded.unwrap_or(i64::MAX).min(id.offset));
         }

@@ -41,7 +41,7 @@ apis! {
     Produce = 0 { ProduceRequest => ProduceResponse, 0..=7; }
     Fetch = 1 {
         FetchRequest => FetchResponse, 0..=11;
-        FullFetchRequest => FullFetchResponse, 0..=HIGHEST_FETCH, flexible = 12;
+        FetchRequestWithIds => FetchResponseWithIds, 0..=HIGHEST_FETCH, flexible = 12;
     }
     ListOffsets = 2 { ListOffsetsRequest => ListOffsetsResponse, 0..=8, flexible = 6, prompt = true; }
     Metadata = 3 {

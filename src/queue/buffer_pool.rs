@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::protocol::{Checked, CorruptMessage, EntryCursor, Hints, RawWrapper, known_range};
+use crate::protocol::{
+    Checked, CorruptMessage, EntryCursor, RawWrapper, SpareHintBuffer, known_range,
+};
 
 /// The time after which an idle buffer is freed.
 const LONGEST_IDLE: Duration = Duration::from_secs(1);
@@ -37,7 +39,7 @@ struct Idle {
     bytes: usize,
     /// Capacity of all existing [`PooledBuffer`]s.
     bytes_in_use: usize,
-    hints: Vec<Hints>,
+    hints: Vec<SpareHintBuffer>,
 }
 
 impl Idle {
@@ -90,11 +92,11 @@ impl BufferPool {
     }
 
     /// Returns idle memory for hints. Empty if there is none.
-    pub(crate) fn take_hints(&self) -> Hints {
+    pub(crate) fn take_hints(&self) -> SpareHintBuffer {
         self.idle.lock().hints.pop().unwrap_or_default()
     }
 
-    pub(crate) fn give_back_hints(&self, hints: Hints) {
+    pub(crate) fn give_back_hints(&self, hints: SpareHintBuffer) {
         let mut idle = self.idle.lock();
         if idle.hints.len() < IDLE_HINTS && (1..=LARGEST_IDLE_HINTS).contains(&hints.bytes()) {
             idle.hints.push(hints);

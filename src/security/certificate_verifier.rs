@@ -24,12 +24,9 @@ use upgraded::Upgraded;
 const DNS_NAME: Tag = name_tag(2);
 const IP_ADDRESS: Tag = name_tag(7);
 
-/// Applies the rules of the web, and with a configured trust store also accepts these forms, as Java does:
+/// Applies the rules of the web, and with a configured trust store also accepts older forms, as Java does.
 ///
-/// - X.509 version 1
-/// - a host name that is only in the common name
-/// - a server certificate with `CA:TRUE`
-/// - a server certificate that is itself in the trust store
+/// The documentation of the `security` module lists those forms.
 #[derive(Clone, Debug)]
 pub(super) struct CertificateVerifier {
     trusted: Arc<[CertificateDer<'static>]>,

@@ -21,7 +21,7 @@ pub(super) struct EndState {
     /// Whether the stream has taken an entry since it last checked for its end.
     has_read: bool,
     /// Errors for the partitions that were not read to their end. `None` until the stream ends.
-    unread: Option<vec::IntoIter<StreamError>>,
+    final_errors: Option<vec::IntoIter<StreamError>>,
     /// Whether the end has logged its errors, and checked for a dead thread. A later death does not change the result.
     has_begun_report: bool,
 }
@@ -31,13 +31,13 @@ impl EndState {
         Self {
             number,
             has_read: false,
-            unread: None,
+            final_errors: None,
             has_begun_report: false,
         }
     }
 
     pub(super) fn has_ended(&self) -> bool {
-        self.unread.is_some()
+        self.final_errors.is_some()
     }
 
     /// Records that the stream has taken an entry from its queue.
@@ -80,25 +80,25 @@ impl EndState {
 
     /// Ends the stream after it has returned `errors`.
     pub(super) fn end_with(&mut self, errors: Vec<StreamError>) {
-        self.unread = Some(errors.into_iter());
+        self.final_errors = Some(errors.into_iter());
     }
 
     /// Returns an error for a dead thread, one for each partition that the job has left short, and then `None` forever.
     pub(super) fn next_unread<T>(&mut self, parts: &StreamParts) -> Result<Option<T>, StreamError> {
         let at_shutdown = || parts.end.as_ref().map(|end| end.at_shutdown(self.number));
-        let unread = self
-            .unread
+        let final_errors = self
+            .final_errors
             .get_or_insert_with(|| at_shutdown().unwrap_or_default().into_iter());
         if !self.has_begun_report {
             self.has_begun_report = true;
             // A logger that has killed a thread can panic again, and the application must still get the errors.
-            ignore_panic(|| log_incomplete(unread.as_slice()));
+            ignore_panic(|| log_incomplete(final_errors.as_slice()));
             // First, because the errors of the job would suggest a retry, and hide the cause.
             if let Some(error) = parts.context.failure.error() {
                 return Err(error);
             }
         }
-        unread.next().map_or(Ok(None), Err)
+        final_errors.next().map_or(Ok(None), Err)
     }
 }
 

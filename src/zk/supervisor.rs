@@ -20,7 +20,7 @@ use crate::zk::shutdown_limit::SHUTDOWN_SILENCE;
 use crate::zk::socket_link::{OwnedLink, SocketLink, open};
 
 /// Pause between attempts to connect, until the lease ends.
-const PACE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The longest pause after the lease has ended.
 const SLOW_PACE: Duration = Duration::from_secs(1);
 /// The longest pause after a rejected login.
@@ -133,13 +133,13 @@ impl Supervisor {
                     failures.add(&server, error, max_wait).await;
                 }
             }
-            if failures.are_final(servers) || remaining(deadline) <= PACE {
+            if failures.are_final(servers) || remaining(deadline) <= RETRY_DELAY {
                 break;
             }
             if attempt == servers {
                 log::warn!("cannot connect to ZooKeeper, retrying: {failures}");
             }
-            pause(PACE).await;
+            pause(RETRY_DELAY).await;
         }
         Err(Error::ZooKeeper {
             doing: if failures.are_final(servers) {
@@ -272,7 +272,7 @@ impl Supervisor {
 
     /// Tries one host after the other. Returns `None` if a server does not know the session `info`.
     async fn connect(&mut self, info: Option<&SessionInfo>) -> Option<OwnedLink> {
-        let mut pace = PACE;
+        let mut pace = RETRY_DELAY;
         let mut login_pace = SLOW_PACE;
         let mut is_kdc_reported = false;
         loop {
@@ -458,7 +458,7 @@ impl Supervisor {
                     return;
                 }
                 Err(OpenError::SessionRefused | OpenError::Rejected(_)) => return,
-                Err(_) => pause(PACE).await,
+                Err(_) => pause(RETRY_DELAY).await,
             }
         }
     }

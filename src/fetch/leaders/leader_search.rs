@@ -38,7 +38,7 @@ const MIN_LAG_INTERVAL: Duration = Duration::from_secs(5);
 /// The time without requests after a rejected login or TLS handshake.
 ///
 /// More attempts could lock the account, and each lengthens the pause that the fetchers must await before a login.
-const REST_AFTER_REJECTION: Duration = Duration::from_secs(300);
+const BACKOFF_AFTER_REJECTION: Duration = Duration::from_secs(300);
 
 /// Starts the searches of one assignment, and owns their thread, `leader-search`.
 ///
@@ -70,10 +70,10 @@ struct SearchState {
     /// Whether a request for the lag has missed its leader since the last search began.
     is_doubted: bool,
     next_lag_search: Instant,
-    /// The end of the rest of searches and lookups, after a leader has rejected a request for the lag.
-    rest_end: Instant,
-    /// The end of the rest after a rejected search. The lookups continue, because their leaders may still accept us.
-    search_rest_end: Instant,
+    /// The end of the backoff of searches and lookups, after a leader has rejected a request for the lag.
+    backoff_until: Instant,
+    /// The end of the backoff after a rejected search. The lookups continue, because their leaders may still accept us.
+    search_backoff_until: Instant,
 }
 
 #[derive(Clone, Copy)]
@@ -177,7 +177,7 @@ impl SearchedLeaders {
     /// Records that a whole request for the ends of logs has failed at `leader`.
     pub(super) fn on_failed_lookup(&self, leader: &Broker, error: &Error) {
         let level = if error.is_rejection() {
-            self.state.lock().rest_end = sync::now() + REST_AFTER_REJECTION;
+            self.state.lock().backoff_until = sync::now() + BACKOFF_AFTER_REJECTION;
             log::Level::Warn
         } else {
             log::Level::Debug
@@ -188,8 +188,8 @@ impl SearchedLeaders {
     }
 
     /// Whether the lag must start no request, because a broker has rejected one recently.
-    pub(super) fn must_rest(&self) -> bool {
-        sync::now() < self.state.lock().rest_end
+    pub(super) fn is_backing_off(&self) -> bool {
+        sync::now() < self.state.lock().backoff_until
     }
 
     fn search_for_successors(&self, topics: &[String], stop: &StopSignal) {
@@ -221,7 +221,7 @@ impl SearchedLeaders {
             }
             Err(error) => {
                 if error.is_rejection() {
-                    self.state.lock().search_rest_end = sync::now() + REST_AFTER_REJECTION;
+                    self.state.lock().search_backoff_until = sync::now() + BACKOFF_AFTER_REJECTION;
                 }
                 guarded_log(|| log::debug!("cannot search for leaders: {}", error.chain()));
                 None
@@ -239,14 +239,14 @@ impl SearchState {
             next_quiet_search: now,
             is_doubted: false,
             next_lag_search: now,
-            rest_end: now,
-            search_rest_end: now,
+            backoff_until: now,
+            search_backoff_until: now,
         }
     }
 
     /// Returns the cause of the search that is due. A quiet leader comes first, because its search serves the lag too.
     fn due(&self, has_quiet_leader: bool, now: Instant) -> Option<SearchCause> {
-        if now < self.rest_end.max(self.search_rest_end) {
+        if now < self.backoff_until.max(self.search_backoff_until) {
             None
         } else if has_quiet_leader && now >= self.next_quiet_search {
             Some(SearchCause::QuietLeader)

@@ -71,7 +71,7 @@ pub(crate) struct FetcherPartitions {
     /// Postpones a kind of lookup that has failed, so that its retries leave time for fetches.
     failed_lookups: FailedLookups,
     /// The number of the current round. An idle slot stores it as `confirmed` if the response shows it unchanged.
-    number: u64,
+    round: u64,
 }
 
 /// The next request of a fetcher.
@@ -117,7 +117,7 @@ impl FetcherPartitions {
             id_timer: IdTimer::new(sync::now()),
             may_have_missed_deletion: false,
             failed_lookups: FailedLookups::default(),
-            number: 0,
+            round: 0,
         }
     }
 
@@ -135,7 +135,7 @@ impl FetcherPartitions {
             unverified: Vec::new(),
             needs_ids: false,
         };
-        self.number += 1;
+        self.round += 1;
         self.line_up(&mut draft);
         self.slots.update_session(draft.session);
         // Lookups precede the reservations. A queue counts a reservation as a turn, even if no fetch follows.
@@ -362,7 +362,7 @@ impl FetcherPartitions {
     /// Records that a log still ends at `end`. Returns whether its partition is idle there, and so needs nothing.
     pub(crate) fn confirm_idle(&mut self, partition: &TopicPartition, end: i64) -> bool {
         let slot = self.slots.get_mut(partition);
-        slot.is_some_and(|slot| slot.confirm_idle(self.number, end))
+        slot.is_some_and(|slot| slot.confirm_idle(self.round, end))
     }
 
     /// Returns the request of a partition that has no response yet. `None` also if the partition was removed since.
@@ -393,7 +393,7 @@ impl FetcherPartitions {
     /// Call it if the response had to name every partition.
     pub(crate) fn mark_unconfirmed_idle_missing(&mut self) {
         let is_unconfirmed = |slot: &&Slot| match slot.state() {
-            SlotState::Idle { confirmed, .. } => *confirmed != self.number,
+            SlotState::Idle { confirmed, .. } => *confirmed != self.round,
             _ => false,
         };
         let missing = self.slots.all_idle().filter(is_unconfirmed);

@@ -7,7 +7,7 @@ use std::mem;
 use std::time::{Duration, Instant};
 
 /// The time without a request after which a topic may have been created again without an error.
-const UNSEEN: Duration = Duration::from_millis(200);
+const MAX_REQUEST_GAP: Duration = Duration::from_millis(200);
 
 /// The time without a request that makes a check of topic ids cheap, in multiples of the duration of a check.
 const UNSEEN_PER_CHECK: u32 = 100;
@@ -68,7 +68,7 @@ impl IdTimer {
     }
 
     fn is_too_long(&self, pause: Duration) -> bool {
-        pause > UNSEEN.max(self.check_time * UNSEEN_PER_CHECK)
+        pause > MAX_REQUEST_GAP.max(self.check_time * UNSEEN_PER_CHECK)
     }
 }
 

@@ -76,19 +76,19 @@ impl SetParts {
     ) -> Option<(PooledBuffer, i64)> {
         let size = set.received().len();
         let is_early = size < set.part_size?;
-        let least = if is_early {
+        let min_bytes = if is_early {
             1
         } else {
             size - size / COPIED_FRACTION
         };
-        let arrival = set.arrival.as_mut()?;
-        let Some(mut front) = arrival.split_front(least, self.rest) else {
+        let checker = set.checker.as_mut()?;
+        let Some(mut front) = checker.split_front(min_bytes, self.rest) else {
             if !is_early {
                 set.part_size = Some(size.saturating_mul(2));
             }
             return None;
         };
-        arrival.reuse(pool.take_hints());
+        checker.reuse(pool.take_hints());
         self.rest = self.rest.saturating_sub(front.bytes);
         let buffer = pool.take(PADDING + size.min(self.rest));
         let (mut bytes, range) = set.split_off(front.bytes, buffer);

@@ -34,10 +34,10 @@ use crate::fetch::response::parts::{PADDING, PART_SIZE, SetParts};
 use crate::fetch::response::size_feedback::SizeFeedback;
 use crate::fetch::scaling::LoadMeter;
 use crate::net::Absence;
-use crate::partition::{Arrived, GapStep, SetSize, SetStart, Ticket, bad_messages};
+use crate::partition::{Arrived, GapStep, SetSize, Ticket, UsablePart, bad_messages};
 use crate::protocol::{
-    AbortedTransaction, AbortedTransactions, Arrival, ArrivingPartition, ArrivingSet,
-    CorruptReason, IsolationLevel, PartitionHeader, SetEnd, known_range,
+    AbortedTransaction, AbortedTransactions, ArrivingPartition, ArrivingSet, CorruptReason,
+    IsolationLevel, PartitionHeader, SetChecker, SetEnd, known_range,
 };
 use crate::queue::{Chunk, PartitionTopicInfo, PooledBuffer, QueueId};
 use crate::sync::{self, Mutex};
@@ -92,7 +92,7 @@ impl<'a> ResponseHandler<'a> {
         }
     }
 
-    /// Returns the buffer for the message set of `partition`, with an `Arrival`, which checks entries as they arrive.
+    /// Returns the buffer for the message set of `partition`, with a `SetChecker` that checks entries as they arrive.
     pub(crate) fn begin_partition(&mut self, partition: &ArrivingPartition) -> ArrivingSet {
         let size = partition.size;
         self.sizes.on_partition();
@@ -119,20 +119,20 @@ impl<'a> ResponseHandler<'a> {
         let is_ordinary = header.error.is_none() && self.aborted(header).is_empty() && !has_damage;
         let part_size = is_ordinary.then_some(PART_SIZE);
         let capacity = size.min(fetch_size).min(part_size.unwrap_or(usize::MAX));
-        let mut arrival = Arrival::new(offset, header.high_watermark, capacity);
+        let mut checker = SetChecker::new(offset, header.high_watermark, capacity);
         // *Hints* are the results of our check, which go with the chunk and save the stream that work.
-        arrival.reuse(self.context.pool.take_hints());
+        checker.reuse(self.context.pool.take_hints());
         // The fetch size grows while the stream keeps up, but the configured size still limits each entry.
         // Otherwise it would depend on timing whether a message is too large.
         let max_entry =
             usize::try_from(self.context.config().fetch_message_max_bytes()).unwrap_or(0);
         if fetch_size > max_entry {
-            arrival.limit_entries(max_entry);
+            checker.limit_entries(max_entry);
         }
         ArrivingSet {
             bytes: self.context.pool.take(PADDING + capacity),
             range: PADDING..PADDING,
-            arrival: Some(arrival),
+            checker: Some(checker),
             part_size,
         }
     }
@@ -213,14 +213,14 @@ impl<'a> ResponseHandler<'a> {
         let entries = known_range(received, begin..);
         // An empty set has no check yet.
         let offset = requested.ticket.offset;
-        let new_check = || Arrival::new(offset, header.high_watermark, entries.len());
-        let mut arrival = set.arrival.unwrap_or_else(new_check);
+        let new_check = || SetChecker::new(offset, header.high_watermark, entries.len());
+        let mut checker = set.checker.unwrap_or_else(new_check);
         if begin > 0 {
             // The check so far began at a damaged entry, which we have just skipped.
-            arrival.restart(ticket.offset);
+            checker.restart(ticket.offset);
         }
         requested.ticket = ticket;
-        let (outline, hints) = arrival.finish(entries);
+        let (outline, hints) = checker.finish(entries);
         let aborted = AbortedTransactions::new(self.aborted(header).to_vec());
         self.record_memory(&requested.info, hints.bytes() + aborted.bytes());
         // The `outline` has the last offset and the size of the valid entries, and the reason why they end.
@@ -428,10 +428,12 @@ impl<'a> ResponseHandler<'a> {
             state.pass_damage(*ticket, set, readable)
         });
         match start {
-            SetStart::At(ticket, begin) => return Some((ticket, begin)),
-            SetStart::Searching if set.is_empty() => self.empty_sets.add(Arc::clone(info), *ticket),
-            SetStart::Searching => {}
-            SetStart::Misplaced(ticket, reason) => {
+            UsablePart::At(ticket, begin) => return Some((ticket, begin)),
+            UsablePart::Searching if set.is_empty() => {
+                self.empty_sets.add(Arc::clone(info), *ticket)
+            }
+            UsablePart::Searching => {}
+            UsablePart::Misplaced(ticket, reason) => {
                 bad_entry::stop_as_corrupt(info, ticket, &[], reason);
             }
         }

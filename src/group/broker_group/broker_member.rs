@@ -25,7 +25,7 @@ use crate::group::broker_group::member_topics::{MemberTopics, is_absent};
 use crate::group::broker_group::membership::MemberStatus;
 use crate::group::broker_group::subscriptions::{Partitions, Subscriptions};
 use crate::group::delivery::{Delivery, ThreadPartition};
-use crate::group::job_release::{JobRelease, unfinished};
+use crate::group::job_release::{JobRebalanceTrigger, unfinished};
 use crate::group::reported_problems::{ReportedProblems, idle_threads};
 use crate::net::CallEnd;
 use crate::offsets::GroupSession;
@@ -55,7 +55,7 @@ pub(super) struct BrokerMember {
     /// The coordinator's id for this member in the last JoinGroup.
     joined_as: String,
     /// Decides when a batch job must rebalance for the sake of other members.
-    pub(super) release: JobRelease,
+    pub(super) release: JobRebalanceTrigger,
     problems: ReportedProblems,
     /// The result of the last join, if it could not start because a stored offset is part of an open transaction.
     unstarted: Option<JoinOutcome>,
@@ -83,7 +83,7 @@ impl BrokerMember {
             session,
             delivery,
             joined_as: String::new(),
-            release: JobRelease::default(),
+            release: JobRebalanceTrigger::default(),
             problems: ReportedProblems::default(),
             unstarted: None,
         }
@@ -175,7 +175,9 @@ impl BrokerMember {
         let has_peers = joined.members.len() != 1;
         self.release.on_join(&self.delivery, has_peers);
         let subscriptions = Subscriptions::of(&joined.members);
-        let partitions = self.topics.watch(&subscriptions.topics(), end)?;
+        let partitions = self
+            .topics
+            .look_up_group_topics(&subscriptions.topics(), end)?;
         let assignments = subscriptions.assign(&*self.assignor, &partitions)?;
         self.session.membership.sync(joined, assignments, &end.stop)
     }

@@ -19,7 +19,7 @@ use crate::group::broker_group::broker_session::BrokerSession;
 use crate::group::broker_group::membership::MemberStatus;
 use crate::group::broker_group::subscriptions::Partitions;
 use crate::group::delivery::Delivery;
-use crate::group::topic_checks::find_begun_topics;
+use crate::group::topic_checks::record_topics_with_offsets;
 use crate::net::{CallEnd, Confirmation};
 use crate::offsets::GroupSession;
 use crate::sync;
@@ -109,11 +109,15 @@ impl MemberTopics {
         end: &CallEnd,
     ) {
         let has_filter = wanted.regex().is_some();
-        find_begun_topics(&self.delivery, has_filter, || self.look_up(topics, end));
+        record_topics_with_offsets(&self.delivery, has_filter, || self.look_up(topics, end));
     }
 
     /// Watches the `topics` that this member assigns as the leader, and returns their partitions. A follower has none.
-    pub(super) fn watch(&mut self, topics: &[String], end: &CallEnd) -> Result<Partitions, Error> {
+    pub(super) fn look_up_group_topics(
+        &mut self,
+        topics: &[String],
+        end: &CallEnd,
+    ) -> Result<Partitions, Error> {
         self.assigned = self.look_up(topics, end)?;
         self.denied.clear();
         Ok(partition_lists(&self.assigned))

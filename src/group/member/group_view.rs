@@ -23,7 +23,7 @@ pub(crate) struct GroupView {
     context: Context,
     stop: StopSignal,
     /// The topics of this member, in order. With a filter, the topics that passed it.
-    passing: Vec<String>,
+    subscribed_topics: Vec<String>,
     /// Topics whose nodes were unusable.
     unusable_topics: Vec<String>,
     pub(in crate::group) problems: ReportedProblems,
@@ -50,7 +50,7 @@ impl GroupView {
             },
             context,
             stop,
-            passing: Vec::new(),
+            subscribed_topics: Vec::new(),
             unusable_topics: Vec::new(),
             problems: ReportedProblems::default(),
         }
@@ -80,20 +80,20 @@ impl GroupView {
             client: None,
         };
         let has_filter = |member: &RegisteredMember| member.topic_count.regex().is_some();
-        let others_count = !self.assignor.is_by_topic() && members.iter().any(has_filter);
-        let all_topics = if self.has_filter() || others_count {
+        let other_filters_matter = !self.assignor.is_by_topic() && members.iter().any(has_filter);
+        let all_topics = if self.has_filter() || other_filters_matter {
             self.topics.watch_topics()?
         } else {
             Vec::new()
         };
         let mine = self.own_topics(&all_topics)?;
-        let before = std::mem::replace(&mut self.passing, names(&mine));
+        let before = std::mem::replace(&mut self.subscribed_topics, names(&mine));
         if self.has_filter() {
             let gone = before.into_iter().filter(|it| mine.streams(it) == 0);
             report(&gone.map(|it| (it, Sighting::Missing)).collect());
         }
         let judged = if self.assignor.is_by_topic() {
-            &self.passing
+            &self.subscribed_topics
         } else {
             &all_topics
         };
@@ -166,7 +166,7 @@ impl GroupView {
             return Ok(true);
         }
         let all_topics = self.topics.watch_topics()?;
-        Ok(names(&self.own_topics(&all_topics)?) != self.passing)
+        Ok(names(&self.own_topics(&all_topics)?) != self.subscribed_topics)
     }
 
     /// Returns the topics of this member, by name. Unlike filters of other members, its own must not fail.
@@ -184,7 +184,7 @@ impl GroupView {
         report: impl Fn(&Sightings),
     ) -> Result<Assignment, Error> {
         let topics = if self.assignor.is_by_topic() {
-            self.passing.clone()
+            self.subscribed_topics.clone()
         } else {
             let topics = members
                 .iter()
@@ -194,7 +194,7 @@ impl GroupView {
         };
         let read = self.topics.watch_partitions(&topics)?;
         let mut own = read.clone();
-        own.retain(|topic, _| self.passing.binary_search(topic).is_ok());
+        own.retain(|topic, _| self.subscribed_topics.binary_search(topic).is_ok());
         report(&own);
         // A job would skip such a topic and succeed.
         let is_empty = |it: &Sighting| it.exists() && it.partitions().is_empty();

@@ -11,7 +11,7 @@ use indexmap::{IndexMap, IndexSet};
 use crate::cluster::{TopicId, TopicPartition};
 use crate::error::ErrorCode;
 use crate::protocol::{
-    FETCH_BY_ID, FetchMetadata, FetchPartition, FetchRequest, FetchResponse, FullFetchRequest,
+    FETCH_BY_ID, FetchMetadata, FetchPartition, FetchRequest, FetchRequestWithIds, FetchResponse,
     Request,
 };
 
@@ -36,9 +36,9 @@ pub(crate) struct FetchSession {
     kept: IndexMap<TopicPartition, FetchPartition>,
     kept_sizes: RequestedSizes,
     /// The partitions that the last request wanted, and those kept or released since. No other one can have changed.
-    unsettled: IndexSet<TopicPartition>,
+    dirty: IndexSet<TopicPartition>,
     /// The last request, and the topic ids of all partitions so far.
-    request: FullFetchRequest,
+    request: FetchRequestWithIds,
     /// The partitions without a topic id. A request has ids for all its partitions or for none.
     without_id: HashSet<TopicPartition>,
     /// Whether the last request had topic ids.
@@ -64,8 +64,8 @@ impl FetchSession {
             sent: HashMap::new(),
             kept: IndexMap::new(),
             kept_sizes: RequestedSizes::default(),
-            unsettled: IndexSet::new(),
-            request: FullFetchRequest::default(),
+            dirty: IndexSet::new(),
+            request: FetchRequestWithIds::default(),
             without_id: HashSet::new(),
             is_by_id: false,
             round: 0,
@@ -87,7 +87,7 @@ impl FetchSession {
         if let Some(partition) = self.kept.swap_remove(&topic_partition) {
             self.kept_sizes.remove(&partition);
         }
-        self.unsettled.insert(topic_partition);
+        self.dirty.insert(topic_partition);
     }
 
     /// Returns the partitions that each request wants.
@@ -180,7 +180,7 @@ impl FetchSession {
     }
 
     /// Returns the request to send in `version`. Ignores the session fields of `wanted`.
-    pub(crate) fn request(&mut self, version: i16, wanted: &FetchRequest) -> &FullFetchRequest {
+    pub(crate) fn request(&mut self, version: i16, wanted: &FetchRequest) -> &FetchRequestWithIds {
         let request = &mut self.request.basic;
         request.replica = wanted.replica;
         request.max_wait = wanted.max_wait;
@@ -203,7 +203,7 @@ impl FetchSession {
             request.partitions.extend(all.cloned());
         }
         let names = wanted.partitions.iter().map(|it| &it.topic_partition);
-        self.unsettled = names.cloned().collect();
+        self.dirty = names.cloned().collect();
         &self.request
     }
 
@@ -211,7 +211,7 @@ impl FetchSession {
     fn add_changes(&mut self, wanted: &[FetchPartition]) {
         self.round = self.round.wrapping_add(1);
         let kept = self
-            .unsettled
+            .dirty
             .iter()
             .filter_map(|topic_partition| self.kept.get(topic_partition));
         for partition in wanted.iter().chain(kept) {
@@ -219,7 +219,7 @@ impl FetchSession {
                 self.request.basic.partitions.push(partition.clone());
             }
         }
-        for topic_partition in &self.unsettled {
+        for topic_partition in &self.dirty {
             if self
                 .sent
                 .get(topic_partition)

@@ -60,7 +60,7 @@ pub(crate) struct RequestChannel {
     /// A method that needs both the channel and the connection takes it out, and puts it back if it stays usable.
     connection: Option<Connection>,
     /// Rises with each change of the connection, so that a fetch session notices it.
-    pub(super) connections: u64,
+    pub(super) connection_generation: u64,
     /// The delay that a quota has demanded in the last response. This copy outlives the connection. The connection has
     /// its own copy for its next borrower, which would otherwise mistake the delay for silence.
     throttle: Throttle,
@@ -79,7 +79,7 @@ impl RequestChannel {
             dialer: Dialer::new(address, options, canceller),
             pool_user: None,
             connection: None,
-            connections: 0,
+            connection_generation: 0,
             throttle: Throttle::None,
             frame: Vec::new(),
         }
@@ -238,7 +238,7 @@ impl RequestChannel {
         if let Some(open) = self.connection.take() {
             return Ok(open);
         }
-        self.connections += 1;
+        self.connection_generation += 1;
         match &mut self.pool_user {
             Some(pool_user) if self.dialer.optional.is_none() => {
                 pool_user.acquire(&mut self.dialer)
@@ -254,7 +254,7 @@ impl RequestChannel {
         if let Some(pool_user) = &self.pool_user {
             pool_user.record_distance(connection.stream.distance);
         }
-        self.connections += 1;
+        self.connection_generation += 1;
         Ok(())
     }
 
@@ -437,7 +437,7 @@ impl RequestChannel {
     fn send_again(&mut self, new: &mut Connection) -> Result<Instant, Error> {
         log::debug!("replacing a silent connection to {}", self.dialer.address);
         self.pool_user.iter().for_each(PoolUser::close_idle);
-        self.connections += 1;
+        self.connection_generation += 1;
         let deadline = self.deadline();
         new.stream.socket().set_deadline(deadline);
         new.stream.send(&mut self.frame).map(|()| deadline)

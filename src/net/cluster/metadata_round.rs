@@ -28,7 +28,7 @@ use crate::net::broker::transport::{is_connection_refused, is_timeout};
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::cluster::metadata_round::decided_leaders::DecidedLeaders;
-use crate::net::cluster::metadata_round::quorum::{ChosenResponse, Opinion, Quorum};
+use crate::net::cluster::metadata_round::quorum::{BrokerResponse, ChosenResponse, Quorum};
 use crate::protocol::{
     FullMetadata, FullMetadataRequest, MetadataRequest, MetadataResponse, Request,
 };
@@ -162,7 +162,7 @@ impl MetadataRound<'_> {
             }
             self.learn_brokers(&broker, &response.basic.brokers, &mut queue);
             let sender = real_id(&broker, &response);
-            quorum.add(Opinion::new(sender, response, is_doubtful));
+            quorum.add(BrokerResponse::new(sender, response, is_doubtful));
             self.prune_queue(&mut queue, &tried, &quorum);
         }
         self.conclude(quorum, failures, registered)

@@ -37,13 +37,12 @@ pub(crate) struct Generation {
 
 /// Sends commits to the coordinator one at a time, so that they keep their order.
 pub(crate) struct OffsetChannel {
-    group: String,
     channel: CoordinatorChannel,
     /// The most offsets in one request. Lowered when the coordinator rejects a commit as too large.
     most_offsets: AtomicUsize,
     /// Whether the coordinator has rejected the text of an origin as too long.
-    omits_texts: AtomicBool,
-    /// As `omits_texts`, for the cluster id in it. The rest may fit, and prevents losses.
+    omits_metadata: AtomicBool,
+    /// As `omits_metadata`, for the cluster id in it. The rest may fit, and prevents losses.
     omits_cluster: AtomicBool,
     /// Called after each response that brings a commit closer to its end.
     pub(crate) on_progress: Box<dyn Fn() + Send + Sync>,
@@ -52,10 +51,9 @@ pub(crate) struct OffsetChannel {
 impl OffsetChannel {
     pub(crate) fn new(directory: Arc<dyn BrokerDirectory>, options: CoordinatorOptions) -> Self {
         Self {
-            group: options.group.clone(),
             channel: CoordinatorChannel::new(directory, options),
             most_offsets: AtomicUsize::new(usize::MAX),
-            omits_texts: AtomicBool::new(false),
+            omits_metadata: AtomicBool::new(false),
             omits_cluster: AtomicBool::new(false),
             on_progress: Box::new(|| ()),
         }
@@ -123,12 +121,12 @@ impl OffsetChannel {
 
     /// Makes all later commits omit the texts of origins. Returns `false` if they did so already.
     fn omit_texts(&self) -> bool {
-        let is_new = !self.omits_texts.swap(true, Ordering::Relaxed);
+        let is_new = !self.omits_metadata.swap(true, Ordering::Relaxed);
         if is_new {
             log::warn!(
                 "group {} commits without metadata, so it can miss the start of an added partition or a recreated \
                  topic; raise offset.metadata.max.bytes on the brokers",
-                self.group
+                self.channel.options.group
             );
         }
         is_new
@@ -142,7 +140,7 @@ impl OffsetChannel {
         generation: Option<Generation>,
         end: &CallEnd,
     ) -> Result<Vec<Result<(), Error>>, Error> {
-        let has_texts = !self.omits_texts.load(Ordering::Relaxed);
+        let has_texts = !self.omits_metadata.load(Ordering::Relaxed);
         let identity = self.channel.directory.identity();
         let cluster = identity
             .id()
@@ -160,7 +158,7 @@ impl OffsetChannel {
             }
         });
         let request = FullCommitRequest {
-            group: self.group.clone(),
+            group: self.channel.options.group.clone(),
             generation: generation.as_ref().map(|it| it.number),
             member: generation.iter().map(|it| it.member.as_str()).collect(),
             partitions: partitions.collect(),
@@ -202,7 +200,7 @@ impl OffsetChannel {
         end: &CallEnd,
     ) -> Result<Vec<Result<Option<KafkaOffset>, Error>>, Error> {
         let basic = OffsetFetchRequest {
-            group: self.group.clone(),
+            group: self.channel.options.group.clone(),
             partitions: Some(partitions.to_vec()),
         };
         let request = FullOffsetFetchRequest {

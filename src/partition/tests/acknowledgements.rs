@@ -7,9 +7,9 @@ fn a_release_keeps_the_position_before_unfinished_messages() {
     type Handler = fn(&mut PartitionState);
     let rows: [(Handler, i64); 4] = [
         (|_| (), 6),
-        (|it| it.acks.discard(id(6)), 6),
+        (|it| it.acks.mark_for_redelivery(id(6)), 6),
         (|it| assert!(it.acks.acknowledge(id(6))), 8),
-        (|it| it.acks.discard(id(5)), 6),
+        (|it| it.acks.mark_for_redelivery(id(5)), 6),
     ];
     for (handle, expected) in rows {
         let mut state = returned_5_to_7();

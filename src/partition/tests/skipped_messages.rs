@@ -30,7 +30,7 @@ fn a_skip_applies_to_no_message_after_a_seek_or_a_reset() {
         let ticket = fetch(&mut state);
         let start = state.pass_damage(ticket, DAMAGED, Some(20));
         assert!(
-            matches!(start, SetStart::At(it, 0) if it == ticket),
+            matches!(start, UsablePart::At(it, 0) if it == ticket),
             "{start:?}"
         );
     }

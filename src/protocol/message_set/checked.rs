@@ -27,9 +27,9 @@ pub(crate) struct Checked {
 
 /// The memory of hints that were read. Reusing it avoids the page faults of a new allocation.
 #[derive(Debug, Default)]
-pub(crate) struct Hints(Vec<Hint>);
+pub(crate) struct SpareHintBuffer(Vec<Hint>);
 
-impl Hints {
+impl SpareHintBuffer {
     pub(crate) fn bytes(&self) -> usize {
         Hint::bytes_of(self.0.capacity())
     }
@@ -124,7 +124,7 @@ impl Checked {
         message: &RawMessage,
         end: usize,
         set_size: usize,
-        spare: &mut Hints,
+        spare: &mut SpareHintBuffer,
     ) -> Option<()> {
         if self.hints.len() == self.hints.capacity() {
             self.reserve(message.offset, message.timestamp, end, set_size, spare)?;
@@ -148,7 +148,7 @@ impl Checked {
         timestamp: Option<Timestamp>,
         end: usize,
         set_size: usize,
-        spare: &mut Hints,
+        spare: &mut SpareHintBuffer,
     ) -> Option<()> {
         let average = end / (self.hints.len() + 1);
         if average < MIN_HINTED {
@@ -168,9 +168,9 @@ impl Checked {
     }
 
     /// Forgets the hints, and returns their memory.
-    pub(super) fn take_hints(&mut self) -> Hints {
+    pub(super) fn take_hints(&mut self) -> SpareHintBuffer {
         self.hints.clear();
-        Hints(mem::take(&mut self.hints))
+        SpareHintBuffer(mem::take(&mut self.hints))
     }
 
     /// Forgets the entries after `end`, which are cut off.

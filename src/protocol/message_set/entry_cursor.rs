@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use crate::protocol::message_set::aborted_transactions::AbortedTransactions;
-use crate::protocol::message_set::checked::{Checked, Hints};
+use crate::protocol::message_set::checked::{Checked, SpareHintBuffer};
 use crate::protocol::message_set::codec::Codec;
 use crate::protocol::message_set::corrupt_message::{CorruptMessage, CorruptReason};
 use crate::protocol::message_set::entry::{Content, Entry, RawWrapper};
@@ -61,11 +61,11 @@ struct Parent {
 impl EntryCursor {
     /// Starts at the beginning of an outer set.
     pub(crate) fn outer() -> Self {
-        Self::without(AbortedTransactions::default())
+        Self::skipping_aborted(AbortedTransactions::default())
     }
 
     /// Starts at the beginning of an outer set, and skips aborted transactions.
-    pub(crate) fn without(aborted: AbortedTransactions) -> Self {
+    pub(crate) fn skipping_aborted(aborted: AbortedTransactions) -> Self {
         Self {
             aborted,
             ..Self::at_start(Nesting::Outer)
@@ -78,7 +78,7 @@ impl EntryCursor {
     }
 
     /// Forgets the fetcher's hints, and returns their memory.
-    pub(crate) fn take_hints(&mut self) -> Hints {
+    pub(crate) fn take_hints(&mut self) -> SpareHintBuffer {
         self.checked.take_hints()
     }
 
@@ -147,8 +147,8 @@ impl EntryCursor {
         set: &[u8],
         visitor: &mut V,
     ) -> ControlFlow<V::Break> {
-        if self.batch.is_some() {
-            return self.visit_records(set, visitor);
+        if let Some(batch) = &mut self.batch {
+            return batch.visit(set, &mut self.position, visitor);
         }
         if self.hints_read < self.checked.hinted() {
             let (read, position) = (&mut self.hints_read, &mut self.position);
@@ -161,14 +161,6 @@ impl EntryCursor {
             Some(0) => self.visit_messages::<0, V>(set, visitor),
             _ => self.visit_messages::<1, V>(set, visitor),
         }
-    }
-
-    #[inline(always)]
-    fn visit_records<V: Visitor>(&mut self, set: &[u8], visitor: &mut V) -> ControlFlow<V::Break> {
-        let Some(batch) = &mut self.batch else {
-            return ControlFlow::Continue(());
-        };
-        batch.visit(set, &mut self.position, visitor)
     }
 
     #[inline(always)]

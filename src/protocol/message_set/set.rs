@@ -34,7 +34,7 @@ impl MessageSet {
     /// Like [`messages`](Self::messages), without the messages of aborted transactions.
     pub fn committed_messages(&self, aborted: &[AbortedTransaction]) -> Messages {
         let aborted = AbortedTransactions::new(aborted.to_vec());
-        let cursor = EntryCursor::without(aborted);
+        let cursor = EntryCursor::skipping_aborted(aborted);
         Messages::new(self.bytes.clone(), cursor, Self::DEFAULT_LIMIT)
     }
 

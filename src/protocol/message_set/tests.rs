@@ -10,8 +10,8 @@ use proptest::prelude::{ProptestConfig, Strategy, any};
 use proptest::{option, prop_assert_eq, proptest};
 
 use crate::protocol::message_set::{
-    Arrival, Codec, CorruptMessage, CorruptReason, Entry, EntryCursor, MessageAndOffset,
-    MessageFormat, MessageSet, MessageSetBuilder, Outline, SetEnd,
+    Codec, CorruptMessage, CorruptReason, Entry, EntryCursor, MessageAndOffset, MessageFormat,
+    MessageSet, MessageSetBuilder, Outline, SetChecker, SetEnd,
 };
 
 use harness::*;
@@ -58,7 +58,7 @@ fn outline_ends_before_last_batch_with_damaged_length() {
     };
     let outline = |last: &[u8]| {
         let set = [&batch(3), last].concat();
-        Arrival::new(3, Some(10_000), set.len()).finish(&set).0
+        SetChecker::new(3, Some(10_000), set.len()).finish(&set).0
     };
     let mut last = batch(4);
     // Flips a bit in the last offset of the batch.

@@ -131,9 +131,9 @@ impl ClusterState {
         AppendRules {
             max_bytes: self.settings.message_max_bytes,
             format,
-            known: behaviour.message_format,
+            newest_format: behaviour.message_format,
             has_zstd: behaviour.has_zstd,
-            flattens: behaviour.flattens_produced_sets,
+            is_before_0_10: behaviour.flattens_produced_sets,
             log_append_time: stamps.then_some(now),
             source,
         }

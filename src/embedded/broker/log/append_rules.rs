@@ -17,11 +17,11 @@ pub(crate) struct AppendRules {
     /// The format in which messages are stored.
     pub(crate) format: MessageFormat,
     /// The newest format that the broker can read.
-    pub(crate) known: MessageFormat,
+    pub(crate) newest_format: MessageFormat,
     /// Whether the broker knows the codec zstd.
     pub(crate) has_zstd: bool,
     /// Whether sets are stored as by Kafka 0.8 and 0.9.
-    pub(crate) flattens: bool,
+    pub(crate) is_before_0_10: bool,
     /// The new timestamp of the messages, in milliseconds since 1970. `None` keeps those of the producer.
     pub(crate) log_append_time: Option<i64>,
     pub(crate) source: AppendSource,
@@ -67,7 +67,7 @@ impl AppendRules {
             self.keep(set.as_bytes(), MessageFormat::V2, 1, &mut assigned);
             return Ok(assigned);
         }
-        if self.flattens {
+        if self.is_before_0_10 {
             let codec = self.inspect_flat(set)?;
             self.rebuild(set.clone(), codec, &mut assigned)?;
             return Ok(assigned);
@@ -80,7 +80,7 @@ impl AppendRules {
             let bytes = bytes.unwrap_or_default();
             self.check_size(bytes.len())?;
             let format = MessageFormat::of_magic(entry.magic());
-            let format = format.filter(|format| *format <= self.known);
+            let format = format.filter(|format| *format <= self.newest_format);
             let format = format.ok_or(ErrorCode::CorruptMessage)?;
             let found = self.inspect(bytes, entry.offset, format)?;
             if found.codec.is_none() && format != self.format && format < MessageFormat::V2 {
@@ -143,7 +143,7 @@ impl AppendRules {
         let first = first.ok_or(ErrorCode::CorruptMessage)?;
         let Entry::Wrapper(wrapper) = first else {
             let relative = count_from(&mut EntryCursor::outer(), entry, offset)?;
-            return found(None, relative, format, entry);
+            return check_record_count(None, relative, format, entry);
         };
         if wrapper.codec == Codec::Zstd && (format < MessageFormat::V2 || !self.has_zstd) {
             return Err(ErrorCode::UnsupportedCompressionType);
@@ -163,7 +163,7 @@ impl AppendRules {
             }
             MessageFormat::V2 => counted,
         };
-        found(Some(wrapper.codec), relative, format, entry)
+        check_record_count(Some(wrapper.codec), relative, format, entry)
     }
 
     fn keep(&self, entry: &[u8], format: MessageFormat, messages: i64, assigned: &mut AssignedSet) {
@@ -237,7 +237,7 @@ fn count_from(cursor: &mut EntryCursor, set: &[u8], first: i64) -> Result<(i64, 
 }
 
 /// Rejects a batch whose number of records differs from its range of offsets.
-fn found(
+fn check_record_count(
     codec: Option<Codec>,
     (messages, is_relative): (i64, bool),
     format: MessageFormat,
@@ -273,9 +273,9 @@ mod tests {
         let rules = AppendRules {
             max_bytes,
             format: MessageFormat::V0,
-            known: MessageFormat::V0,
+            newest_format: MessageFormat::V0,
             has_zstd: true,
-            flattens: true,
+            is_before_0_10: true,
             source: AppendSource::Producer,
             log_append_time: None,
         };

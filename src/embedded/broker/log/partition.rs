@@ -385,9 +385,9 @@ mod tests {
     const RULES: AppendRules = AppendRules {
         max_bytes: 100,
         format: MessageFormat::V0,
-        known: MessageFormat::V0,
+        newest_format: MessageFormat::V0,
         has_zstd: false,
-        flattens: true,
+        is_before_0_10: true,
         source: AppendSource::Producer,
         log_append_time: None,
     };

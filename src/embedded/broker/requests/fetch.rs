@@ -42,7 +42,7 @@ impl RequestHandler {
             let partitions = request.partitions.iter();
             return FetchResponse {
                 partitions: partitions
-                    .map(|wanted| fetched(wanted, Err(code)))
+                    .map(|wanted| partition_response(wanted, Err(code)))
                     .collect(),
                 ..FetchResponse::default()
             };
@@ -76,8 +76,8 @@ impl RequestHandler {
         let parts = fetch.wanted.iter().zip(found);
         let mut partitions: Vec<FetchedPartition> = parts
             .map(|(wanted, found)| {
-                let readable = found.and_then(|found| found.readable(context.version, wanted));
-                fetched(wanted, readable)
+                let readable = found.and_then(|found| found.down_convert(context.version, wanted));
+                partition_response(wanted, readable)
             })
             .collect();
         let is_old = self.shared.read(|state| state.version(self.id)) < BrokerVersion::V4_4;
@@ -123,7 +123,7 @@ impl RequestHandler {
 
     fn slowest_remote_read(&self, version: i16, wanted: &[FetchPartition]) -> Option<Duration> {
         self.shared.read(|state| {
-            let times = named(state, version, wanted)
+            let times = resolve_topic_ids(state, version, wanted)
                 .flatten()
                 .filter_map(|wanted| {
                     let partition = state.partition(&wanted.topic_partition)?;
@@ -165,7 +165,7 @@ impl RequestHandler {
             }
             Ok(found)
         };
-        named(state, version, wanted)
+        resolve_topic_ids(state, version, wanted)
             .map(|it| read_one(&*it?))
             .collect()
     }
@@ -193,7 +193,7 @@ impl RequestHandler {
                 (log, high_watermark.min(log.log_end()))
             }
             _ => (
-                readable(partition, self.id, request.replica)?,
+                log_for_replica(partition, self.id, request.replica)?,
                 high_watermark,
             ),
         };
@@ -240,7 +240,7 @@ impl LogRead {
     /// Converts the messages to a format that this version of the request supports.
     ///
     /// An incomplete entry stays as it is, so that the client can see that its `max_bytes` is too small.
-    fn readable(self, version: i16, wanted: &FetchPartition) -> Result<Self, ErrorCode> {
+    fn down_convert(self, version: i16, wanted: &FetchPartition) -> Result<Self, ErrorCode> {
         let format = match version {
             ..=1 => MessageFormat::V0,
             2..=3 => MessageFormat::V1,
@@ -274,7 +274,7 @@ impl LogRead {
 /// Returns the partitions with the present names of their topics, if `version` has ids.
 ///
 /// Unlike Kafka, a session keeps no names, so the error for a deleted topic is never `InconsistentTopicId`.
-fn named<'a>(
+fn resolve_topic_ids<'a>(
     state: &'a ClusterState,
     version: i16,
     wanted: &'a [FetchPartition],
@@ -302,7 +302,7 @@ fn high_watermark(part: &Result<LogRead, ErrorCode>) -> i64 {
 }
 
 /// Returns the log of `broker`, if `replica` may read it there.
-pub(crate) fn readable(
+pub(crate) fn log_for_replica(
     partition: &Partition,
     broker: i32,
     replica: Replica,
@@ -314,7 +314,10 @@ pub(crate) fn readable(
 }
 
 /// Builds the response for one partition.
-fn fetched(wanted: &FetchPartition, found: Result<LogRead, ErrorCode>) -> FetchedPartition {
+fn partition_response(
+    wanted: &FetchPartition,
+    found: Result<LogRead, ErrorCode>,
+) -> FetchedPartition {
     let header = match &found {
         Ok(found) => PartitionHeader {
             high_watermark: Some(found.high_watermark),

@@ -66,7 +66,7 @@ impl RequestHandler {
         context: &RequestContext<'_>,
     ) -> FullCommitResponse {
         if let Err(code) = self.authorize(AccessRight::ReadGroup, &request.group) {
-            return committed(request, |_| Err(code));
+            return commit_response(request, |_| Err(code));
         }
         match context.version {
             0 => self.commit_to_zookeeper(request, context),
@@ -127,7 +127,7 @@ impl RequestHandler {
         request: &FullCommitRequest,
         context: &RequestContext<'_>,
     ) -> FullCommitResponse {
-        committed(request, |partition| {
+        commit_response(request, |partition| {
             context.check()?;
             self.authorize(AccessRight::ReadTopic, partition.topic_partition.topic())?;
             self.check_known(&partition.topic_partition)?;
@@ -147,7 +147,7 @@ impl RequestHandler {
         request: &OffsetFetchRequest,
         context: &RequestContext<'_>,
     ) -> FullOffsetFetchResponse {
-        fetched(request.partitions.iter().flatten(), |tp| {
+        fetch_response(request.partitions.iter().flatten(), |tp| {
             context.check()?;
             self.authorize(self.behaviour().right_to_fetch_offsets, &request.group)?;
             self.authorize(AccessRight::DescribeTopic, tp.topic())?;
@@ -179,7 +179,7 @@ impl RequestHandler {
             Ok(())
         };
         let mut records = Vec::new();
-        let mut checked = committed(request, |partition| {
+        let mut checked = commit_response(request, |partition| {
             context.check()?;
             self.authorize(AccessRight::ReadTopic, partition.topic_partition.topic())?;
             admitted?;
@@ -227,7 +227,7 @@ impl RequestHandler {
             Some(partitions) => partitions.iter().collect::<Vec<_>>(),
             None => all.filter(|tp| check_topic(tp).is_ok()).collect(),
         };
-        fetched(wanted, |tp| {
+        fetch_response(wanted, |tp| {
             admitted?;
             check_topic(tp)?;
             if behaviour.checks_topics_first {
@@ -349,7 +349,7 @@ fn record(
     (key, stored)
 }
 
-fn committed(
+fn commit_response(
     request: &FullCommitRequest,
     mut commit: impl FnMut(&FullCommitPartition) -> Result<(), ErrorCode>,
 ) -> FullCommitResponse {
@@ -363,7 +363,7 @@ fn committed(
     }
 }
 
-fn fetched<'a>(
+fn fetch_response<'a>(
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
     mut fetch: impl FnMut(
         &TopicPartition,

@@ -7,7 +7,7 @@ use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::log::replica_log::{ReplicaLog, StoredEntry};
 use crate::embedded::broker::log::transaction_batch::TransactionBatch;
-use crate::embedded::broker::requests::fetch::readable;
+use crate::embedded::broker::requests::fetch::log_for_replica;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
 use crate::protocol::{
@@ -60,7 +60,7 @@ impl RequestHandler {
             }
             (version, time) => self.shared.read(|state| {
                 let partition = state.known(tp)?;
-                let log = readable(partition, self.id, request.replica)?;
+                let log = log_for_replica(partition, self.id, request.replica)?;
                 let offsets = match time {
                     _ if version == 0 => before(partition, log, request.replica, wanted),
                     OffsetTime::Earliest => vec![log.log_start()],
@@ -82,7 +82,7 @@ impl RequestHandler {
         // Decompresses without the lock of the state.
         let (files, range) = self.shared.read(|state| {
             let partition = state.known(&wanted.topic_partition)?;
-            let log = readable(partition, self.id, request.replica)?;
+            let log = log_for_replica(partition, self.id, request.replica)?;
             if state.message_format(self.id) == MessageFormat::V0 {
                 return Err(ErrorCode::UnsupportedForMessageFormat);
             }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::protocol::{
-    FullFetchRequest, FullFetchResponse, MessageSet, ProduceRequest, ProduceResponse,
+    FetchRequestWithIds, FetchResponseWithIds, MessageSet, ProduceRequest, ProduceResponse,
 };
 
 /// The longest time that a response can contain.
@@ -13,17 +13,17 @@ const LONGEST: Duration = Duration::from_millis(i32::MAX.unsigned_abs() as u64);
 impl RequestHandler {
     pub(super) fn fetch_within_quota(
         &self,
-        request: &FullFetchRequest,
+        request: &FetchRequestWithIds,
         context: &RequestContext<'_>,
-    ) -> FullFetchResponse {
+    ) -> FetchResponseWithIds {
         let mut response = self.fetch(&request.basic, context);
         let sets = response.partitions.iter().map(|it| &it.message_set);
         response.throttle_time = self
             .throttle(sets, true, context)
             .or(response.throttle_time);
-        FullFetchResponse {
+        FetchResponseWithIds {
             basic: response,
-            ..FullFetchResponse::default()
+            ..FetchResponseWithIds::default()
         }
     }
 

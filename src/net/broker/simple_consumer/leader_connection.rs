@@ -80,7 +80,7 @@ impl LeaderConnection for SimpleConsumer {
         let attempt = |channel: &mut RequestChannel| {
             let version = fetch_version(channel, session)?;
             session.use_version(version);
-            session.use_connection(channel.connections);
+            session.use_connection(channel.connection_generation);
             match fetch_once(channel, version, session, request) {
                 // The broker has dropped the session. The next request is a full one.
                 Err(Error::Refused { code, .. })

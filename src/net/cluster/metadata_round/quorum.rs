@@ -32,11 +32,11 @@ const MAX_OPINIONS: usize = 8;
 /// A broker that is cut off from its cluster responds from old metadata, and does not know that.
 #[derive(Default)]
 pub(super) struct Quorum {
-    opinions: Vec<Opinion>,
+    opinions: Vec<BrokerResponse>,
 }
 
 /// The response of one broker.
-pub(super) struct Opinion {
+pub(super) struct BrokerResponse {
     /// `None` for a bootstrap server that the response does not list. It can be another name of any broker.
     broker: Option<i32>,
     response: FullMetadata,
@@ -64,7 +64,7 @@ pub(super) enum LeaderSupport {
 }
 
 impl Quorum {
-    pub(super) fn add(&mut self, opinion: Opinion) {
+    pub(super) fn add(&mut self, opinion: BrokerResponse) {
         self.opinions.push(opinion);
     }
 
@@ -84,8 +84,8 @@ impl Quorum {
 
     /// Returns whether the responses suffice: two that agree and raise no doubt, or else three.
     pub(super) fn is_complete(&self) -> bool {
-        let is_confirmed = |it: &Opinion| !it.is_doubtful && self.supporters(it) >= 2;
-        self.witnesses(|_| true) >= MAX_WITNESSES
+        let is_confirmed = |it: &BrokerResponse| !it.is_doubtful && self.supporters(it) >= 2;
+        self.distinct_brokers(|_| true) >= MAX_WITNESSES
             || self.opinions.len() >= MAX_OPINIONS
             || self.opinions.iter().any(is_confirmed)
     }
@@ -95,10 +95,12 @@ impl Quorum {
     /// The response of a single broker that lists others counts only with `accepts_single`, and if it raises no doubt.
     pub(super) fn decide(mut self, accepts_single: bool) -> Option<ChosenResponse> {
         // A broker that has just started lacks topics, which does not mean that they were deleted.
-        let key = |(_, it): &(usize, &Opinion)| (self.rank(it), it.leaders.len());
+        let key = |(_, it): &(usize, &BrokerResponse)| (self.rank(it), it.leaders.len());
         let (index, best) = self.opinions.iter().enumerate().max_by_key(key)?;
-        let is_rival = |it: &Opinion| self.rank(it) == self.rank(best) && it.has_other_ids(best);
-        let is_single = self.witnesses(|_| true) < 2 && best.response.basic.brokers.len() > 1;
+        let is_rival =
+            |it: &BrokerResponse| self.rank(it) == self.rank(best) && it.has_other_ids(best);
+        let is_single =
+            self.distinct_brokers(|_| true) < 2 && best.response.basic.brokers.len() > 1;
         if self.opinions.iter().any(is_rival) || is_single && (best.is_doubtful || !accepts_single)
         {
             return None;
@@ -114,13 +116,13 @@ impl Quorum {
 
     /// Returns the support for `leader`. `None` if no second broker names it, but all responses have leader epochs.
     fn support(&self, partition: &TopicPartition, leader: Option<i32>) -> Option<LeaderSupport> {
-        let names_leader = |it: &Opinion| it.leaders.get(partition) == Some(&leader);
-        let has_epoch = |it: &Opinion| it.response.leader_epochs.contains_key(partition);
+        let names_leader = |it: &BrokerResponse| it.leaders.get(partition) == Some(&leader);
+        let has_epoch = |it: &BrokerResponse| it.response.leader_epochs.contains_key(partition);
         let mut reports = self
             .opinions
             .iter()
             .filter(|it| it.leaders.contains_key(partition));
-        if self.witnesses(names_leader) >= 2 {
+        if self.distinct_brokers(names_leader) >= 2 {
             Some(LeaderSupport::Agreed)
         } else if reports.clone().all(has_epoch) {
             None
@@ -132,7 +134,7 @@ impl Quorum {
     }
 
     /// Orders the responses by the evidence for them, the strongest first.
-    fn rank(&self, opinion: &Opinion) -> (bool, usize, bool) {
+    fn rank(&self, opinion: &BrokerResponse) -> (bool, usize, bool) {
         let mut all = self.opinions.iter();
         let is_behind = all.clone().any(|it| opinion.is_behind(it));
         let is_expelled = all.any(|it| opinion.is_expelled_by(it));
@@ -143,18 +145,18 @@ impl Quorum {
         )
     }
 
-    fn supporters(&self, opinion: &Opinion) -> usize {
-        self.witnesses(|it| it.agrees_with(opinion))
+    fn supporters(&self, opinion: &BrokerResponse) -> usize {
+        self.distinct_brokers(|it| it.agrees_with(opinion))
     }
 
     /// Counts the different brokers whose response is `wanted`.
-    fn witnesses(&self, wanted: impl Fn(&Opinion) -> bool) -> usize {
+    fn distinct_brokers(&self, wanted: impl Fn(&BrokerResponse) -> bool) -> usize {
         let opinions = self.opinions.iter().filter(|it| wanted(it));
         BTreeSet::from_iter(opinions.filter_map(|it| it.broker)).len()
     }
 }
 
-impl Opinion {
+impl BrokerResponse {
     pub(super) fn new(broker: Option<i32>, response: FullMetadata, is_doubtful: bool) -> Self {
         let mut leaders = BTreeMap::new();
         for topic in &response.basic.topics {
@@ -234,7 +236,7 @@ mod tests {
     /// The id, the leader and the leader epoch of a topic with one partition.
     type Topic = Option<(u128, i32, Option<i32>)>;
 
-    fn opinion(broker: i32, listed: &[i32], topic: Topic) -> Opinion {
+    fn opinion(broker: i32, listed: &[i32], topic: Topic) -> BrokerResponse {
         let mut response = FullMetadata::default();
         let address = BrokerAddress::new("host", 1);
         let broker_of = |id: &i32| Broker {
@@ -264,7 +266,7 @@ mod tests {
                 partitions: vec![partition],
             });
         }
-        Opinion::new((broker >= 0).then_some(broker), response, false)
+        BrokerResponse::new((broker >= 0).then_some(broker), response, false)
     }
 
     /// Returns the broker whose response counts, which must not depend on the order.

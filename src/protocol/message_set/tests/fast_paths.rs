@@ -14,7 +14,7 @@ fn visits_of_damaged_sets_equal_the_general_path() {
     for format in ALL {
         for set in damaged_sets(format) {
             compare(&set, &EntryCursor::outer(), EntryCursor::outer());
-            let mut arrival = Arrival::new(0, None, set.len());
+            let mut arrival = SetChecker::new(0, None, set.len());
             arrival.advance(&set[..set.len() / 2]);
             let (outline, checked) = arrival.finish(&set);
             let valid = &set[..outline.valid_bytes];

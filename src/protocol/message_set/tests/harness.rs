@@ -73,7 +73,7 @@ pub(super) fn first_error(set: &MessageSet) -> CorruptMessage {
 
 /// The last offset and the error of a set fetched at offset 3 with high watermark 5.
 pub(super) fn fetched_at_3(set: &[u8]) -> (Option<i64>, Option<CorruptReason>) {
-    let outline = Arrival::new(3, Some(5), set.len()).finish(set).0;
+    let outline = SetChecker::new(3, Some(5), set.len()).finish(set).0;
     let reason = match outline.end {
         SetEnd::Corrupt(reason) => Some(reason),
         SetEnd::Whole => None,

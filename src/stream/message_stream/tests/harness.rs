@@ -1,7 +1,7 @@
 //! The setup that these tests share.
 
 use super::*;
-use crate::protocol::Arrival;
+use crate::protocol::SetChecker;
 
 /// A stream of the partition `orders/0`. The tests take the place of the fetcher.
 pub(super) struct StreamHarness {
@@ -120,7 +120,8 @@ impl StreamHarness {
         aborted: AbortedTransactions,
     ) {
         let bytes = set.as_ref().to_vec();
-        let (_, checked) = Arrival::new(self.position().offset, None, bytes.len()).finish(&bytes);
+        let (_, checked) =
+            SetChecker::new(self.position().offset, None, bytes.len()).finish(&bytes);
         let set = PooledBuffer::whole(bytes, &self.pool).with_checked(checked);
         let chunk = Chunk {
             high_watermark: Some(1000),

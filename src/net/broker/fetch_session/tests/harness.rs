@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::net::LeaderConnection;
-use crate::protocol::{ArrivingSet, FullFetchResponse};
+use crate::protocol::{ArrivingSet, FetchResponseWithIds};
 
 pub(super) const SESSION: i32 = 77;
 
@@ -27,7 +27,7 @@ impl SessionHarness {
         let (received, script) = (Arc::clone(&requests), Arc::clone(&responses));
         let broker = FakeBrokerBuilder::default()
             .respond(move |_: ApiVersionsRequest| serving_fetch(most))
-            .respond(move |request: FullFetchRequest| {
+            .respond(move |request: FetchRequestWithIds| {
                 received.lock().push(request.basic);
                 let mut script = script.lock();
                 let basic = if script.is_empty() {
@@ -35,9 +35,9 @@ impl SessionHarness {
                 } else {
                     script.remove(0)
                 };
-                FullFetchResponse {
+                FetchResponseWithIds {
                     basic,
-                    ..FullFetchResponse::default()
+                    ..FetchResponseWithIds::default()
                 }
             })
             .start();

@@ -20,25 +20,25 @@ pub(crate) const HIGHEST_FETCH: i16 = 13;
 
 /// A request or a response, with the ids of its topics.
 #[derive(Debug, Default)]
-pub(crate) struct FullFetch<T> {
+pub(crate) struct FetchWithIds<T> {
     pub(crate) basic: T,
     pub(crate) topics: Arc<TopicTable>,
 }
 
-pub(crate) type FullFetchRequest = FullFetch<FetchRequest>;
-pub(crate) type FullFetchResponse = FullFetch<FetchResponse>;
+pub(crate) type FetchRequestWithIds = FetchWithIds<FetchRequest>;
+pub(crate) type FetchResponseWithIds = FetchWithIds<FetchResponse>;
 
-impl<T> FullFetch<T> {
-    /// Reads the header of the response. Before version 3, each message set may have `most` bytes.
+impl<T> FetchWithIds<T> {
+    /// Reads the header of the response. Before version 3, each message set may have `max_set_bytes` bytes.
     pub(crate) fn begin_response(
         &self,
         version: i16,
-        most: usize,
+        max_set_bytes: usize,
         body: &mut Reader<'_>,
     ) -> Result<FetchDecoder, DecodeError> {
         body.topics = self.table_in(version);
-        begin_reading::<FullFetchRequest>(version, body)?;
-        FetchDecoder::new(most, body)
+        begin_reading::<FetchRequestWithIds>(version, body)?;
+        FetchDecoder::new(max_set_bytes, body)
     }
 
     fn table_in(&self, version: i16) -> Option<Arc<TopicTable>> {
@@ -46,7 +46,7 @@ impl<T> FullFetch<T> {
     }
 }
 
-impl<T: Field + Default> Field for FullFetch<T> {
+impl<T: Field + Default> Field for FetchWithIds<T> {
     fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
         body.topics = self.table_in(body.version);
         self.basic.write(name, body)
