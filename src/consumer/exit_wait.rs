@@ -3,9 +3,12 @@
 //! The process ends when `main` returns. The member would then skip its last commit, and keep its partitions until its
 //! session expires.
 //!
-//! If the application has begun the shutdown, only a destructor of the thread waits, because the program may have
-//! acknowledgements to send after a drop. Windows and musl lack that wait in `main`, so the program calls `shutdown`
-//! again. A program that relies on a signal or the time limit has no such call, so its drops wait: see [`DropWait`].
+//! A thread can wait in two places:
+//!
+//! - **At its end**, in a thread-local destructor ([`ExitWait`]). The program has sent its acknowledgements by then.
+//!   Windows and musl lack this wait in `main`, so a program that has begun the shutdown calls `shutdown` again there.
+//! - **Within a drop** of a stream or handle ([`DropWait`]), but only after a signal or the time limit. A program that
+//!   relies on those has no call of `shutdown` in which it could wait.
 
 use std::cell::RefCell;
 use std::sync::{Arc, OnceLock, Weak};
@@ -15,7 +18,7 @@ use std::time::{Duration, Instant};
 use crate::group::{ConnectorState, Delivery};
 use crate::stream::StreamQueues;
 use crate::sync;
-use crate::thread::StopSignal;
+use crate::thread::{StopSignal, Stopper};
 
 /// How much longer than the wait for messages in flight the end of a thread waits for a shutdown.
 const EXIT_GRACE: Duration = Duration::from_secs(10);
@@ -28,12 +31,87 @@ thread_local! {
     static WAITS: RefCell<Vec<ExitWait>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Waits for a shutdown when it is dropped. Uses the real clock, because it outlives a simulation.
-struct ExitWait {
-    finished: StopSignal,
-    deadline: ExitDeadline,
-    /// Messages in flight of these queues cancel the wait, because their acknowledgements can follow a join.
-    queues: Weak<StreamQueues>,
+/// Lets the application's threads wait for the shutdown of one member.
+#[derive(Default)]
+pub(super) struct ShutdownWait {
+    /// Stopped at the end of the shutdown.
+    finished: Stopper,
+    /// Limits the waits at the ends of threads.
+    exit_deadline: ExitDeadline,
+    /// Limits the waits within drops. Unlike an [`ExitDeadline`], it follows the clock of a simulation.
+    drop_deadline: OnceLock<Instant>,
+}
+
+/// Whether a drop itself blocks during a shutdown.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum DropWait {
+    /// Only the end of the thread waits.
+    Never,
+    /// For a stream, whose thread may acknowledge messages next. A wait would make them miss the last commit.
+    UnlessMessagesInFlight,
+    /// For the application's last handle, after which no other drop could wait.
+    Always,
+}
+
+impl ShutdownWait {
+    /// Makes the end of `main` wait too, if `main` is the caller and any thread later starts to wait.
+    pub(super) fn include_main_thread(&self) {
+        // Another thread cannot always wait, and `thread::scope` returns before the destructors of its threads.
+        if is_main_thread() {
+            wait_at_exit(self.finished.signal(), &self.exit_deadline, Weak::new());
+        }
+    }
+
+    /// Waits for the shutdown that another thread runs: at once as `drop_wait` selects, and at the end of this thread.
+    pub(super) fn keep_process_alive(&self, delivery: &Delivery, drop_wait: DropWait) {
+        if may_shutdown_wait_for_caller(delivery) {
+            return;
+        }
+        // Messages in flight cancel the wait of a thread that the program could join. It cannot join `main`.
+        let queues = if is_main_thread() {
+            Weak::new()
+        } else {
+            Arc::downgrade(&delivery.queues())
+        };
+        self.exit_deadline.start(delivery);
+        if drop_wait != DropWait::Never {
+            self.wait_in_drop(delivery, drop_wait);
+        }
+        wait_at_exit(self.finished.signal(), &self.exit_deadline, queues);
+    }
+
+    /// Ends all waits.
+    pub(super) fn finish(&self) {
+        self.finished.stop();
+    }
+
+    #[cfg(feature = "signals")]
+    pub(super) fn is_finished(&self) -> bool {
+        self.finished.signal().is_stopped()
+    }
+
+    /// Blocks until the member has committed and left its group, or until the deadline.
+    fn wait_in_drop(&self, delivery: &Delivery, drop_wait: DropWait) {
+        let finished = self.finished.signal();
+        let time = longest_wait(delivery);
+        let deadline = *self.drop_deadline.get_or_init(|| sync::now() + time);
+        // The final state precedes `finished`. In between, the shutdown drops the listener, which can hold the last
+        // handle, so it would wait for itself.
+        while delivery.state.get() != ConnectorState::ShutDown && sync::now() < deadline {
+            let may_acknowledge = drop_wait == DropWait::UnlessMessagesInFlight
+                && delivery.queues().has_messages_in_flight();
+            if may_acknowledge || !finished.pause(CHECK_INTERVAL) {
+                return;
+            }
+        }
+    }
+}
+
+/// Returns whether a wait in the calling thread could deadlock with the shutdown.
+fn may_shutdown_wait_for_caller(delivery: &Delivery) -> bool {
+    // The shutdown calls the application's listener and commit hook, which can join any thread but the main one.
+    let may_be_joined = delivery.listener.is_set() || delivery.committer.hook.is_set();
+    delivery.listener.is_caller() || (may_be_joined && !is_main_thread())
 }
 
 /// The end of the waits for one shutdown. No thread waits before it is started. Clones share it.
@@ -45,44 +123,6 @@ impl ExitDeadline {
     pub(super) fn start(&self, delivery: &Delivery) {
         let time = longest_wait(delivery);
         self.0.get_or_init(|| Instant::now() + time);
-    }
-}
-
-/// The waits within drops, for one shutdown.
-#[derive(Default)]
-pub(super) struct DropWait {
-    /// Set by the first wait. Unlike an [`ExitDeadline`], it follows the clock of a simulation.
-    deadline: OnceLock<Instant>,
-}
-
-/// The effect of messages in flight on a [`DropWait`].
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum OnMessagesInFlight {
-    /// For a stream, whose thread may acknowledge them next. After a wait, that would be too late for the last commit.
-    Return,
-    /// For the application's last handle, after which no other drop could wait.
-    Wait,
-}
-
-impl DropWait {
-    /// Blocks until the member has committed and left its group, or until the deadline.
-    pub(super) fn wait(
-        &self,
-        delivery: &Delivery,
-        finished: &StopSignal,
-        on_messages: OnMessagesInFlight,
-    ) {
-        let time = longest_wait(delivery);
-        let deadline = *self.deadline.get_or_init(|| sync::now() + time);
-        // The final state precedes `finished`. In between, the shutdown drops the listener, which can hold the last
-        // handle, so it would wait for itself.
-        while delivery.state.get() != ConnectorState::ShutDown && sync::now() < deadline {
-            let may_acknowledge = on_messages == OnMessagesInFlight::Return
-                && delivery.queues().has_messages_in_flight();
-            if may_acknowledge || !finished.pause(CHECK_INTERVAL) {
-                return;
-            }
-        }
     }
 }
 
@@ -120,6 +160,14 @@ pub(super) fn wait_at_exit(
 
 pub(super) fn is_main_thread() -> bool {
     thread::current().name() == Some("main")
+}
+
+/// Waits for a shutdown when it is dropped. Uses the real clock, because it outlives a simulation.
+struct ExitWait {
+    finished: StopSignal,
+    deadline: ExitDeadline,
+    /// Messages in flight of these queues cancel the wait, because their acknowledgements can follow a join.
+    queues: Weak<StreamQueues>,
 }
 
 impl Drop for ExitWait {
