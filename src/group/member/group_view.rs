@@ -1,4 +1,10 @@
 //! Computes the assignment from the state in ZooKeeper.
+//!
+//! The group has no leader: each member reads the members and the partitions, and computes the same result.
+//!
+//! The strategy decides how much we must read. Suppose we subscribe to `orders`, and another member to the filter `.*`.
+//! `range` assigns each topic separately (`is_by_topic`), so we only test that filter against `orders`. `roundrobin`
+//! distributes the partitions of all topics in one round, so we need every topic that the filter matches.
 
 use std::collections::BTreeSet;
 
@@ -22,9 +28,9 @@ pub(crate) struct GroupView {
     assignor: Box<dyn PartitionAssignor>,
     context: Context,
     stop: StopSignal,
-    /// The topics of this member, in order. With a filter, the topics that passed it.
+    /// The topics of this member, sorted. With a filter, the topics that matched it.
     subscribed_topics: Vec<String>,
-    /// Topics whose nodes were unusable.
+    /// The topics whose znodes were unreadable at the last assignment.
     unusable_topics: Vec<String>,
     pub(in crate::group) problems: ReportedProblems,
 }
@@ -58,67 +64,46 @@ impl GroupView {
 
     /// Returns the assignment of the group, and watches its topics.
     ///
-    /// If filters matter, also watches the list of all topics.
-    ///
-    /// `watched` are the members when the watch was set. `report` gets the topics of this member.
+    /// `watched` has the ids of the members when the caller set its watch. `report` receives what ZooKeeper shows of
+    /// this member's topics, even if the assignment then fails.
     pub(super) fn assign(
         &mut self,
         group: &GroupRegistry,
         watched: &[String],
         report: impl Fn(&Sightings),
     ) -> Result<Assignment, Error> {
-        let mut members = group.watch_registrations()?;
-        if !members.iter().map(|member| &member.id).eq(watched) {
-            return Err(Error::GroupChanged);
-        }
-        let me = members.iter_mut().find(|member| member.id == self.id);
-        // Do not read the subscription of this member from the response, which may be damaged.
-        *me.ok_or(Error::GroupChanged)? = RegisteredMember {
-            id: self.id.clone(),
-            topic_count: self.topic_count.clone(),
-            problem: None,
-            client: None,
-        };
-        let has_filter = |member: &RegisteredMember| member.topic_count.regex().is_some();
-        let other_filters_matter = !self.assignor.is_by_topic() && members.iter().any(has_filter);
-        let all_topics = if self.has_filter() || other_filters_matter {
+        let members = self.read_members(group, watched)?;
+        let all_topics = if self.needs_all_topics(&members) {
             self.topics.watch_topics()?
         } else {
             Vec::new()
         };
-        let mine = self.own_topics(&all_topics)?;
-        let before = std::mem::replace(&mut self.subscribed_topics, names(&mine));
-        if self.has_filter() {
-            let gone = before.into_iter().filter(|it| mine.streams(it) == 0);
-            report(&gone.map(|it| (it, Sighting::Missing)).collect());
+        self.update_subscribed_topics(&all_topics, &report)?;
+        let members = self.resolve_filters(members, &all_topics)?;
+
+        let sightings = self
+            .topics
+            .watch_partitions(&self.topics_to_assign(&members))?;
+        let mut own_sightings = sightings.clone();
+        own_sightings.retain(|topic, _| self.subscribed_topics.binary_search(topic).is_ok());
+        report(&own_sightings);
+
+        let mut problems = unusable_members(group, &members);
+        problems.extend(self.missing_topics(&own_sightings)?);
+        self.record_unusable_topics(&sightings, &mut problems);
+        if let Some(topic) = self.job_topic_without_partitions(&own_sightings) {
+            self.problems.update(problems, &self.context);
+            return Err(TopicRegistry::without_partitions(topic));
         }
-        let judged = if self.assignor.is_by_topic() {
-            &self.subscribed_topics
-        } else {
-            &all_topics
-        };
-        let exclude_internal = self.context.config.exclude_internal_topics();
-        let members: Vec<RegisteredMember> = members
-            .into_iter()
-            .map(|member| {
-                member.resolve_filter(judged, exclude_internal, &|| self.stop.is_stopped())
-            })
-            .collect::<Result<_, _>>()?;
-        let mut found = unusable_members(group, &members);
-        let assignment = self.assign_partitions(&members, &mut found, report)?;
-        let owned: BTreeSet<&str> = assignment
-            .owners
-            .keys()
-            .map(|partition| partition.topic())
-            .collect();
-        let exists = |topic: &str| owned.contains(topic);
-        found.extend(idle_threads(
-            &assignment,
-            &self.id,
-            &self.topic_count,
-            exists,
-        ));
-        self.problems.update(found, &self.context);
+
+        let subscriptions = members.iter().map(|it| (it.id.as_str(), &it.topic_count));
+        let input = AssignmentContext::new(partition_lists(&sightings), subscriptions);
+        let assignment = self.assignor.assign(&input)?;
+        let assigned_topics = BTreeSet::from_iter(assignment.owners.keys().map(|it| it.topic()));
+        let exists = |topic: &str| assigned_topics.contains(topic);
+        let idle = idle_threads(&assignment, &self.id, &self.topic_count, exists);
+        problems.extend(idle);
+        self.problems.update(problems, &self.context);
         Ok(assignment)
     }
 
@@ -169,78 +154,125 @@ impl GroupView {
         Ok(names(&self.own_topics(&all_topics)?) != self.subscribed_topics)
     }
 
-    /// Returns the topics of this member, by name. Unlike filters of other members, its own must not fail.
+    /// Returns the topics of this member, by name. Fails if its filter cannot be evaluated.
     fn own_topics(&self, all_topics: &[String]) -> Result<TopicCount, Error> {
         let exclude_internal = self.context.config.exclude_internal_topics();
         self.topic_count
             .resolve_filter(all_topics, exclude_internal, &|| self.stop.is_stopped())
     }
 
-    /// Reads the partitions and assigns them. Adds problems with topics to `found`.
-    fn assign_partitions(
-        &mut self,
-        members: &[RegisteredMember],
-        found: &mut Vec<Event>,
-        report: impl Fn(&Sightings),
-    ) -> Result<Assignment, Error> {
-        let topics = if self.assignor.is_by_topic() {
-            self.subscribed_topics.clone()
-        } else {
-            let topics = members
-                .iter()
-                .flat_map(|member| member.topic_count.topics());
-            let topics: BTreeSet<&str> = topics.collect();
-            topics.into_iter().map(str::to_owned).collect()
+    // The steps of `assign`, in their order.
+
+    /// Reads and watches the registrations. Fails if the members differ from the `watched` ones, or lack this member.
+    fn read_members(
+        &self,
+        group: &GroupRegistry,
+        watched: &[String],
+    ) -> Result<Vec<RegisteredMember>, Error> {
+        let mut members = group.watch_registrations()?;
+        if !members.iter().map(|member| &member.id).eq(watched) {
+            return Err(Error::GroupChanged);
+        }
+        let me = members.iter_mut().find(|member| member.id == self.id);
+        // Do not read the subscription of this member from the response, which may be damaged.
+        *me.ok_or(Error::GroupChanged)? = RegisteredMember {
+            id: self.id.clone(),
+            topic_count: self.topic_count.clone(),
+            problem: None,
+            client: None,
         };
-        let read = self.topics.watch_partitions(&topics)?;
-        let mut own = read.clone();
-        own.retain(|topic, _| self.subscribed_topics.binary_search(topic).is_ok());
-        report(&own);
-        // A job would skip such a topic and succeed.
-        let is_empty = |it: &Sighting| it.exists() && it.partitions().is_empty();
-        let empty = own
-            .iter()
-            .find(|(_, it)| is_empty(it) && self.context.config.stop_at_end());
-        let failure = empty.map(|(topic, _)| TopicRegistry::without_partitions(topic));
-        found.extend(self.missing_topics(own)?);
-        self.unusable_topics.clear();
-        for (topic, sighting) in &read {
-            if let Sighting::Unreadable { reason, .. } = sighting {
-                let (path, reason) = (TopicRegistry::path_of(topic), reason.clone());
-                found.push(Event::UnusableZnode { path, reason });
-                self.unusable_topics.push(topic.clone());
-            }
-        }
-        if let Some(error) = failure {
-            self.problems.update(std::mem::take(found), &self.context);
-            return Err(error);
-        }
-        let counts = members
-            .iter()
-            .map(|member| (member.id.as_str(), &member.topic_count));
-        self.assignor
-            .assign(&AssignmentContext::new(partition_lists(&read), counts))
+        Ok(members)
     }
 
-    /// Returns an event for each of the member's `own` topics that does not exist.
-    fn missing_topics(&self, mut own: Sightings) -> Result<Vec<Event>, Error> {
-        if let Some(regex) = self.topic_count.regex() {
-            // With a filter, a missing topic was deleted just after the list was read.
-            let regex = regex.to_owned();
-            return Ok(Vec::from_iter(
-                own.is_empty().then_some(Event::NoTopics { regex }),
-            ));
+    /// Returns whether a filter must be tested against all topics of the cluster.
+    fn needs_all_topics(&self, members: &[RegisteredMember]) -> bool {
+        let has_any_filter = members.iter().any(|it| it.topic_count.regex().is_some());
+        self.has_filter() || (has_any_filter && !self.assignor.is_by_topic())
+    }
+
+    /// Updates `subscribed_topics`. Reports those that our filter has lost as missing, since no later step reads them.
+    fn update_subscribed_topics(
+        &mut self,
+        all_topics: &[String],
+        report: impl Fn(&Sightings),
+    ) -> Result<(), Error> {
+        let current = self.own_topics(all_topics)?;
+        let previous = std::mem::replace(&mut self.subscribed_topics, names(&current));
+        if self.has_filter() {
+            let deleted = previous.into_iter().filter(|it| current.streams(it) == 0);
+            report(&deleted.map(|it| (it, Sighting::Missing)).collect());
         }
-        own.retain(|_, it| !it.exists());
-        if own.is_empty() {
+        Ok(())
+    }
+
+    /// Replaces the filter of each member by the matching topics that can affect our partitions.
+    fn resolve_filters(
+        &self,
+        members: Vec<RegisteredMember>,
+        all_topics: &[String],
+    ) -> Result<Vec<RegisteredMember>, Error> {
+        let candidates = if self.assignor.is_by_topic() {
+            &self.subscribed_topics
+        } else {
+            all_topics
+        };
+        let exclude_internal = self.context.config.exclude_internal_topics();
+        members
+            .into_iter()
+            .map(|it| it.resolve_filter(candidates, exclude_internal, &|| self.stop.is_stopped()))
+            .collect()
+    }
+
+    fn topics_to_assign(&self, members: &[RegisteredMember]) -> Vec<String> {
+        if self.assignor.is_by_topic() {
+            return self.subscribed_topics.clone();
+        }
+        let topics = BTreeSet::from_iter(members.iter().flat_map(|it| it.topic_count.topics()));
+        topics.into_iter().map(str::to_owned).collect()
+    }
+
+    /// Returns an event for each named topic that does not exist, or one for a filter that matches nothing.
+    fn missing_topics(&self, own_sightings: &Sightings) -> Result<Vec<Event>, Error> {
+        if let Some(regex) = self.topic_count.regex() {
+            // With a filter, a missing topic was deleted just after the list was read, and needs no event.
+            let regex = regex.to_owned();
+            let event = own_sightings
+                .is_empty()
+                .then_some(Event::NoTopics { regex });
+            return Ok(Vec::from_iter(event));
+        }
+        if own_sightings.values().all(Sighting::exists) {
             return Ok(Vec::new());
         }
         let existing = self.topics.topics()?;
-        let event = |topic: String| Event::NoPartitions {
-            nearest: nearest_topic(&topic, &existing),
-            topic,
-        };
-        Ok(own.into_keys().map(event).collect())
+        let missing = own_sightings.iter().filter(|(_, it)| !it.exists());
+        let events = missing.map(|(topic, _)| Event::NoPartitions {
+            nearest: nearest_topic(topic, &existing),
+            topic: topic.clone(),
+        });
+        Ok(events.collect())
+    }
+
+    fn record_unusable_topics(&mut self, sightings: &Sightings, problems: &mut Vec<Event>) {
+        self.unusable_topics.clear();
+        for (topic, sighting) in sightings {
+            if let Sighting::Unreadable { reason, .. } = sighting {
+                let path = TopicRegistry::path_of(topic);
+                let reason = reason.clone();
+                problems.push(Event::UnusableZnode { path, reason });
+                self.unusable_topics.push(topic.clone());
+            }
+        }
+    }
+
+    /// Returns a topic whose znode lists no partitions, if we run a batch job. The job would skip it and succeed.
+    fn job_topic_without_partitions<'a>(&self, own_sightings: &'a Sightings) -> Option<&'a str> {
+        if !self.context.config.stop_at_end() {
+            return None;
+        }
+        let is_empty = |it: &Sighting| it.exists() && it.partitions().is_empty();
+        let (topic, _) = own_sightings.iter().find(|(_, it)| is_empty(it))?;
+        Some(topic)
     }
 }
 
