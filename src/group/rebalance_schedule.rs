@@ -1,4 +1,14 @@
 //! When a rebalance is retried, and when its failures are reported. Reads no clock.
+//!
+//! Suppose `rebalance.backoff.ms` is 2000, and `rebalance.max.retries` is 4. Attempts fail at 0, 2, 4 and 6 s, and the
+//! fourth failure is reported. From 8 s on the rebalance is *overdue*, and with 4 failures also *exhausted*. A member
+//! then gives up its first rebalance, but retries a later one forever.
+//!
+//! Two kinds of errors are usual while members join, so each has a timer of its own:
+//!
+//! - A *conflict*: another member still owns our partition, or the group has changed during the attempt. Each attempt
+//!   can meet another conflict that soon ends, so we report a failure or give up only if the same one lasts.
+//! - A *refusal*: the coordinator is at another generation of the group. It does not count as a failed attempt.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -33,16 +43,16 @@ struct PendingRebalance {
     /// `None` unless the coordinator has refused the last attempt.
     refusals: Option<RefusedAttempts>,
     /// The owner node of another member that blocks the rebalance.
-    obstacle: Option<String>,
+    blocking_path: Option<String>,
     last_failure: Option<String>,
-    /// When each conflict with another member or with a change of the group began, by its reason.
+    /// When each conflict began, by its reason, which is the text of its error.
     conflicts: BTreeMap<String, Instant>,
     /// How long the last failure had lasted. `None` unless it was a conflict.
     conflict_age: Option<Duration>,
-    /// Whether the owner of the obstacle may assign the partitions by another rule.
+    /// Whether the blocking node has lasted too long for a crashed owner. The owner is slow, or uses another strategy.
     owner_outlived_session: bool,
     /// The reasons of failed attempts, to report each once.
-    reported: ReportedReasons,
+    reported_attempts: ReportedReasons,
     /// The same for [`Event::RebalanceFailed`].
     reported_failed: ReportedReasons,
 }
@@ -112,42 +122,9 @@ impl RebalanceSchedule {
     ) -> Option<Event> {
         let pending = self.pending.as_mut()?;
         let reason = error.chain();
-        pending.refusals = None;
-        pending.failed_attempts = pending.failed_attempts.saturating_add(1);
-        if matches!(retry, Retry::AtOnce) {
-            pending.conflicts.remove(&reason);
-        }
-        pending.conflict_age = pending.age_of(error, &reason, now);
-        pending.last_failure = Some(reason.clone());
-        pending.owner_outlived_session = matches!(retry, Retry::AfterChangeOf { expiry: Some(it), .. } if pending.conflict_age >= Some(it));
-        let (pause, obstacle) = match retry {
-            // The state has changed since the failed attempt, so there is no reason to wait.
-            _ if matches!(error, Error::GroupChanged) => (SHORTEST_BACKOFF, None),
-            Retry::AtOnce => (SHORTEST_BACKOFF, None),
-            Retry::Early => (pending.early_pause(), None),
-            Retry::AfterBackoff => (self.backoff, None),
-            Retry::AfterChangeOf { path, .. } => (self.backoff, Some(path)),
-        };
-        pending.next_attempt = now + pause.min(self.backoff);
-        pending.obstacle = obstacle;
-        let attempt = pending.failed_attempts;
-        // The first rebalance would be silent until it gives up, after `session.timeout.ms`.
-        if matches!(
-            error,
-            Error::Coordinator {
-                code: Some(ErrorCode::CoordinatorNotAvailable),
-                ..
-            }
-        ) && now >= pending.since + COORDINATOR_PATIENCE
-            && pending.reported_failed.is_new(&reason)
-        {
-            return Some(Event::RebalanceFailed {
-                attempts: attempt,
-                reason,
-            });
-        }
-        let is_new = pending.reported.is_new(&reason);
-        is_new.then_some(Event::RebalanceAttemptFailed { attempt, reason })
+        pending.record_failure(now, error, &reason, &retry);
+        pending.schedule_retry(now, error, retry, self.backoff);
+        pending.report_attempt(now, error, reason)
     }
 
     /// Repeats an attempt after `pause`, without counting it as a failure.
@@ -170,10 +147,10 @@ impl RebalanceSchedule {
         }
     }
 
-    /// Returns the number of refusals in a row, if they have used all retries and lasted `at_least`.
-    pub(super) fn lasting_refusals(&self, now: Instant, at_least: Duration) -> Option<u32> {
+    /// Returns the number of refusals in a row, if they have used all retries and lasted `min_duration`.
+    pub(super) fn lasting_refusals(&self, now: Instant, min_duration: Duration) -> Option<u32> {
         let refusals = self.pending.as_ref()?.refusals.as_ref()?;
-        let has_lasted = now.saturating_duration_since(refusals.since) >= at_least;
+        let has_lasted = now.saturating_duration_since(refusals.since) >= min_duration;
         (has_lasted && refusals.count >= self.max_retries).then_some(refusals.count)
     }
 
@@ -181,28 +158,30 @@ impl RebalanceSchedule {
         self.pending.as_ref().map_or(0, |it| it.failed_attempts)
     }
 
-    /// Returns whether the rebalance has taken as long as all its retries would, and `at_least`.
-    pub(super) fn is_overdue(&self, now: Instant, at_least: Duration) -> bool {
-        let limit = self.backoff.saturating_mul(self.max_retries).max(at_least);
+    /// Returns whether the rebalance has taken as long as all its retries would, and at least `min_duration`.
+    pub(super) fn is_overdue(&self, now: Instant, min_duration: Duration) -> bool {
+        let limit = self
+            .backoff
+            .saturating_mul(self.max_retries)
+            .max(min_duration);
         let pending = self.pending.as_ref();
         pending.is_some_and(|it| now.saturating_duration_since(it.since) >= limit)
     }
 
     /// Returns whether the rebalance [is overdue](Self::is_overdue) and has used all its retries.
     ///
-    /// Early retries use them up faster, so their number is not enough. A conflict must itself have lasted `at_least`.
-    pub(super) fn is_exhausted(&self, now: Instant, at_least: Duration) -> bool {
+    /// Early retries use them up faster, so their number alone would end the rebalance too soon.
+    pub(super) fn is_exhausted(&self, now: Instant, min_duration: Duration) -> bool {
         self.failed_attempts() >= self.max_retries
-            && self.is_overdue(now, at_least)
-            && self.has_lasted(at_least)
+            && self.is_overdue(now, min_duration)
+            && !self.has_recent_conflict(min_duration)
     }
 
-    /// Returns `false` if the last failure is a conflict that is new, or younger than `time`.
-    ///
-    /// While members join one after the other, each attempt can meet another conflict, which soon ends.
-    pub(super) fn has_lasted(&self, time: Duration) -> bool {
+    /// Returns whether the last failure is a conflict that has lasted less than `min_age`, and so may end by itself.
+    pub(super) fn has_recent_conflict(&self, min_age: Duration) -> bool {
         let age = self.pending.as_ref().and_then(|it| it.conflict_age);
-        age.is_none_or(|it| it >= time.max(SHORTEST_BACKOFF))
+        // A conflict that was seen only once has the age 0, and is recent even if `min_age` is 0.
+        age.is_some_and(|age| age < min_age.max(SHORTEST_BACKOFF))
     }
 
     /// Returns an event after `rebalance.max.retries` failed attempts, once for each reason.
@@ -212,11 +191,12 @@ impl RebalanceSchedule {
         let pauses = self
             .backoff
             .saturating_mul(self.max_retries.saturating_sub(1));
-        if self.failed_attempts() < self.max_retries || !self.has_lasted(pauses) {
+        if self.failed_attempts() < self.max_retries || self.has_recent_conflict(pauses) {
             return None;
         }
         let pending = self.pending.as_mut()?;
-        let (attempts, mut reason) = (pending.failed_attempts, pending.last_failure.clone()?);
+        let attempts = pending.failed_attempts;
+        let mut reason = pending.last_failure.clone()?;
         if pending.owner_outlived_session {
             reason = format!("{reason} ({SLOW_OWNER}; also, {SAME_STRATEGY}; {RESTART_OWNER})");
         }
@@ -227,7 +207,7 @@ impl RebalanceSchedule {
     /// Returns whether the node at `path` blocks the rebalance.
     pub(super) fn is_blocked_by(&self, path: &str) -> bool {
         let pending = self.pending.as_ref();
-        pending.is_some_and(|it| it.obstacle.as_deref() == Some(path))
+        pending.is_some_and(|it| it.blocking_path.as_deref() == Some(path))
     }
 
     /// Returns the state of a connector during the rebalance.
@@ -246,22 +226,66 @@ impl PendingRebalance {
             next_attempt: now + pause,
             failed_attempts: 0,
             refusals: None,
-            obstacle: None,
+            blocking_path: None,
             last_failure: None,
             conflicts: BTreeMap::new(),
             conflict_age: None,
             owner_outlived_session: false,
-            reported: ReportedReasons::default(),
+            reported_attempts: ReportedReasons::default(),
             reported_failed: ReportedReasons::default(),
         }
     }
 
+    fn record_failure(&mut self, now: Instant, error: &Error, reason: &str, retry: &Retry) {
+        self.refusals = None;
+        self.failed_attempts = self.failed_attempts.saturating_add(1);
+        if matches!(retry, Retry::AtOnce) {
+            // The cause is gone, so the age of this conflict starts at 0 again.
+            self.conflicts.remove(reason);
+        }
+        self.conflict_age = self.record_conflict(error, reason, now);
+        self.last_failure = Some(reason.to_owned());
+        self.owner_outlived_session = match (retry, self.conflict_age) {
+            (Retry::AfterChangeOf { expiry, .. }, Some(age)) => expiry.is_some_and(|it| age >= it),
+            _ => false,
+        };
+    }
+
+    fn schedule_retry(&mut self, now: Instant, error: &Error, retry: Retry, backoff: Duration) {
+        let (pause, blocking_path) = match retry {
+            // The state has changed since the failed attempt, so there is no reason to wait.
+            _ if matches!(error, Error::GroupChanged) => (SHORTEST_BACKOFF, None),
+            Retry::AtOnce => (SHORTEST_BACKOFF, None),
+            Retry::Early => (self.early_pause(), None),
+            Retry::AfterBackoff => (backoff, None),
+            Retry::AfterChangeOf { path, .. } => (backoff, Some(path)),
+        };
+        self.next_attempt = now + pause.min(backoff);
+        self.blocking_path = blocking_path;
+    }
+
+    /// Returns the event for a failed attempt, once for each reason.
+    fn report_attempt(&mut self, now: Instant, error: &Error, reason: String) -> Option<Event> {
+        // Warn early. A first rebalance would otherwise be silent until it gives up, after `session.timeout.ms`.
+        if let Error::Coordinator { code, .. } = error
+            && *code == Some(ErrorCode::CoordinatorNotAvailable)
+            && now >= self.since + COORDINATOR_PATIENCE
+            && self.reported_failed.is_new(&reason)
+        {
+            let attempts = self.failed_attempts;
+            return Some(Event::RebalanceFailed { attempts, reason });
+        }
+        let attempt = self.failed_attempts;
+        let is_new = self.reported_attempts.is_new(&reason);
+        is_new.then_some(Event::RebalanceAttemptFailed { attempt, reason })
+    }
+
     /// Records a conflict, and returns the time since it began. `None` for other errors.
-    fn age_of(&mut self, error: &Error, reason: &str, now: Instant) -> Option<Duration> {
+    fn record_conflict(&mut self, error: &Error, reason: &str, now: Instant) -> Option<Duration> {
         match error {
-            // All changes of the group have the same reason.
+            // All changes of the group have the same reason, so only those in a row count as one conflict.
             Error::GroupChanged if self.last_failure.as_deref() != Some(reason) => {
-                _ = self.conflicts.remove(reason)
+                self.conflicts.remove(reason);
             }
             Error::GroupChanged | Error::OwnershipConflict { .. } => {}
             _ => return None,
@@ -273,6 +297,7 @@ impl PendingRebalance {
         Some(now.saturating_duration_since(*since))
     }
 
+    /// Returns 50 ms after the first failure, then 100 ms, 200 ms and so on.
     fn early_pause(&self) -> Duration {
         let doubled = 2_u32.saturating_pow(self.failed_attempts.saturating_sub(1));
         SHORTEST_BACKOFF.saturating_mul(doubled)

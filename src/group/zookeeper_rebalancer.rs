@@ -120,7 +120,7 @@ impl Rebalancer for ZooKeeperRebalancer {
             }
             if owner.is_some()
                 && !has_reported_slow_join
-                && self.attempts.schedule.has_lasted(SLOW_JOIN)
+                && !self.attempts.schedule.has_recent_conflict(SLOW_JOIN)
             {
                 has_reported_slow_join = true;
                 self.context.events.send(Event::SlowJoin { owner });
