@@ -5,6 +5,10 @@
 //!
 //! A [`Sighting`] is what one response shows of a topic: its partitions, or that it is missing, or denied by an ACL.
 //! We *record* sightings in the connector's topic history, which stops the partitions of a deleted topic.
+//! A starting broker omits topics for a moment, so a topic must be missing for `rebalance.backoff.ms` to count as
+//! deleted; only `stop_deleted` cannot wait. `record_absent` also notifies a batch job, unlike `record_without_job`.
+//!
+//! Read `check` first. A *follower* is any member but the group's leader.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -112,7 +116,7 @@ impl MemberTopics {
         record_topics_with_offsets(&self.delivery, has_filter, || self.look_up(topics, end));
     }
 
-    /// Watches the `topics` that this member assigns as the leader, and returns their partitions. A follower has none.
+    /// Returns the partitions of the `topics` that the leader assigns, and keeps them for `check`. Empty in a follower.
     pub(super) fn look_up_group_topics(
         &mut self,
         topics: &[String],
@@ -143,6 +147,7 @@ impl MemberTopics {
         }
         // A failed request must not fail the join. Its topics are awaited like missing ones.
         unread.extend(self.look_up(&unknown, end).unwrap_or_default());
+        // `check` requests the awaited and the denied topics again.
         let mut awaited = Vec::new();
         for topic in unknown {
             match unread.get(&topic) {
@@ -165,20 +170,20 @@ impl MemberTopics {
         // A lagging broker must not replace the id of a known topic by an old one.
         appeared.retain(|topic, _| !delivery.topics.with(|it| it.is_present(topic)));
         self.record_without_job(&appeared);
-        // An absent topic has no id that could be outdated, so a job may see these sightings too.
-        delivery.report_topics(&absent, delivery.context.config.rebalance_backoff());
+        self.record_absent(&absent, delivery.context.config.rebalance_backoff());
     }
 
     // Between two joins.
 
     /// Records the current metadata, and returns whether the group must rebalance.
     pub(super) fn check(&mut self, wanted: &TopicCount) -> Result<TopicCheck, Error> {
-        // A silent broker must not delay a rebalance or the end of the lease.
+        // A silent broker must not delay a rebalance or the loss of our partitions, so both cancel the requests.
         let membership = Arc::clone(&self.session.membership);
         let end = CallEnd::unless(&self.delivery.shutdown_begun, move || {
             matches!(membership.status(), MemberStatus::Stable(_))
         });
-        if self.check_removed_partitions(&end)? {
+        let must_restart_partition = self.stop_removed_partitions(&end)?;
+        if must_restart_partition {
             return Ok(TopicCheck::Changed("topics or partitions were added"));
         }
         self.record_awaited(&end)?;
@@ -246,7 +251,8 @@ impl MemberTopics {
     ///
     /// Suppose we own partition 3 of 4. The topic is created again with 2 partitions, and soon grows to 4. The leader
     /// may see 4 at each check, so we must start the rebalance that restarts our partition.
-    fn check_removed_partitions(&self, end: &CallEnd) -> Result<bool, Error> {
+    fn stop_removed_partitions(&self, end: &CallEnd) -> Result<bool, Error> {
+        // A batch job checks its topics itself, and never continues in a recreated one.
         if self.delivery.context.config.stop_at_end() {
             return Ok(false);
         }
@@ -262,6 +268,7 @@ impl MemberTopics {
             .filter(|it| view.lacks(it.topic(), it.partition()));
         let mut found = self.look_up(&topic_names(removed.chain(stopped.clone())), end)?;
         found.retain(|_, it| it.exists());
+        // The cached view was only a hint. Recording the fresh response stops the partitions that are really gone.
         self.record_without_job(&found);
         let is_back = |partition: &TopicPartition| {
             found
@@ -271,7 +278,7 @@ impl MemberTopics {
         Ok(stopped.into_iter().any(is_back))
     }
 
-    /// Returns whether a topic or a partition is known to be missing. Sends no request.
+    /// Returns whether a topic or a partition is missing or denied, which calls for earlier checks. Sends no request.
     pub(super) fn lacks_topic(&self) -> bool {
         let view = self.session.metadata.view();
         let is_missing = |partition: &TopicPartition| {
@@ -280,8 +287,9 @@ impl MemberTopics {
                 || view.lacks(partition.topic(), partition.partition())
         };
         let is_incomplete = |(topic, at_join): (&String, &Sighting)| {
-            let last = at_join.partitions().last();
-            !at_join.exists() || last.is_some_and(|last| view.lacks(topic, *last))
+            let highest = at_join.partitions().last();
+            let has_shrunk = highest.is_some_and(|it| view.lacks(topic, *it));
+            !at_join.exists() || has_shrunk
         };
         !self.denied.is_empty()
             || self.assigned.iter().any(is_incomplete)
@@ -298,10 +306,10 @@ impl MemberTopics {
             session_id.is_some_and(|session_id| session.is_leased(session_id))
         });
         // A failed request proves no deletion.
-        let _ = self.check_removed_partitions(&end);
+        let _ = self.stop_removed_partitions(&end);
         let mut found = self.look_up(&topics, &end).unwrap_or_default();
         found.retain(|_, it| !it.exists());
-        self.delivery.report_topics(&found, Duration::ZERO);
+        self.record_absent(&found, Duration::ZERO);
     }
 
     fn look_up(&self, topics: &[String], end: &CallEnd) -> Result<Sightings, Error> {
@@ -310,13 +318,18 @@ impl MemberTopics {
             .sightings(Some(topics), Confirmation::IfReachable, end)
     }
 
-    /// Records sightings. A starting broker omits topics for a moment, so a deletion needs a second check.
+    /// Records sightings of any kind.
     ///
     /// A batch job is not notified, and checks its topics itself. Otherwise a lagging broker could end the job by
     /// sending the id of an earlier topic.
     fn record_without_job(&self, sightings: &Sightings) {
-        let patience = self.delivery.context.config.rebalance_backoff();
-        self.delivery.topics.apply(sightings, patience, None);
+        let deleted_after = self.delivery.context.config.rebalance_backoff();
+        self.delivery.topics.apply(sightings, deleted_after, None);
+    }
+
+    /// Records missing or denied topics. These have no id that could be outdated, so a job is notified too.
+    fn record_absent(&self, absent: &Sightings, deleted_after: Duration) {
+        self.delivery.report_topics(absent, deleted_after);
     }
 
     /// Returns the topics of this member by name.
