@@ -156,7 +156,7 @@ impl FetcherPartitions {
                 .map_or(Plan::Wait, Plan::LookUp);
         };
         // Idle partitions are in every request, so they can miss a deletion only in a long pause between requests.
-        if self.id_timer.on_request(now) {
+        if self.id_timer.on_request(now).is_due {
             self.may_have_missed_deletion |= self.slots.all_idle().any(|slot| slot.seen.has_id());
         }
         // A fetch that names the topic ids needs no check. The check is no `Plan::LookUp`, because it must keep the
@@ -264,7 +264,7 @@ impl FetcherPartitions {
             return false;
         };
         let (timer, now) = (&self.id_timer, draft.request.now);
-        self.may_have_missed_deletion |= timer.on_partition(&mut slot.seen, now);
+        self.may_have_missed_deletion |= timer.on_partition(&mut slot.seen, now).is_due;
         draft.session.identify(partition, needs.topic_id);
         if mem::take(&mut slot.is_new) {
             // A session that already knows the partition would omit its unchanged high watermark.

@@ -1,30 +1,43 @@
 //! Decides when a fetcher must check the ids of its topics.
 //!
-//! Before version 13, a fetch names no topic id. So a topic that is deleted and created again between two requests
-//! causes no error.
+//! Before version 13, a fetch names no topic id. So if a topic is deleted and created again in the *gap* between two
+//! requests, the fetcher gets no error, and reads the new log at its old offset. After a long gap, as with a full
+//! queue, it therefore runs a *check*: it requests the ids from the leader, and compares them with the known ones.
+//!
+//! A gap is long above 200 ms. Slow checks raise that limit, so that they take only 1 % of the time: after a check of
+//! 5 ms it is 500 ms. It never exceeds one second.
+//!
+//! An *idle* partition is at the end of its log, and is part of every request. So the [`IdTimer`] measures one gap for
+//! all idle partitions. Any other partition can be left out of requests, and uses its own [`LastSeen`].
 
 use std::mem;
 use std::time::{Duration, Instant};
 
-/// The time without a request after which a topic may have been created again without an error.
+/// We assume that no topic is deleted and created again within this time.
 const MAX_REQUEST_GAP: Duration = Duration::from_millis(200);
 
-/// The time without a request that makes a check of topic ids cheap, in multiples of the duration of a check.
-const UNSEEN_PER_CHECK: u32 = 100;
+/// A gap is long only if it also lasts this many times as long as the last check.
+const GAP_TO_CHECK_RATIO: u32 = 100;
 
-/// A check that has waited for a connection, a quota or a busy machine must not suspend the next ones for long.
-const LONGEST_CHECK: Duration = Duration::from_millis(10);
+/// A slower check counts as this long. Otherwise one wait for a connection, a quota or a busy machine would suspend
+/// the checks for a long time.
+const MAX_CHECK_TIME: Duration = Duration::from_millis(10);
 
 /// Measures the time between the requests of a fetcher.
 pub(super) struct IdTimer {
     /// The time of the last request or check. It applies to all idle partitions, which are part of each request.
     last_request: Instant,
-    /// How long the last check took.
+    /// How long the last check took, up to `MAX_CHECK_TIME`.
     check_time: Duration,
 }
 
 /// When a partition was last requested, or its topic id was checked. `None` if it has no id.
 pub(super) struct LastSeen(Option<Instant>);
+
+/// The verdict on the gap before a request.
+pub(super) struct IdCheck {
+    pub(super) is_due: bool,
+}
 
 impl IdTimer {
     pub(super) fn new(now: Instant) -> Self {
@@ -35,25 +48,27 @@ impl IdTimer {
     }
 
     /// Records a request. Returns whether idle partitions need a check first.
-    pub(super) fn on_request(&mut self, now: Instant) -> bool {
+    pub(super) fn on_request(&mut self, now: Instant) -> IdCheck {
         let last = mem::replace(&mut self.last_request, now);
-        self.is_too_long(now.duration_since(last))
+        self.check_after(now.duration_since(last))
     }
 
-    /// Records that the last request has waited this `time` at the broker, where a deletion would have ended it.
+    /// Excludes from the gap the `time` that the broker has held the last request: a deletion would have ended that.
     pub(super) fn on_wait(&mut self, time: Duration) {
         self.last_request += time;
     }
 
-    /// Records that a request includes a partition. Returns whether that needs a check first.
-    pub(super) fn on_partition(&self, seen: &mut LastSeen, now: Instant) -> bool {
-        let last = seen.replace(now);
-        last.is_some_and(|last| self.is_too_long(now.duration_since(last)))
+    /// Records that a request includes a partition. Returns whether the partition needs a check first.
+    pub(super) fn on_partition(&self, seen: &mut LastSeen, now: Instant) -> IdCheck {
+        match seen.advance_to(now) {
+            Some(last) => self.check_after(now.duration_since(last)),
+            None => IdCheck { is_due: false },
+        }
     }
 
-    /// Records that a partition has been idle until now.
+    /// Records that a partition has been idle until now, and so was part of the last request.
     pub(super) fn on_idle_end(&self, seen: &mut LastSeen) {
-        seen.replace(self.last_request);
+        seen.advance_to(self.last_request);
     }
 
     /// Records that a check of `all` partitions has ended, which `took` this long.
@@ -63,12 +78,17 @@ impl IdTimer {
         took: Duration,
         now: Instant,
     ) {
-        (self.last_request, self.check_time) = (now, took.min(LONGEST_CHECK));
-        all.for_each(|seen| _ = seen.replace(now));
+        self.last_request = now;
+        self.check_time = took.min(MAX_CHECK_TIME);
+        for seen in all {
+            seen.advance_to(now);
+        }
     }
 
-    fn is_too_long(&self, pause: Duration) -> bool {
-        pause > MAX_REQUEST_GAP.max(self.check_time * UNSEEN_PER_CHECK)
+    fn check_after(&self, gap: Duration) -> IdCheck {
+        let limit = MAX_REQUEST_GAP.max(self.check_time * GAP_TO_CHECK_RATIO);
+        let is_due = gap > limit;
+        IdCheck { is_due }
     }
 }
 
@@ -86,7 +106,8 @@ impl LastSeen {
         self.0 = self.0.map(|it| it + time);
     }
 
-    fn replace(&mut self, time: Instant) -> Option<Instant> {
+    /// Sets the time, and returns the previous one. Does nothing for a partition without an id.
+    fn advance_to(&mut self, time: Instant) -> Option<Instant> {
         Some(mem::replace(self.0.as_mut()?, time))
     }
 }
@@ -109,8 +130,8 @@ mod tests {
             println!("{label}");
             let mut seen = LastSeen::new(has_id, start);
             let now = start + Duration::from_millis(pause);
-            assert_eq!(timer.on_partition(&mut seen, now), is_due);
-            assert!(!timer.on_partition(&mut seen, now + WAIT));
+            assert_eq!(timer.on_partition(&mut seen, now).is_due, is_due);
+            assert!(!timer.on_partition(&mut seen, now + WAIT).is_due);
         }
     }
 
@@ -118,10 +139,10 @@ mod tests {
     fn requests_count_for_an_idle_partition() {
         let start = Instant::now();
         let (mut timer, mut seen) = (IdTimer::new(start), LastSeen::new(true, start));
-        assert!((1..10).all(|round| !timer.on_request(start + WAIT * round)));
+        assert!((1..10).all(|round| !timer.on_request(start + WAIT * round).is_due));
         timer.on_idle_end(&mut seen);
-        assert!(!timer.on_partition(&mut seen, start + WAIT * 10));
-        assert!(timer.on_request(start + WAIT * 13));
+        assert!(!timer.on_partition(&mut seen, start + WAIT * 10).is_due);
+        assert!(timer.on_request(start + WAIT * 13).is_due);
     }
 
     #[test]
@@ -130,7 +151,7 @@ mod tests {
         for (pause, is_due) in [(10, false), (11, true)] {
             let mut timer = IdTimer::new(start);
             timer.on_wait(8 * WAIT);
-            assert_eq!(timer.on_request(start + pause * WAIT), is_due);
+            assert_eq!(timer.on_request(start + pause * WAIT).is_due, is_due);
         }
     }
 
@@ -141,7 +162,7 @@ mod tests {
             let mut timer = IdTimer::new(start);
             timer.on_check(std::iter::empty(), Duration::from_secs(5), start);
             let now = start + Duration::from_secs(pause);
-            assert_eq!(timer.on_request(now), is_due);
+            assert_eq!(timer.on_request(now).is_due, is_due);
         }
     }
 }
