@@ -1,8 +1,17 @@
 //! Starts and ends further fetchers, as the rules of their brokers demand.
+//!
+//! A distant broker can get *further* fetchers beside its *first* one, each with its own connection. Its
+//! [`ScalingRule`] has the phase that we want, which the fetchers change too. This file owns the [`Resources`] that
+//! exist, and the leader finder calls `adjust` repeatedly to make them follow the phase.
+//!
+//! Suppose that the first fetcher has 8 partitions with a backlog, and the phase becomes `Opening`. One call begins to
+//! open 3 connections. A later one starts 3 fetchers on them, moves 2 partitions to each, and sets `Several`. When
+//! the phase returns to `One`, the next call ends those fetchers, and gives their partitions back to the first.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::iter;
+use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,11 +40,16 @@ const LONGEST_SILENCE: Duration = Duration::from_secs(3);
 pub(crate) struct FurtherFetchers {
     context: FetchContext,
     rules: ScalingRules,
-    opening: BTreeMap<i32, Opening>,
-    running: BTreeMap<i32, Vec<FetcherThread>>,
+    /// By broker id. A broker with only its first fetcher has no entry.
+    resources: BTreeMap<i32, Resources>,
 }
 
-/// Connections that a thread opens, so that the leader finder does not wait for them.
+enum Resources {
+    Opening(Opening),
+    Running(Vec<FetcherThread>),
+}
+
+/// Connections that a thread opens, so that the leader finder does not wait for them. A drop closes them.
 struct Opening {
     consumers: Vec<Arc<SimpleConsumer>>,
     result: Receiver<Result<(), Error>>,
@@ -48,18 +62,22 @@ impl FurtherFetchers {
         let id = first.broker.id;
         self.review(first);
         let phase = self.rules.update(id, |rule, _| rule.phase());
-        if phase != ScalingPhase::Several {
-            let further = self.running.remove(&id).into_iter().flatten();
-            further
-                .flat_map(FetcherThread::retire)
-                .for_each(|it| first.add(it));
+        let is_outdated = match self.resources.get(&id) {
+            Some(Resources::Opening(_)) => phase != ScalingPhase::Opening,
+            Some(Resources::Running(_)) => phase != ScalingPhase::Several,
+            None => false,
+        };
+        if is_outdated {
+            for fetcher in self.take_fetchers(id) {
+                fetcher.retire().into_iter().for_each(|it| first.add(it));
+            }
         }
-        if phase != ScalingPhase::Opening {
-            self.opening.remove(&id);
-        } else if let Err(error) = self.grow(first) {
+        if phase == ScalingPhase::Opening
+            && let Err(error) = self.grow(first)
+        {
             log::debug!("no further fetchers for broker {id}: {}", error.chain());
             // The open ones close too. At `max.connections.per.ip`, they would lock other clients of this host out.
-            self.opening.remove(&id);
+            self.resources.remove(&id);
             self.end(id, ScalingEnd::NoConnection);
         }
     }
@@ -68,8 +86,7 @@ impl FurtherFetchers {
         Self {
             context,
             rules,
-            opening: BTreeMap::new(),
-            running: BTreeMap::new(),
+            resources: BTreeMap::new(),
         }
     }
 
@@ -86,24 +103,18 @@ impl FurtherFetchers {
         })
     }
 
+    /// Takes a partition from the further fetcher that has it, if any.
     pub(crate) fn remove(&self, partition: &TopicPartition) {
-        self.running
-            .values()
-            .flatten()
-            .for_each(|it| it.remove(partition));
+        self.all_running().for_each(|it| it.remove(partition));
     }
 
     pub(crate) fn signal_stop(&self) {
-        self.running
-            .values()
-            .flatten()
-            .for_each(FetcherThread::signal_stop);
+        self.all_running().for_each(FetcherThread::signal_stop);
     }
 
     /// Ends the further fetchers of a broker whose first one ends. Their partitions become leaderless.
     pub(crate) fn retire(&mut self, broker: i32) {
-        self.opening.remove(&broker);
-        for fetcher in self.running.remove(&broker).into_iter().flatten() {
+        for fetcher in self.take_fetchers(broker) {
             self.context.leaderless.add(fetcher.retire());
         }
         self.end(broker, ScalingEnd::Postponed(Duration::ZERO));
@@ -111,22 +122,31 @@ impl FurtherFetchers {
 
     /// Whether further fetchers of the broker have partitions, which will return to the first one.
     pub(crate) fn are_needed(&self, broker: i32) -> bool {
-        self.running
-            .get(&broker)
-            .into_iter()
-            .flatten()
-            .any(FetcherThread::is_needed)
+        let further = self.resources.get(&broker).map(Resources::fetchers);
+        further.is_some_and(|it| it.iter().any(FetcherThread::is_needed))
     }
 
+    fn all_running(&self) -> impl Iterator<Item = &FetcherThread> {
+        self.resources.values().flat_map(Resources::fetchers)
+    }
+
+    /// Removes the further fetchers of a broker, or closes the connections that are being opened for them.
+    fn take_fetchers(&mut self, broker: i32) -> Vec<FetcherThread> {
+        match self.resources.remove(&broker) {
+            Some(Resources::Running(fetchers)) => fetchers,
+            Some(Resources::Opening(_)) | None => Vec::new(),
+        }
+    }
+
+    /// Reports a failure or the backlog of running fetchers to the rule, and keeps all busy during a long backlog.
     fn review(&self, first: &FetcherThread) {
         let id = first.broker.id;
-        let Some(further) = self.running.get(&id) else {
+        let Some(Resources::Running(further)) = self.resources.get(&id) else {
             return;
         };
-        if further
-            .iter()
-            .any(|it| !it.is_alive() || it.silent_for(LONGEST_SILENCE).is_some())
-        {
+        let is_lost =
+            |it: &FetcherThread| !it.is_alive() || it.silent_for(LONGEST_SILENCE).is_some();
+        if further.iter().any(is_lost) {
             return self.end(id, ScalingEnd::Lost);
         }
         let all = iter::once(first).chain(further);
@@ -143,48 +163,43 @@ impl FurtherFetchers {
     /// Opens the connections, and starts their fetchers once all are open.
     fn grow(&mut self, first: &FetcherThread) -> Result<(), Error> {
         let id = first.broker.id;
-        let Some(opening) = self.opening.get_mut(&id) else {
+        let Some(Resources::Opening(opening)) = self.resources.get_mut(&id) else {
             return self.open(first);
         };
         match opening.result.try_recv() {
             Err(TryRecvError::Empty) => return Ok(()),
-            result => result.unwrap_or(Err(Error::Closed))?,
+            Err(TryRecvError::Disconnected) => return Err(Error::Closed),
+            Ok(result) => result?,
         }
-        let consumers = opening.consumers.split_off(0);
-        self.opening.remove(&id);
-        // On a busy host, the earlier handshakes can all have been slow.
+        // Take the connections out first, because the drop of `Opening` would close them.
+        let consumers = mem::take(&mut opening.consumers);
+        self.resources.remove(&id);
+        // The new handshakes can show that the broker is near: on a busy host, all earlier ones can have been slow.
         if consumers.iter().any(|it| it.is_near()) {
             self.end(id, ScalingEnd::NoGain);
             return Ok(());
         }
         let further = (1..).zip(consumers).map(|(number, consumer)| {
             let is_further = true;
-            let meter = self
-                .meter(id, &consumer)
-                .map(|it| LoadMeter { is_further, ..it });
-            FetcherThread::start(
-                number,
-                &first.broker,
-                first.version,
-                consumer,
-                meter,
-                &self.context,
-            )
+            let meter = self.meter(id, &consumer);
+            let meter = meter.map(|it| LoadMeter { is_further, ..it });
+            let context = &self.context;
+            let broker = &first.broker;
+            FetcherThread::start(number, broker, first.version, consumer, meter, context)
         });
         let further = further.collect::<Result<Vec<_>, _>>()?;
         balance(first, &further);
-        self.running.insert(id, further);
+        self.resources.insert(id, Resources::Running(further));
         self.rules.update(id, ScalingRule::on_open);
         Ok(())
     }
 
+    /// Starts the thread that opens as many connections as the limits allow.
     fn open(&mut self, first: &FetcherThread) -> Result<(), Error> {
-        let (id, opening) = (
-            first.broker.id,
-            self.opening.values().map(|it| it.consumers.len()),
-        );
-        let used = opening.chain(self.running.values().map(Vec::len)).sum();
+        let id = first.broker.id;
+        let used = self.resources.values().map(Resources::connections).sum();
         let allowed = MAX_PER_MEMBER.saturating_sub(used).min(MAX_PER_BROKER);
+        // Each fetcher needs a partition, including the first one.
         let count = allowed.min(first.partitions().len().saturating_sub(1));
         if count == 0 {
             self.end(id, ScalingEnd::Postponed(LIMIT_PAUSE));
@@ -192,7 +207,8 @@ impl FurtherFetchers {
         }
         let consumers = (0..count).map(|_| self.context.consumer(&first.broker, first.version));
         let consumers = consumers.collect::<Result<Vec<_>, _>>()?;
-        let (unopened, leaderless) = (consumers.clone(), Arc::clone(&self.context.leaderless));
+        let unopened = consumers.clone();
+        let leaderless = Arc::clone(&self.context.leaderless);
         let (sender, result) = bounded(1);
         let thread = ShutdownableThread::start(format!("dialer-{id}"), move |_| {
             // One at a time, because several logins with an outdated password could lock the account.
@@ -204,12 +220,29 @@ impl FurtherFetchers {
             result,
             _thread: thread,
         };
-        self.opening.insert(id, opening);
+        self.resources.insert(id, Resources::Opening(opening));
         Ok(())
     }
 
+    /// Returns the rule to the phase `One`. It stops no fetcher; `adjust` does that.
     fn end(&self, broker: i32, ending: ScalingEnd) {
         self.rules.update(broker, |rule, now| rule.end(ending, now));
+    }
+}
+
+impl Resources {
+    fn fetchers(&self) -> &[FetcherThread] {
+        match self {
+            Self::Opening(_) => &[],
+            Self::Running(fetchers) => fetchers,
+        }
+    }
+
+    fn connections(&self) -> usize {
+        match self {
+            Self::Opening(opening) => opening.consumers.len(),
+            Self::Running(fetchers) => fetchers.len(),
+        }
     }
 }
 
@@ -238,8 +271,10 @@ fn balance(first: &FetcherThread, further: &[FetcherThread]) {
         if most.len() <= fewest.len() + 1 {
             return;
         }
-        // Leaves the giver as many of the longest backlogs as each other fetcher gets.
-        let info = most.remove(most.len() - fewest.len() - 2);
+        // The longest backlogs come last, and `from` keeps as many of them as `to` will have. So of the backlogs
+        // 10, 20, 30 and 40, a second fetcher gets 30 and then 10.
+        let longest_kept = fewest.len() + 1;
+        let info = most.remove(most.len() - 1 - longest_kept);
         from.remove(info.topic_partition());
         to.add(Arc::clone(&info));
         fewest.push(info);
