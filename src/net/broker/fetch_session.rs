@@ -1,8 +1,19 @@
 //! Incremental fetch sessions (KIP-227).
+//!
+//! In a session, the broker remembers the partitions of a fetcher, so a request names only the changes. The fetcher
+//! passes its *wanted* partitions for each request. It passes one at the end of its log only once, to be *kept* in all
+//! requests, so that thousands of quiet partitions cost no work.
+//!
+//! After each request, the broker must have exactly the wanted and the kept partitions. With C kept at offset 7:
+//!
+//! | wanted | the request names | the broker then has |
+//! |---|---|---|
+//! | A at 10, B at 20 | A, B and C, as a *full* request | A, B, C |
+//! | A at 15, B at 20 | A | A, B, C |
+//! | A at 15 | B, as *forgotten* | A, C |
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
-use std::mem;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -23,19 +34,19 @@ pub(super) const FROM_LEADERS: RangeInclusive<i16> = 0..=10;
 
 /// One incremental fetch session, like Kafka's `FetchSessionHandler`.
 ///
-/// The fetcher passes the wanted partitions each time, except for the [kept](Self::keep) ones. The request contains
-/// only the changes since the previous one, or all partitions if the broker has no session. A partition whose stream
-/// has no room is removed from the session and added again later. Sessions are not closed: the broker evicts old ones.
+/// A partition whose stream has no room is removed from the session and added again later. Sessions are not closed:
+/// the broker evicts old ones.
 #[derive(Debug)]
 pub(crate) struct FetchSession {
     /// The session id and epoch of the next request.
     next: FetchMetadata,
-    /// The partitions that the broker has in the session.
+    /// Our copy of the partitions that the broker has in the session.
     sent: HashMap<TopicPartition, SentPartition>,
-    /// The partitions that each request wants.
+    /// The partitions that are part of each request, in addition to the wanted ones.
     kept: IndexMap<TopicPartition, FetchPartition>,
     kept_sizes: RequestedSizes,
-    /// The partitions that the last request wanted, and those kept or released since. No other one can have changed.
+    /// The partitions that the last request wanted, and those kept or released since. All others in `sent` are kept
+    /// and unchanged, so the next request compares only these and its wanted ones.
     dirty: IndexSet<TopicPartition>,
     /// The last request, and the topic ids of all partitions so far.
     request: FetchRequestWithIds,
@@ -43,7 +54,7 @@ pub(crate) struct FetchSession {
     without_id: HashSet<TopicPartition>,
     /// Whether the last request had topic ids.
     is_by_id: bool,
-    /// Counts the requests, to find partitions that are no longer wanted.
+    /// The number of the current incremental request.
     round: u64,
     /// The connection on which the session started.
     connection: u64,
@@ -53,7 +64,7 @@ pub(crate) struct FetchSession {
 #[derive(Debug)]
 struct SentPartition {
     partition: FetchPartition,
-    /// The last round that wanted the partition.
+    /// The last round in which `add_changes` found the partition wanted or kept.
     round: u64,
 }
 
@@ -90,7 +101,7 @@ impl FetchSession {
         self.dirty.insert(topic_partition);
     }
 
-    /// Returns the partitions that each request wants.
+    /// Returns the partitions that are part of each request.
     pub(crate) fn kept(&self) -> impl Iterator<Item = &FetchPartition> {
         self.kept.values()
     }
@@ -102,16 +113,23 @@ impl FetchSession {
 
     /// Sets the topic id with which the next requests name a partition. Call it for all partitions or for none.
     pub(crate) fn identify(&mut self, partition: &TopicPartition, id: Option<TopicId>) {
-        match id {
-            Some(_)
-                if self.request.topics.id(partition) == id
-                    && !self.without_id.contains(partition) => {}
-            Some(id) if Arc::make_mut(&mut self.request.topics).insert(partition, id) => {
-                self.without_id.remove(partition);
-                // The broker would keep the partition under its old id, too.
-                self.restart_for(partition);
-            }
-            _ => _ = self.without_id.insert(partition.clone()),
+        let Some(id) = id else {
+            self.without_id.insert(partition.clone());
+            return;
+        };
+        let is_unchanged =
+            self.request.topics.id(partition) == Some(id) && !self.without_id.contains(partition);
+        if is_unchanged {
+            return;
+        }
+        let is_unique = Arc::make_mut(&mut self.request.topics).insert(partition, id);
+        if is_unique {
+            self.without_id.remove(partition);
+            // In the same session, the broker would keep the partition under its old id, too.
+            self.restart_for(partition);
+        } else {
+            // Another topic has this id, so a response with ids would be ambiguous.
+            self.without_id.insert(partition.clone());
         }
     }
 
@@ -129,7 +147,9 @@ impl FetchSession {
 
     /// Starts a new session if `version` changes between names and ids, which one session cannot mix.
     pub(super) fn use_version(&mut self, version: i16) {
-        if mem::replace(&mut self.is_by_id, version >= FETCH_BY_ID) != self.is_by_id {
+        let is_by_id = version >= FETCH_BY_ID;
+        if self.is_by_id != is_by_id {
+            self.is_by_id = is_by_id;
             self.restart();
         }
     }
@@ -164,6 +184,7 @@ impl FetchSession {
         }
     }
 
+    /// Makes the next request a full one, which replaces the session.
     pub(crate) fn restart(&mut self) {
         let closing = self.next.session_id();
         self.next = FetchMetadata::Full { closing };
@@ -198,7 +219,8 @@ impl FetchSession {
         if self.next.is_incremental() {
             self.add_changes(&wanted.partitions);
         } else {
-            // The kept ones come last. Otherwise their messages could always precede one that only fits as the first.
+            // Only the first message of a response may exceed the size limits. The kept partitions come last,
+            // because their messages could otherwise block a large one forever.
             let all = wanted.partitions.iter().chain(self.kept.values());
             request.partitions.extend(all.cloned());
         }
@@ -215,16 +237,15 @@ impl FetchSession {
             .iter()
             .filter_map(|topic_partition| self.kept.get(topic_partition));
         for partition in wanted.iter().chain(kept) {
-            if update(&mut self.sent, partition, self.round) {
+            let has_changed = record_sent(&mut self.sent, partition, self.round);
+            if has_changed {
                 self.request.basic.partitions.push(partition.clone());
             }
         }
+        // A dirty partition that the loop above has not marked with this round is neither wanted nor kept.
         for topic_partition in &self.dirty {
-            if self
-                .sent
-                .get(topic_partition)
-                .is_some_and(|it| it.round != self.round)
-            {
+            let sent = self.sent.get(topic_partition);
+            if sent.is_some_and(|it| it.round != self.round) {
                 self.sent.remove(topic_partition);
                 self.request.basic.forgotten.push(topic_partition.clone());
             }
@@ -233,21 +254,22 @@ impl FetchSession {
 
     /// Updates the session after the response to the last [`request`](Self::request).
     pub(crate) fn handle_response(&mut self, response: &FetchResponse) {
-        let sent = self.next;
+        let previous = self.next;
         self.next = match (response.error, response.session_id) {
-            (None, Some(session_id)) => next_metadata(sent, session_id),
+            (None, Some(session_id)) => next_metadata(previous, session_id),
             (
                 Some(ErrorCode::InvalidFetchSessionEpoch | ErrorCode::FetchSessionTopicIdError),
                 _,
             ) => FetchMetadata::Full {
-                closing: sent.session_id(),
+                closing: previous.session_id(),
             },
             (_, _) => FetchMetadata::Full { closing: None },
         };
-        if self.next.is_incremental() && !sent.is_incremental() {
+        let is_new_session = self.next.is_incremental() && !previous.is_incremental();
+        if is_new_session {
             self.sent.clear();
             for partition in &self.request.basic.partitions {
-                update(&mut self.sent, partition, self.round);
+                record_sent(&mut self.sent, partition, self.round);
             }
         }
     }
@@ -299,8 +321,8 @@ pub(super) fn ends_session(code: ErrorCode) -> bool {
     )
 }
 
-/// Records a wanted partition. Returns whether it is new or has changed.
-fn update(
+/// Records a partition, and marks it with `round`. Returns whether it is new or has changed.
+fn record_sent(
     sent: &mut HashMap<TopicPartition, SentPartition>,
     partition: &FetchPartition,
     round: u64,
@@ -323,8 +345,9 @@ fn update(
     }
 }
 
-fn next_metadata(sent: FetchMetadata, received_id: i32) -> FetchMetadata {
-    match sent {
+/// Returns the session id and epoch that follow a successful response. The epoch counts the requests of a session.
+fn next_metadata(previous: FetchMetadata, received_id: i32) -> FetchMetadata {
+    match previous {
         FetchMetadata::Incremental { session_id, epoch } if session_id == received_id => {
             FetchMetadata::Incremental {
                 session_id,
