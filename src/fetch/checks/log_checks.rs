@@ -9,6 +9,7 @@
 //!   id. It also runs without a rejection, as after a change of leader, because a new log can have an offset 100 too.
 //!
 //! A broker that is cut off still serves its old metadata. So we *confirm* the metadata with a second broker.
+//! Only a reader without ZooKeeper, on brokers before Kafka 2.4, resets an out-of-range offset at once.
 //! Both checks return the partitions that have failed, which the fetcher hands back to the leader finder.
 
 use std::collections::BTreeMap;

@@ -41,11 +41,15 @@ const OLDEST_VERSION: i16 = 0;
 const FIRST_WITHOUT_CREATION: i16 = 4;
 
 /// Whether metadata needs the response of a second broker.
+///
+/// A doubtful response always does, unless the cluster has only one broker. A lower leader epoch, another topic id or
+/// a deleted topic would move the position of a running member, so it waits until two brokers report that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Confirmation {
     /// Accept the first response, unless it contradicts what the client knows.
     IfDoubtful,
     /// Try a second broker, but accept a single response if no other broker responds.
+    /// Ordinary lookups use this, also those of `kzc produce` and `GroupAdmin`.
     IfReachable,
     /// Accept a single response only if ZooKeeper lists its broker, or the other brokers refuse connections.
     /// With ZooKeeper, the state nodes then decide its leaders that have no epoch.

@@ -1,19 +1,14 @@
 //! Decides which of several metadata responses describes the cluster.
 //!
-//! If two responses differ, the client requests the metadata from a third, and the highest leader epoch wins. At a tie
-//! the majority wins, or else the broker that counts the other one as dead. For a client with ZooKeeper,
-//! `DecidedLeaders` then corrects the leaders that have neither an epoch nor a majority.
+//! Two brokers that agree usually suffice. If they differ, the client requests the metadata from a third, and the
+//! response with the highest [`Rank`] wins. Suppose that the brokers name different leaders of a partition:
 //!
-//! Old metadata can make a valid offset seem out of range, or its topic seem recreated. So a member keeps the offset
-//! until a second broker confirms that. Only a reader without ZooKeeper, on brokers before Kafka 2.4, resets an
-//! out-of-range offset at once. Other lookups, also those of `kzc produce` and `GroupAdmin`, use the first response if
-//! no second one arrives.
+//! 1. Brokers 1 and 2 report *leader epoch* 4, and broker 3 reports 5. Each election raises the epoch, so 3 wins.
+//! 2. Before Kafka 2.4, metadata has no epochs. Brokers 1 and 2 then win as the majority.
+//! 3. Only 1 and 3 respond, without epochs. Broker 1 lists both as alive, but broker 3 omits broker 1. So the cluster
+//!    has *expelled* broker 1, which has not noticed that, and broker 3 wins.
 //!
-//! A running member is stricter about metadata that would move its position: a lower leader epoch, another topic id or
-//! a deleted topic. It waits until two brokers report that, unless the cluster has only one.
-//!
-//! While a leader reports no topic ids, as with an `inter.broker.protocol.version` below 2.8, the member fetches by
-//! name, and compares the ids when they return.
+//! The result includes the [`LeaderSupport`], so that the caller can verify leaders without an epoch or a majority.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,17 +17,17 @@ use crate::protocol::FullMetadata;
 use crate::topics::TopicStamp;
 
 /// The most brokers whose responses are compared.
-const MAX_WITNESSES: usize = 3;
+const MAX_BROKERS: usize = 3;
 
 /// The most responses, because any number of addresses can lead to the same broker.
-const MAX_OPINIONS: usize = 8;
+const MAX_RESPONSES: usize = 8;
 
 /// The responses of several brokers of one cluster to the same request.
 ///
 /// A broker that is cut off from its cluster responds from old metadata, and does not know that.
 #[derive(Default)]
 pub(super) struct Quorum {
-    opinions: Vec<BrokerResponse>,
+    responses: Vec<BrokerResponse>,
 }
 
 /// The response of one broker.
@@ -63,46 +58,60 @@ pub(super) enum LeaderSupport {
     Single,
 }
 
+/// The evidence for a response. The greater rank wins, and the fields are compared from top to bottom.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    /// Whether no other response is ahead in its leader epochs.
+    is_up_to_date: bool,
+    /// The number of agreeing brokers beyond the first.
+    confirmations: usize,
+    /// Whether no other response shows that the broker was expelled.
+    is_in_cluster: bool,
+}
+
 impl Quorum {
-    pub(super) fn add(&mut self, opinion: BrokerResponse) {
-        self.opinions.push(opinion);
+    pub(super) fn add(&mut self, response: BrokerResponse) {
+        self.responses.push(response);
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.opinions.is_empty()
+        self.responses.is_empty()
     }
 
     /// Returns whether any response lists broker `id` as alive.
     pub(super) fn lists(&self, id: i32) -> bool {
-        self.opinions.iter().any(|it| it.lists(id))
+        self.responses.iter().any(|it| it.lists(id))
     }
 
     /// Returns whether broker `id` has responded.
     pub(super) fn has_heard(&self, id: i32) -> bool {
-        self.opinions.iter().any(|it| it.broker == Some(id))
+        self.responses.iter().any(|it| it.broker == Some(id))
     }
 
     /// Returns whether the responses suffice: two that agree and raise no doubt, or else three.
     pub(super) fn is_complete(&self) -> bool {
         let is_confirmed = |it: &BrokerResponse| !it.is_doubtful && self.supporters(it) >= 2;
-        self.distinct_brokers(|_| true) >= MAX_WITNESSES
-            || self.opinions.len() >= MAX_OPINIONS
-            || self.opinions.iter().any(is_confirmed)
+        self.distinct_brokers(|_| true) >= MAX_BROKERS
+            || self.responses.len() >= MAX_RESPONSES
+            || self.responses.iter().any(is_confirmed)
     }
 
     /// Returns the most credible response. `None` if there is none, or nothing shows which topic id is the newer one.
     ///
     /// The response of a single broker that lists others counts only with `accepts_single`, and if it raises no doubt.
     pub(super) fn decide(mut self, accepts_single: bool) -> Option<ChosenResponse> {
-        // A broker that has just started lacks topics, which does not mean that they were deleted.
+        // At equal rank, more partitions win: a broker that has just started lacks topics that were not deleted.
         let key = |(_, it): &(usize, &BrokerResponse)| (self.rank(it), it.leaders.len());
-        let (index, best) = self.opinions.iter().enumerate().max_by_key(key)?;
+        let (index, best) = self.responses.iter().enumerate().max_by_key(key)?;
         let is_rival =
             |it: &BrokerResponse| self.rank(it) == self.rank(best) && it.has_other_ids(best);
-        let is_single =
-            self.distinct_brokers(|_| true) < 2 && best.response.basic.brokers.len() > 1;
-        if self.opinions.iter().any(is_rival) || is_single && (best.is_doubtful || !accepts_single)
-        {
+        if self.responses.iter().any(is_rival) {
+            return None;
+        }
+        let responding = self.distinct_brokers(|_| true);
+        let lacks_second_broker = responding < 2 && best.response.basic.brokers.len() > 1;
+        let needs_second_broker = best.is_doubtful || !accepts_single;
+        if lacks_second_broker && needs_second_broker {
             return None;
         }
         let support = best
@@ -110,7 +119,7 @@ impl Quorum {
             .iter()
             .filter_map(|(name, leader)| Some((name.clone(), self.support(name, *leader)?)))
             .collect();
-        let response = self.opinions.swap_remove(index).response;
+        let response = self.responses.swap_remove(index).response;
         Some(ChosenResponse { response, support })
     }
 
@@ -119,7 +128,7 @@ impl Quorum {
         let names_leader = |it: &BrokerResponse| it.leaders.get(partition) == Some(&leader);
         let has_epoch = |it: &BrokerResponse| it.response.leader_epochs.contains_key(partition);
         let mut reports = self
-            .opinions
+            .responses
             .iter()
             .filter(|it| it.leaders.contains_key(partition));
         if self.distinct_brokers(names_leader) >= 2 {
@@ -133,26 +142,24 @@ impl Quorum {
         }
     }
 
-    /// Orders the responses by the evidence for them, the strongest first.
-    fn rank(&self, opinion: &BrokerResponse) -> (bool, usize, bool) {
-        let mut all = self.opinions.iter();
-        let is_behind = all.clone().any(|it| opinion.is_behind(it));
-        let is_expelled = all.any(|it| opinion.is_expelled_by(it));
-        (
-            !is_behind,
-            self.supporters(opinion).saturating_sub(1),
-            !is_expelled,
-        )
+    fn rank(&self, response: &BrokerResponse) -> Rank {
+        Rank {
+            is_up_to_date: !self.responses.iter().any(|it| response.is_behind(it)),
+            // A response alone has 1 supporter, or 0 if its broker's id is unknown. Both must rank the same.
+            confirmations: self.supporters(response).saturating_sub(1),
+            is_in_cluster: !self.responses.iter().any(|it| response.is_expelled_by(it)),
+        }
     }
 
-    fn supporters(&self, opinion: &BrokerResponse) -> usize {
-        self.distinct_brokers(|it| it.agrees_with(opinion))
+    /// Counts the brokers that agree with `response`, including its sender.
+    fn supporters(&self, response: &BrokerResponse) -> usize {
+        self.distinct_brokers(|it| it.agrees_with(response))
     }
 
-    /// Counts the different brokers whose response is `wanted`.
+    /// Counts the different brokers whose response is `wanted`. One with an unknown id does not count.
     fn distinct_brokers(&self, wanted: impl Fn(&BrokerResponse) -> bool) -> usize {
-        let opinions = self.opinions.iter().filter(|it| wanted(it));
-        BTreeSet::from_iter(opinions.filter_map(|it| it.broker)).len()
+        let responses = self.responses.iter().filter(|it| wanted(it));
+        BTreeSet::from_iter(responses.filter_map(|it| it.broker)).len()
     }
 }
 
@@ -194,18 +201,14 @@ impl BrokerResponse {
     }
 
     fn has_lower_epoch(&self, other: &Self) -> bool {
-        self.response
-            .leader_epochs
-            .iter()
-            .any(|(partition, epoch)| {
-                let theirs = other.response.leader_epochs.get(partition);
-                // The epochs of a new topic start at 0 again.
-                theirs.is_some_and(|it| epoch < it)
-                    && !TopicStamp::differ(
-                        self.id_of(partition.topic()),
-                        other.id_of(partition.topic()),
-                    )
-            })
+        let mut epochs = self.response.leader_epochs.iter();
+        epochs.any(|(partition, epoch)| {
+            let topic = partition.topic();
+            let theirs = other.response.leader_epochs.get(partition);
+            // The epochs of a new topic start at 0 again, so only those of the same topic are comparable.
+            theirs.is_some_and(|it| epoch < it)
+                && !TopicStamp::differ(self.id_of(topic), other.id_of(topic))
+        })
     }
 
     /// Whether `other` knows of a later election, and of all that this broker knows of.
@@ -213,12 +216,16 @@ impl BrokerResponse {
         self.has_lower_epoch(other) && !other.has_lower_epoch(self)
     }
 
-    /// Whether `other` has other leaders or topic ids, and counts this broker as dead without being dead for it.
+    /// Whether the cluster has continued without this broker, according to `other`.
+    ///
+    /// Then `other` omits this broker, and has other leaders or topic ids. This broker must still list `other`,
+    /// because if each omits the other, nothing shows which one is cut off.
     fn is_expelled_by(&self, other: &Self) -> bool {
         let has_moved =
             |(partition, leader)| other.leaders.get(partition).is_some_and(|it| it != leader);
         let is_unlisted = match self.broker {
             Some(id) => !other.lists(id),
+            // This bootstrap server can be any of the brokers that it lists.
             None => (self.response.basic.brokers.iter()).any(|it| !other.lists(it.id)),
         };
         is_unlisted
@@ -273,8 +280,12 @@ mod tests {
     fn choice(responses: &[(i32, &[i32], Topic)]) -> Option<i32> {
         let decide = |responses: Vec<&(i32, &[i32], Topic)>| {
             let opinions = responses.iter().map(|it| opinion(it.0, it.1, it.2));
-            let opinions = opinions.collect();
-            Quorum { opinions }.decide(false)?.response.basic.controller
+            let responses = opinions.collect();
+            Quorum { responses }
+                .decide(false)?
+                .response
+                .basic
+                .controller
         };
         let chosen = decide(responses.iter().collect());
         assert_eq!(chosen, decide(responses.iter().rev().collect()));
