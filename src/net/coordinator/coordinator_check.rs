@@ -1,4 +1,11 @@
 //! Confirms a coordinator with another broker.
+//!
+//! A coordinator that is cut off from its cluster still responds to heartbeats, while its successor gives our
+//! partitions to other members. So if broker 1 is our coordinator, we send FindCoordinator to another one, such as 2.
+//! Usually it names broker 1, which ends the check.
+//!
+//! If broker 2 names broker 3, either 1 or 2 is outdated, so we request the list of live brokers from broker 1. If that
+//! list lacks broker 2, we try the listed brokers instead. Otherwise we believe broker 2.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -25,7 +32,7 @@ pub(super) struct CoordinatorCheck {
 pub(super) struct NamedCoordinator {
     pub(super) coordinator: Broker,
     /// The id of the broker that has named it.
-    by: i32,
+    named_by: i32,
     /// The time before the request.
     pub(super) as_of: Instant,
 }
@@ -36,6 +43,9 @@ impl CoordinatorCheck {
         Self { channel }
     }
 
+    /// Returns the coordinator that another broker names, or `coordinator` itself if no other broker runs.
+    ///
+    /// Fails if other brokers may be running, but none of them names a coordinator.
     pub(super) fn run(
         &self,
         coordinator: &Broker,
@@ -48,21 +58,21 @@ impl CoordinatorCheck {
         };
         // The other broker may itself be cut off, or dead. The coordinator does not list it then.
         let as_of = sync::now();
-        let listed = self.listed_by(coordinator, end);
-        // Otherwise each check would first wait for a broker that has left the cluster.
-        listed
-            .iter()
-            .for_each(|listed| self.channel.directory.update(listed));
-        let named = match (listed, first) {
-            (Some(listed), Ok(Some(named))) if listed.iter().any(|it| it.id == named.by) => {
-                Ok(Some(named))
+        let named = if let Some(listed) = self.listed_by(coordinator, end) {
+            // Without this update, each check would first wait for a broker that has left the cluster.
+            self.channel.directory.update(&listed);
+            let is_listed = |id| listed.iter().any(|it| it.id == id);
+            match first {
+                Ok(Some(named)) if is_listed(named.named_by) => Some(named),
+                _ => self.request_from_others(&listed, coordinator, end)?,
             }
-            (Some(listed), _) => self.request_from_others(&listed, coordinator, end),
-            (None, first) => first,
+        } else {
+            first?
         };
-        Ok(named?.unwrap_or_else(|| NamedCoordinator {
+        // If no other broker runs, none can have replaced the coordinator, so it counts as confirmed.
+        Ok(named.unwrap_or_else(|| NamedCoordinator {
             coordinator: coordinator.clone(),
-            by: coordinator.id,
+            named_by: coordinator.id,
             as_of,
         }))
     }
@@ -74,11 +84,13 @@ impl CoordinatorCheck {
         coordinator: &Broker,
         end: &CallEnd,
     ) -> Result<Option<NamedCoordinator>, Error> {
-        // Without a memory of failures. A former coordinator may be the only broker that knows of the next one.
+        // A new order is random, and does not put brokers last that have failed before. A former coordinator may be
+        // the only broker that knows of the next one.
         let mut others = BrokerOrder::default().sort(brokers);
         // An address in `bootstrap.servers`, which has a negative id, can lead to the coordinator itself.
         others.retain(|it| !it.is_bootstrap() && it.id != coordinator.id);
-        // The first choice stays random, because a connected broker may be cut off together with the coordinator.
+        // Prefer brokers with an open connection. But the first choice stays random, because a connected broker may
+        // be cut off together with the coordinator.
         if let Some((_, rest)) = others.split_first_mut() {
             rest.sort_by_cached_key(|it| !self.channel.pool.has_idle(it));
         }
@@ -90,11 +102,12 @@ impl CoordinatorCheck {
                 Ok(coordinator) => {
                     return Ok(Some(NamedCoordinator {
                         coordinator,
-                        by: broker.id,
+                        named_by: broker.id,
                         as_of,
                     }));
                 }
                 Err(Error::Closed) => return Err(Error::Closed),
+                // This broker is down. After any other error, such as a timeout, it may be running.
                 Err(error) if is_connection_refused(&error) => {}
                 Err(error) => failure = Some(error),
             }
@@ -102,12 +115,15 @@ impl CoordinatorCheck {
         failure.map_or(Ok(None), |error| Err(self.unconfirmed(coordinator, error)))
     }
 
+    /// Returns the brokers that `coordinator` counts as alive. `None` if it gives no usable response.
     fn listed_by(&self, coordinator: &Broker, end: &CallEnd) -> Option<Vec<Broker>> {
         let request = MetadataRequest::NO_TOPICS;
         let response = self.channel.look_up(coordinator, V0_10, &request, end);
         let response = response.inspect_err(|error| log::debug!("{}", error.chain()));
-        // A starting broker does not know its cluster yet.
-        Some(response.ok()?.brokers).filter(|it| it.iter().any(|it| it.id == coordinator.id))
+        let brokers = response.ok()?.brokers;
+        // A starting broker does not know its cluster yet, and does not even list itself.
+        let lists_itself = brokers.iter().any(|it| it.id == coordinator.id);
+        lists_itself.then_some(brokers)
     }
 
     fn unconfirmed(&self, coordinator: &Broker, error: Error) -> Error {
