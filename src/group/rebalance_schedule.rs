@@ -4,7 +4,7 @@
 //! fourth failure is reported. From 8 s on the rebalance is *overdue*, and with 4 failures also *exhausted*. A member
 //! then gives up its first rebalance, but retries a later one forever.
 //!
-//! Two kinds of errors are usual while members join, so each has a timer of its own:
+//! Two kinds of errors are usual while members join, so each has a separate timer:
 //!
 //! - A *conflict*: another member still owns our partition, or the group has changed during the attempt. Each attempt
 //!   can meet another conflict that soon ends, so we report a failure or give up only if the same one lasts.
@@ -283,7 +283,7 @@ impl PendingRebalance {
     /// Records a conflict, and returns the time since it began. `None` for other errors.
     fn record_conflict(&mut self, error: &Error, reason: &str, now: Instant) -> Option<Duration> {
         match error {
-            // All changes of the group have the same reason, so only those in a row count as one conflict.
+            // All changes of the group have the same reason, so only consecutive changes are the same conflict.
             Error::GroupChanged if self.last_failure.as_deref() != Some(reason) => {
                 self.conflicts.remove(reason);
             }

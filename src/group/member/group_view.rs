@@ -190,7 +190,7 @@ impl GroupView {
         self.has_filter() || (has_any_filter && !self.assignor.is_by_topic())
     }
 
-    /// Updates `subscribed_topics`. Reports those that our filter has lost as missing, since no later step reads them.
+    /// Updates `subscribed_topics`. Reports topics that our filter has lost as missing, since no later step reads them.
     fn update_subscribed_topics(
         &mut self,
         all_topics: &[String],
