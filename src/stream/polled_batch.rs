@@ -1,4 +1,7 @@
 //! Collects a batch over several polls.
+//!
+//! For example, a call waits up to 5 s for 100 messages. Its first poll takes the 60 that are queued. After 2 s, the
+//! application cancels the call and repeats it. The new call keeps the 60, and waits up to 3 s for the other 40.
 
 use std::time::Instant;
 use std::{iter, mem};
@@ -20,10 +23,11 @@ pub(super) struct PolledBatch {
     messages: Vec<Message>,
     /// The size of their keys and values.
     bytes: usize,
-    /// The start of the call that took the first message. Otherwise frequent cancellations would delay it forever.
+    /// The start of the call that took the first message. Later calls keep it, so cancellations cannot extend the wait.
     began: Instant,
     /// The time of the last poll that took a message.
-    grown: Instant,
+    last_growth: Instant,
+    /// Lets the reader take messages without blocking, and detects a seek or a rebalance between two polls.
     demand: Demand,
 }
 
@@ -42,7 +46,7 @@ impl PolledBatch {
             messages: Vec::new(),
             bytes: 0,
             began: now,
-            grown: now,
+            last_growth: now,
             demand: Demand::new(Wait::Not, false, Handover::Collect),
         }
     }
@@ -51,7 +55,9 @@ impl PolledBatch {
         self.messages.is_empty()
     }
 
-    /// Adds the queued messages, for a call that began at `called`. `handover` applies to the complete batch.
+    /// Adds the queued messages, and returns the batch if it is complete or its wait is over.
+    ///
+    /// The application's call began at `called`. `handover` decides when the returned batch counts as consumed.
     pub(super) fn collect(
         &mut self,
         stream: &mut MessageStream,
@@ -59,46 +65,38 @@ impl PolledBatch {
         called: Instant,
         handover: Handover,
     ) -> Result<BatchStep, StreamError> {
-        let most = stream.most_messages(limits);
-        if most > 0 && self.exceeds(most, limits.bytes) {
+        let max_messages = stream.most_messages(limits);
+        // A call for 0 messages only consumes the previous batch.
+        if max_messages == 0 {
+            self.begin_if_empty(stream, max_messages, called);
+            return Ok(BatchStep::Ready(Some(Vec::new())));
+        }
+        // A cancelled call with larger limits may have collected more than this call can return.
+        if self.exceeds(max_messages, limits.bytes) {
             self.put_back(&mut stream.reader);
         }
+        // Repeats only if `hand_out` removes every message, because of a seek, a pause or a rebalance.
         loop {
-            if self.is_empty() {
-                stream.begin_batch(most);
-                *self = Self {
-                    began: called,
-                    ..Self::new()
-                };
-            }
-            if most == 0 {
-                return Ok(BatchStep::Ready(Some(Vec::new())));
-            }
+            self.begin_if_empty(stream, max_messages, called);
             let reader = &mut stream.reader;
-            // Without any room, the stream waits for its permit.
-            let most = match handover {
-                Handover::Ack => most.min(reader.queue.in_flight().room().max(1)),
-                _ => most,
+            // The batch must also fit `ack.max.pending`. Without room, request 1, for which the reader awaits an ack.
+            let capacity = match handover {
+                Handover::Ack => max_messages.min(reader.queue.in_flight().room().max(1)),
+                _ => max_messages,
             };
-            match self.take(reader, most, limits.bytes) {
+            match self.take_queued(reader, capacity, limits.bytes) {
                 Ok(None) => return Ok(BatchStep::Ready(None)),
+                // A poll does not block, so `Timeout` only means that no message is ready yet.
                 Ok(Some(_)) | Err(StreamError::Timeout) => {}
                 Err(error) => return Err(error),
             }
-            let end = self.began.checked_add(limits.wait);
-            let mut wait = end.map_or(Wait::Forever, Wait::Until);
-            if !self.is_empty() {
-                wait = reader.until_stalled(wait, || self.grown);
-            }
-            let is_complete = !self.is_empty()
-                && (!limits.fill
-                    || self.is_full(most, limits.bytes)
-                    || reader.ends_batch(&self.demand));
-            if !is_complete && !wait.is_over(sync::now()) {
+            let wait = self.allowed_wait(reader, limits);
+            if !self.is_complete(reader, capacity, limits) && !wait.is_over(sync::now()) {
                 return Ok(BatchStep::Pending(wait));
             }
             let mut batch = mem::take(&mut self.messages);
             if batch.is_empty() {
+                // The wait has ended without a message.
                 return Ok(BatchStep::Ready(Some(batch)));
             }
             reader.hand_out(&mut batch, handover);
@@ -118,37 +116,66 @@ impl PolledBatch {
         reader.mark_consumed();
     }
 
-    fn take(
+    /// Consumes the previous batch and begins a new one, unless an earlier poll has collected messages.
+    fn begin_if_empty(&mut self, stream: &mut MessageStream, max_messages: usize, called: Instant) {
+        if self.is_empty() {
+            stream.begin_batch(max_messages);
+            *self = Self::new();
+            self.began = called;
+        }
+    }
+
+    /// Adds queued messages up to the limits. Returns the new length of the batch, or `None` at the end of the stream.
+    fn take_queued(
         &mut self,
         reader: &mut QueueReader,
-        most: usize,
-        bytes: usize,
+        max_messages: usize,
+        max_bytes: usize,
     ) -> Result<Option<usize>, StreamError> {
         let count = self.messages.len();
-        if self.is_full(most, bytes) {
+        if self.is_full(max_messages, max_bytes) {
             return Ok(Some(count));
         }
-        let mut visit = limited(most - count, bytes - self.bytes, |lent, raw| {
+        let mut visit = limited(max_messages - count, max_bytes - self.bytes, |lent, raw| {
             self.bytes += raw.size();
+            // Unlike `push`, this builds the message in place, which is faster.
             self.messages.extend(iter::once_with(|| lent.at(raw)));
             true
         });
         let taken = reader.collect(count, &mut self.demand, &mut visit);
-        if matches!(taken, Ok(Some(all)) if all > count) {
-            self.grown = sync::now();
+        if matches!(taken, Ok(Some(new_count)) if new_count > count) {
+            self.last_growth = sync::now();
         }
         taken
     }
 
-    fn is_full(&self, most: usize, bytes: usize) -> bool {
-        !self.is_empty() && (self.messages.len() >= most || self.bytes >= bytes)
+    /// Returns how long the batch may wait. In a job, a batch that has stopped growing can end before `limits.wait`.
+    fn allowed_wait(&self, reader: &QueueReader, limits: BatchLimits) -> Wait {
+        let deadline = self.began.checked_add(limits.wait);
+        let wait = deadline.map_or(Wait::Forever, Wait::Until);
+        if self.is_empty() {
+            return wait;
+        }
+        reader.until_stalled(wait, || self.last_growth)
     }
 
-    /// Whether the batch would have ended earlier with these limits.
-    fn exceeds(&self, most: usize, bytes: usize) -> bool {
+    /// Whether the batch has messages, and need not or cannot get more.
+    fn is_complete(&self, reader: &QueueReader, capacity: usize, limits: BatchLimits) -> bool {
+        if self.is_empty() {
+            return false;
+        }
+        !limits.fill || self.is_full(capacity, limits.bytes) || reader.ends_batch(&self.demand)
+    }
+
+    fn is_full(&self, max_messages: usize, max_bytes: usize) -> bool {
+        !self.is_empty() && (self.messages.len() >= max_messages || self.bytes >= max_bytes)
+    }
+
+    /// Whether the batch would have ended earlier with these limits. Its last or only message may exceed `max_bytes`.
+    fn exceeds(&self, max_messages: usize, max_bytes: usize) -> bool {
         let [_, .., last] = self.messages.as_slice() else {
             return false;
         };
-        self.messages.len() > most || self.bytes - last.raw().size() >= bytes
+        self.messages.len() > max_messages || self.bytes - last.raw().size() >= max_bytes
     }
 }
