@@ -2,8 +2,8 @@
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::{
-    ConnectorState, ConsumerConnector, Event, ListenerResult, MessageStream, RebalanceListener,
-    TopicPartition,
+    ConnectorState, ConsumerConnector, Event, IncompleteReason, ListenerResult, MessageStream,
+    RebalanceListener, TopicPartition,
 };
 
 use crate::kit::*;
@@ -88,6 +88,28 @@ fn panic_of_one_reader_ends_the_other_streams() {
     wait_until(LIMIT, "the end of the member", || {
         connector.state() == ConnectorState::ShutDown
     });
+}
+
+#[test]
+fn panic_of_one_reader_fails_a_job_with_a_time_limit() {
+    let cluster = cluster_with_orders(2, 3);
+    let connector = connect(steady_config(&cluster, "g").stop_at_end(true));
+    connector.stop_after(10 * LIMIT).unwrap();
+    let mut streams = streams(&connector, "orders", 2);
+    let other = streams.pop().unwrap();
+    let mut failing = streams.pop().unwrap();
+    let panicking = std::thread::spawn(move || {
+        next(&mut failing).unwrap();
+        panic!("on purpose");
+    });
+    wait_until(LIMIT, "the end of the member", || {
+        connector.state() == ConnectorState::ShutDown
+    });
+    assert!(panicking.join().is_err());
+
+    // The last stream also reports the partition of the dropped one.
+    let reasons = Vec::from_iter(other.map(|it| it.unwrap_err().incomplete_reason()));
+    assert_eq!(reasons, [Some(IncompleteReason::ShutDown); 2]);
 }
 
 #[test]

@@ -162,6 +162,22 @@ async fn a_job_without_zookeeper_ends_after_its_commit() {
     stream.shutdown().await;
 }
 
+#[tokio::test]
+async fn a_job_ends_without_an_error_at_its_time_limit() {
+    let cluster = cluster_with_orders(1, 3);
+    let mut stream = join(settings(&cluster).stop_at_end(true)).await;
+    assert_eq!(receive(&mut stream).await.offset(), 0);
+    // Without the commit, the shutdown would wait for this message.
+    stream.commit().await.unwrap();
+    stream.connector().stop_after(Duration::ZERO).unwrap();
+    wait_for_shutdown(stream.connector());
+
+    let end = tokio::time::timeout(LIMIT, stream.next()).await.unwrap();
+    assert!(end.is_none(), "{end:?}");
+    assert_eq!(stream.connector().stats().remaining, Some(2));
+    assert_eq!(stored(&cluster, 0), Some(1));
+}
+
 #[test]
 fn timers_end_a_wait_without_a_runtime() {
     let (cluster, short) = (cluster_with_orders(1, 0), Duration::from_millis(100));
