@@ -1,4 +1,11 @@
 //! Reports lookups by time whose results can lose messages, or add older ones.
+//!
+//! For example, an application reads the *window* from 10:00 to 11:00. We warn in these cases:
+//!
+//! - A *late start*: retention has deleted the log up to 10:20. A lookup does not show which end of a window its time
+//!   is, so `on_lookup` only records the result, and `on_seek` reports it if the application starts there.
+//! - A wrong timestamp: a message of 10:30 is dated next year, so the window ends there.
+//! - Missing timestamps: the last messages have none, or the broker knows only the times of the log's files.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,13 +21,11 @@ use crate::protocol::OffsetTime;
 /// The warnings of a connector about both ends of its time windows.
 pub(crate) struct TimeWarnings {
     events: EventSender,
-    /// The offsets with wrong or missing timestamps that were reported. Both ends of a window can find the same one.
-    ///
-    /// Each has whether it was reported as an end.
-    reported: Mutex<BTreeMap<(TopicPartition, i64), bool>>,
+    /// The offsets with wrong or missing timestamps that were reported. `End` if both ends of a window have found one.
+    reported: Mutex<BTreeMap<(TopicPartition, i64), TimeBound>>,
     /// The logs that were reported because only their files have times. An application can repeat its lookups.
     untimed_logs: Mutex<BTreeSet<TopicPartition>>,
-    /// The results for times before the logs. Only a seek shows that such a time is the start of a window.
+    /// The late starts that no seek has used yet.
     late_starts: Mutex<BTreeMap<TopicPartition, LateLookup>>,
 }
 
@@ -48,29 +53,23 @@ impl TimeWarnings {
         found: &FoundOffsets,
         leaders: Option<&LeaderRequests<'_>>,
     ) {
-        self.check(
-            found
-                .iter()
-                .map(|(topic_partition, it)| (topic_partition, *it)),
-            TimeBound::Start,
-        );
+        let results = found.iter().map(|(partition, it)| (partition, *it));
+        self.report_bad_timestamps(results, TimeBound::Start);
         self.report_untimed_logs(found);
         let verdicts = judge_late_starts(times, found, leaders);
         for (partition, &found) in found {
             match (times.get(partition), verdicts.get(partition)) {
                 (Some(&OffsetTime::Timestamp(time)), Some(&verdict)) => {
-                    self.add_late_start(
-                        partition,
-                        LateLookup {
-                            time,
-                            found,
-                            verdict,
-                        },
-                    );
+                    let lookup = LateLookup {
+                        time,
+                        found,
+                        verdict,
+                    };
+                    self.add_late_start(partition, lookup);
                 }
                 // The application falls back to the start of the log on purpose.
                 (Some(OffsetTime::Earliest), _) => _ = self.late_starts.lock().remove(partition),
-                // This can be the end of a window, and the seek to its late start can still follow.
+                // Keep a recorded late start: this lookup can be for the end of its window, before the seek.
                 _ => {}
             }
         }
@@ -78,7 +77,7 @@ impl TimeWarnings {
 
     /// Records a lookup, unless an earlier time has the same result.
     ///
-    /// In an emptied log, both ends of a window have one offset. The verdict for the end could hide a loss at the start.
+    /// In an emptied log, both ends of a window have one offset. The end's verdict could hide a loss at the start.
     fn add_late_start(&self, partition: &TopicPartition, lookup: LateLookup) {
         let mut late_starts = self.late_starts.lock();
         let has_earlier_time = late_starts.get(partition).is_some_and(|known| {
@@ -102,32 +101,38 @@ impl TimeWarnings {
     pub(crate) fn on_seek(&self, partition: &TopicPartition, offset: i64) -> Option<i64> {
         let LateLookup { found, verdict, .. } = self.take_late_start(partition, offset)?;
         let event = found.time_before_log(partition)?;
-        self.events
-            .send_with_evidence(event, verdict != LateStart::OnlyQuiet);
+        let may_lose_messages = verdict != LateStart::OnlyQuiet;
+        self.events.send_with_evidence(event, may_lose_messages);
         match verdict {
             LateStart::Loss => found.late_start,
             LateStart::PossibleLoss | LateStart::OnlyQuiet => None,
         }
     }
 
-    /// Reports the results that rest on wrong or missing timestamps.
-    pub(crate) fn check<'a>(
+    /// Reports the results that depend on wrong or missing timestamps, unless their offsets were reported before.
+    pub(crate) fn report_bad_timestamps<'a>(
         &self,
         found: impl Iterator<Item = (&'a TopicPartition, FoundOffset)>,
         bound: TimeBound,
     ) {
         let mut untimed = Vec::new();
-        let is_end = matches!(bound, TimeBound::End);
+        // A wrong timestamp makes the offset too early. An early start only adds messages, but an early end omits some.
+        let may_lose_messages = bound == TimeBound::End;
         for (partition, found) in found {
-            let event = found.future_timestamp(partition);
-            if event.is_none() && !found.is_assumed {
-                continue;
-            }
-            match (event, self.record(partition, found.offset, is_end)) {
-                (Some(event), None) => self.events.send_with_evidence(event, is_end),
-                (Some(event), Some(false)) if is_end => self.events.log(&event, is_end),
-                (None, None) => untimed.push(partition),
-                (_, Some(_)) => {}
+            if let Some(event) = found.future_timestamp(partition) {
+                match self.record_report(partition, found.offset, bound) {
+                    None => self.events.send_with_evidence(event, may_lose_messages),
+                    // The application already has the event, but the log does not show it as a possible loss yet.
+                    Some(TimeBound::Start | TimeBound::WindowStart) if may_lose_messages => {
+                        self.events.log(&event, may_lose_messages)
+                    }
+                    Some(_) => {}
+                }
+            } else if found.is_assumed {
+                let earlier_report = self.record_report(partition, found.offset, bound);
+                if earlier_report.is_none() {
+                    untimed.push(partition);
+                }
             }
         }
         if !untimed.is_empty() {
@@ -151,11 +156,16 @@ impl TimeWarnings {
         warn_of_file_times(&unreported);
     }
 
-    /// Records a report. Returns whether an earlier one was that of an end, or `None` if this is the first.
-    fn record(&self, partition: &TopicPartition, offset: i64, is_end: bool) -> Option<bool> {
+    /// Records a report of `offset`. Returns how it was reported before, or `None` if this is the first time.
+    fn record_report(
+        &self,
+        partition: &TopicPartition,
+        offset: i64,
+        bound: TimeBound,
+    ) -> Option<TimeBound> {
         let mut reported = self.reported.lock();
         let key = (partition.clone(), offset);
-        let was_end = reported.get(&key) == Some(&true);
-        reported.insert(key, is_end || was_end)
+        let was_end = reported.get(&key) == Some(&TimeBound::End);
+        reported.insert(key, if was_end { TimeBound::End } else { bound })
     }
 }

@@ -1,9 +1,15 @@
 //! Finds where a job with `stop.at.time` ends.
+//!
+//! The job's *window* ends at the first message at or after that time, or else at the end of the readable log.
+//!
+//! With `read_committed`, an open transaction can hide a part of the window. For example, the transaction begins at
+//! offset 40, and the high watermark is 50, so the lookup returns 40. If a message from 40 to 49 is older than the
+//! time, the partition is *blocked*: we repeat its lookup until no such message is hidden.
 
 use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
@@ -29,8 +35,9 @@ type Ends = BTreeMap<TopicPartition, WindowEnd>;
 pub(crate) struct WindowEnds {
     config: Arc<ConsumerConfig>,
     warnings: Arc<TimeWarnings>,
+    /// Whether a partition can be blocked. A group does not wait by default, because its next run reads the rest.
     awaits_transactions: bool,
-    /// The last results. Otherwise the request for the limits would read the logs again.
+    /// The results of the last `find`. A job requests its ends twice, and should not search the logs twice.
     known: Mutex<Ends>,
 }
 
@@ -38,7 +45,7 @@ pub(crate) struct WindowEnds {
 struct WindowEnd {
     found: FoundOffset,
     /// The high watermark at the first lookup. Later transactions are not awaited, because one may always be open.
-    awaited: Option<i64>,
+    first_watermark: Option<i64>,
     /// Whether an open transaction hides messages of the window.
     is_blocked: bool,
 }
@@ -64,7 +71,7 @@ impl WindowEnds {
 
     /// Returns the first message at or after `time` in each log, or its readable end.
     ///
-    /// Waits up to `stop.wait.ms` for transactions within the window, if no later run reads their messages.
+    /// Waits up to `stop.wait.ms` for transactions within the window, if the job `awaits_transactions`.
     pub(crate) fn find(
         &self,
         leaders: &LeaderRequests<'_>,
@@ -73,56 +80,46 @@ impl WindowEnds {
     ) -> Result<PartitionResults<i64>, Error> {
         // After a failure, the next call starts again, because the logs may have been replaced.
         let mut ends = mem::take(&mut *self.known.lock());
-        let mut open = partitions.to_vec();
-        open.retain(|partition| ends.get(partition).is_none_or(|it| it.found.is_log_end));
+        // An end at a message is final, but the end of a log can have moved since the last call.
+        let mut pending = partitions.to_vec();
+        pending.retain(|partition| ends.get(partition).is_none_or(|it| it.found.is_log_end));
         let mut failed = Vec::new();
-        let (mut since, mut is_reported) = (None, false);
+        let mut wait = TransactionWait::default();
         loop {
-            let request =
-                |leader: &SimpleConsumer, led: &[_]| self.request(leader, led, time, &ends);
-            let results = leaders.send(&open, request)?;
-            open.iter().for_each(|partition| _ = ends.remove(partition));
-            ends.extend(results.found);
-            open.retain(|partition| ends.get(partition).is_some_and(|it| it.is_blocked));
+            let results = leaders.send(&pending, |leader, led| {
+                self.request_ends(leader, led, time, &ends)
+            })?;
             failed.extend(results.failed);
-            let Some((partition, end)) = open
-                .first()
-                .and_then(|partition| ends.get_key_value(partition))
-            else {
+            // A partition whose request has failed must not keep its old end.
+            for partition in &pending {
+                ends.remove(partition);
+            }
+            ends.extend(results.found);
+
+            pending.retain(|partition| ends.get(partition).is_some_and(|it| it.is_blocked));
+            let first_blocked = pending.first().and_then(|it| ends.get_key_value(it));
+            let Some((partition, end)) = first_blocked else {
                 break;
             };
-            let (waited, offset) = (
-                sync::now() - *since.get_or_insert_with(sync::now),
-                end.found.offset,
-            );
-            if waited >= self.config.stop_wait() {
-                let topic_partition = partition.clone();
-                return Err(Error::OpenTransaction {
-                    topic_partition,
-                    offset,
-                });
-            }
-            if waited >= SLOW_WAIT && !mem::replace(&mut is_reported, true) {
-                log::warn!(
-                    "waiting up to stop.wait.ms for the open transaction at offset {offset} of {partition}"
-                );
-            }
+            wait.on_blocked(partition, end.found.offset, self.config.stop_wait())?;
             if !leaders.stop.pause(POLL_INTERVAL) {
                 return Err(Error::Closed);
             }
         }
-        let found = partitions
+        let results = partitions
             .iter()
             .filter_map(|partition| Some((partition, ends.get(partition)?.found)));
-        self.warnings.check(found.clone(), TimeBound::End);
-        let found = found
+        self.warnings
+            .report_bad_timestamps(results.clone(), TimeBound::End);
+        let found = results
             .map(|(partition, it)| (partition.clone(), it.offset))
             .collect();
         *self.known.lock() = ends;
         Ok(PartitionResults { found, failed })
     }
 
-    fn request(
+    /// Requests the ends of the `partitions` of one leader. Each search continues at its `known` end.
+    fn request_ends(
         &self,
         leader: &SimpleConsumer,
         partitions: &[TopicPartition],
@@ -130,40 +127,72 @@ impl WindowEnds {
         known: &Ends,
     ) -> Result<Ends, Error> {
         let lookup = TimeLookup::new(leader, self.config.isolation_level());
-        let is_new = |partition: &&TopicPartition| {
-            self.awaits_transactions && !known.contains_key(*partition)
-        };
-        let new = partitions.iter().filter(is_new);
-        let latest = new
-            .map(|partition| (partition.clone(), OffsetTime::Latest))
-            .collect();
-        let watermarks = lookup.starts(&latest, TimeBound::Start)?;
+        let latest = partitions
+            .iter()
+            .filter(|partition| self.awaits_transactions && !known.contains_key(*partition))
+            .map(|partition| (partition.clone(), OffsetTime::Latest));
+        // Unlike `ends`, `starts` does not stop at an open transaction, so its `Latest` is the high watermark.
+        let watermarks = lookup.starts(&latest.collect(), TimeBound::Start)?;
+
         let times = partitions
             .iter()
             .map(|partition| (partition.clone(), OffsetTime::Timestamp(time)));
         let searched = known
             .iter()
             .map(|(partition, it)| (partition.clone(), it.found.offset));
-        let (mut ends, mut hidden) = (Ends::new(), BTreeMap::new());
+        let mut ends = Ends::new();
+        // The offsets that open transactions hide: 40..50 in the example.
+        let mut hidden = BTreeMap::new();
         for (partition, found) in lookup.ends(&times.collect(), &searched.collect())? {
-            let watermark = watermarks.get(&partition).map(|it| it.offset);
-            let awaited = watermark.or_else(|| known.get(&partition)?.awaited);
-            if let Some(awaited) = awaited.filter(|_| found.is_log_end) {
-                hidden.insert(partition.clone(), found.offset..awaited);
+            let requested = watermarks.get(&partition).map(|it| it.offset);
+            let first_watermark = requested.or_else(|| known.get(&partition)?.first_watermark);
+            if found.is_log_end
+                && let Some(watermark) = first_watermark
+            {
+                hidden.insert(partition.clone(), found.offset..watermark);
             }
-            let is_blocked = false;
-            ends.insert(
-                partition,
-                WindowEnd {
-                    found,
-                    awaited,
-                    is_blocked,
-                },
-            );
+            let end = WindowEnd {
+                found,
+                first_watermark,
+                is_blocked: false,
+            };
+            ends.insert(partition, end);
         }
         for partition in lookup.with_older_messages(hidden, time)? {
             ends.entry(partition).and_modify(|it| it.is_blocked = true);
         }
         Ok(ends)
+    }
+}
+
+/// The wait of one `find` for all its blocked partitions.
+#[derive(Default)]
+struct TransactionWait {
+    since: Option<Instant>,
+    is_reported: bool,
+}
+
+impl TransactionWait {
+    /// Records that the transaction at `offset` is still open. Warns once of a slow wait, and fails after `timeout`.
+    fn on_blocked(
+        &mut self,
+        partition: &TopicPartition,
+        offset: i64,
+        timeout: Duration,
+    ) -> Result<(), Error> {
+        let waited = sync::now() - *self.since.get_or_insert_with(sync::now);
+        if waited >= timeout {
+            return Err(Error::OpenTransaction {
+                topic_partition: partition.clone(),
+                offset,
+            });
+        }
+        if waited >= SLOW_WAIT && !self.is_reported {
+            self.is_reported = true;
+            log::warn!(
+                "waiting up to stop.wait.ms for the open transaction at offset {offset} of {partition}"
+            );
+        }
+        Ok(())
     }
 }
