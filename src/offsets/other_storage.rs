@@ -1,4 +1,9 @@
 //! Finds offsets that a group has in the storage that the member does not use.
+//!
+//! For example, a group has committed offset 70 to ZooKeeper, and restarts with `offsets.storage=kafka`. Kafka has no
+//! offset, so with `auto.offset.reset=largest` the member would start at the end, 100, and skip 30 messages unnoticed.
+//! So `ComparedOffsets` wraps the member's store, and searches the other storage for each partition without an offset.
+//! It only reports what it finds, and never starts a partition there.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -75,27 +80,33 @@ impl OtherStorage {
             Self::ZooKeeper(None) => ZkClient::connect(ZkConfig::of(config))?.0,
         };
         let group = GroupRegistry::new(zk.observing(stop), config.group_id());
-        let read = |partitions: &[TopicPartition]| -> Result<Vec<Found>, Error> {
-            let mut nodes = group.offsets.read(partitions)?;
-            let offset = |partition: &TopicPartition| {
-                let node = nodes
-                    .remove(partition)
-                    .filter(|it| !it.is_of_earlier_topic)?;
-                Some(Ok((partition.clone(), node.stored.ok().flatten()?)))
-            };
-            Ok(partitions.iter().filter_map(offset).collect())
-        };
-        match read(partitions) {
-            // An ACL can deny the nodes of a single topic.
+        match read_zookeeper(&group, partitions) {
+            // An ACL can deny the nodes of a single topic. Read each topic alone, so that we still find the others.
             Err(error) if !error.is_retriable() => {
                 let topics = partitions.chunk_by(|one, other| one.topic() == other.topic());
-                let results =
-                    topics.flat_map(|it| read(it).unwrap_or_else(|error| vec![Err(error)]));
-                Ok(results.collect())
+                let read = |it| read_zookeeper(&group, it).unwrap_or_else(|error| vec![Err(error)]);
+                Ok(topics.flat_map(read).collect())
             }
             result => result,
         }
     }
+}
+
+fn read_zookeeper(
+    group: &GroupRegistry,
+    partitions: &[TopicPartition],
+) -> Result<Vec<Found>, Error> {
+    let mut nodes = group.offsets.read(partitions)?;
+    let mut found = Vec::new();
+    for partition in partitions {
+        if let Some(node) = nodes.remove(partition)
+            && !node.is_of_earlier_topic
+            && let Ok(Some(offset)) = node.stored
+        {
+            found.push(Ok((partition.clone(), offset)));
+        }
+    }
+    Ok(found)
 }
 
 fn read_kafka(
@@ -105,7 +116,7 @@ fn read_kafka(
     stop: &StopSignal,
 ) -> Result<Vec<Found>, Error> {
     let mut found = Vec::new();
-    // The search for a coordinator would create the topic, possibly with too few replicas.
+    // The search for a coordinator would create the offsets topic, possibly with too few replicas.
     if directory
         .existing_topics(&[OFFSETS_TOPIC.into()], stop)?
         .is_empty()
@@ -115,10 +126,8 @@ fn read_kafka(
     let mut options = CoordinatorOptions::of(&context.config).within(COORDINATOR_WAIT);
     options.rounds = 1;
     let channel = OffsetChannel::new(Arc::clone(directory), options);
-    for (partition, result) in partitions
-        .iter()
-        .zip(channel.fetch(partitions, &CallEnd::at(stop))?)
-    {
+    let results = channel.fetch(partitions, &CallEnd::at(stop))?;
+    for (partition, result) in partitions.iter().zip(results) {
         match result {
             Ok(Some(offset @ 0..)) => found.push(Ok((partition.clone(), offset))),
             Ok(_) => {}
@@ -134,6 +143,14 @@ fn denies_topic(error: &Error) -> bool {
     matches!(error, Error::Partition { code, .. } if *code == ErrorCode::TopicAuthorizationFailed)
 }
 
+/// The result of a search, which can succeed for only some of its partitions.
+struct SearchResult {
+    offsets: Offsets,
+    /// A retriable error if there is one, because another attempt can then find more. Otherwise the last error.
+    failure: Option<Error>,
+}
+
+/// The member's `store`, whose `fetch` also searches the `other` storage.
 struct ComparedOffsets<S> {
     store: S,
     other: OtherStorage,
@@ -145,47 +162,23 @@ struct ComparedOffsets<S> {
 impl<S> ComparedOffsets<S> {
     /// Reports the other offsets of `partitions`. With `fail.on.data.loss`, fails if the member would skip messages.
     fn search(&self, partitions: &[TopicPartition], call: &OffsetCall) -> Result<(), Error> {
-        let (config, storage) = (&self.context.config, self.other.name());
-        let skips = config.auto_offset_reset() == AutoOffsetReset::Largest;
-        let deadline = sync::now() + RETRY_TIME;
-        let (offsets, failure) = loop {
-            let read = self.other.read(partitions, &self.context, &call.stop);
-            let (mut offsets, mut failures) = (Offsets::new(), Vec::new());
-            for result in read.unwrap_or_else(|error| vec![Err(error)]) {
-                match result {
-                    Ok(offset) => offsets.push(offset),
-                    Err(error) => failures.push(error),
-                }
-            }
-            let failure = failures.into_iter().max_by_key(Error::is_retriable);
-            let retries = skips
-                && failure.as_ref().is_some_and(Error::is_retriable)
-                && sync::now() < deadline;
-            if !retries || !call.stop.pause(RETRY_BACKOFF) {
-                break (offsets, failure);
-            }
-        };
+        let must_prevent_skip = self.would_skip() && self.context.config.fail_on_data_loss();
+        let SearchResult { offsets, failure } = self.read_with_retries(partitions, &call.stop);
         if let Some(error) = failure {
             if call.stop.is_stopped() {
                 return Err(Error::Closed);
             }
-            if skips && error.is_retriable() && config.fail_on_data_loss() {
+            if error.is_retriable() && must_prevent_skip {
                 return Err(error);
             }
-            // An ACL usually denies a storage because the group has never used it, unless other topics show that.
-            let may_lose = error.is_retriable() || denies_topic(&error) || !offsets.is_empty();
-            let text = format!("cannot check whether the group needs offsets.storage={storage}");
-            if skips && may_lose {
-                log::warn!(target: POSSIBLE_LOSS, "{text}: {}", error.chain());
-            } else {
-                log::debug!("{text}: {}", error.chain());
-            }
+            self.log_failure(&error, &offsets);
         }
         if offsets.is_empty() {
             return Ok(());
         }
+        let storage = self.other.name();
         let event = Event::OffsetsInOtherStorage { storage, offsets };
-        if skips && config.fail_on_data_loss() {
+        if must_prevent_skip {
             return Err(Error::InvalidConfig {
                 key: "offsets.storage".into(),
                 reason: format!(
@@ -196,6 +189,43 @@ impl<S> ComparedOffsets<S> {
         self.context.events.send(event);
         Ok(())
     }
+
+    fn read_with_retries(&self, partitions: &[TopicPartition], stop: &StopSignal) -> SearchResult {
+        let deadline = sync::now() + RETRY_TIME;
+        loop {
+            let read = self.other.read(partitions, &self.context, stop);
+            let (mut offsets, mut failures) = (Offsets::new(), Vec::new());
+            for result in read.unwrap_or_else(|error| vec![Err(error)]) {
+                match result {
+                    Ok(offset) => offsets.push(offset),
+                    Err(error) => failures.push(error),
+                }
+            }
+            let failure = failures.into_iter().max_by_key(Error::is_retriable);
+            let is_retriable = failure.as_ref().is_some_and(Error::is_retriable);
+            let retries = self.would_skip() && is_retriable && sync::now() < deadline;
+            if !retries || !stop.pause(RETRY_BACKOFF) {
+                return SearchResult { offsets, failure };
+            }
+        }
+    }
+
+    fn log_failure(&self, error: &Error, found: &Offsets) {
+        // If an ACL denies the whole storage, the group has probably never used it, so that needs no warning.
+        let may_hide_offsets = error.is_retriable() || denies_topic(error) || !found.is_empty();
+        let storage = self.other.name();
+        let text = format!("cannot check whether the group needs offsets.storage={storage}");
+        if self.would_skip() && may_hide_offsets {
+            log::warn!(target: POSSIBLE_LOSS, "{text}: {}", error.chain());
+        } else {
+            log::debug!("{text}: {}", error.chain());
+        }
+    }
+
+    /// Whether a partition without an offset starts at the end of its log.
+    fn would_skip(&self) -> bool {
+        self.context.config.auto_offset_reset() == AutoOffsetReset::Largest
+    }
 }
 
 impl<S: OffsetStore> OffsetStore for ComparedOffsets<S> {
@@ -205,8 +235,10 @@ impl<S: OffsetStore> OffsetStore for ComparedOffsets<S> {
         call: &OffsetCall,
     ) -> Result<StoredOffsets, Error> {
         let stored = self.store.fetch(partitions, call)?;
-        let is_missing =
-            |partition: &&TopicPartition| stored.offsets.get(partition) < Some(&StartOffset::At(0));
+        let is_missing = |partition: &&TopicPartition| match stored.offsets.get(partition) {
+            None | Some(StartOffset::At(..0)) => true,
+            Some(StartOffset::At(0..) | StartOffset::First | StartOffset::Unusable) => false,
+        };
         let missing = BTreeSet::from_iter(partitions.iter().filter(is_missing).cloned());
         let new = Vec::from_iter(missing.difference(&self.searched.lock()).cloned());
         if !new.is_empty() {
