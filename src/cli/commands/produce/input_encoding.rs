@@ -1,4 +1,7 @@
 //! Converts UTF-16 input to UTF-8, piece by piece.
+//!
+//! Windows PowerShell writes the line `a` as `ff fe 61 00 0d 00 0a 00`. A binary message can also start with the byte
+//! order mark `ff fe`, so we hold such input back until its first line shows whether it is text.
 
 use std::mem;
 
@@ -13,6 +16,7 @@ const MAX_HELD: usize = 16 << 20;
 /// Number of bytes that show whether unconverted input looks like UTF-16.
 const SAMPLE: usize = 1024;
 
+/// Reads a UTF-16 code unit in the byte order of the input.
 type DecodeUnit = fn([u8; 2]) -> u16;
 
 /// Converts input that starts with a UTF-16 byte order mark and a line of text. Other bytes stay unchanged.
@@ -25,7 +29,7 @@ pub(super) struct InputDecoder {
     held: Vec<u8>,
     /// Number of bytes after the mark that are text. Checking them again would take quadratic time.
     checked: usize,
-    /// The first bytes of unconverted input.
+    /// The first bytes of unconverted input, only for the warning of `check_sample`.
     sample: Vec<u8>,
     has_warned: bool,
 }
@@ -41,43 +45,52 @@ enum InputEncoding {
 impl InputDecoder {
     /// Appends the text of `piece` to `text`, up to the first error. An empty piece is the end of the input.
     pub(super) fn decode(&mut self, piece: &[u8], text: &mut Vec<u8>) -> Result<(), String> {
-        let is_end = piece.is_empty();
-        if matches!(self.encoding, InputEncoding::Bytes) && self.sample.len() == SAMPLE {
+        if let InputEncoding::Bytes = self.encoding {
+            self.check_sample(piece);
             text.extend_from_slice(piece);
             return Ok(());
         }
+        let is_end = piece.is_empty();
         self.held.extend_from_slice(piece);
         if let InputEncoding::Unknown = self.encoding {
             self.encoding = self.detect(is_end);
-            match self.encoding {
-                InputEncoding::Unknown => return Ok(()),
-                InputEncoding::Bytes => {}
-                InputEncoding::Utf16(_) => {
-                    print_status("kzc: converting the input from UTF-16 to UTF-8")
+            if let InputEncoding::Utf16(_) = self.encoding {
+                print_status("kzc: converting the input from UTF-16 to UTF-8");
+            }
+        }
+        match self.encoding {
+            InputEncoding::Unknown => {}
+            InputEncoding::Bytes => {
+                let held = mem::take(&mut self.held);
+                self.check_sample(&held);
+                text.extend_from_slice(&held);
+            }
+            InputEncoding::Utf16(unit) => {
+                self.convert_held(unit, text)?;
+                if is_end && !self.held.is_empty() {
+                    return Err(String::from("the input ends within a UTF-16 character"));
                 }
             }
         }
-        let InputEncoding::Utf16(unit) = self.encoding else {
-            self.check_sample();
-            text.append(&mut self.held);
-            return Ok(());
-        };
+        Ok(())
+    }
+
+    /// Converts the complete characters. An odd byte, or the first half of a surrogate pair, stays in `held`.
+    fn convert_held(&mut self, unit: DecodeUnit, text: &mut Vec<u8>) -> Result<(), String> {
         let bytes = mem::take(&mut self.held);
         let pairs = bytes.as_chunks().0;
-        let starts_pair = |last: &[u8; 2]| (0xd800..0xdc00).contains(&unit(*last));
-        let complete = pairs.len() - usize::from(pairs.last().is_some_and(starts_pair));
+        let is_first_half = |last: &[u8; 2]| (0xd800..0xdc00).contains(&unit(*last));
+        let complete = pairs.len() - usize::from(pairs.last().is_some_and(is_first_half));
         for decoded in char::decode_utf16(pairs.iter().take(complete).copied().map(unit)) {
             let character =
                 decoded.map_err(|error| format!("the input is invalid UTF-16: {error}"))?;
             text.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
         }
         self.held.extend(bytes.iter().skip(2 * complete));
-        if is_end && !self.held.is_empty() {
-            return Err(String::from("the input ends within a UTF-16 character"));
-        }
         Ok(())
     }
 
+    /// Continues to check the first line in `held`. Returns `Unknown` if the decision needs more input.
     fn detect(&mut self, is_end: bool) -> InputEncoding {
         let (unit, rest): (DecodeUnit, _) = match self.held.as_slice() {
             [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
@@ -91,14 +104,18 @@ impl InputDecoder {
             match decoded {
                 Ok('\n' | '\r') => return InputEncoding::Utf16(unit),
                 Ok(it) if it == '\t' || !it.is_control() => self.checked += 2 * it.len_utf16(),
-                // The next piece can complete a surrogate pair.
+                // A surrogate pair has 4 bytes. If fewer remain, the next piece can complete it.
                 Err(_) if self.checked + 4 > line.len() => break,
                 _ => return InputEncoding::Bytes,
             }
         }
         if !is_end && line.len() < MAX_HELD {
-            InputEncoding::Unknown
-        } else if self.checked == line.len() && !line.contains(&b'\n') {
+            return InputEncoding::Unknown;
+        }
+        // There is no UTF-16 line end. Most pairs of bytes are valid characters, even those of `abc\ndef\n`, so a
+        // line feed among the bytes suggests ordinary lines.
+        let is_all_text = self.checked == line.len();
+        if is_all_text && !line.contains(&b'\n') {
             InputEncoding::Utf16(unit)
         } else {
             InputEncoding::Bytes
@@ -106,12 +123,12 @@ impl InputDecoder {
     }
 
     /// Warns once if input that stays unchanged looks like UTF-16 or UTF-32.
-    fn check_sample(&mut self) {
+    fn check_sample(&mut self, bytes: &[u8]) {
         let missing = SAMPLE - self.sample.len();
         if missing == 0 || self.has_warned {
             return;
         }
-        self.sample.extend(self.held.iter().take(missing));
+        self.sample.extend(bytes.iter().take(missing));
         if let Some(name) = likely_encoding(&self.sample) {
             self.has_warned = true;
             log::warn!(
@@ -122,6 +139,7 @@ impl InputDecoder {
     }
 }
 
+/// Guesses the encoding from a byte order mark, or from the zero bytes of ASCII characters.
 fn likely_encoding(start: &[u8]) -> Option<&'static str> {
     match start {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => Some("UTF-32"),

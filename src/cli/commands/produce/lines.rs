@@ -1,4 +1,7 @@
 //! Splits the input into lines.
+//!
+//! The input arrives in *pieces*, one for each read. After the pieces `a\nb` and `c\nd`, the lines `a` and `bc` are
+//! complete. If the input then ends, `d` is line 3. If a signal stops the reading, `d` may be cut off, and is not sent.
 
 use std::mem;
 use std::ops::Range;
@@ -23,16 +26,25 @@ pub(super) struct LineReader {
     text: LineBuffer,
     /// Number of the next line, from 1.
     number: u64,
-    /// The error of the decoder, which follows the lines in `text`.
-    invalid: Option<String>,
-    /// The last piece of the input has arrived.
-    has_last_piece: bool,
-    /// The pieces have ended before the input, so only the complete lines in `text` remain.
-    is_stopped: bool,
+    input: InputState,
+    /// Reported only after the lines in `text`, which precede the invalid bytes.
+    decode_error: Option<String>,
     /// A line has begun with a byte order mark that stays in its message.
     has_later_mark: bool,
-    /// How the input has ended. `None` until then.
+    /// The result for the caller, once all lines are in batches or one has failed.
     end: Option<Result<(), ExitError>>,
+}
+
+/// The progress of the reading thread. In each state, the buffer can still have lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum InputState {
+    Open,
+    /// The empty piece that ends the input has arrived. The thread closes the channel next.
+    Closing,
+    /// The channel has closed after the whole input, so the last line needs no line end.
+    Complete,
+    /// The channel has closed before the end of the input, as after a signal.
+    Stopped,
 }
 
 /// The reason why there is no line.
@@ -54,7 +66,6 @@ struct LineBuffer {
     searched: usize,
     /// The byte that ends a line. `None` during the first line.
     line_end: Option<u8>,
-    is_complete: bool,
 }
 
 impl LineReader {
@@ -65,9 +76,8 @@ impl LineReader {
             decoder: InputDecoder::default(),
             text: LineBuffer::default(),
             number: 1,
-            invalid: None,
-            has_last_piece: false,
-            is_stopped: false,
+            input: InputState::Open,
+            decode_error: None,
             has_later_mark: false,
             end: None,
         }
@@ -77,7 +87,8 @@ impl LineReader {
     pub(super) fn fill(&mut self, batch: &mut LineBatch<'_>, mut timeout: Duration) {
         while self.end.is_none() {
             let added = match self.await_line(mem::take(&mut timeout)) {
-                Ok(line) if batch.admits(line.len()) => self.parse(line, batch),
+                Ok(span) if batch.admits(span.len()) => self.add_line(span, batch),
+                // The batch is full, so the line stays in the buffer.
                 Ok(_) => return,
                 Err(reason) => Err(reason),
             };
@@ -103,14 +114,14 @@ impl LineReader {
     ///
     /// `None` unless the reading thread has stopped before the end of the input.
     pub(super) fn stopped_at(&self) -> Option<(u64, bool)> {
-        let has_part = self.text.start < self.text.bytes.len() || self.invalid.is_some();
-        self.is_stopped.then_some((self.number, has_part))
+        let has_part = self.text.start < self.text.bytes.len() || self.decode_error.is_some();
+        (self.input == InputState::Stopped).then_some((self.number, has_part))
     }
 
     /// Releases the complete lines that have waited for the detection of the encoding or the line end.
     fn stop(&mut self) {
-        self.is_stopped = true;
-        self.invalid = self.decode(&[]).err();
+        self.input = InputState::Stopped;
+        self.decode_error = self.decode(&[]).err();
         if self.text.line_end.is_none() {
             self.text.select_line_end();
         }
@@ -124,40 +135,44 @@ impl LineReader {
     /// Returns the position of the next line, without consuming it.
     fn await_line(&mut self, timeout: Duration) -> Result<Range<usize>, NoLine> {
         loop {
-            match self
-                .text
-                .find_line(self.format.longest_line())
-                .map_err(|reason| self.failed(&reason))?
-            {
-                Some(line) => return Ok(line),
-                None if self.text.is_complete || self.is_stopped => return Err(NoLine::End),
-                None => {}
+            let is_complete = self.input == InputState::Complete;
+            let found = self.text.find_line(self.format.longest_line(), is_complete);
+            if let Some(line) = found.map_err(|reason| self.failed(&reason))? {
+                return Ok(line);
             }
-            if let Some(reason) = &self.invalid {
+            if is_complete || self.input == InputState::Stopped {
+                return Err(NoLine::End);
+            }
+            if let Some(reason) = &self.decode_error {
                 return Err(self.failed(reason));
             }
             match self.pieces.recv_timeout(timeout) {
                 Ok(piece) => {
                     let piece = piece.map_err(|reason| self.failed(&reason))?;
-                    self.has_last_piece = piece.is_empty();
-                    self.invalid = self.decode(&piece).err();
+                    if piece.is_empty() {
+                        self.input = InputState::Closing;
+                    }
+                    self.decode_error = self.decode(&piece).err();
                 }
                 Err(RecvTimeoutError::Timeout) => return Err(NoLine::Timeout),
-                Err(_) if self.has_last_piece => self.text.is_complete = true,
+                Err(_) if self.input == InputState::Closing => self.input = InputState::Complete,
                 Err(RecvTimeoutError::Disconnected) => self.stop(),
             }
         }
     }
 
-    fn parse(&mut self, line: Range<usize>, batch: &mut LineBatch<'_>) -> Result<(), NoLine> {
-        let whole = self.text.consume(line);
-        let line = whole.strip_prefix(UTF8_BOM).filter(|_| self.number == 1);
-        // An editor saves an empty file as only the mark.
-        if line.is_some_and(<[u8]>::is_empty) {
-            return Ok(());
+    /// Consumes the line at `span`, and adds its message to the batch.
+    fn add_line(&mut self, span: Range<usize>, batch: &mut LineBatch<'_>) -> Result<(), NoLine> {
+        let mut line = self.text.consume(span);
+        if self.number == 1 {
+            // An editor saves an empty file as only the mark.
+            if line == UTF8_BOM {
+                return Ok(());
+            }
+            line = line.strip_prefix(UTF8_BOM).unwrap_or(line);
         }
-        let line = line.unwrap_or(whole);
-        if line.starts_with(UTF8_BOM) && !mem::replace(&mut self.has_later_mark, true) {
+        if line.starts_with(UTF8_BOM) && !self.has_later_mark {
+            self.has_later_mark = true;
             log::warn!(
                 "line {} starts with a byte order mark, which stays in the line and changes its key or value; \
                  if the input joins several files, send each on its own",
@@ -198,27 +213,40 @@ impl LineBuffer {
         self.start = 0;
     }
 
-    /// Returns the position of the next line with its line end. `None` if it is not complete.
+    /// Returns the position of the next line with its line end. `None` if it needs more input.
     ///
-    /// Fails if it has more than `longest` MiB.
-    fn find_line(&mut self, longest: usize) -> Result<Option<Range<usize>>, String> {
-        let line_end = self.line_end.unwrap_or(b'\n');
-        let rest = self.bytes.get(self.searched..).unwrap_or_default();
-        let found = memchr::memchr(line_end, rest);
-        let end = self.searched + found.map_or(rest.len(), |position| position + 1);
-        let is_ended = found.is_some();
-        self.searched = end - usize::from(is_ended);
-        let is_too_long = self.searched - self.start > longest << 20;
-        if self.line_end.is_none() && (is_ended || is_too_long || self.is_complete) {
+    /// Fails if it has more than `max_mib` MiB. With `is_complete`, no more input follows.
+    fn find_line(
+        &mut self,
+        max_mib: usize,
+        is_complete: bool,
+    ) -> Result<Option<Range<usize>>, String> {
+        let mut has_line_end = self.search_line_end();
+        // The kind of line end is selected once, when the first line cannot grow any further.
+        if self.line_end.is_none() && (has_line_end || self.exceeds(max_mib) || is_complete) {
             self.select_line_end();
-            return self.find_line(longest);
+            has_line_end = self.search_line_end();
         }
-        if is_too_long {
+        if self.exceeds(max_mib) {
             return Err(format!(
-                "the line is longer than the limit of {longest} MiB"
+                "the line is longer than the limit of {max_mib} MiB"
             ));
         }
-        Ok((is_ended || (self.is_complete && end > self.start)).then_some(self.start..end))
+        let end = self.searched + usize::from(has_line_end);
+        let is_last_line = is_complete && end > self.start;
+        Ok((has_line_end || is_last_line).then_some(self.start..end))
+    }
+
+    /// Advances `searched` to the next line end, or over all bytes. Returns whether there is a line end.
+    fn search_line_end(&mut self) -> bool {
+        let rest = self.bytes.get(self.searched..).unwrap_or_default();
+        let found = memchr::memchr(self.line_end.unwrap_or(b'\n'), rest);
+        self.searched += found.unwrap_or(rest.len());
+        found.is_some()
+    }
+
+    fn exceeds(&self, max_mib: usize) -> bool {
+        self.searched - self.start > max_mib << 20
     }
 
     /// A value can contain carriage returns, so they end lines only in text without any line feed.
@@ -231,8 +259,10 @@ impl LineBuffer {
         let is_text = first
             .iter()
             .all(|byte| *byte >= b' ' || matches!(byte, b'\t' | b'\r'));
-        let splits = is_text && first.len() == self.bytes.len() && first.contains(&b'\r');
-        if is_text && first.strip_suffix(b"\r").unwrap_or(first).contains(&b'\r') {
+        let has_line_feed = first.len() < self.bytes.len();
+        let splits = is_text && !has_line_feed && first.contains(&b'\r');
+        let has_inner_return = first.strip_suffix(b"\r").unwrap_or(first).contains(&b'\r');
+        if is_text && has_inner_return {
             if splits {
                 log::warn!("the input has no line feed, so each carriage return ends a message");
             } else {
