@@ -1,4 +1,8 @@
 //! Parses the lines that `kzc consume --json` writes.
+//!
+//! A *short* line omits unused fields: `{"value":"a"}`. An *archived* line, from `--values`, fills them with
+//! placeholders, and always has `tombstone`: `{"value":"a","value_base64":"","tombstone":false}`.
+//! The value is in one of `value`, `value_base64` and `value_json`. Fields that contradict each other are an error.
 
 use std::borrow::Cow;
 
@@ -31,16 +35,12 @@ pub(super) fn parse_json(line: &[u8]) -> Result<ParsedMessage<'static>, String> 
         let cause: String = printable(&text).chars().take(100).collect();
         format!("not a JSON object as from `kzc consume --json`: {cause}")
     })?;
-    let fields = ValueFields::read(|name| object.get(name), json)?;
+    let fields = ValueFields::read(&object, json)?;
     let partition = object.get("partition").and_then(Value::as_u64);
-    // Only the lines of `--values` have `tombstone`. In other lines, null means the time of sending.
-    let exact = object
-        .get("tombstone")
-        .and(object.get("timestamp"))
-        .and_then(exact_timestamp);
-    object.retain(|name, _| name != "timestamp" || exact.is_none());
+    // Each known field is removed from `object`, so that only unknown ones remain.
+    let archived_time = take_archived_timestamp(&mut object);
     object.retain(|name, _| !ORIGIN.contains(&name.as_str()) && !OF_VALUE.contains(&name.as_str()));
-    let key = take_bytes(&mut object, "key")?.flatten();
+    let key = take_bytes(&mut object, "key")?.into_bytes();
     let value = take_bytes(&mut object, "value")?;
     let headers = match object.swap_remove("headers") {
         None | Some(Value::Null) => Vec::new(),
@@ -48,36 +48,44 @@ pub(super) fn parse_json(line: &[u8]) -> Result<ParsedMessage<'static>, String> 
         Some(Value::Array(all)) => all.into_iter().map(header).collect::<Result<_, _>>()?,
         Some(_) => return Err(String::from("`headers` is not an array")),
     };
-    let timestamp = timestamp(&object.swap_remove("timestamp").unwrap_or_default())?;
-    check_empty(&object)?;
+    let timestamp = match archived_time {
+        Some(timestamp) => timestamp,
+        None => short_line_timestamp(&object.swap_remove("timestamp").unwrap_or_default())?,
+    };
+    reject_unknown_fields(&object)?;
     let value = fields.select(value)?;
     Ok(InputMessage {
         key: key.map(Cow::Owned),
         value: value.map(Cow::Owned),
         headers,
-        timestamp: exact
-            .or(timestamp.map(InputTimestamp::Millis))
-            .unwrap_or_default(),
+        timestamp,
         partition: partition.and_then(|number| number.try_into().ok()),
         ..InputMessage::default()
     })
 }
 
-/// Returns the timestamp of an archived message, even a missing or negative one. `None` if it is invalid.
-fn exact_timestamp(value: &Value) -> Option<InputTimestamp> {
-    match value {
-        Value::Null => Some(InputTimestamp::Absent),
-        _ => value.as_i64().map(InputTimestamp::Millis),
+/// Removes the timestamp of an archived line, which is restored exactly, even if it is null or negative.
+///
+/// Leaves an invalid timestamp in `object`, so that [`short_line_timestamp`] reports it.
+fn take_archived_timestamp(object: &mut Object) -> Option<InputTimestamp> {
+    if !object.contains_key("tombstone") {
+        return None;
     }
+    let timestamp = match object.get("timestamp")? {
+        Value::Null => InputTimestamp::Absent,
+        value => InputTimestamp::Millis(value.as_i64()?),
+    };
+    object.retain(|name, _| name != "timestamp");
+    Some(timestamp)
 }
 
-/// Returns `None` for null and for -1, which is Kafka's value for a missing timestamp.
-fn timestamp(value: &Value) -> Result<Option<i64>, &'static str> {
+/// Uses the time of sending for null and for -1, which is Kafka's value for a missing timestamp.
+fn short_line_timestamp(value: &Value) -> Result<InputTimestamp, &'static str> {
     match value.as_i64() {
-        Some(-1) => Ok(None),
-        Some(millis @ 0..) => Ok(Some(millis)),
+        Some(-1) => Ok(InputTimestamp::Now),
+        Some(millis @ 0..) => Ok(InputTimestamp::Millis(millis)),
         Some(_) => Err("`timestamp` is negative; omit it to use the current time"),
-        None if value.is_null() => Ok(None),
+        None if value.is_null() => Ok(InputTimestamp::Now),
         None => Err("`timestamp` is not a whole number"),
     }
 }
@@ -90,41 +98,41 @@ fn header(value: Value) -> Result<InputHeader, String> {
     let Some(Value::String(name)) = object.swap_remove("name") else {
         return Err(String::from("a header has no `name`"));
     };
-    let value = take_bytes(&mut object, "value")?.flatten();
-    check_empty(&object).map(|()| (name, value))
+    let value = take_bytes(&mut object, "value")?.into_bytes();
+    reject_unknown_fields(&object).map(|()| (name, value))
 }
 
-/// Removes the field `name` or `<name>_base64`. Returns `None` without both, and `Some(None)` for null.
-fn take_bytes(object: &mut Object, name: &str) -> Result<Option<Option<Vec<u8>>>, String> {
+/// Removes the fields `name` and `<name>_base64`, and returns the content of the one that is used.
+fn take_bytes(object: &mut Object, name: &str) -> Result<FieldContent, String> {
     let encoded = format!("{name}_base64");
-    match (object.swap_remove(name), object.swap_remove(&encoded)) {
-        (None, None) => Ok(None),
-        (Some(Value::Null), other) if is_unused(other.as_ref()) => Ok(Some(None)),
-        (None, Some(Value::Null)) => Ok(Some(None)),
-        (Some(Value::String(text)), other) if is_unused(other.as_ref()) => {
-            Ok(Some(Some(text.into_bytes())))
-        }
-        (None | Some(Value::Null), Some(Value::String(text))) => match BASE64_STANDARD.decode(text)
-        {
-            Ok(bytes) => Ok(Some(Some(bytes))),
-            Err(error) => Err(format!("`{encoded}` is not base64: {error}")),
-        },
-        (Some(Value::String(_)), Some(Value::String(_))) => Err(format!(
+    let text = take_string(object, name)?;
+    let base64 = take_string(object, &encoded)?;
+    // Empty base64 is a placeholder if the line has both fields. Alone, it is an empty key or value.
+    if text != FieldContent::Missing && !base64.has_data() {
+        return Ok(text);
+    }
+    match (text, base64) {
+        (FieldContent::Bytes(_), _) => Err(format!(
             "both `{name}` and `{encoded}` have data; remove one of them"
         )),
-        (None | Some(Value::Null | Value::String(_)), _) => {
-            Err(format!("`{encoded}` is not a string or null"))
-        }
-        (Some(_), _) => Err(format!("`{name}` is not a string or null")),
+        (_, FieldContent::Bytes(base64)) => match BASE64_STANDARD.decode(base64) {
+            Ok(bytes) => Ok(FieldContent::Bytes(bytes)),
+            Err(error) => Err(format!("`{encoded}` is not base64: {error}")),
+        },
+        (_, missing_or_null) => Ok(missing_or_null),
     }
 }
 
-/// Returns whether a field for base64 is missing, null or empty.
-fn is_unused(encoded: Option<&Value>) -> bool {
-    encoded.is_none_or(|it| it.is_null() || it == "")
+fn take_string(object: &mut Object, name: &str) -> Result<FieldContent, String> {
+    match object.swap_remove(name) {
+        None => Ok(FieldContent::Missing),
+        Some(Value::Null) => Ok(FieldContent::Null),
+        Some(Value::String(text)) => Ok(FieldContent::Bytes(text.into_bytes())),
+        Some(_) => Err(format!("`{name}` is not a string or null")),
+    }
 }
 
-fn check_empty(rest: &Object) -> Result<(), String> {
+fn reject_unknown_fields(rest: &Object) -> Result<(), String> {
     rest.keys().next().map_or(Ok(()), |name| {
         let name: String = name.chars().take(40).collect();
         Err(format!(
@@ -132,6 +140,26 @@ fn check_empty(rest: &Object) -> Result<(), String> {
             printable(&name)
         ))
     })
+}
+
+#[derive(PartialEq)]
+enum FieldContent {
+    Missing,
+    Null,
+    Bytes(Vec<u8>),
+}
+
+impl FieldContent {
+    fn has_data(&self) -> bool {
+        matches!(self, Self::Bytes(bytes) if !bytes.is_empty())
+    }
+
+    fn into_bytes(self) -> Option<Vec<u8>> {
+        match self {
+            Self::Bytes(bytes) => Some(bytes),
+            Self::Missing | Self::Null => None,
+        }
+    }
 }
 
 /// The fields of `--values` that apply in addition to `value` and `value_base64`.
@@ -146,47 +174,50 @@ struct ValueFields<'a> {
 }
 
 impl<'a> ValueFields<'a> {
-    /// Reads the fields that `get` returns. `json` has the original bytes of `value_json`.
-    fn read<'b>(
-        get: impl Fn(&str) -> Option<&'b Value>,
-        json: Option<&'a [u8]>,
-    ) -> Result<Self, &'static str> {
-        let is_null = get("value_json").map(Value::is_null);
-        if is_null.is_some_and(|is_null| is_null == json.is_some()) {
+    /// `json` has the bytes of `value_json` that the scan has extracted.
+    fn read(object: &Object, json: Option<&'a [u8]>) -> Result<Self, &'static str> {
+        // The parser resolves escapes in a name, but the scan does not. If only one of them has found a value,
+        // the scan has missed the field, and we lack its original bytes.
+        let parsed = object.get("value_json");
+        if parsed.is_some_and(|it| it.is_null() != json.is_none()) {
             return Err("the name `value_json` must be written without escapes");
         }
-        let tombstone =
-            get("tombstone").map(|it| it.as_bool().ok_or("`tombstone` is not true or false"));
+        let tombstone = object.get("tombstone");
+        let tombstone = tombstone.map(|it| it.as_bool().ok_or("`tombstone` is not true or false"));
         Ok(Self {
             json,
-            has_null_json: is_null == Some(true),
-            has_text: get("value").is_some_and(Value::is_string),
+            has_null_json: parsed.is_some_and(Value::is_null),
+            has_text: object.get("value").is_some_and(Value::is_string),
             tombstone: tombstone.transpose()?,
         })
     }
 
-    /// Returns the value, or `None` for a tombstone.
-    ///
-    /// `plain` comes from `value` or `value_base64`. It is `None` without both, and `Some(None)` for null.
-    fn select(self, plain: Option<Option<Vec<u8>>>) -> Result<Option<Vec<u8>>, &'static str> {
-        // An empty `value_base64` is also a placeholder.
-        let has_plain = self.has_text || plain.iter().flatten().any(|it| !it.is_empty());
-        match (self.json, self.tombstone) {
-            (Some(_), _) if has_plain => {
-                Err("both `value_json` and `value` or `value_base64` have data; remove one of them")
-            }
-            (json, Some(true)) if json.is_some() || has_plain => {
-                Err("`tombstone` is true, but the line has a value; remove one of them")
-            }
-            (Some(json), _) => Ok(Some(json.to_vec())),
-            (None, Some(true)) => Ok(None),
-            (None, Some(false)) if plain == Some(None) => {
+    /// Returns the value, or `None` for a tombstone. `plain` comes from `value` or `value_base64`.
+    fn select(self, plain: FieldContent) -> Result<Option<Vec<u8>>, &'static str> {
+        // An empty `value` is data, but an empty `value_base64` can be a placeholder.
+        let has_plain = self.has_text || plain.has_data();
+        if has_plain && self.json.is_some() {
+            return Err(
+                "both `value_json` and `value` or `value_base64` have data; remove one of them",
+            );
+        }
+        let has_value = has_plain || self.json.is_some();
+        if has_value && self.tombstone == Some(true) {
+            return Err("`tombstone` is true, but the line has a value; remove one of them");
+        }
+        if let Some(json) = self.json {
+            return Ok(Some(json.to_vec()));
+        }
+        match (self.tombstone, plain) {
+            (Some(true), _) => Ok(None),
+            (Some(false), FieldContent::Null) => {
                 Err("`tombstone` is false, but the value is null; an empty one is \"value\":\"\"")
             }
-            (None, None) if self.has_null_json && !has_plain => {
+            (None, _) if self.has_null_json && !has_plain => {
                 Err("`value_json` is null, so the value is either null or empty; add `tombstone`")
             }
-            (None, _) => plain.ok_or("`value` is missing; a tombstone has \"value\":null"),
+            (_, FieldContent::Missing) => Err("`value` is missing; a tombstone has \"value\":null"),
+            (_, plain) => Ok(plain.into_bytes()),
         }
     }
 }
