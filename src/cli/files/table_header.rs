@@ -1,4 +1,7 @@
 //! Finds the columns of a table in its header.
+//!
+//! For the columns `topic,partition,offset`, the header `Partition ID,Topic,Offset,New offset` gives the positions
+//! 1, 0 and 3. Two cells name the offset, and the better [`NameMatch`] wins.
 
 use crate::cli::files::table_line::{CELL_BREAK, excerpt, is_number};
 
@@ -31,9 +34,12 @@ pub(super) struct TableHeader<const N: usize> {
 /// The ways in which a cell can name a column, the best one first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum NameMatch {
+    /// `New offset` or `Target`. Beside such a cell, `Offset` is the old offset.
     New,
     Exact,
+    /// `Topic name` or `Current offset`.
     Similar,
+    /// `Consumer` for the group.
     Synonym,
 }
 
@@ -47,8 +53,11 @@ impl<const N: usize> TableHeader<N> {
         }
     }
 
-    /// Reads cells that name all columns. Fails if two of them fit a column equally well.
-    pub(super) fn parse(columns: [&str; N], cells: &[&str]) -> Result<Self, String> {
+    /// Returns `None` unless the cells name all columns. Fails if two cells fit a column equally well.
+    pub(super) fn parse(columns: [&str; N], cells: &[&str]) -> Result<Option<Self>, String> {
+        if !columns.iter().all(|column| has_column(column, cells)) {
+            return Ok(None);
+        }
         let mut header = Self::in_order();
         header.width = cells.len();
         for (position, column) in header.positions.iter_mut().zip(columns) {
@@ -63,13 +72,17 @@ impl<const N: usize> TableHeader<N> {
                         "two columns for the {column}, `{one}` and `{other}`; remove one"
                     ));
                 }
-                (first, _) => *position = first.map_or(0, |(position, _)| position),
+                (Some((only, _)), None) => *position = only,
+                (None, _) => return Ok(None),
             }
         }
-        Ok(header)
+        Ok(Some(header))
     }
 
-    /// Rejects a column that could be the group. Without it, the offsets would move another group.
+    /// Rejects a column that could be the group, in a table that is read without groups.
+    ///
+    /// If we ignored `Gruppe` in `Gruppe,topic,partition,offset`, the offsets could move another group.
+    /// A column without a name is only recorded here, and `select` checks its cells.
     pub(super) fn exclude_group(&mut self, cells: &[&str]) -> Result<(), String> {
         let topic = self.positions.first().copied().unwrap_or_default();
         for (position, name) in cells.iter().copied().enumerate() {
@@ -95,8 +108,8 @@ impl<const N: usize> TableHeader<N> {
             });
             excerpt(&Vec::from_iter(cells.map(|(_, name)| format!("`{name}`"))).join(", "))
         };
-        let ignored = Some(names(false)).filter(|it| !it.is_empty())?;
-        Some(format!("ignoring {ignored}; using {}", names(true)))
+        let ignored = names(false);
+        (!ignored.is_empty()).then(|| format!("ignoring {ignored}; using {}", names(true)))
     }
 
     /// Returns the cells of the columns. Rejects further cells, which a comma in a number would cause.
@@ -140,6 +153,7 @@ pub(super) fn has_column(column: &str, cells: &[&str]) -> bool {
     cells.iter().any(|it| name_match(column, it).is_some())
 }
 
+/// Compares a cell with the name of a column, ignoring case, blanks and punctuation.
 fn name_match(column: &str, cell: &str) -> Option<NameMatch> {
     if !cell.starts_with(char::is_alphabetic) {
         return None;
@@ -147,17 +161,25 @@ fn name_match(column: &str, cell: &str) -> Option<NameMatch> {
     let mut letters = cell.to_ascii_lowercase();
     letters.retain(|it| !it.is_whitespace() && !"-._()".contains(it));
     let is_offset = matches!(column, "offset" | "start" | "end");
-    match (column, letters.as_str(), letters.split_once(column)) {
-        (.., Some(("", ""))) => Some(NameMatch::Exact),
-        (.., Some((word, "" | "offset") | ("", word))) if is_offset && NEW.contains(&word) => {
-            Some(NameMatch::New)
+    // For the column `offset`, the cell `Current offset` has "current" before the name, and "" after it.
+    if let Some((before, after)) = letters.split_once(column) {
+        if before.is_empty() && after.is_empty() {
+            return Some(NameMatch::Exact);
         }
-        (.., Some((before, after))) if PREFIXES.contains(&before) && SUFFIXES.contains(&after) => {
-            Some(NameMatch::Similar)
+        // As in `New start offset` and `Offset (new)`.
+        let starts_with_new = NEW.contains(&before) && matches!(after, "" | "offset");
+        let ends_with_new = before.is_empty() && NEW.contains(&after);
+        if is_offset && (starts_with_new || ends_with_new) {
+            return Some(NameMatch::New);
         }
-        ("offset", word, _) if NEW.contains(&word) => Some(NameMatch::New),
-        ("group", "groups" | "consumergroups", _) => Some(NameMatch::Similar),
-        ("group", "consumer" | "consumers", _) => Some(NameMatch::Synonym),
+        if PREFIXES.contains(&before) && SUFFIXES.contains(&after) {
+            return Some(NameMatch::Similar);
+        }
+    }
+    match (column, letters.as_str()) {
+        ("offset", word) if NEW.contains(&word) => Some(NameMatch::New),
+        ("group", "groups" | "consumergroups") => Some(NameMatch::Similar),
+        ("group", "consumer" | "consumers") => Some(NameMatch::Synonym),
         _ => None,
     }
 }

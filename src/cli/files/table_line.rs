@@ -1,4 +1,16 @@
 //! Distinguishes the lines of a table: rows, titles, comments and errors of a spreadsheet.
+//!
+//! A title above the table is skipped. A row with a typo must fail instead, or its partition would be left out.
+//! So a line counts as a row if it resembles one:
+//!
+//! | line | kind | reason |
+//! |---|---|---|
+//! | `Backup 2 of orders` | title | no cell is a number |
+//! | `orders,x,10` | row | a cell is a number |
+//! | `orders 0 10` | row | two adjacent words are numbers |
+//! | `Offsets, 24 Dec, 2026` | title | the number belongs to a date |
+//! | `orders/0:10` | row | it ends like a line of `ExportZkOffsets` |
+//! | `Offsets as of 08:30` | title | it ends with a time of day |
 
 use std::cmp::Reverse;
 
@@ -12,27 +24,33 @@ pub(super) const SEPARATORS: [char; 3] = [',', ';', '\t'];
 /// Replaces a line break inside a quoted cell.
 pub(super) const CELL_BREAK: char = '\u{b}';
 
+/// The results of failed formulas, without their leading `#`.
 const SPREADSHEET_ERRORS: &str = "N/A NV N/D REF! NAME? VALUE! DIV/0! NUM! NULL! SPILL! CALC! ERROR! \
                                   FIELD! BLOCKED! BUSY! CONNECT! UNKNOWN! GETTING_DATA BEZUG! WERT!";
 
 const MONTHS: &str =
     "january february march april may june july august september october november december";
 
-/// Moves each row with a line break in a quoted cell to one line. Later rows keep their line numbers.
+/// Moves each row with a line break in a quoted cell to one line.
+///
+/// An empty line replaces each joined line, so that errors in later rows have the line numbers of the file.
 pub(super) fn join_quoted_lines(text: &str) -> String {
     let mut joined = String::with_capacity(text.len());
     let mut lines = text.split('\n');
     while let Some(line) = lines.next() {
         joined.push_str(line);
-        let is_open =
-            has_odd_quotes(without_comment(line)) && !line.trim_start().starts_with(['#', '/']);
-        let count = is_open.then(|| lines_of_cell(lines.clone())).flatten();
-        for rest in lines.by_ref().take(count.unwrap_or(0)) {
+        let is_comment_or_znode = line.trim_start().starts_with(['#', '/']);
+        let mut continuations = 0;
+        if !is_comment_or_znode && has_odd_quotes(without_comment(line)) {
+            continuations = lines_of_cell(lines.clone()).unwrap_or(0);
+        }
+        for rest in lines.by_ref().take(continuations) {
             joined.push(CELL_BREAK);
             joined.push_str(rest);
         }
-        joined.extend(std::iter::repeat_n('\n', count.unwrap_or(0) + 1));
+        joined.extend(std::iter::repeat_n('\n', continuations + 1));
     }
+    // No line feed followed the last part of the split.
     joined.pop();
     joined
 }
@@ -62,7 +80,7 @@ pub(super) fn spreadsheet_error(line: &str) -> Option<&str> {
         && (name.ends_with(['!', '?']) || name.contains('/') || name.ends_with("##"));
     let is_known = SPREADSHEET_ERRORS.split(' ').any(|it| it == name);
     let is_in_row = cells.any(|it| is_number(it) || it == cell);
-    (is_known || is_similar && is_in_row).then_some(cell)
+    (is_known || (is_similar && is_in_row)).then_some(cell)
 }
 
 /// Removes blanks, and the quotes that the CSV reader keeps after a blank.
@@ -74,8 +92,8 @@ pub(super) fn unquote(cell: &str) -> &str {
 
 /// Returns the most frequent separator outside quotes, or the first of equally frequent ones.
 pub(super) fn separator_of(line: &str) -> Option<char> {
-    let parts = without_comment(line).trim().split('"').step_by(2);
-    let characters = || parts.clone().flat_map(str::chars);
+    let outside_quotes = without_comment(line).trim().split('"').step_by(2);
+    let characters = || outside_quotes.clone().flat_map(str::chars);
     let ranks = SEPARATORS.into_iter().filter_map(|separator| {
         let first = characters().position(|it| it == separator)?;
         let count = characters().filter(|it| *it == separator).count();
@@ -84,7 +102,7 @@ pub(super) fn separator_of(line: &str) -> Option<char> {
     ranks.max().map(|(.., separator)| separator)
 }
 
-/// Removes a comment after a cell with a number. Elsewhere, `#` can be part of a name.
+/// Removes a comment after a cell with a number, as in `a,0,10 # was 5`. Elsewhere, `#` can be part of a name.
 pub(super) fn without_comment(line: &str) -> &str {
     let Some((row, _)) = line.split_once('#') else {
         return line;
@@ -100,16 +118,16 @@ pub(super) fn without_comment(line: &str) -> &str {
 
 /// Returns whether the cells are text, and not an entry with a typo, a missing cell or a wrong separator.
 pub(super) fn is_title(cells: &[&str]) -> bool {
-    let numbers = words(cells).map(is_number);
-    let has_pair = numbers
-        .clone()
-        .zip(numbers.skip(1))
-        .any(|(one, next)| one && next);
-    let has_numbers = has_pair || cells.iter().any(|cell| is_number(cell));
-    !is_broken_znode(cells) && (!has_numbers || has_date(cells))
+    if resembles_znode(cells) {
+        return false;
+    }
+    let mut word_pairs = words(cells).zip(words(cells).skip(1));
+    let has_adjacent_numbers = word_pairs.any(|(one, next)| is_number(one) && is_number(next));
+    let resembles_row = has_adjacent_numbers || cells.iter().any(|cell| is_number(cell));
+    !resembles_row || has_date(cells)
 }
 
-/// Returns whether the cells have a month, and a year as their only number, as in `Offsets, 24 Dec, 2026`.
+/// Returns whether the cells have a month and a year, and no other cell is a number, as in `Offsets, 24 Dec, 2026`.
 pub(super) fn has_date(cells: &[&str]) -> bool {
     let is_year = |word: &str| word.parse().is_ok_and(|it: u16| (1970..2200).contains(&it));
     let is_month = |word: &str| {
@@ -118,14 +136,13 @@ pub(super) fn has_date(cells: &[&str]) -> bool {
     };
     let parts = cells.iter().flat_map(|it| it.split(SEPARATORS));
     let mut numbers = parts.map(str::trim).filter(|it| is_number(it));
-    numbers.next().is_none_or(is_year)
-        && numbers.next().is_none()
-        && words(cells).any(is_year)
-        && words(cells).skip(1).any(is_month)
+    let has_no_other_number = numbers.next().is_none_or(is_year) && numbers.next().is_none();
+    // The first word is no month, because it can be a topic, as in `may,x,2026`.
+    has_no_other_number && words(cells).any(is_year) && words(cells).skip(1).any(is_month)
 }
 
-/// Returns whether the cells start or end like a line of `ExportZkOffsets`.
-fn is_broken_znode(cells: &[&str]) -> bool {
+/// Returns whether the cells start or end like `/consumers/g/offsets/orders/0:10`.
+fn resembles_znode(cells: &[&str]) -> bool {
     let last = words(cells).last().unwrap_or_default();
     let has_offset = last.rsplit_once(':').is_some_and(|(_, it)| is_number(it));
     let is_time_of_day =
@@ -133,7 +150,7 @@ fn is_broken_znode(cells: &[&str]) -> bool {
     let is_path = words(cells)
         .next()
         .is_some_and(|it| it.starts_with("/consumers/"));
-    is_path || has_offset && !is_time_of_day
+    is_path || (has_offset && !is_time_of_day)
 }
 
 fn words<'a>(cells: &[&'a str]) -> impl Iterator<Item = &'a str> + Clone {

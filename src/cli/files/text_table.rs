@@ -1,4 +1,10 @@
-//! Reads a table as editors and spreadsheets save it.
+//! Reads a table as editors and spreadsheets save it. Start with [`TextTable::rows`].
+//!
+//! ```text
+//! Backup of Monday           titles: optional, and only above the table
+//! partition;topic;offset     a header: optional, and joined files can repeat it
+//! 0;orders;10                rows
+//! ```
 
 use std::fmt::Display;
 use std::fs::File;
@@ -45,7 +51,7 @@ pub(super) struct Title {
     /// The first cells, which could be the group and the topic of a broken row.
     names: Vec<String>,
     /// The line could name the columns.
-    is_header: bool,
+    may_be_header: bool,
 }
 
 impl TextTable {
@@ -121,42 +127,38 @@ impl TextTable {
         mut parse: impl FnMut(usize, [&str; N]) -> Result<T, String>,
     ) -> Result<Vec<T>, ExitError> {
         let format = columns.join(",");
-        let topic = columns.iter().position(|it| *it == "topic");
-        let (mut layout, mut warning) = (None, None);
-        let (mut titles, mut rows) = (Vec::new(), Vec::new());
+        let topic_column = columns.iter().position(|it| *it == "topic");
+        // `None` above the table. A header sets the layout, or else the first row does.
+        let mut layout = None;
+        let mut last_warning = None;
+        let mut titles = Vec::new();
+        let mut rows = Vec::new();
         self.visit(|line, cells| {
             let fail = |reason: String| self.error(line, reason);
-            if columns.iter().all(|it| has_column(it, cells)) {
-                let header = layout.insert(TableHeader::parse(columns, cells).map_err(fail)?);
+            if let Some(mut header) = TableHeader::parse(columns, cells).map_err(fail)? {
                 if lacks_group {
                     header.exclude_group(cells).map_err(fail)?;
                 }
-                let text = header.warning(cells);
-                if let Some(text) = text.filter(|it| warning.as_ref() != Some(it)) {
-                    warning!(
-                        WarningKind::Setting,
-                        "{}, line {line}: {}",
-                        self.name,
-                        warning.insert(text)
-                    );
+                if let Some(text) = header.warning(cells) {
+                    self.warn_unless_repeated(line, text, &mut last_warning);
                 }
+                // Text above the header that starts the table cannot be a broken row.
                 if rows.is_empty() {
                     titles.clear();
                 }
-            } else if layout.is_none() && is_title(cells) {
-                self.add_title(&mut titles, line, cells, cells.len() >= N)?;
-            } else {
-                if let Some(title) = titles.last().filter(|it| it.is_header) {
-                    let reason = format!("unknown header; name the columns {format}");
-                    return Err(self.error(title.line, reason));
-                }
-                let layout = layout.get_or_insert_with(TableHeader::in_order);
-                let cells = layout.select(cells, &format).map_err(fail)?;
-                if let Some(topic) = topic.and_then(|it| cells.get(it)) {
-                    self.check_titles(&titles, topic, &format)?;
-                }
-                rows.push(parse(line, cells).map_err(fail)?);
+                layout = Some(header);
+                return Ok(());
             }
+            if layout.is_none() && is_title(cells) {
+                return self.add_title(&mut titles, line, cells, cells.len() >= N);
+            }
+            self.reject_unknown_header(&titles, &format)?;
+            let layout = layout.get_or_insert_with(TableHeader::in_order);
+            let cells = layout.select(cells, &format).map_err(fail)?;
+            if let Some(topic) = topic_column.and_then(|it| cells.get(it)) {
+                self.check_titles(&titles, topic, &format)?;
+            }
+            rows.push(parse(line, cells).map_err(fail)?);
             Ok(())
         })?;
         match (layout, titles.last()) {
@@ -190,13 +192,13 @@ impl TextTable {
         format!("{}, line {line}: {reason}\n  {text}", self.name)
     }
 
-    /// Records a line of text above the first row. Unknown column names could mean another order or a count.
+    /// Records a line of text above the first row.
     pub(super) fn add_title(
         &self,
         titles: &mut Vec<Title>,
         line: usize,
         cells: &[&str],
-        is_wide: bool,
+        fills_all_columns: bool,
     ) -> Result<(), ExitError> {
         if titles.len() == MAX_TITLES {
             let reason = format!("more than {MAX_TITLES} lines of text before the first row");
@@ -205,8 +207,17 @@ impl TextTable {
         titles.push(Title {
             line,
             names: Vec::from_iter(cells.iter().take(2).map(|it| (*it).to_owned())),
-            is_header: is_wide && !has_date(cells),
+            may_be_header: fills_all_columns && !has_date(cells),
         });
+        Ok(())
+    }
+
+    /// Rejects a last title such as `topic,partition,lag`, whose columns could have another order or meaning.
+    fn reject_unknown_header(&self, titles: &[Title], format: &str) -> Result<(), ExitError> {
+        if let Some(title) = titles.last().filter(|it| it.may_be_header) {
+            let reason = format!("unknown header; name the columns {format}");
+            return Err(self.error(title.line, reason));
+        }
         Ok(())
     }
 
@@ -226,12 +237,19 @@ impl TextTable {
     }
 
     pub(super) fn report_titles(&self, titles: &[Title]) {
-        for Title { line, .. } in titles {
-            warning!(
-                WarningKind::Setting,
-                "{}, line {line}: skipped as a title",
-                self.name
-            );
+        for title in titles {
+            self.warn(title.line, "skipped as a title");
+        }
+    }
+
+    fn warn(&self, line: usize, text: &str) {
+        warning!(WarningKind::Setting, "{}, line {line}: {text}", self.name);
+    }
+
+    fn warn_unless_repeated(&self, line: usize, text: String, last: &mut Option<String>) {
+        if last.as_ref() != Some(&text) {
+            self.warn(line, &text);
+            *last = Some(text);
         }
     }
 
@@ -250,10 +268,12 @@ impl TextTable {
             .flexible(true)
             .from_reader(text.as_bytes());
         let mut record = StringRecord::new();
+        // The reader gets no comments or blank lines, so its line numbers are not those of the file. We take them
+        // from `lines`, which is right as long as each record is one line.
         for (line, _) in self.lines() {
             let result = reader.read_record(&mut record);
             result.map_err(|error| self.error(line, error))?;
-            // A stray quote would hide all rows up to the next one.
+            // A record of several lines has a stray quote, which would hide all rows up to the next one.
             if record.as_slice().contains('\n') {
                 return Err(self.error(line, "unclosed quote; keep each row on one line"));
             }
@@ -265,11 +285,7 @@ impl TextTable {
                 Some(cell) if !cell.starts_with('#') => on_line(line, &cells)?,
                 // Kafka puts a name such as `#1` in quotes, and a spreadsheet does so with some comments.
                 Some(_) if cells.iter().any(|cell| is_number(cell)) => {
-                    warning!(
-                        WarningKind::Setting,
-                        "{}, line {line}: skipped as a comment",
-                        self.name
-                    );
+                    self.warn(line, "skipped as a comment");
                 }
                 _ => {}
             }
@@ -298,14 +314,13 @@ impl TextTable {
 
     /// Returns the separator that prevails in most lines. The later line decides a tie, because titles come first.
     fn separator(&self) -> char {
-        let mut ranks = SEPARATORS.map(|separator| (0_usize, 0, separator));
-        for (line, text) in self.lines() {
-            let found = separator_of(text);
-            for (count, last, _) in ranks.iter_mut().filter(|(.., it)| Some(*it) == found) {
-                (*count, *last) = (*count + 1, line);
-            }
-        }
-        ranks.into_iter().max().map_or(',', |(.., it)| it)
+        let votes = Vec::from_iter(self.lines().filter_map(|(_, text)| separator_of(text)));
+        let winner = SEPARATORS.into_iter().max_by_key(|separator| {
+            let count = votes.iter().filter(|it| *it == separator).count();
+            let last_vote = votes.iter().rposition(|it| it == separator);
+            (count, last_vote, *separator)
+        });
+        winner.unwrap_or(',')
     }
 }
 
