@@ -1,4 +1,8 @@
 //! The formats of `reset-offsets --from-file` and `export-offsets`.
+//!
+//! A line is `orders,0,10`, `billing,orders,0,10`, or the *znode* `/consumers/billing/offsets/orders/0:10` of Kafka's
+//! `ExportZkOffsets`. If the file has only `billing`, and the command line names `audit`, then `audit` gets a *copy*
+//! of those offsets. In a file of several groups, each group can get only its own.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,6 +20,9 @@ const COLUMNS: [&str; 4] = ["group", "topic", "partition", "offset"];
 
 const ZNODE: &str = "/consumers/GROUP/offsets/TOPIC/PARTITION:OFFSET";
 
+/// The group of the lines in a file without groups. The other formats reject an empty name.
+const NO_GROUP: &str = "";
+
 /// What a JVM member stores for a position that it does not know. `ExportZkOffsets` copies it.
 const UNKNOWN: &str = "-1";
 
@@ -30,7 +37,7 @@ pub(crate) struct OffsetsFile {
     groups: GroupOffsets,
 }
 
-/// The offsets of each group. A file without groups has one with an empty name.
+/// The offsets of each group. A file without groups has only [`NO_GROUP`].
 #[derive(Debug, Default)]
 struct GroupOffsets {
     by_group: BTreeMap<String, OffsetRows>,
@@ -62,60 +69,71 @@ impl OffsetsFile {
         groups: &[String],
         is_explicit: bool,
     ) -> Result<Vec<(String, ResetTarget)>, ExitError> {
+        self.check_groups(groups, is_explicit)?;
+        self.offsets_of(groups)
+    }
+
+    /// Fails unless each of `groups` has its own lines or can get a copy.
+    fn check_groups(&self, groups: &[String], is_explicit: bool) -> Result<(), ExitError> {
         let found = &self.groups.by_group;
         let fail = |rows: &OffsetRows, reason: String| {
             let line = rows.values().map(|it| it.line).min();
             Err(self.table.error(line.unwrap_or(1), reason))
         };
-        if let (Some(rows), []) = (found.get(""), groups) {
-            return fail(rows, "the line has no group; pass GROUP".into());
-        }
-        let mut others = found
+        let Some(own) = groups.first() else {
+            return match found.get(NO_GROUP) {
+                Some(rows) => fail(rows, "the line has no group; pass GROUP".into()),
+                None => Ok(()),
+            };
+        };
+        let only_in_file = found
             .iter()
-            .filter(|(it, _)| !it.is_empty() && !groups.contains(it));
-        let missing = groups.iter().find(|it| !found.contains_key(*it));
-        match (others.next(), groups.first(), missing) {
-            (Some((other, rows)), Some(own), _) if !is_explicit => {
-                let [other, own] = [other, own].map(|it| excerpt(it));
-                return fail(
-                    rows,
-                    format!(
-                        "the offset is of group `{other}`, but group.id is `{own}`; pass the group to reset as GROUP"
-                    ),
-                );
-            }
-            (Some((other, rows)), _, Some(missing)) if found.len() > 1 => {
-                let [other, missing] = [other, missing].map(|it| excerpt(it));
-                return fail(
-                    rows,
-                    format!(
-                        "the file has several groups, such as `{other}`, but not `{missing}`; \
-                     to copy offsets, keep the lines of one group"
-                    ),
-                );
-            }
-            (None, _, Some(missing)) if found.len() > 1 => {
-                let (name, missing) = (self.table.name(), excerpt(missing));
-                return Err(ExitError::Usage(format!(
-                    "{name}: the file has no offsets of `{missing}`"
-                )));
-            }
-            (Some((other, _)), Some(_), None) => warning!(
-                WarningKind::Setting,
-                "skipping the groups in {} that the command line does not name, such as {}",
-                self.table.name(),
-                encode_name(other)
-            ),
-            _ => {}
+            .find(|(name, _)| *name != NO_GROUP && !groups.contains(name));
+        if !is_explicit && let Some((other, rows)) = only_in_file {
+            let [other, own] = [other, own].map(|it| excerpt(it));
+            let reason = format!(
+                "the offset is of group `{other}`, but group.id is `{own}`; pass the group to reset as GROUP"
+            );
+            return fail(rows, reason);
         }
-        self.offsets_of(groups)
+        let not_in_file = groups.iter().find(|it| !found.contains_key(*it));
+        let is_copy = not_in_file.is_some() && found.len() == 1;
+        if is_copy {
+            return Ok(());
+        }
+        match (only_in_file, not_in_file) {
+            (Some((other, rows)), Some(missing)) => {
+                let [other, missing] = [other, missing].map(|it| excerpt(it));
+                let reason = format!(
+                    "the file has several groups, such as `{other}`, but not `{missing}`; \
+                     to copy offsets, keep the lines of one group"
+                );
+                fail(rows, reason)
+            }
+            (None, Some(missing)) => {
+                let (name, missing) = (self.table.name(), excerpt(missing));
+                Err(ExitError::Usage(format!(
+                    "{name}: the file has no offsets of `{missing}`"
+                )))
+            }
+            (Some((other, _)), None) => {
+                warning!(
+                    WarningKind::Setting,
+                    "skipping the groups in {} that the command line does not name, such as {}",
+                    self.table.name(),
+                    encode_name(other)
+                );
+                Ok(())
+            }
+            (None, None) => Ok(()),
+        }
     }
 
     /// Returns the name of the file's group, unless it has several groups or none.
     pub(crate) fn only_group(&self) -> Option<&String> {
         let mut names = self.groups.by_group.keys();
         match (names.next(), names.next()) {
-            (Some(only), None) if !only.is_empty() => Some(only),
+            (Some(only), None) if only != NO_GROUP => Some(only),
             _ => None,
         }
     }
@@ -207,7 +225,7 @@ impl OffsetsFile {
             })?;
         } else if table.lines().next().is_some() {
             table.rows(without_group, true, |line, [topic, partition, offset]| {
-                groups.add(line, ["", topic, partition, offset])
+                groups.add(line, [NO_GROUP, topic, partition, offset])
             })?;
         }
         if groups.by_group.is_empty() {
@@ -219,7 +237,9 @@ impl OffsetsFile {
         Ok(Self { table, groups })
     }
 
-    /// Returns the rows of a group, or for a copy the rows of the only group.
+    /// Returns the rows of a group, except for skipped ones.
+    ///
+    /// A group that is not in the file gets a copy. `check_groups` has then ensured that the file has only one group.
     fn rows_of(&self, group: &str) -> impl Iterator<Item = (&TopicPartition, &OffsetRow)> {
         let found = &self.groups.by_group;
         let rows = found.get(group).or_else(|| found.values().next());
@@ -369,12 +389,9 @@ fn only_cell(line: &str) -> String {
 
 /// Returns the group, topic, partition and offset of a line, which can end with a comment.
 fn split_znode(line: &str) -> Result<[&str; 4], String> {
-    let rows = line
-        .split_once('#')
-        .map(|(row, _)| row)
-        .into_iter()
-        .chain([line]);
-    let mut rows = rows.filter_map(|row| {
+    // A `#` starts a comment if a whole entry precedes it. Otherwise it is part of a name.
+    let before_comment = line.split_once('#').map(|(row, _)| row);
+    let mut rows = before_comment.into_iter().chain([line]).filter_map(|row| {
         let (parent, node) = row.strip_prefix("/consumers/")?.rsplit_once('/')?;
         let (group, topic) = parent.rsplit_once("/offsets/")?;
         let (partition, offset) = node.split_once(':')?;
