@@ -1,4 +1,18 @@
 //! Verifies the certificate of a broker or ZooKeeper server.
+//!
+//! Old clusters often have certificates that Java accepts and rustls refuses. So with the user's own trust store, but
+//! not with the system's CAs, these forms work too:
+//!
+//! - X.509 version 1
+//! - the host as the common name, if no alternative name is a DNS name
+//! - `CA:TRUE`, as `openssl req -x509` writes it
+//! - any certificate that is itself in the trust store (*pinned*); its name and dates still count
+//!
+//! rustls still does the checks, but on an [`Upgraded`] copy. For example, version 1 with `CN=kafka1` becomes version 3
+//! with the alternative name `DNS:kafka1`. The issuer's signature is checked against the original.
+//!
+//! As in Java, an issuer of version 3 needs `CA:TRUE`, and key usages and `nsCertType` must fit; the error names what
+//! to renew. A CA with a path length above 255 must be in the trust store itself.
 
 mod upgraded;
 
@@ -21,22 +35,21 @@ use crate::security::crypto_provider::provider;
 use crate::security::key_store::{Certificate, Extensions, KeyStore};
 use upgraded::Upgraded;
 
+// The tags of two kinds of alternative names (`GeneralName` in RFC 5280).
 const DNS_NAME: Tag = name_tag(2);
 const IP_ADDRESS: Tag = name_tag(7);
 
-/// Applies the rules of the web, and with a configured trust store also accepts older forms, as Java does.
-///
-/// The documentation of the `security` module lists those forms.
+/// Decides whether to trust a server. rustls calls it during each full handshake.
 #[derive(Clone, Debug)]
 pub(super) struct CertificateVerifier {
     trusted: Arc<[CertificateDer<'static>]>,
     /// The trusted certificates that may issue others.
     roots: Arc<RootCertStore>,
-    /// `false` with the system's CAs.
-    is_configured: bool,
+    /// Whether the user has configured a trust store, which permits the old forms.
+    has_own_store: bool,
     checks_name: bool,
     /// The address of the server, if it is ZooKeeper.
-    zookeeper: Option<IpAddr>,
+    zookeeper_address: Option<IpAddr>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -77,22 +90,23 @@ impl CertificateVerifier {
         Self {
             trusted: trusted.into(),
             roots: roots.into(),
-            is_configured: false,
+            has_own_store: false,
             checks_name,
-            zookeeper: None,
+            zookeeper_address: None,
             algorithms: provider().signature_verification_algorithms,
         }
     }
 
+    /// Trusts the certificates of `store`. As in Java, these include the certificate of each private key in it.
     pub(super) fn of_store(store: &KeyStore, checks_name: bool) -> Self {
-        let own_authorities = store
+        let key_authorities = store
             .key_certificates()
             .filter(|der| Certificate::read(der).is_ok_and(|it| it.is_authority()));
-        let authorities = store.trusted.iter().chain(own_authorities);
+        let authorities = store.trusted.iter().chain(key_authorities);
         let trusted = store.trusted.iter().chain(store.key_certificates());
         Self {
             trusted: trusted.cloned().collect(),
-            is_configured: true,
+            has_own_store: true,
             ..Self::of_system(authorities.cloned().collect(), checks_name)
         }
     }
@@ -100,7 +114,7 @@ impl CertificateVerifier {
     /// Returns the verifier for a connection to the ZooKeeper server at `address`.
     pub(super) fn for_zookeeper(&self, address: IpAddr) -> Self {
         Self {
-            zookeeper: Some(address.to_canonical()),
+            zookeeper_address: Some(address.to_canonical()),
             ..self.clone()
         }
     }
@@ -113,6 +127,7 @@ impl CertificateVerifier {
         self.trusted.iter().any(|it| it == der)
     }
 
+    /// Checks the chain, dates, purpose and name of the certificate `der`. The server has sent `issuers` with it.
     fn verify(
         &self,
         der: &CertificateDer<'_>,
@@ -121,21 +136,19 @@ impl CertificateVerifier {
         now: UnixTime,
     ) -> Result<(), Error> {
         let certificate = Certificate::read(der).map_err(|_| CertificateError::BadEncoding)?;
-        let names = self.with_common_name(&certificate, issuers, name);
+        let names = self.names_with_common_name(&certificate, issuers, name);
         let upgraded = Upgraded::new(&certificate, names)?;
-        let parsed = ParsedCertificate::try_from(if self.is_configured {
+        let parsed = ParsedCertificate::try_from(if self.has_own_store {
             &upgraded.der
         } else {
             der
         })?;
-        // As in Java, the key usage and the Netscape type of a trusted certificate do not count.
-        let is_pinned = self.is_trusted(der)
-            && (self.is_configured
-                || (certificate.issuer == certificate.subject && !certificate.may_issue()));
-        if is_pinned {
+        if self.is_pinned(der, &certificate) {
+            // As in Java, the key usage and the Netscape type of a pinned certificate do not count.
             certificate.check_dates(now)?;
         } else {
-            // The error for a root of version 1 in the chain would hide that it is not trusted.
+            // rustls cannot parse a root of version 1 in the chain. Omit it, because the parse error would hide the
+            // real cause, that the root is not trusted.
             let issuers = issuers.iter().filter(may_issue);
             let issuers = issuers.filter(|der| ParsedCertificate::try_from(*der).is_ok());
             let issuers: Vec<_> = issuers.cloned().collect();
@@ -158,8 +171,17 @@ impl CertificateVerifier {
         Ok(())
     }
 
-    /// Returns the alternative names with the common name, if that counts as a DNS name.
-    fn with_common_name<'a>(
+    /// Returns whether the server's certificate is trusted by itself, without a chain to a CA.
+    fn is_pinned(&self, der: &CertificateDer<'_>, certificate: &Certificate<'_>) -> bool {
+        // As an exception, the system's store pins a self-signed server certificate. It is not in `roots`, as it may
+        // not issue others, so it could never have a valid chain.
+        let is_self_signed_server =
+            || certificate.issuer == certificate.subject && !certificate.may_issue();
+        self.is_trusted(der) && (self.has_own_store || is_self_signed_server())
+    }
+
+    /// Returns the alternative names plus the common name, which rustls would ignore. `None` leaves them unchanged.
+    fn names_with_common_name<'a>(
         &self,
         certificate: &Certificate<'a>,
         issuers: &[CertificateDer<'_>],
@@ -167,40 +189,54 @@ impl CertificateVerifier {
     ) -> Option<Vec<AnyRef<'a>>> {
         let mut common = certificate.common_names()?.into_iter();
         // Of several, Java takes the first, and ZooKeeper's client the first in the alphabet.
-        let name = match self.zookeeper {
+        let name = match self.zookeeper_address {
             Some(_) => common.min_by_key(|it| it.to_uppercase())?,
             None => common.next()?,
         };
+        // A common name such as "Kafka Broker" is not a host.
         DnsName::try_from(name.strip_prefix("*.").unwrap_or(name)).ok()?;
         let mut names = match certificate.extensions.value(Extensions::ALTERNATIVE_NAMES) {
             Some(value) => Vec::<AnyRef<'a>>::from_der(value).ok()?,
             None => Vec::new(),
         };
-        let is_compared = names.is_empty() || matches!(host, ServerName::DnsName(_));
-        let counts = if self.checks_name && is_compared {
-            self.zookeeper.is_none_or(|it| permits_address(&names, it))
-        } else {
-            // Java still applies name constraints, except to these forms and those of a trusted CA.
-            !name.contains(['*', '_'])
-                && (issuers.iter().filter(|der| !self.is_trusted(der)))
-                    .flat_map(|der| Certificate::read(der))
-                    .any(|it| it.extensions.value(Extensions::NAME_CONSTRAINTS).is_some())
-        };
-        if !counts || names.iter().any(|it| it.tag() == DNS_NAME) {
+        if names.iter().any(|it| it.tag() == DNS_NAME) {
+            return None;
+        }
+        // A host that is an IP address is compared only with the alternative names, if there are any.
+        let is_compared_with_host = names.is_empty() || matches!(host, ServerName::DnsName(_));
+        if self.checks_name && is_compared_with_host {
+            if let Some(address) = self.zookeeper_address
+                && !permits_address(&names, address)
+            {
+                return None;
+            }
+        } else if !self.is_under_name_constraints(name, issuers) {
+            // Neither the check of the host nor a constraint needs the name.
             return None;
         }
         names.push(AnyRef::new(DNS_NAME, name.as_bytes()).ok()?);
         Some(names)
     }
 
-    /// Runs a check of the handshake's signature, which only uses the key of the certificate.
+    /// Returns whether an issuer limits the common name, for example to `.example.com`.
+    ///
+    /// As in Java, names with `*` or `_` are exempt, and the constraints of a trusted CA do not count.
+    fn is_under_name_constraints(&self, name: &str, issuers: &[CertificateDer<'_>]) -> bool {
+        let intermediates = issuers.iter().filter(|der| !self.is_trusted(der));
+        !name.contains(['*', '_'])
+            && intermediates
+                .flat_map(|der| Certificate::read(der))
+                .any(|it| it.extensions.value(Extensions::NAME_CONSTRAINTS).is_some())
+    }
+
+    /// Runs `check` on the handshake's signature. It only needs the key, so a copy can replace an old certificate.
     fn verify_handshake(
         &self,
         der: &CertificateDer<'_>,
         check: impl Fn(&CertificateDer<'_>) -> Result<HandshakeSignatureValid, Error>,
     ) -> Result<HandshakeSignatureValid, Error> {
         let result = match Certificate::read(der) {
-            Ok(it) if self.is_configured && ParsedCertificate::try_from(der).is_err() => {
+            Ok(it) if self.has_own_store && ParsedCertificate::try_from(der).is_err() => {
                 check(&Upgraded::new(&it, None)?.der)
             }
             _ => check(der),
@@ -225,21 +261,22 @@ impl ServerCertVerifier for CertificateVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.verify(certificate, issuers, name, now)
-            .map(|()| ServerCertVerified::assertion())
-            .map_err(|error| {
-                let chain = iter::once(certificate).chain(issuers);
-                let names: Vec<_> = chain
-                    .flat_map(|der| Certificate::read(der))
-                    .filter(|it| it.issuer != it.subject)
-                    .map(|it| it.issuer)
-                    .collect();
-                let known = issuers
-                    .iter()
-                    .chain(self.trusted.iter())
-                    .flat_map(|der| Certificate::read(der));
-                with_cause(error, known.filter(|it| names.contains(&it.subject)))
-            })
+        let Err(error) = self.verify(certificate, issuers, name, now) else {
+            return Ok(ServerCertVerified::assertion());
+        };
+        // The cause may be in a certificate that has signed a part of the chain.
+        let chain = iter::once(certificate).chain(issuers);
+        let signer_names: Vec<_> = chain
+            .flat_map(|der| Certificate::read(der))
+            .filter(|it| it.issuer != it.subject)
+            .map(|it| it.issuer)
+            .collect();
+        let signers = issuers
+            .iter()
+            .chain(self.trusted.iter())
+            .flat_map(|der| Certificate::read(der))
+            .filter(|it| signer_names.contains(&it.subject));
+        Err(with_cause(error, signers))
     }
 
     fn verify_tls12_signature(
@@ -269,11 +306,13 @@ impl ServerCertVerifier for CertificateVerifier {
     }
 }
 
-/// rustls ignores the key usage, and would let a trusted server certificate sign for any other name.
+/// Selects the CAs. rustls ignores the key usage, and would let a trusted server certificate sign for any other name.
 fn may_issue(der: &&CertificateDer<'_>) -> bool {
     Certificate::read(der).is_ok_and(|it| it.may_issue())
 }
 
+/// Returns whether `names` have no IP address, or include `address`.
+///
 /// ZooKeeper's client ignores the common name beside IP addresses, but accepts the address that it has connected to.
 fn permits_address(names: &[AnyRef<'_>], address: IpAddr) -> bool {
     let mut addresses = names.iter().filter(|it| it.tag() == IP_ADDRESS).peekable();

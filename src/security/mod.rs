@@ -18,23 +18,6 @@
 //! - `oauth`: the tokens for OAUTHBEARER
 //! - `kerberos`: logins with tickets
 //! - `secret`: a text that is never printed
-//!
-//! Old clusters often have certificates that today's rules refuse, so with your own trust store, but never with the
-//! system's CAs, these forms work too:
-//!
-//! - X.509 version 1
-//! - the host as the common name, if no alternative name is a DNS name; for ZooKeeper, IP addresses among them must
-//!   include that of the server
-//! - `CA:TRUE`, as `openssl req -x509` writes it
-//! - a certificate that is itself in the trust store; its name and dates still count
-//!
-//! As in Java, an issuer of version 3 needs `CA:TRUE`, and key usages and `nsCertType` must fit; the error names what
-//! to renew. A CA with a path length above 255 must be in the trust store itself.
-//!
-//! If a connection is only closed during the TLS handshake, the client retries without the pause that follows a
-//! rejection, because load balancers close connections too.
-//!
-//! With ZooKeeper, `connect` waits only 3 s for a broker's rejection.
 
 mod certificate_verifier;
 mod credentials;

@@ -207,6 +207,8 @@ impl ClusterMetadata {
     }
 
     /// Fails if every broker rejects the TLS handshake or the login. Leaves other failures to later requests.
+    ///
+    /// With ZooKeeper, `connect` calls this, and waits at most [`FIRST_TIMEOUT`] for a broker's rejection.
     pub(crate) fn check_security(&self, stop: &StopSignal) -> Result<(), Error> {
         let options = &self.options.connection;
         if options.security.protocol() == SecurityProtocol::Plaintext {

@@ -31,7 +31,7 @@ pub(in crate::net) fn start_tls(
         return Ok(Transport::Tls(socket));
     };
     let is_negotiated = socket.session.is_negotiated();
-    // No rejection, because a load balancer closes connections, too.
+    // A load balancer closes connections too, so the client retries without the pause that follows a rejection.
     if is_closed(&source) {
         let cure = if is_negotiated {
             // Old brokers reject an expired certificate in this way.
