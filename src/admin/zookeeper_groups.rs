@@ -1,4 +1,10 @@
-//! Reads and deletes the groups in ZooKeeper.
+//! Reads and deletes the groups in ZooKeeper, without joining them.
+//!
+//! ```text
+//! /consumers/billing/ids/MEMBER         the subscription of a member
+//! /consumers/billing/owners/orders/3    the stream that owns partition 3 of `orders`
+//! /consumers/billing/offsets/orders/3   its offset; Kafka can store one as well
+//! ```
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +19,7 @@ use crate::coordination::{
 };
 use crate::error::Error;
 use crate::quoting::encode_name;
-use crate::topics::{Sighting, Sightings, partitions_of};
+use crate::topics::{Sightings, partitions_of};
 use crate::zk::{ZkClient, ZkConfig, Znode};
 
 const ROOT: &str = "/consumers";
@@ -28,7 +34,13 @@ pub(super) struct ZooKeeperGroups {
 }
 
 /// The topics below `owners` or `offsets`, and the nodes of their partitions.
-type PartitionNodes = (Vec<String>, Vec<(TopicPartition, Znode)>);
+struct PartitionNodes {
+    topics: Vec<String>,
+    nodes: Vec<(TopicPartition, Znode)>,
+}
+
+/// The topics of a member, or the reason why its registration is invalid.
+type Subscription = Result<BTreeSet<String>, String>;
 
 impl ZooKeeperGroups {
     pub(super) fn connect(config: &ConsumerConfig) -> Result<Self, Error> {
@@ -43,7 +55,7 @@ impl ZooKeeperGroups {
     }
 
     pub(super) fn registry(&self, group: &str) -> Result<GroupRegistry, Error> {
-        path_of(group)?;
+        path_of(group)?; // Only checks the name.
         Ok(GroupRegistry::new(Arc::clone(&self.zk), group))
     }
 
@@ -60,66 +72,39 @@ impl ZooKeeperGroups {
     ) -> Result<GroupDescription, Error> {
         let path = path_of(name)?;
         let mut group = self.members(name)?;
-        let (owned, owners) = self.partition_nodes(&format!("{path}/owners"))?;
-        for (partition, node) in owners {
+        let owners = self.partition_nodes(&format!("{path}/owners"))?;
+        for (partition, node) in owners.nodes {
             let partition = group.partition(partition);
             partition.owner = Some(String::from_utf8_lossy(&node.data).into_owned());
             partition.claim = Some(node.created);
         }
-        let (stored, offsets) = self.partition_nodes(&format!("{path}/offsets"))?;
-        let written = Vec::from_iter(
-            offsets
-                .iter()
-                .map(|(topic_partition, it)| (topic_partition.clone(), it.created, it.modified)),
-        );
-        for (partition, node) in offsets {
-            let offset = parse_offset(&node.data).unwrap_or_else(|reason| {
-                let name = encode_name(&partition.to_string());
-                group.problems.push(format!("offsets/{name} {reason}"));
-                None
-            });
-            let partition = group.partition(partition);
-            partition.zookeeper_offset = offset;
-            partition.last_commit = offset.and(Some(node.modified_at));
-        }
+        let offsets = self.partition_nodes(&format!("{path}/offsets"))?;
+        add_zookeeper_offsets(&mut group, &offsets.nodes);
+
         let subscribed = group.subscribed_topics();
-        topics.extend(owned.into_iter().chain(stored).chain(subscribed.clone()));
-        let found = self.topics(topics)?;
-        let partitions = partitions_of(&found);
-        for partition in partitions
-            .iter()
-            .filter(|it| subscribed.contains(it.topic()))
-        {
-            group.partition(partition.clone());
-        }
-        // The search for a coordinator would create the topic, possibly with too few replicas.
-        if !partitions.is_empty()
-            && self
-                .zk
-                .get(&TopicRegistry::path_of(OFFSETS_TOPIC))?
-                .is_some()
-        {
-            group.kafka_failure = add_kafka_offsets(&mut group, &partitions, brokers)
-                .err()
-                .map(|it| it.chain());
-        }
-        for (topic_partition, created, written) in written {
-            let topic = found.get(topic_partition.topic());
-            let stamp = topic.map(Sighting::stamp);
-            // The node of an added partition is newer than its topic.
-            if topic.is_some_and(|it| {
-                it.lacks(topic_partition.partition()) && it.stamp().is_created_after(created)
-            }) {
-                group.gone_partitions.insert(topic_partition.clone());
+        topics.extend(owners.topics);
+        topics.extend(offsets.topics.clone());
+        topics.extend(subscribed.clone());
+        let sightings = self.look_up_topics(topics)?;
+        let partitions = partitions_of(&sightings);
+        for partition in &partitions {
+            // A subscribed partition is listed even without an owner or offset.
+            if subscribed.contains(partition.topic()) {
+                group.partitions.entry(partition.clone()).or_default();
             }
-            let it = group.partition(topic_partition);
-            it.is_outdated = it.zookeeper_offset >= it.kafka_offset.max(Some(1))
-                && stamp.is_some_and(|it| it.is_created_after(written));
         }
+
+        // The search for a coordinator would create a missing offsets topic, possibly with too few replicas.
+        let offsets_topic = TopicRegistry::path_of(OFFSETS_TOPIC);
+        if !partitions.is_empty() && self.zk.get(&offsets_topic)?.is_some() {
+            let result = add_kafka_offsets(&mut group, &partitions, brokers);
+            group.kafka_failure = result.err().map(|error| error.chain());
+        }
+        mark_outdated(&mut group, offsets, &sightings);
         Ok(group)
     }
 
-    /// Returns a description without partitions.
+    /// Returns a description without partitions. Invalid registrations are added to its `problems`.
     pub(super) fn members(&self, name: &str) -> Result<GroupDescription, Error> {
         let mut group = GroupDescription::new(name);
         let registry = self.registry(name)?;
@@ -132,15 +117,16 @@ impl ZooKeeperGroups {
                 group.persistent_members.push(id);
                 continue;
             }
-            let path = format!("ids/{}", encode_name(&id));
-            let topics = self
-                .subscription(&node)?
-                .map_err(|reason| group.problems.push(format!("{path}: {reason}")));
-            let mut names = topics.iter().flatten();
-            let invalid = names.find_map(|it| check_topic(it).err());
-            group
-                .problems
-                .extend(invalid.map(|it| format!("{path}: {it}")));
+            let topics = self.subscription(&node)?;
+            let topic_problem = |topic| check_topic(topic).err().map(|it| it.to_string());
+            let problem = match &topics {
+                Ok(topics) => topics.iter().find_map(|it| topic_problem(it)),
+                Err(reason) => Some(reason.clone()),
+            };
+            if let Some(problem) = problem {
+                let id = encode_name(&id);
+                group.problems.push(format!("ids/{id}: {problem}"));
+            }
             let short = id.strip_prefix(&format!("{name}_")).unwrap_or(&id);
             let host = host_of(short);
             clients.push(ForeignClient::of(&node.data));
@@ -155,6 +141,7 @@ impl ZooKeeperGroups {
         Ok(group)
     }
 
+    /// Deletes the group, or only its nodes for `topic`. Fails if a member still uses them.
     pub(super) fn delete(&self, name: &str, topic: Option<&str>) -> Result<(), Error> {
         let group = self.members(name)?;
         group.check_stopped(topic)?;
@@ -175,30 +162,32 @@ impl ZooKeeperGroups {
         })
     }
 
-    /// Returns the topics of a registration. The inner error describes an invalid one.
-    fn subscription(&self, node: &Znode) -> Result<Result<BTreeSet<String>, String>, Error> {
-        let count = match TopicCount::parse(&node.data) {
-            Ok(count) if count.regex().is_some() => {
+    /// Parses the `node` of a member, and replaces a filter by the topics that it selects.
+    fn subscription(&self, node: &Znode) -> Result<Subscription, Error> {
+        let topic_count = match TopicCount::parse(&node.data) {
+            Ok(filter) if filter.regex().is_some() => {
                 let topics = TopicRegistry::new(Arc::clone(&self.zk)).topics()?;
                 let start = Instant::now();
                 let is_over = || start.elapsed() > FILTER_LIMIT;
-                match count.resolve_filter(&topics, self.exclude_internal, &is_over) {
+                match filter.resolve_filter(&topics, self.exclude_internal, &is_over) {
+                    Ok(resolved) => Ok(resolved),
                     Err(Error::Closed) => Err(format!("its filter takes over {FILTER_LIMIT:?}")),
                     Err(Error::InvalidArgument { reason, .. }) => Err(reason),
-                    count => Ok(count?),
+                    Err(error) => return Err(error),
                 }
             }
-            count => count,
+            names_or_invalid => names_or_invalid,
         };
-        Ok(count.map(|it| it.topics().map(str::to_owned).collect()))
+        Ok(topic_count.map(|it| it.topics().map(str::to_owned).collect()))
     }
 
-    fn topics(&self, mut topics: BTreeSet<String>) -> Result<Sightings, Error> {
+    fn look_up_topics(&self, mut topics: BTreeSet<String>) -> Result<Sightings, Error> {
         // A member can register any name, and ZooKeeper rejects some in a path.
         topics.retain(|it| check_topic(it).is_ok());
         TopicRegistry::new(Arc::clone(&self.zk)).partitions(&Vec::from_iter(topics))
     }
 
+    /// Reads all nodes `parent/TOPIC/PARTITION`. Skips those that are deleted during the call.
     fn partition_nodes(&self, parent: &str) -> Result<PartitionNodes, Error> {
         let topics = self.zk.children(parent)?.unwrap_or_default();
         let paths: Vec<String> = topics.iter().map(|it| format!("{parent}/{it}")).collect();
@@ -218,16 +207,51 @@ impl ZooKeeperGroups {
         for (partition, node) in partitions.into_iter().zip(self.zk.get_all(&paths)) {
             nodes.extend(node?.map(|node| (partition, node)));
         }
-        Ok((topics, nodes))
+        Ok(PartitionNodes { topics, nodes })
     }
 }
 
-/// Records the members that disturb those of other clients. `clients` has the order of the members.
+fn add_zookeeper_offsets(group: &mut GroupDescription, nodes: &[(TopicPartition, Znode)]) {
+    for (partition, node) in nodes {
+        let offset = parse_offset(&node.data).unwrap_or_else(|reason| {
+            let name = encode_name(&partition.to_string());
+            group.problems.push(format!("offsets/{name} {reason}"));
+            None
+        });
+        let partition = group.partition(partition.clone());
+        partition.zookeeper_offset = offset;
+        partition.last_commit = offset.and(Some(node.modified_at));
+    }
+}
+
+/// Marks the offsets that are older than their topic, as after the topic was deleted and created again.
+fn mark_outdated(group: &mut GroupDescription, offsets: PartitionNodes, topics: &Sightings) {
+    for (name, node) in offsets.nodes {
+        let Some(topic) = topics.get(name.topic()) else {
+            continue;
+        };
+        // A node that is newer than its topic can belong to a partition that was just added, so it is not gone.
+        if topic.lacks(name.partition()) && topic.stamp().is_created_after(node.created) {
+            group.gone_partitions.insert(name.clone());
+        }
+        let partition = group.partition(name);
+        // Offset 0 skips nothing in the new log, and a larger offset in Kafka overrides that in ZooKeeper.
+        let skips_messages = partition.zookeeper_offset.is_some_and(|offset| {
+            offset > 0 && partition.kafka_offset.is_none_or(|kafka| offset >= kafka)
+        });
+        partition.is_outdated = skips_messages && topic.stamp().is_created_after(node.modified);
+    }
+}
+
+/// Records the members of pykafka or kafka-node that cannot share the group with an ordinary member.
+///
+/// `clients` has the order of the members, with `None` for an ordinary one.
 fn add_incompatible(group: &mut GroupDescription, clients: &[Option<ForeignClient>]) {
-    let all = || group.members.iter().zip(clients);
-    for (member, client) in all().filter_map(|(it, client)| Some((it, client.as_ref()?))) {
-        let mut others = all().filter(|(_, client)| client.is_none());
-        if others.any(|(other, _)| client.disturbs(|topic| other.may_read(topic))) {
+    let members = || group.members.iter().zip(clients);
+    for (member, client) in members() {
+        let Some(client) = client else { continue };
+        let mut ordinary = members().filter(|(_, client)| client.is_none());
+        if ordinary.any(|(other, _)| client.disturbs(|topic| other.may_read(topic))) {
             group
                 .problems
                 .push(format!("ids/{}: {client}", encode_name(&member.id)));
@@ -236,6 +260,7 @@ fn add_incompatible(group: &mut GroupDescription, clients: &[Option<ForeignClien
     }
 }
 
+/// Adds each offset that the coordinator returns. Fails with the first error of a partition.
 fn add_kafka_offsets(
     group: &mut GroupDescription,
     partitions: &[TopicPartition],
@@ -255,7 +280,7 @@ fn add_kafka_offsets(
     })
 }
 
-/// Rejects names that would address a part of another group, or all groups.
+/// Returns the path of a group. Rejects names that would address a part of another group, or all groups.
 fn path_of(group: &str) -> Result<String, Error> {
     if matches!(group, "" | "." | "..") || group.contains('/') {
         let reason = format!("`{group}` is not the name of a znode");
