@@ -1,4 +1,11 @@
 //! Converts produced message sets to the form in which a broker stores them.
+//!
+//! An *entry* of a set is one message, a compressed wrapper of several, or a batch of format 2. Suppose that a wrapper
+//! of three messages arrives at a log that ends at offset 7:
+//!
+//! - If it has the log's format and the relative offsets 0, 1 and 2, the broker *keeps* its content, and writes the new
+//!   offset into its header (KIP-31).
+//! - Otherwise the broker *rebuilds* it: it encodes the messages again, with the offsets 7, 8 and 9.
 
 use bytes::Bytes;
 
@@ -42,18 +49,18 @@ pub(crate) struct AssignedSet {
     pub(crate) log_end: i64,
 }
 
+/// The content of a valid entry.
 struct Inspected {
     codec: Option<Codec>,
     messages: i64,
-    /// Whether the offsets count from 0, so that a new offset of the entry is enough.
+    /// Whether the offsets of the messages follow from that of the entry, so that the entry can be kept.
     is_relative: bool,
 }
 
 impl AppendRules {
     /// Checks the messages of `set`, and assigns their offsets from `next_offset` on.
     ///
-    /// From 0.10 on, an entry in the right format whose messages count from 0 only gets a new offset (KIP-31). Other
-    /// entries are encoded again. An incomplete last entry is dropped, and a producer's control batch is rejected.
+    /// An incomplete last entry is dropped, and a producer's control batch is rejected.
     pub(crate) fn assign(
         &self,
         set: &MessageSet,
@@ -65,15 +72,19 @@ impl AppendRules {
         };
         if self.source == AppendSource::Marker {
             self.keep(set.as_bytes(), MessageFormat::V2, 1, &mut assigned);
-            return Ok(assigned);
-        }
-        if self.is_before_0_10 {
-            let codec = self.inspect_flat(set)?;
+        } else if self.is_before_0_10 {
+            let codec = self.inspect_before_0_10(set)?;
             self.rebuild(set.clone(), codec, &mut assigned)?;
-            return Ok(assigned);
+        } else {
+            self.assign_each(set, &mut assigned)?;
         }
-        // Uncompressed messages in another format, which are converted together.
-        let mut plain = Vec::new();
+        Ok(assigned)
+    }
+
+    /// Appends `set` entry by entry, as brokers do from 0.10 on.
+    fn assign_each(&self, set: &MessageSet, assigned: &mut AssignedSet) -> Result<(), ErrorCode> {
+        // Consecutive single messages in another format are rebuilt together, so that format 2 gets one batch.
+        let mut pending = Vec::new();
         let mut entries = OuterEntries::new(set.as_bytes());
         for entry in &mut entries {
             let bytes = set.as_bytes().get(entry.position..entry.end());
@@ -82,30 +93,31 @@ impl AppendRules {
             let format = MessageFormat::of_magic(entry.magic());
             let format = format.filter(|format| *format <= self.newest_format);
             let format = format.ok_or(ErrorCode::CorruptMessage)?;
-            let found = self.inspect(bytes, entry.offset, format)?;
-            if found.codec.is_none() && format != self.format && format < MessageFormat::V2 {
-                plain.extend_from_slice(bytes);
+            let content = self.inspect(bytes, entry.offset, format)?;
+            let is_single_message = content.codec.is_none() && format < MessageFormat::V2;
+            if is_single_message && format != self.format {
+                pending.extend_from_slice(bytes);
                 continue;
             }
-            self.rebuild(std::mem::take(&mut plain).into(), None, &mut assigned)?;
-            if format == self.format && found.is_relative {
-                self.keep(bytes, format, found.messages, &mut assigned)
+            // Any pending messages came before this entry, so they get their offsets first.
+            self.rebuild(std::mem::take(&mut pending).into(), None, assigned)?;
+            if format == self.format && content.is_relative {
+                self.keep(bytes, format, content.messages, assigned);
             } else {
-                self.rebuild(bytes.to_vec().into(), found.codec, &mut assigned)?
+                self.rebuild(bytes.to_vec().into(), content.codec, assigned)?;
             }
         }
         if matches!(entries.end(), SetEnd::TooShort { .. }) {
             return Err(ErrorCode::CorruptMessage);
         }
-        self.rebuild(plain.into(), None, &mut assigned)?;
-        Ok(assigned)
+        self.rebuild(pending.into(), None, assigned)
     }
 
     /// Checks a set, and returns its last codec.
     ///
     /// As in Kafka 0.8.2.2: messages in a later format are corrupt, and with any compressed message, the whole set
     /// becomes one compressed message.
-    fn inspect_flat(&self, set: &MessageSet) -> Result<Option<Codec>, ErrorCode> {
+    fn inspect_before_0_10(&self, set: &MessageSet) -> Result<Option<Codec>, ErrorCode> {
         let set = set.as_bytes();
         if OuterEntries::new(set).any(|entry| entry.magic() != MessageFormat::V0.magic()) {
             return Err(ErrorCode::CorruptMessage);
@@ -140,10 +152,14 @@ impl AppendRules {
         let corrupt = |_| ErrorCode::CorruptMessage;
         let mut cursor = EntryCursor::outer();
         let first = cursor.next(entry).transpose().map_err(corrupt)?;
+        // The cursor skips a control batch, so this rejects it like an empty one.
         let first = first.ok_or(ErrorCode::CorruptMessage)?;
         let Entry::Wrapper(wrapper) = first else {
-            let relative = count_from(&mut EntryCursor::outer(), entry, offset)?;
-            return check_record_count(None, relative, format, entry);
+            let content = scan_messages(&mut EntryCursor::outer(), entry, offset)?;
+            if format == MessageFormat::V2 {
+                check_record_count(entry, &content)?;
+            }
+            return Ok(content);
         };
         if wrapper.codec == Codec::Zstd && (format < MessageFormat::V2 || !self.has_zstd) {
             return Err(ErrorCode::UnsupportedCompressionType);
@@ -153,19 +169,22 @@ impl AppendRules {
         let opened = cursor.open(&wrapper, entry, limit, &mut inner);
         let (mut opened, size) = opened.map_err(corrupt)?;
         inner.truncate(size);
-        let counted = count_from(&mut opened, &inner, offset)?;
-        let relative = match format {
-            // Format 0 has absolute offsets.
-            MessageFormat::V0 => (counted.0, false),
+        let mut content = scan_messages(&mut opened, &inner, offset)?;
+        content.codec = Some(wrapper.codec);
+        match format {
+            // Format 0 has absolute offsets inside a wrapper.
+            MessageFormat::V0 => content.is_relative = false,
+            // The cursor has made the offsets absolute, so read the encoded ones, which must count from 0.
             MessageFormat::V1 => {
                 let mut offsets = OuterEntries::new(&inner).map(|entry| entry.offset);
-                (counted.0, (0..counted.0).all(|n| offsets.next() == Some(n)))
+                content.is_relative = (0..content.messages).all(|n| offsets.next() == Some(n));
             }
-            MessageFormat::V2 => counted,
-        };
-        check_record_count(Some(wrapper.codec), relative, format, entry)
+            MessageFormat::V2 => check_record_count(entry, &content)?,
+        }
+        Ok(content)
     }
 
+    /// Appends a copy of `entry` with a new offset, and with the broker's timestamp if there is one.
     fn keep(&self, entry: &[u8], format: MessageFormat, messages: i64, assigned: &mut AssignedSet) {
         let first = assigned.log_end;
         assigned.log_end = first.saturating_add(messages);
@@ -175,8 +194,8 @@ impl AppendRules {
             MessageFormat::V0 | MessageFormat::V1 => last_offset,
             MessageFormat::V2 => first,
         };
-        if let Some(place) = bytes.first_chunk_mut() {
-            *place = offset.to_be_bytes();
+        if let Some(offset_field) = bytes.first_chunk_mut() {
+            *offset_field = offset.to_be_bytes();
         }
         if let Some(time) = self.log_append_time {
             set_log_append_time(&mut bytes, format, time);
@@ -187,6 +206,7 @@ impl AppendRules {
         });
     }
 
+    /// Appends the messages of `set`, encoded again in the log's format. An empty set appends nothing.
     fn rebuild(
         &self,
         set: MessageSet,
@@ -219,45 +239,35 @@ impl AppendRules {
     }
 }
 
-/// Returns the number of messages, and whether their offsets are consecutive from `first` on.
-fn count_from(cursor: &mut EntryCursor, set: &[u8], first: i64) -> Result<(i64, bool), ErrorCode> {
+/// Counts the uncompressed messages of one entry. Their offsets are relative if they are consecutive from `first` on.
+fn scan_messages(cursor: &mut EntryCursor, set: &[u8], first: i64) -> Result<Inspected, ErrorCode> {
     let mut messages = 0_i64;
-    let mut is_in_order = true;
+    let mut is_relative = true;
     while let Some(entry) = cursor.next(set) {
         match entry.map_err(|_| ErrorCode::CorruptMessage)? {
             Entry::Message(message) => {
-                is_in_order &= message.offset == first.saturating_add(messages);
+                is_relative &= message.offset == first.saturating_add(messages);
                 messages = messages.saturating_add(1);
             }
             // Only brokers up to 0.9 accept nested sets.
             Entry::Wrapper(_) => return Err(ErrorCode::CorruptMessage),
         }
     }
-    Ok((messages, is_in_order))
-}
-
-/// Rejects a batch whose number of records differs from its range of offsets.
-fn check_record_count(
-    codec: Option<Codec>,
-    (messages, is_relative): (i64, bool),
-    format: MessageFormat,
-    entry: &[u8],
-) -> Result<Inspected, ErrorCode> {
-    let found = Inspected {
-        codec,
+    Ok(Inspected {
+        codec: None,
         messages,
         is_relative,
-    };
-    if format < MessageFormat::V2 {
-        return Ok(found);
-    }
-    let mut outer = OuterEntries::new(entry);
-    let range = outer.next().map(|batch| {
-        let range = batch.last_offset().saturating_sub(batch.offset);
-        range.saturating_add(1)
+    })
+}
+
+/// Rejects a batch of format 2 unless it has one record for each offset in the range of its header.
+fn check_record_count(batch: &[u8], content: &Inspected) -> Result<(), ErrorCode> {
+    let declared_count = OuterEntries::new(batch).next().map(|header| {
+        let last_delta = header.last_offset().saturating_sub(header.offset);
+        last_delta.saturating_add(1)
     });
-    if is_relative && range == Some(messages) {
-        Ok(found)
+    if content.is_relative && declared_count == Some(content.messages) {
+        Ok(())
     } else {
         Err(ErrorCode::CorruptMessage)
     }
