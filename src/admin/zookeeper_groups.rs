@@ -187,7 +187,7 @@ impl ZooKeeperGroups {
         TopicRegistry::new(Arc::clone(&self.zk)).partitions(&Vec::from_iter(topics))
     }
 
-    /// Reads all nodes `parent/TOPIC/PARTITION`. Skips those that are deleted during the call.
+    /// Reads all nodes `parent/TOPIC/PARTITION`. Skips a node that is deleted during the call.
     fn partition_nodes(&self, parent: &str) -> Result<PartitionNodes, Error> {
         let topics = self.zk.children(parent)?.unwrap_or_default();
         let paths: Vec<String> = topics.iter().map(|it| format!("{parent}/{it}")).collect();
