@@ -102,7 +102,7 @@ fn header(value: Value) -> Result<InputHeader, String> {
     reject_unknown_fields(&object).map(|()| (name, value))
 }
 
-/// Removes the fields `name` and `<name>_base64`, and returns the content of the one that is used.
+/// Removes the fields `name` and `<name>_base64`, and returns the content of the field in use.
 fn take_bytes(object: &mut Object, name: &str) -> Result<FieldContent, String> {
     let encoded = format!("{name}_base64");
     let text = take_string(object, name)?;
