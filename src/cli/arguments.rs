@@ -197,7 +197,10 @@ mod tests {
             for command in page.replace("\\\n", "").split("kzc ").skip(1) {
                 let arguments = command.split(['`', ')', '\n']).next().unwrap();
                 let unknown = unknown_options(&kzc, arguments);
-                assert!(unknown.is_empty(), "kzc {arguments}: {unknown:?}");
+                assert!(
+                    unknown.is_empty(),
+                    "kzc {arguments}: kzc lacks the options {unknown:?}; correct the page"
+                );
             }
         }
     }

@@ -241,7 +241,10 @@ fn the_page_describes_every_key() {
     for key in keys::all() {
         // One note covers ZooKeeper's spelling of the stores.
         let key = key.replace("Store.", "store.");
-        assert!(page.contains(&format!("`{key}`")), "{key}");
+        assert!(
+            page.contains(&format!("`{key}`")),
+            "describe {key} in src/configuration.rs"
+        );
     }
 }
 

@@ -6,7 +6,12 @@ use kafka_zk_consumer::{ConsumerConfig, Error};
 fn released_keys_and_values_are_known() {
     let keys = include_str!("keys.txt").lines();
     let unknown: Vec<&str> = keys.filter(|line| !is_known(line)).collect();
-    assert!(unknown.is_empty(), "the releases also know {unknown:?}");
+    assert!(
+        unknown.is_empty(),
+        "the releases also know {unknown:?}\n\
+         fix the code, not the listing: keep the old name, and deprecate it; \
+         edit a line only if no program can notice the change"
+    );
 }
 
 #[test]

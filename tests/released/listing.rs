@@ -17,7 +17,12 @@ pub(crate) fn assert_nothing_removed(file: &str, present: &BTreeSet<String>) {
         let changed = present.iter().filter(|it| subject(it) == subject(line));
         report.extend(changed.map(|it| format!("present: {it}\n")));
     }
-    assert!(report.is_empty(), "released lines are missing:\n{report}");
+    assert!(
+        report.is_empty(),
+        "released lines are missing:\n{report}\n\
+         fix the code, not the listing: keep the old name, and deprecate it; \
+         edit a line only if no program can notice the change"
+    );
     if env::var_os("KZC_WRITE_LISTINGS").is_some() {
         let text: String = present.iter().flat_map(|line| [line, "\n"]).collect();
         fs::write(folder.join(file), text).unwrap();

@@ -27,5 +27,8 @@ fn functions_have_short_names() {
             }
         }
     }
-    assert_none(&violations);
+    assert_none(
+        &violations,
+        "shorten the name, and move its details to a comment",
+    );
 }

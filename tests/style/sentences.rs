@@ -28,7 +28,10 @@ fn markdown_has_one_sentence_per_line() {
             }
         }
     }
-    assert_none(&violations);
+    assert_none(
+        &violations,
+        "break the line after each sentence; `cargo test --test style` repeats this check",
+    );
 }
 
 /// Finds a full stop followed by a space and a capital letter.

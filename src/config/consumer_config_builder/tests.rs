@@ -586,6 +586,9 @@ fn the_reference_page_matches_the_table_of_keys() {
     if env::var_os("KZC_WRITE_REFERENCE").is_some() {
         fs::write(PAGE, [before, START, &expected, END, after].concat()).unwrap();
     } else {
-        assert_eq!(tables, expected, "run this test with KZC_WRITE_REFERENCE=1");
+        assert_eq!(
+            tables, expected,
+            "edit src/config/keys.rs, not the page, and run this test with KZC_WRITE_REFERENCE=1"
+        );
     }
 }

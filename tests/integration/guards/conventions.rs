@@ -22,7 +22,7 @@ fn no_two_types_have_the_same_name() {
             }
         }
     }
-    assert_none(&violations);
+    assert_none(&violations, "rename one of the two types");
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn each_warning_of_the_tool_has_a_kind() {
             violations.push(format!("{path} must use `warning!` instead of `warn!`"));
         }
     }
-    assert_none(&violations);
+    assert_none(&violations, "choose a kind in src/cli/warning_kind.rs");
 }
 
 #[test]
@@ -49,7 +49,10 @@ fn mod_files_describe_each_module() {
             }
         }
     }
-    assert_none(&violations);
+    assert_none(
+        &violations,
+        "add the module to the list at the top, in backticks",
+    );
 }
 
 #[test]
@@ -82,7 +85,10 @@ fn mod_files_contain_no_code() {
             violations.push(format!("{} opens without a page", source.path.display()));
         }
     }
-    assert_none(&violations);
+    assert_none(
+        &violations,
+        "keep only the page, the modules and the exports in a mod.rs",
+    );
 }
 
 #[test]
@@ -116,7 +122,10 @@ fn every_thread_has_an_owner_and_every_wait_a_limit() {
             }
         }
     }
-    assert_none(&violations);
+    assert_none(
+        &violations,
+        "use ShutdownableThread, a wait that a shutdown ends, or a bounded channel",
+    );
 }
 
 #[test]
@@ -137,7 +146,7 @@ fn sources_are_ascii_and_named_after_their_content() {
             violations.push(format!("{path}: name the file after its content"));
         }
     }
-    assert_none(&violations);
+    assert_none(&violations, "escape the character, or rename the file");
 }
 
 #[test]
@@ -164,5 +173,5 @@ fn every_scenario_is_on_a_list() {
         }
     }
     assert!(count > 30, "only {count} scenarios found");
-    assert_none(&violations);
+    assert_none(&violations, "add the scenario to one list");
 }

@@ -12,6 +12,9 @@ const LOOP_CALL: &str = "let result = read(";
 /// With this call, a blocking program waits for its last commit, also after an error.
 const SIGNALS_CALL: &str = ".shutdown_on_signals()?";
 
+const FIRST_PROGRAM: &str =
+    "a first program sets a logger, and shuts down at a signal and after an error";
+
 #[test]
 fn readme_program_handles_signals_and_lists_its_crates() {
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
@@ -31,7 +34,11 @@ fn readme_program_handles_signals_and_lists_its_crates() {
     let listed = manifest
         .lines()
         .filter_map(|it| Some(it.split_once(" = ")?.0));
-    assert_eq!(used, listed.collect());
+    assert_eq!(
+        used,
+        listed.collect(),
+        "the README must list the crates of its program"
+    );
     assert!(manifest.contains("\"signals\""), "{manifest}");
 }
 
@@ -46,7 +53,10 @@ fn first_page_of_the_api_has_a_logger_and_a_shutdown() {
 fn first_loop_of_the_guide_handles_signals() {
     let page = fs::read_to_string(root().join("docs/guide.md")).unwrap();
     let program = page.split("```").nth(1).unwrap();
-    assert!(before_join(program).contains(SIGNALS_CALL), "{program}");
+    assert!(
+        before_join(program).contains(SIGNALS_CALL),
+        "{program}\n{FIRST_PROGRAM}"
+    );
 }
 
 #[test]
@@ -59,9 +69,16 @@ fn async_programs_shut_down_after_an_error() {
         let text = fs::read_to_string(root().join(page)).unwrap();
         let (_, section) = text.split_once(start).unwrap();
         let program = section.split("```").nth(1).unwrap();
-        let (_, after_loop) = program.split_once(LOOP_CALL).expect(program);
-        let (before_shutdown, _) = after_loop.split_once(".shutdown()").expect(program);
-        assert!(!before_shutdown.contains('?'), "{page}: {program}");
+        let (_, after_loop) = program
+            .split_once(LOOP_CALL)
+            .unwrap_or_else(|| panic!("{page} lacks `{LOOP_CALL}`; {FIRST_PROGRAM}"));
+        let (before_shutdown, _) = after_loop
+            .split_once(".shutdown()")
+            .unwrap_or_else(|| panic!("{page} lacks `shutdown`; {FIRST_PROGRAM}"));
+        assert!(
+            !before_shutdown.contains('?'),
+            "{page}: {program}\n{FIRST_PROGRAM}"
+        );
     }
 }
 
@@ -75,7 +92,7 @@ fn tour_and_design_name_only_what_exists() {
         let missing = prose.flat_map(|line| missing_names(line, &sources));
         violations.extend(missing.map(|name| format!("{page}: {name} does not exist")));
     }
-    assert_none(&violations);
+    assert_none(&violations, "correct the name on that page");
 }
 
 #[test]
@@ -100,7 +117,7 @@ fn rustdoc_gets_each_page_picture_and_example() {
             violations.push(format!("src/manual.rs lacks {entry}"));
         }
     }
-    assert_none(&violations);
+    assert_none(&violations, "add the entry to src/manual.rs");
 }
 
 #[test]
@@ -126,7 +143,10 @@ fn finds_missing_files_functions_and_keys() {
 #[track_caller]
 fn assert_logs_and_handles_signals(program: &str) {
     for call in ["env_logger::init", SIGNALS_CALL] {
-        assert!(before_join(program).contains(call), "{program}");
+        assert!(
+            before_join(program).contains(call),
+            "{program}\n{FIRST_PROGRAM}"
+        );
     }
 }
 

@@ -147,7 +147,10 @@ fn layers_use_only_layers_below_them() {
             }
         }
     }
-    assert_none(&violations);
+    assert_none(
+        &violations,
+        "move the code down, or pass a trait or a channel from above",
+    );
 }
 
 #[test]
@@ -167,7 +170,7 @@ fn paths_name_their_layer() {
             }
         }
     }
-    assert_none(&violations);
+    assert_none(&violations, "write the whole path");
 }
 
 #[test]
@@ -178,7 +181,7 @@ fn only_zk_knows_the_zookeeper_client() {
         .filter(|source| source.layer != "zk" && knows(source))
         .map(|source| source.path.display().to_string())
         .collect();
-    assert_none(&outside);
+    assert_none(&outside, "call the code in src/zk that has the client");
 }
 
 #[test]
@@ -194,7 +197,10 @@ fn no_import_circle_has_more_than_two_files() {
         }
     }
     violations.extend(circles.iter().map(|files| graph.describe(files)));
-    assert_none(&violations);
+    assert_none(
+        &violations,
+        "move the shared part into its own file or type",
+    );
 }
 
 #[test]
@@ -224,7 +230,10 @@ fn methods_of_a_type_are_in_its_file() {
     }
     let spread = places.iter();
     violations.extend(spread.map(|(name, files)| format!("{name} is in {files:?}")));
-    assert_none(&violations);
+    assert_none(
+        &violations,
+        "move the shared part into its own file or type",
+    );
 }
 
 #[test]
@@ -241,7 +250,10 @@ fn partition_rules_have_no_lock_queue_or_clock() {
             }
         }
     }
-    assert_none(&violations);
+    assert_none(
+        &violations,
+        "pass the time as an argument, or call the code that has the lock or the queue",
+    );
 }
 
 #[test]
@@ -252,7 +264,11 @@ fn one_place_locks_a_partition() {
     let locks: Vec<&str> = lines
         .flat_map(|line| line.matches(".lock()").map(move |_| line))
         .collect();
-    assert_eq!(locks.len(), 1, "{locks:#?}");
+    assert_eq!(
+        locks.len(),
+        1,
+        "{locks:#?}\ncall the code that has the lock"
+    );
 }
 
 #[test]

@@ -85,10 +85,14 @@ pub(crate) fn files(folder: &str, extension: &str) -> Vec<PathBuf> {
     files
 }
 
-/// Fails with all violations at once.
+/// Fails with all violations at once, and then with their cure.
 #[track_caller]
-pub(crate) fn assert_none(violations: &[String]) {
-    assert!(violations.is_empty(), "\n{}", violations.join("\n"));
+pub(crate) fn assert_none(violations: &[String], cure: &str) {
+    assert!(
+        violations.is_empty(),
+        "\n{}\n\n{cure}",
+        violations.join("\n")
+    );
 }
 
 pub(crate) fn names_after<'a>(text: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {

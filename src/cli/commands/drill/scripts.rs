@@ -246,7 +246,10 @@ mod tests {
         let anchors = Vec::from_iter(headings.map(|it| it.replace('?', "").replace(' ', "-")));
         for drill in Drill::value_variants() {
             let section = DrillScript::of(*drill).section;
-            assert!(anchors.iter().any(|it| it == section), "{section}");
+            assert!(
+                anchors.iter().any(|it| it == section),
+                "restore the heading {section} in docs/tour.md, because kzc drill prints a link to it"
+            );
         }
     }
 }

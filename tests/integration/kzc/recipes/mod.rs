@@ -81,7 +81,10 @@ fn each_block_is_run_or_listed() {
     );
     let mut unknown = Vec::from_iter(PAGES.into_iter().flat_map(blocks));
     unknown.retain(|it| !known.contains(it));
-    assert_none(&unknown);
+    assert_none(
+        &unknown,
+        "give each block a Recipe with its expected output, or add it to NOT_RUN with the reason",
+    );
 }
 
 #[test]

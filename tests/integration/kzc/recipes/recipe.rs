@@ -100,7 +100,8 @@ impl Recipe {
                 sorted(&result)
             )
         } else {
-            format!("unannounced {}", log.lines().find(|it| !is_expected(it))?)
+            let warning = log.lines().find(|it| !is_expected(it))?;
+            format!("unannounced {warning}\nquote the warning on the page, and name it in `warns`")
         };
         let Self { page, part, .. } = self;
         Some(format!(
@@ -162,7 +163,7 @@ pub(super) fn check(recipes: Vec<Recipe>) {
     for recipe in recipes {
         faults.extend(recipe.versions.iter().filter_map(|it| recipe.fault(*it)));
     }
-    assert_none(&faults);
+    assert_none(&faults, "correct the block, its Recipe, or kzc");
 }
 
 /// Returns the shell blocks and crontabs of a page, each with its closing fence.
@@ -178,7 +179,11 @@ pub(super) fn blocks(page: &str) -> Vec<String> {
 pub(super) fn block(page: &str, part: &str) -> String {
     let mut found = blocks(page);
     found.retain(|it| it.contains(part));
-    assert_eq!(found.len(), 1, "{page} needs one block with {part:?}");
+    assert_eq!(
+        found.len(),
+        1,
+        "{page} needs one block with {part:?}; choose a part of the block that no other block of the page has"
+    );
     found.remove(0)
 }
 
