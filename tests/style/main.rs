@@ -1,8 +1,9 @@
-//! Rules for names and sentences. They test no behaviour, so `.ci/run` runs them, and `cargo test` does not.
+//! Rules for names and pages. They test no behaviour, so `.ci/run` runs them, and `cargo test` does not.
 
 // Clippy does not treat shared helpers as test code.
 #![allow(clippy::indexing_slicing, clippy::unwrap_used)]
 
+mod links;
 mod names;
 mod pages;
 mod sentences;

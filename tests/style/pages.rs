@@ -6,6 +6,11 @@ use crate::source_tree::files;
 
 /// All pages of the project.
 pub(crate) fn markdown() -> Vec<PathBuf> {
-    let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
+    let readme = root().join("README.md");
     [vec![readme], files("docs", "md"), files("tests", "md")].concat()
+}
+
+/// The top folder of the project.
+pub(crate) fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
 }
