@@ -13,7 +13,7 @@ macro_rules! page {
                 include_str!(concat!("../docs/", $picture)),
                 "</script>\n",
             )*
-            "\n<script>\n", include_str!("manual.js"), "</script>",
+            "\n<script data-file='", $file, "'>\n", include_str!("manual.js"), "</script>",
         )]
         pub mod $name {}
     };
@@ -33,9 +33,9 @@ macro_rules! example {
 }
 
 page!(archive, "archive.md");
-page!(benchmarks, "benchmarks.md", "speed.svg");
-page!(compatibility, "compatibility.md");
-page!(configuration, "configuration.md");
+page!(benchmarks, "reference/benchmarks.md", "reference/speed.svg");
+page!(compatibility, "reference/compatibility.md");
+page!(configuration, "reference/configuration.md");
 page!(design, "design.md");
 page!(drills, "drills.md");
 page!(guarantees, "guarantees.md");
@@ -44,7 +44,7 @@ page!(jobs, "jobs.md");
 page!(kzc, "kzc.md");
 page!(labs, "labs.md");
 page!(migration, "migration.md");
-page!(security, "security.md");
+page!(security, "reference/security.md");
 page!(tour, "tour.md", "threads.svg", "demo.svg");
 page!(troubleshooting, "troubleshooting.md");
 page!(upgrading, "upgrading.md");

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the platforms of docs/compatibility.md. Run it before a release, on x86-64 Linux.
+# Checks the platforms of docs/reference/compatibility.md. Run it before a release, on x86-64 Linux.
 # It needs micromamba, which installs the compilers.
 #
 # - With the oldest supported Rust: kzc builds and starts, and all features compile, together and each alone.

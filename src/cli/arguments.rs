@@ -184,14 +184,14 @@ mod tests {
         for page in [
             include_str!("../../README.md"),
             include_str!("../../docs/archive.md"),
-            include_str!("../../docs/compatibility.md"),
-            include_str!("../../docs/configuration.md"),
+            include_str!("../../docs/reference/compatibility.md"),
+            include_str!("../../docs/reference/configuration.md"),
             include_str!("../../docs/drills.md"),
             include_str!("../../docs/guarantees.md"),
             include_str!("../../docs/jobs.md"),
             include_str!("../../docs/kzc.md"),
             include_str!("../../docs/migration.md"),
-            include_str!("../../docs/security.md"),
+            include_str!("../../docs/reference/security.md"),
             include_str!("../../docs/troubleshooting.md"),
         ] {
             for command in page.replace("\\\n", "").split("kzc ").skip(1) {

@@ -24,7 +24,7 @@ const OVER_TLS: [&str; 2] = [SMALL.label, LARGE.label];
 /// The names of the [modes](crate::ours::Mode) of this crate.
 const OURS: [&str; 6] = ["loop", "async", "ack", "pool", "batch", "process"];
 
-/// The heading, figure and decimals of each column in docs/benchmarks.md.
+/// The heading, figure and decimals of each column in docs/reference/benchmarks.md.
 const COLUMNS: [(&str, &str, usize); 6] = [
     ("million messages/s", "million messages/s, loop", 1),
     ("speed / best peer", "speed, loop / best peer", 1),
@@ -88,7 +88,7 @@ pub(crate) fn rows(report: &Report) -> impl Iterator<Item = (&str, &str)> {
     names.map(|name| (name.trim_start_matches(PREFIX), name))
 }
 
-/// The table of docs/benchmarks.md. Empty if no backlog was measured.
+/// The table of docs/reference/benchmarks.md. Empty if no backlog was measured.
 pub(crate) fn table(report: &Report) -> String {
     let mut table = String::new();
     for (label, name) in rows(report) {

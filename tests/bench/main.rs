@@ -1,4 +1,4 @@
-//! Measures this crate beside other clients. See docs/benchmarks.md.
+//! Measures this crate beside other clients. See docs/reference/benchmarks.md.
 //!
 //! The default run:
 //!

@@ -576,7 +576,10 @@ fn debug_output_contains_no_secrets() {
 /// `KZC_WRITE_REFERENCE=1` writes the tables instead of comparing them.
 #[test]
 fn the_reference_page_matches_the_table_of_keys() {
-    const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/configuration.md");
+    const PAGE: &str = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/docs/reference/configuration.md"
+    );
     const START: &str = "<!-- generated from src/config/keys.rs and java_keys.rs -->\n";
     const END: &str = "\n<!-- end of the generated tables -->";
     let page = fs::read_to_string(PAGE).unwrap();

@@ -106,9 +106,11 @@ fn rustdoc_gets_each_page_picture_and_example() {
         let name = file.file_stem().unwrap().to_str().unwrap();
         let entry = if file.extension().unwrap() == "md" {
             let text = fs::read_to_string(&file).unwrap();
+            let page = file.strip_prefix(root().join("docs")).unwrap();
             let pictures = text.split(['(', ')']).filter(|it| it.ends_with(".svg"));
-            let pictures = String::from_iter(pictures.flat_map(|it| [", \"", it, "\""]));
-            format!("{name}, \"{name}.md\"{pictures}")
+            let mut paths = vec![page.display().to_string()];
+            paths.extend(pictures.map(|it| page.with_file_name(it).display().to_string()));
+            format!("{name}, \"{}\"", paths.join("\", \""))
         } else {
             format!("example!({name}")
         };

@@ -7,7 +7,7 @@ use std::{env, fs, io};
 
 use crate::support::*;
 
-/// Checks the ZooKeeper of each tested broker in docs/compatibility.md, and the version of its registration.
+/// Checks the ZooKeeper of each tested broker in docs/reference/compatibility.md, and the version of its registration.
 pub(crate) fn broker_registers_in_the_expected_version(version: KafkaVersion) {
     let (zookeeper, registration) = match version {
         KafkaVersion::V0_8_2_2 => ("3.4.6", 1),
