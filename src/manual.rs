@@ -43,6 +43,7 @@ page!(guide, "guide.md");
 page!(jobs, "jobs.md");
 page!(kzc, "kzc.md");
 page!(labs, "labs.md");
+page!(losses, "reference/losses.md");
 page!(migration, "migration.md");
 page!(security, "reference/security.md");
 page!(tour, "tour.md", "threads.svg", "demo.svg");

@@ -186,6 +186,7 @@ mod tests {
             include_str!("../../docs/archive.md"),
             include_str!("../../docs/reference/compatibility.md"),
             include_str!("../../docs/reference/configuration.md"),
+            include_str!("../../docs/reference/losses.md"),
             include_str!("../../docs/drills.md"),
             include_str!("../../docs/guarantees.md"),
             include_str!("../../docs/jobs.md"),
