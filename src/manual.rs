@@ -49,7 +49,6 @@ page!(security, "reference/security.md");
 page!(tour, "tour.md", "threads.svg", "demo.svg");
 page!(troubleshooting, "troubleshooting.md");
 page!(upgrading, "upgrading.md");
-page!(upgrading_old, "upgrading_old.md");
 
 /// Programs to [copy](guide#examples), rules for alerts, and a script that moves a topic.
 pub mod examples {

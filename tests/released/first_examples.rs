@@ -1,4 +1,4 @@
-//! Runs the programs in the pages and examples of v0_1_0_first, changed only by the steps of `docs/upgrading_old.md`.
+//! Runs the programs in the pages and examples of v0_1_0_first, changed only by the steps of `docs/upgrading.md`.
 //!
 //! Most never end, and some read the working folder or the standard input. So each test starts a copy of this process.
 
