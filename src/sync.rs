@@ -2,6 +2,10 @@
 //!
 //! Tests replace them by those of `src/tests/simulator`, where a seed chooses the order of threads.
 //!
+//! The simulator switches threads only at the locks, atomics and waits of this file. So a lock that a thread holds
+//! across one of them must come from here too, or a blocked thread stops the whole run. Code that the simulator runs
+//! also reads the clock with `now`, and does not use `select!`.
+//!
 //! A thread takes locks in this order, and never holds two alternatives of one line (`embedded` and `cli` have
 //! separate locks):
 //!

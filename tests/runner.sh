@@ -2,6 +2,10 @@
 # Starts a test program in a state that does not depend on the caller. Cargo calls it; see .cargo/config.toml.
 #
 # A test cannot do that itself: a change of its own variables or ignored signals needs unsafe code.
+#
+# Cargo finds this file only inside the project; without Cargo, run `tests/runner.sh PROGRAM`.
+# It restores SIGHUP, so a run that must outlast its terminal needs `nohup tests/run.sh` or `setsid cargo test`.
+# `KZC_JAVA_OPTIONS` sets `JAVA_TOOL_OPTIONS` for the JVMs of the tests.
 
 # `cargo run` uses the runner too, and its program needs the user's state. Only tests and benchmarks have these names.
 [[ $1 =~ (-[0-9a-f]{16}|/rust_out)$ ]] || exec "$@"

@@ -2,6 +2,7 @@
 # Functions that time the steps of a script, and run them in parallel.
 
 # Incremental data and line tables slow down a first build. All scripts need the same values to share one build.
+# Set `CARGO_INCREMENTAL=1` if you run a script after each small change.
 export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0} CARGO_PROFILE_DEV_DEBUG=${CARGO_PROFILE_DEV_DEBUG:-0}
 
 # step COMMAND...: runs a command and prints its seconds.

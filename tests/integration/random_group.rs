@@ -19,6 +19,8 @@
 //! A second run has no ZooKeeper. Its coordinator moves and sends errors, and listeners report the owners.
 //! The address of a broker passes to another cluster, which must get no request except for its id.
 //! This run keeps the topic and the other ports, and checks the stored offsets only after each quiet period.
+//!
+//! The seed does not fix the timing, so a failure can need several attempts to recur.
 
 mod brokers;
 mod claims;

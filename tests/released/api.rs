@@ -1,6 +1,9 @@
 //! Lists the public API from rustdoc's JSON, with one line for each fact that a program can rely on.
 //!
 //! A closed type has one line with all its members, so that line also disappears if the type grows.
+//!
+//! The test reads only the fields of that unstable JSON that it needs, because the crate public-api requires one
+//! version of the format.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,36 @@
-//! Programs and data of a released commit still work. `tests/README.md` describes the checks.
+//! Programs and data of a released commit still work.
+//!
+//! A *listing* has one line for each fact on which a program can rely: `api.txt`, `features.txt`, `kzc.txt`,
+//! `metrics.txt` and `keys.txt`. A *frozen* example is a copy from a release, in a folder named after its version. If
+//! one fails, or stored data does not open, fix the code, and leave the copy or the fixture as it is.
+//!
+//! Before you change more than the comments of an example, freeze it: copy it as the last release has it to a folder
+//! such as `v1_7_0/examples`, with `//` for `//!`, without its tests, and with `env.rs`. List it in `programs.rs` and
+//! in the test of `examples.rs` that runs those, and remove it from `UNCHANGED`.
+//!
+//! For a new release, run these commands with `KZC_WRITE_LISTINGS=1`, which can only add lines:
+//!
+//! ```sh
+//! cargo test --test released -- --include-ignored
+//! cargo test --bin kzc released
+//! ```
+//!
+//! Add its keys to `keys.txt`, each after the settings that it needs. Add its new or changed examples to `UNCHANGED`,
+//! whose test prints the right checksum, and its commit here:
+//!
+//! - 0.1.0: 07693a1, fc53fac
+//! - 0.2.0: f04287a4
+//! - 0.3.0: e5fa48e2
+//! - 0.4.0: 3955cc92
+//! - 0.5.0: df696757
+//! - 1.0.0: fa1c75d0
+//! - 1.1.0: 2793cb9a
+//! - 1.2.0: 595065f6
+//! - 1.3.0: 87511cdc
+//! - 1.4.0: e42e0110
+//! - 1.5.0: 86b1feeb
+//! - 1.6.0: 0ff02dd2
+//! - 1.7.0: 68510149
 
 // Clippy does not treat shared helpers as test code.
 #![allow(

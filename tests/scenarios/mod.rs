@@ -15,6 +15,10 @@
 //!
 //! Both test binaries include this folder and create a test for each scenario of the lists below.
 //! This also shows that the embedded cluster behaves like Kafka.
+//!
+//! `tests/run.sh --all-brokers` adds the other versions of each list. A test that needs Kafka's tools on each version
+//! takes a `KafkaVersion`, and is listed in `real/every_broker.rs`. There, a JVM client that uses ZooKeeper must not be
+//! newer than the brokers.
 
 // Some helpers are used by only one of the two binaries.
 #![allow(dead_code)]
@@ -39,6 +43,8 @@ pub(crate) mod topics;
 pub(crate) mod transactions;
 
 /// Passes to `$run` the scenarios for brokers of any version.
+///
+/// By default, they run on embedded 0.8.2 and 2.3, and on Kafka 0.8.2.2.
 macro_rules! for_every_version {
     ($run:ident) => {
         $run! {
@@ -61,6 +67,8 @@ macro_rules! for_every_version {
 }
 
 /// Passes to `$run` the scenarios for brokers of any version that take long on real ones.
+///
+/// By default, they run on embedded 0.8.2 and 2.3.
 macro_rules! slow_for_every_version {
     ($run:ident) => {
         $run! {
@@ -74,6 +82,8 @@ macro_rules! slow_for_every_version {
 }
 
 /// Passes to `$run` the scenarios about messages, for 0.8.2 and 0.9.0.
+///
+/// By default, they run on embedded 0.8.2 and 2.3.
 macro_rules! for_both_versions {
     ($run:ident) => {
         $run! {
@@ -86,6 +96,8 @@ macro_rules! for_both_versions {
 }
 
 /// Passes to `$run` the scenarios about leader epochs, for brokers from 0.11 on.
+///
+/// By default, they run on embedded 2.3.
 macro_rules! for_versions_from_0_11 {
     ($run:ident) => {
         $run! {
@@ -95,6 +107,8 @@ macro_rules! for_versions_from_0_11 {
 }
 
 /// Passes to `$run` the scenarios that hardly depend on the version, for 0.8.2.
+///
+/// By default, they run on embedded 0.8.2.
 macro_rules! for_one_version {
     ($run:ident) => {
         $run! {
@@ -123,6 +137,8 @@ macro_rules! for_one_version {
 }
 
 /// Passes to `$run` the scenarios of `broker_groups`, which can share one cluster.
+///
+/// They run on embedded 4.4 and Kafka 4.4, and take a running cluster instead of a version, so that few JVMs start.
 macro_rules! for_broker_groups {
     ($run:ident) => {
         $run! {

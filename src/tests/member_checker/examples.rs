@@ -1,4 +1,6 @@
 //! Shrunk sequences that have shown a fault.
+//!
+//! A test for an order of threads belongs in `threads.rs`.
 
 use crate::protocol::MessageFormat;
 use crate::tests::member_checker::log::Content::{Bad, Messages};

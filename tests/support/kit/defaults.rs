@@ -43,6 +43,8 @@ pub(crate) fn over(protocol: SecurityProtocol) -> ClusterBuilder {
 }
 
 /// Starts a cluster whose topic has two messages in each partition. Broker 0 coordinates all groups.
+///
+/// So a long fault of broker 0 ends the member's lease, and its uncommitted messages come again.
 pub(crate) fn start(builder: ClusterBuilder, partitions: i32) -> Servers {
     let cluster = start_servers(
         builder
