@@ -95,12 +95,19 @@ fn the_advice_for_binary_keys_keeps_them_apart() {
 }
 
 #[test]
-fn the_query_of_the_readme_counts_the_messages() {
-    let page = include_str!("../../README.md");
+fn the_query_of_text_values_counts_the_messages() {
     let (cluster, folder) = (cluster(), tempfile::tempdir().unwrap());
     cluster.produce("orders", 0, ["9", "10"]).unwrap();
-    archive(page, &cluster, folder.path(), &[]);
-    assert_eq!(query(page, folder.path()), "2,10\n");
+    // The command of the README writes text.
+    archive(
+        include_str!("../../README.md"),
+        &cluster,
+        folder.path(),
+        &[],
+    );
+    let page = include_str!("../../docs/archive.md");
+    let (_, rest) = page.split_once("Without `--values json`").unwrap();
+    assert_eq!(query(rest, folder.path()), "2,10\n");
 }
 
 fn cluster() -> EmbeddedCluster {

@@ -39,7 +39,21 @@ fn readme_program_handles_signals_and_lists_its_crates() {
         listed.collect(),
         "the README must list the crates of its program"
     );
-    assert!(manifest.contains("\"signals\""), "{manifest}");
+    assert!(
+        !manifest.contains("default_features"),
+        "the README's program needs the default feature `signals`"
+    );
+}
+
+#[test]
+fn smaller_build_of_the_guide_handles_signals() {
+    let page = fs::read_to_string(root().join("docs/guide.md")).unwrap();
+    let (_, section) = page.split_once("## A smaller build").unwrap();
+    let manifest = section.split("```").nth(1).unwrap();
+    assert!(
+        manifest.contains("\"signals\""),
+        "add the feature `signals` to {manifest}"
+    );
 }
 
 #[test]
