@@ -1,7 +1,10 @@
 //! Stores each order, such as `{"id":1,"item":"tea"}`, exactly once in the PostgreSQL at `DATABASE_URL`.
 //!
-//! The group commits as usual, so it can only repeat messages. The column `origin` recognises a repeat.
+//! The group commits as usual, so it can only repeat messages. The column `origin` has a unique hash of the message, its
+//! partition and its offset, so the insert skips repeats.
+//!
 //! For your own table, also with an upsert, change `Order`, `SET_UP` and `insert`.
+//! A copy needs `cargo add env_logger log postgres serde serde_json signal-hook -F serde/derive`.
 //!
 //! # Messages that the database refuses
 //!

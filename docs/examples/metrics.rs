@@ -1,4 +1,6 @@
 //! Serves the metrics of a member to Prometheus, at `METRICS_ADDRESS` or on a free port. `alerts.yml` has the rules.
+//!
+//! A copy needs `cargo add env_logger log`.
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::thread;

@@ -1,4 +1,6 @@
 //! Collects rows in memory. Writes and commits them each second, and before another member takes over.
+//!
+//! A copy needs `cargo add env_logger log parking_lot`.
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,6 +1,9 @@
 //! Copies the values of a topic that are JSON to `TOPIC-valid`, and all others to `TOPIC-dead`, with their keys.
 //!
 //! It drops headers and timestamps. To keep them, call `with_header` and `with_timestamp` on each copy.
+//! It omits aborted messages. It sends the dead letters first, so their failure repeats no result.
+//!
+//! A copy needs `cargo add env_logger log serde serde_json`.
 use std::thread;
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,7 @@
 //! A service on tokio: it handles up to 8 orders at a time, and retries a failed one.
+//!
+//! A copy needs `cargo add env_logger log serde serde_json tokio -F serde/derive,tokio/full`. Its test needs the
+//! feature `embedded` of this crate.
 use std::time::Duration;
 
 use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};

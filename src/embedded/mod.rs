@@ -48,6 +48,9 @@
 //! - open or aborted transactions, and expired offsets: `begin_transaction`, `age_offsets`
 //! - faults of ZooKeeper, the end of a session, and a server without its ensemble: `zookeeper()`
 //!
+//! Each cluster needs file descriptors for its sockets. A dozen parallel tests with three brokers each exceed a limit
+//! of 256, the default on a Mac, so run `ulimit -n 4096` first.
+//!
 //! # Differences from Kafka
 //!
 //! Responses match recorded ones of 0.8.2 and 0.9.0, and the console tools of those versions work. So does `kcat`, which
