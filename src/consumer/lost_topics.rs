@@ -11,6 +11,7 @@ use crate::group::Delivery;
 /// Reports each deleted topic once that passes the filter, and for which the group has offsets in ZooKeeper.
 ///
 /// With manual commits, only the first commit marks the topics, so that a dry run leaves the report to the real job.
+/// So the warning repeats in each run of `kzc consume --no-commit`.
 ///
 /// Offsets on a broker show nothing, because the broker hides or deletes them together with their topic.
 pub(super) fn report_lost_topics(

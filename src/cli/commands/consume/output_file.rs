@@ -32,6 +32,8 @@ impl OutputFile {
 
     /// Adds `line_end` to an incomplete last line, if the next write would continue it.
     ///
+    /// That works only on Linux, and only if the process may read the file.
+    ///
     /// Without `>>`, that text can be a label of the script. It stays unless the run `moves_group`, because a
     /// committed message must not be joined to half a line of a killed run.
     pub(super) fn end_last_line(&self, line_end: &[u8], moves_group: bool) -> io::Result<()> {
