@@ -121,6 +121,9 @@
 //!
 //! All connections share one token, which is replaced before it expires. While the endpoint fails, the client warns and
 //! uses the old token until it expires or a broker rejects it.
+//!
+//! Without a valid token, the time for retries counts from the first failure in a row, and the login's own timeout can
+//! end it earlier. A wrong secret fails at once, and a refused connection after three attempts.
 
 pub use crate::config::{
     AutoOffsetReset, BrokerAddressMap, ConsumedOn, GroupCoordination, IsolationLevel,
