@@ -50,7 +50,10 @@ impl ConsumerConfig {
     pub fn from_properties_file(path: impl AsRef<Path>) -> Result<Self, Error> {
         Self::builder().load(path)?.build()
     }
+}
 
+/// # Less common methods
+impl ConsumerConfig {
     /// Returns the settings for TLS and logins, for the clients in the module `net`.
     pub fn security(&self) -> &Security {
         &self.security

@@ -44,13 +44,92 @@ pub struct ConsumerConfigBuilder {
     pipes: PipeCache,
 }
 
+/// # Common methods
+///
+/// The common setters are [`zookeeper_connect`](Self::zookeeper_connect) or
+/// [`bootstrap_servers`](Self::bootstrap_servers), [`group_id`](Self::group_id) and
+/// [`auto_offset_reset`](Self::auto_offset_reset). A job adds [`stop_at_end`](Self::stop_at_end) and
+/// [`fail_on_data_loss`](Self::fail_on_data_loss).
 impl ConsumerConfigBuilder {
+    /// Sets all properties of a Java `.properties` file, in UTF-16, UTF-8 or else ISO 8859-1.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::PropertyFile`] if the file cannot be read or parsed, or contains data such as CSV.
+    pub fn load(self, path: impl AsRef<Path>) -> Result<Self, Error> {
+        let properties = property_file::read(path.as_ref(), &PipeCache::default())?;
+        if property_file::is_data(&properties) && !properties.iter().any(|(key, _)| is_known(key)) {
+            return Err(Error::PropertyFile {
+                path: path.as_ref().to_owned(),
+                line: None,
+                reason:
+                    "most lines are not `key=value`, and none has a known key; name a property file"
+                        .into(),
+            });
+        }
+        Ok(self.properties(properties))
+    }
+
     /// Sets a property to a value as in a property file.
     pub fn set(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.properties.insert(key.into(), value.into());
         self
     }
 
+    /// Checks all values, and reads the variables, key stores and JAAS files that they name.
+    ///
+    /// On Unix, such a file can be a pipe, which a builder and its clones read only once.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::InvalidConfig`] for the first invalid value.
+    pub fn build(mut self) -> Result<ConsumerConfig, Error> {
+        let providers = ConfigProviders::take(&mut self.properties, &self.pipes);
+        self.replace_variables(&providers)?;
+        // Templates of property files leave the key empty for a group in ZooKeeper.
+        self.properties
+            .retain(|key, value| key != "bootstrap.servers" || !trimmed(value).is_empty());
+        if !self.is_in_zookeeper()
+            && self.get("bootstrap.servers").is_none()
+            && let Some(list) = self.remove(BROKER_LIST)
+        {
+            let list = providers.replace(&list);
+            self = self.bootstrap_servers(list.map_err(|reason| invalid(BROKER_LIST, reason))?);
+        }
+        self.remove_invalid_idle_time();
+        let values = if self.is_in_zookeeper() {
+            checked_values(&self.properties)?
+        } else {
+            self.apply_java_keys()?
+        };
+        let unrecognised_keys = unrecognised_keys(&self.properties)?;
+        // If the lines of a private key lack their backslashes, each one becomes an unknown key. So we must fail for
+        // the broken private key before we log the unknown keys, or the log would reveal it.
+        let security = values.security(
+            &self.properties,
+            self.token_callback.clone(),
+            self.pipes.clone(),
+        )?;
+        self.log();
+        self.log_ignored(&unrecognised_keys);
+        let config = ConsumerConfig {
+            security,
+            values,
+            assignors: self.get(STRATEGY).map_or("range", trimmed).to_owned(),
+            reset_duration: self
+                .get("auto.offset.reset")
+                .and_then(|it| reset_duration::parse(reset_duration::duration_text(it.trim())?)),
+            unrecognised_keys,
+        };
+        if self.is_in_zookeeper() {
+            self.warn_of_broker_keys(config.partition_assignment_strategy());
+        }
+        Ok(config)
+    }
+}
+
+/// # Less common methods
+impl ConsumerConfigBuilder {
     /// Sets several properties, for example those of a `HashMap`.
     pub fn properties<K: Into<String>, V: Into<String>>(
         self,
@@ -127,76 +206,6 @@ impl ConsumerConfigBuilder {
     /// Returns whether the value of a key contains a password or a private key.
     pub fn is_secret(key: &str) -> bool {
         security_keys::is_secret(key)
-    }
-
-    /// Sets all properties of a Java `.properties` file, in UTF-16, UTF-8 or else ISO 8859-1.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::PropertyFile`] if the file cannot be read or parsed, or contains data such as CSV.
-    pub fn load(self, path: impl AsRef<Path>) -> Result<Self, Error> {
-        let properties = property_file::read(path.as_ref(), &PipeCache::default())?;
-        if property_file::is_data(&properties) && !properties.iter().any(|(key, _)| is_known(key)) {
-            return Err(Error::PropertyFile {
-                path: path.as_ref().to_owned(),
-                line: None,
-                reason:
-                    "most lines are not `key=value`, and none has a known key; name a property file"
-                        .into(),
-            });
-        }
-        Ok(self.properties(properties))
-    }
-
-    /// Checks all values, and reads the variables, key stores and JAAS files that they name.
-    ///
-    /// On Unix, such a file can be a pipe, which a builder and its clones read only once.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::InvalidConfig`] for the first invalid value.
-    pub fn build(mut self) -> Result<ConsumerConfig, Error> {
-        let providers = ConfigProviders::take(&mut self.properties, &self.pipes);
-        self.replace_variables(&providers)?;
-        // Templates of property files leave the key empty for a group in ZooKeeper.
-        self.properties
-            .retain(|key, value| key != "bootstrap.servers" || !trimmed(value).is_empty());
-        if !self.is_in_zookeeper()
-            && self.get("bootstrap.servers").is_none()
-            && let Some(list) = self.remove(BROKER_LIST)
-        {
-            let list = providers.replace(&list);
-            self = self.bootstrap_servers(list.map_err(|reason| invalid(BROKER_LIST, reason))?);
-        }
-        self.remove_invalid_idle_time();
-        let values = if self.is_in_zookeeper() {
-            checked_values(&self.properties)?
-        } else {
-            self.apply_java_keys()?
-        };
-        let unrecognised_keys = unrecognised_keys(&self.properties)?;
-        // If the lines of a private key lack their backslashes, each one becomes an unknown key. So we must fail for
-        // the broken private key before we log the unknown keys, or the log would reveal it.
-        let security = values.security(
-            &self.properties,
-            self.token_callback.clone(),
-            self.pipes.clone(),
-        )?;
-        self.log();
-        self.log_ignored(&unrecognised_keys);
-        let config = ConsumerConfig {
-            security,
-            values,
-            assignors: self.get(STRATEGY).map_or("range", trimmed).to_owned(),
-            reset_duration: self
-                .get("auto.offset.reset")
-                .and_then(|it| reset_duration::parse(reset_duration::duration_text(it.trim())?)),
-            unrecognised_keys,
-        };
-        if self.is_in_zookeeper() {
-            self.warn_of_broker_keys(config.partition_assignment_strategy());
-        }
-        Ok(config)
     }
 
     /// Returns the end of the error for the missing `key`. Only for `kzc`, which is a separate crate.

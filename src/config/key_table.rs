@@ -70,6 +70,7 @@ macro_rules! keys {
             )+}
         )+
 
+        /// # Values of the keys
         impl ConsumerConfig {$($(
             keys! {
                 @getter
