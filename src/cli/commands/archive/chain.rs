@@ -5,8 +5,8 @@
 //! A rename consumes its source, so it cannot bring back a file that the user has moved away.
 //!
 //! A suspended worker can continue at any time. So a run deletes another worker's staged files only after it has taken
-//! the name of that worker's draft receipt, which makes its commit fail. `docs/design.md` explains why a lock could not
-//! replace the link.
+//! the name of that worker's draft receipt, which makes its commit fail. A lock could not replace the link, because a
+//! suspended worker would continue after its lock was given to another.
 
 use std::collections::BTreeSet;
 use std::io;

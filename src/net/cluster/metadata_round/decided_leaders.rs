@@ -4,6 +4,10 @@
 //! the leader, and its log lacks the new messages. Metadata has no leader epochs before Kafka 2.4, so with two brokers
 //! nothing shows which response is outdated. But the controller writes each election to the partition's `state` node
 //! before it informs any broker, so that node decides.
+//!
+//! The client also reads the node if only one of several old brokers responds before a reset, a lookup by time or the
+//! start of a job, and again if a response contradicts the decision. If the node is missing or protected, the client
+//! uses a broker's response.
 
 use std::collections::BTreeMap;
 
