@@ -3,6 +3,7 @@
 // Clippy does not treat shared helpers as test code.
 #![allow(clippy::indexing_slicing, clippy::unwrap_used)]
 
+mod budgets;
 mod links;
 mod names;
 mod pages;
