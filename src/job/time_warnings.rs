@@ -21,7 +21,8 @@ use crate::protocol::OffsetTime;
 /// The warnings of a connector about both ends of its time windows.
 pub(crate) struct TimeWarnings {
     events: EventSender,
-    /// The offsets with wrong or missing timestamps that were reported. `End` if both ends of a window have found one.
+    /// The offsets that were reported for wrong or missing timestamps, each with the bound whose lookup has found it.
+    /// A start never replaces `End`, or the next lookup of the end would log the possible loss again.
     reported: Mutex<BTreeMap<(TopicPartition, i64), TimeBound>>,
     /// The logs that were reported because only their files have times. An application can repeat its lookups.
     untimed_logs: Mutex<BTreeSet<TopicPartition>>,
@@ -46,7 +47,9 @@ impl TimeWarnings {
         }
     }
 
-    /// Records the results of a lookup by the application. With `leaders`, it checks the files of emptied logs.
+    /// Reports the bad timestamps in a lookup by the application, and records its late starts for `on_seek`.
+    ///
+    /// `leaders` allows further requests, which can show that an empty log was only quiet during the window.
     pub(crate) fn on_lookup(
         &self,
         times: &BTreeMap<TopicPartition, OffsetTime>,
@@ -97,7 +100,9 @@ impl TimeWarnings {
         late_starts.remove(partition)
     }
 
-    /// Reports a seek to the result for a time before the log. Returns the start of the log if that counts as a loss.
+    /// Reports a recorded late start if the application seeks to its `offset`.
+    ///
+    /// Returns the start of the log if the verdict is a loss, which fails a job with `fail.on.data.loss`.
     pub(crate) fn on_seek(&self, partition: &TopicPartition, offset: i64) -> Option<i64> {
         let LateLookup { found, verdict, .. } = self.take_late_start(partition, offset)?;
         let event = found.time_before_log(partition)?;
@@ -120,15 +125,17 @@ impl TimeWarnings {
         let may_lose_messages = bound == TimeBound::End;
         for (partition, found) in found {
             if let Some(event) = found.future_timestamp(partition) {
-                match self.record_report(partition, found.offset, bound) {
+                let earlier_report = self.record_report(partition, found.offset, bound);
+                match earlier_report {
                     None => self.events.send_with_evidence(event, may_lose_messages),
-                    // The application already has the event, but the log does not show it as a possible loss yet.
+                    // The lookup of a start has sent this event as harmless. Log the possible loss, but do not resend.
                     Some(TimeBound::Start | TimeBound::WindowStart) if may_lose_messages => {
                         self.events.log(&event, may_lose_messages)
                     }
                     Some(_) => {}
                 }
             } else if found.is_assumed {
+                // The last messages have no timestamps, so the lookup has assumed that they are before the time.
                 let earlier_report = self.record_report(partition, found.offset, bound);
                 if earlier_report.is_none() {
                     untimed.push(partition);

@@ -127,6 +127,7 @@ impl WindowEnds {
         known: &Ends,
     ) -> Result<Ends, Error> {
         let lookup = TimeLookup::new(leader, self.config.isolation_level());
+        // Only the first lookup of a partition requests its high watermark; see `first_watermark`.
         let latest = partitions
             .iter()
             .filter(|partition| self.awaits_transactions && !known.contains_key(*partition))
@@ -137,15 +138,15 @@ impl WindowEnds {
         let times = partitions
             .iter()
             .map(|partition| (partition.clone(), OffsetTime::Timestamp(time)));
-        let searched = known
+        let resume_at = known
             .iter()
             .map(|(partition, it)| (partition.clone(), it.found.offset));
         let mut ends = Ends::new();
         // The offsets that open transactions hide: 40..50 in the example.
         let mut hidden = BTreeMap::new();
-        for (partition, found) in lookup.ends(&times.collect(), &searched.collect())? {
-            let requested = watermarks.get(&partition).map(|it| it.offset);
-            let first_watermark = requested.or_else(|| known.get(&partition)?.first_watermark);
+        for (partition, found) in lookup.ends(&times.collect(), &resume_at.collect())? {
+            let new_watermark = watermarks.get(&partition).map(|it| it.offset);
+            let first_watermark = new_watermark.or_else(|| known.get(&partition)?.first_watermark);
             if found.is_log_end
                 && let Some(watermark) = first_watermark
             {

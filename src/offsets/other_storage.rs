@@ -38,7 +38,7 @@ type Found = Result<(TopicPartition, i64), Error>;
 /// The storage that a member does not use.
 pub(crate) enum OtherStorage {
     Kafka(Arc<dyn BrokerDirectory>),
-    /// With the session of the member, unless a broker coordinates the group.
+    /// The member's session. `None` if a broker coordinates the group, so each search opens its own session.
     ZooKeeper(Option<Arc<ZkClient>>),
 }
 

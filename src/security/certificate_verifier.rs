@@ -99,6 +99,7 @@ impl CertificateVerifier {
 
     /// Trusts the certificates of `store`. As in Java, these include the certificate of each private key in it.
     pub(super) fn of_store(store: &KeyStore, checks_name: bool) -> Self {
+        // All these certificates are pinned, but that of a private key becomes a root only if it is a CA.
         let key_authorities = store
             .key_certificates()
             .filter(|der| Certificate::read(der).is_ok_and(|it| it.is_authority()));
@@ -147,11 +148,12 @@ impl CertificateVerifier {
             // As in Java, the key usage and the Netscape type of a pinned certificate do not count.
             certificate.check_dates(now)?;
         } else {
+            let issuers = issuers.iter().filter(may_issue);
             // rustls cannot parse a root of version 1 in the chain. Omit it, because the parse error would hide the
             // real cause, that the root is not trusted.
-            let issuers = issuers.iter().filter(may_issue);
             let issuers = issuers.filter(|der| ParsedCertificate::try_from(*der).is_ok());
             let issuers: Vec<_> = issuers.cloned().collect();
+            // The issuer has signed the original and not the copy, so these algorithms verify the original's bytes.
             upgraded.with_algorithms(self.algorithms.all, |all| {
                 verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, &issuers, now, all)
             })?;
@@ -181,6 +183,8 @@ impl CertificateVerifier {
     }
 
     /// Returns the alternative names plus the common name, which rustls would ignore. `None` leaves them unchanged.
+    ///
+    /// rustls needs the common name for two checks: against the `host`, and against an issuer's name constraints.
     fn names_with_common_name<'a>(
         &self,
         certificate: &Certificate<'a>,
@@ -241,6 +245,7 @@ impl CertificateVerifier {
             }
             _ => check(der),
         };
+        // Unless the key is too short, a bad signature means that the server has signed with another key.
         result.map_err(
             |error| match with_cause(error, Certificate::read(der).into_iter()) {
                 Error::InvalidCertificate(CertificateError::BadSignature) => {
@@ -264,7 +269,7 @@ impl ServerCertVerifier for CertificateVerifier {
         let Err(error) = self.verify(certificate, issuers, name, now) else {
             return Ok(ServerCertVerified::assertion());
         };
-        // The cause may be in a certificate that has signed a part of the chain.
+        // The server is rejected. We find the signers of its chain only to report a more exact cause.
         let chain = iter::once(certificate).chain(issuers);
         let signer_names: Vec<_> = chain
             .flat_map(|der| Certificate::read(der))

@@ -79,7 +79,8 @@ impl PolledBatch {
         loop {
             self.begin_if_empty(stream, max_messages, called);
             let reader = &mut stream.reader;
-            // The batch must also fit `ack.max.pending`. Without room, request 1, for which the reader awaits an ack.
+            // The batch must also fit `ack.max.pending`. If there is no room, we still request 1 message, so that the
+            // reader waits for an acknowledgement.
             let capacity = match handover {
                 Handover::Ack => max_messages.min(reader.queue.in_flight().room().max(1)),
                 _ => max_messages,

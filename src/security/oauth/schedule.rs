@@ -143,9 +143,9 @@ impl TokenSchedule {
         let since = *self.failing_since.get_or_insert(now);
         let time_left = backoff.end().saturating_sub(now - since);
         // Without a pause, the retries would flood an endpoint that is already overloaded.
-        let awaits_endpoint =
+        let retries_while_busy =
             matches!(failure, TokenFailure::Busy(_)) && !time_left.is_zero() && !pause.is_zero();
-        if awaits_endpoint {
+        if retries_while_busy {
             pause = pause.min(time_left);
         }
         let has_attempts =
@@ -153,7 +153,7 @@ impl TokenSchedule {
         self.last_failure = Some(FailedRequest {
             failure,
             pause: now..now + pause,
-            can_retry: awaits_endpoint || has_attempts,
+            can_retry: retries_while_busy || has_attempts,
         });
         self.request_start = None;
     }
@@ -176,7 +176,8 @@ impl FailedRequest {
 
 /// Returns how long before its expiry a token is replaced: 20 s of a life of 100 s, 2 s of 6 s, and 1 s of 2 s.
 ///
-/// A connection logs in again shortly before its token expires. With the same token, each session would be shorter.
+/// A connection logs in again shortly before its token expires. Without the margin, it would get the same token again,
+/// and repeat its login at ever shorter intervals.
 fn replacement_margin(life: Duration) -> Duration {
     let min_margin = SHORTEST_SESSION.min(life / 2);
     (life / 5).max(min_margin)
