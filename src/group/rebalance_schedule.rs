@@ -49,7 +49,7 @@ struct PendingRebalance {
     conflicts: BTreeMap<String, Instant>,
     /// How long the last failure had lasted. `None` unless it was a conflict.
     conflict_age: Option<Duration>,
-    /// Whether the blocking node has lasted too long for a crashed owner. The owner is slow, or uses another strategy.
+    /// Whether the node of a crashed owner would have expired by now. So the owner is slow, or uses another strategy.
     owner_outlived_session: bool,
     /// The reasons of failed attempts, to report each once.
     reported_attempts: ReportedReasons,

@@ -53,7 +53,7 @@ impl IdTimer {
         self.check_after(now.duration_since(last))
     }
 
-    /// Excludes from the gap the `time` that the broker has held the last request: a deletion would have ended that.
+    /// Excludes from the gap the `time` that the broker has held the last request, which a deletion would have failed.
     pub(super) fn on_wait(&mut self, time: Duration) {
         self.last_request += time;
     }

@@ -252,7 +252,9 @@ impl Drop for Opening {
     }
 }
 
-/// Divides the partitions with a backlog evenly, but only if a fetcher has none: a move discards a requested set.
+/// Divides the partitions with a backlog evenly, but only if a fetcher has none.
+///
+/// A move has a cost: the messages that the old fetcher has already requested are discarded, and fetched again.
 fn balance(first: &FetcherThread, further: &[FetcherThread]) {
     let mut by_fetcher = Vec::from_iter(iter::once(first).chain(further).map(|fetcher| {
         let mut infos = fetcher.partitions();

@@ -6,9 +6,13 @@
 //! A [`Sighting`] is what one response shows of a topic: its partitions, or that it is missing, or denied by an ACL.
 //! We *record* sightings in the connector's topic history, which stops the partitions of a deleted topic.
 //! A starting broker omits topics for a moment, so a topic must be missing for `rebalance.backoff.ms` to count as
-//! deleted; only `stop_deleted` cannot wait. `record_absent` also notifies a batch job, unlike `record_without_job`.
+//! deleted; only `stop_deleted` cannot wait.
 //!
-//! Read `check` first. A *follower* is any member but the group's leader.
+//! The leader polls the topics of the whole group. Any other member, a *follower*, starts a rebalance only for changes
+//! that the leader can miss: its filter matches other topics, it gains access to a denied topic, or a partition that
+//! it has stopped exists again.
+//!
+//! Read `check` first. The argument `end` cancels the requests of a method, for example at the shutdown.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -90,7 +94,7 @@ impl MemberTopics {
 
     /// Records the partitions that exist before the first join, if `auto.offset.reset` is `largest`.
     ///
-    /// That rule must not skip the messages of partitions that are added later.
+    /// Only these may start at the end of their logs. A partition that is added later would lose its first messages.
     pub(super) fn record_first_partitions(
         &self,
         topics: &[String],
@@ -129,7 +133,8 @@ impl MemberTopics {
 
     /// Records and returns the named topics of which we have got no `partitions`: missing, denied, or read by others.
     ///
-    /// The leader knows them from its assignment, and a follower requests them.
+    /// No fetcher of ours would report a problem of such a topic. The leader has its sighting in `assigned`, and a
+    /// follower requests one.
     pub(super) fn track_unread(
         &mut self,
         wanted: &TopicCount,
@@ -232,11 +237,14 @@ impl MemberTopics {
 
     fn is_deleted_or_denied(&self, topic: &str) -> bool {
         let history = &self.delivery.topics;
+        // With an unknown stamp, the history compares no topic ids, and reports only the topic's current state.
         let change = history.with(|it| it.change_since(topic, TopicStamp::Unknown));
         change.is_some_and(|it| it.is_final() || it == TopicChange::Denied)
     }
 
     /// Records the awaited topics that exist, although the leader has started no rebalance for them.
+    ///
+    /// Such a topic is not new to the leader: at the join, our request has failed or has reached a lagging broker.
     fn record_awaited(&mut self, end: &CallEnd) -> Result<(), Error> {
         let config = &self.delivery.context.config;
         // The leader notices a new topic with its next metadata, and a heartbeat then announces the rebalance.
@@ -266,7 +274,8 @@ impl MemberTopics {
             .partitions
             .keys()
             .filter(|it| view.lacks(it.topic(), it.partition()));
-        let mut found = self.look_up(&topic_names(removed.chain(stopped.clone())), end)?;
+        let topics = topic_names(removed.chain(stopped.clone()));
+        let mut found = self.look_up(&topics, end)?;
         found.retain(|_, it| it.exists());
         // The cached view was only a hint. Recording the fresh response stops the partitions that are really gone.
         self.record_without_job(&found);
@@ -318,10 +327,10 @@ impl MemberTopics {
             .sightings(Some(topics), Confirmation::IfReachable, end)
     }
 
-    /// Records sightings of any kind.
+    /// Records sightings without notifying a batch job, which checks its topics itself.
     ///
-    /// A batch job is not notified, and checks its topics itself. Otherwise a lagging broker could end the job by
-    /// sending the id of an earlier topic.
+    /// A lagging broker can send the id of an earlier topic of the same name. The job would conclude that its topic
+    /// was created again, and fail.
     fn record_without_job(&self, sightings: &Sightings) {
         let deleted_after = self.delivery.context.config.rebalance_backoff();
         self.delivery.topics.apply(sightings, deleted_after, None);

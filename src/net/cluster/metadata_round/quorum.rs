@@ -103,6 +103,7 @@ impl Quorum {
         // At equal rank, more partitions win: a broker that has just started lacks topics that were not deleted.
         let key = |(_, it): &(usize, &BrokerResponse)| (self.rank(it), it.leaders.len());
         let (index, best) = self.responses.iter().enumerate().max_by_key(key)?;
+        // Topic ids have no order, so with equal ranks we cannot know which broker still has the deleted topic.
         let is_rival =
             |it: &BrokerResponse| self.rank(it) == self.rank(best) && it.has_other_ids(best);
         if self.responses.iter().any(is_rival) {
