@@ -30,6 +30,7 @@ const FILTER_LIMIT: Duration = Duration::from_secs(5);
 /// The groups below `/consumers`.
 pub(super) struct ZooKeeperGroups {
     pub(super) zk: Arc<ZkClient>,
+    /// Our `exclude.internal.topics`, which we apply to the filters of all members.
     pub(super) exclude_internal: bool,
 }
 
@@ -63,7 +64,10 @@ impl ZooKeeperGroups {
         Ok(self.zk.get(&path_of(group)?)?.is_some())
     }
 
-    /// Reads members, owners and offsets. Requests Kafka's offsets of the group's topics and of `topics`.
+    /// Reads members, owners and offsets.
+    ///
+    /// We request Kafka's offsets by partition: for each topic that the group's nodes name, and for `topics`.
+    /// If that fails, the description has the reason in `kafka_failure`.
     pub(super) fn read(
         &self,
         name: &str,
@@ -85,8 +89,8 @@ impl ZooKeeperGroups {
         topics.extend(owners.topics);
         topics.extend(offsets.topics.clone());
         topics.extend(subscribed.clone());
-        let sightings = self.look_up_topics(topics)?;
-        let partitions = partitions_of(&sightings);
+        let topic_states = self.look_up_topics(topics)?;
+        let partitions = partitions_of(&topic_states);
         for partition in &partitions {
             // A subscribed partition is listed even without an owner or offset.
             if subscribed.contains(partition.topic()) {
@@ -100,7 +104,7 @@ impl ZooKeeperGroups {
             let result = add_kafka_offsets(&mut group, &partitions, brokers);
             group.kafka_failure = result.err().map(|error| error.chain());
         }
-        mark_outdated(&mut group, offsets, &sightings);
+        mark_outdated(&mut group, offsets, &topic_states);
         Ok(group)
     }
 
@@ -113,6 +117,7 @@ impl ZooKeeperGroups {
         let mut clients = Vec::new();
         for (id, node) in ids.into_iter().zip(self.zk.get_all(&paths)) {
             let Some(node) = node? else { continue };
+            // A node without a session belongs to no live member, but is still assigned partitions.
             if node.ephemeral_owner.is_none() {
                 group.persistent_members.push(id);
                 continue;
@@ -127,11 +132,11 @@ impl ZooKeeperGroups {
                 let id = encode_name(&id);
                 group.problems.push(format!("ids/{id}: {problem}"));
             }
-            let short = id.strip_prefix(&format!("{name}_")).unwrap_or(&id);
-            let host = host_of(short);
+            let consumer_id = id.strip_prefix(&format!("{name}_")).unwrap_or(&id);
+            let host = host_of(consumer_id);
             clients.push(ForeignClient::of(&node.data));
             group.members.push(GroupMember {
-                name: host.unwrap_or(short).to_owned(),
+                name: host.unwrap_or(consumer_id).to_owned(),
                 host: host.map(str::to_owned),
                 topics: topics.ok(),
                 id,
@@ -156,6 +161,7 @@ impl ZooKeeperGroups {
         if is_deleted {
             return Ok(());
         }
+        // The registry has found a member or an owner, for example one that joined after `check_stopped`.
         Err(Error::GroupRunning {
             group: group.name,
             members: registry.member_ids()?,
@@ -171,6 +177,7 @@ impl ZooKeeperGroups {
                 let is_over = || start.elapsed() > FILTER_LIMIT;
                 match filter.resolve_filter(&topics, self.exclude_internal, &is_over) {
                     Ok(resolved) => Ok(resolved),
+                    // `Closed` means that `is_over` has returned true.
                     Err(Error::Closed) => Err(format!("its filter takes over {FILTER_LIMIT:?}")),
                     Err(Error::InvalidArgument { reason, .. }) => Err(reason),
                     Err(error) => return Err(error),
@@ -230,7 +237,8 @@ fn mark_outdated(group: &mut GroupDescription, offsets: PartitionNodes, topics: 
         let Some(topic) = topics.get(name.topic()) else {
             continue;
         };
-        // A node that is newer than its topic can belong to a partition that was just added, so it is not gone.
+        // A partition is gone if the topic was created again without it. If the node is newer than the topic,
+        // the partition may just have been added instead.
         if topic.lacks(name.partition()) && topic.stamp().is_created_after(node.created) {
             group.gone_partitions.insert(name.clone());
         }

@@ -41,7 +41,7 @@ pub(crate) struct OffsetsFile {
 #[derive(Debug, Default)]
 struct GroupOffsets {
     by_group: BTreeMap<String, OffsetRows>,
-    count: usize,
+    row_count: usize,
     /// Whether the lines have the format of `ExportZkOffsets`.
     are_znodes: bool,
 }
@@ -51,7 +51,8 @@ type OffsetRows = BTreeMap<TopicPartition, OffsetRow>;
 #[derive(Debug)]
 struct OffsetRow {
     line: usize,
-    /// `None` for a skipped line. Its group must still count, or a file of two groups could be copied as that of one.
+    /// `None` if the line is skipped because its offset is [`UNKNOWN`]. We keep the row so that its group counts.
+    /// Otherwise a file of two groups could appear to have only one, which allows a copy.
     offset: Option<i64>,
 }
 
@@ -61,9 +62,10 @@ impl OffsetsFile {
         Self::parse(TextTable::read(path)?)
     }
 
-    /// Returns the new offsets of each of `groups`, or without any those of the groups in the file.
+    /// Returns the new offsets of each of `groups`. If `groups` is empty, returns those of each group in the file.
     ///
-    /// Only groups from the command line, which `is_explicit` marks, can receive the offsets of another group.
+    /// With `is_explicit`, `groups` are from the command line. Otherwise the group is `group.id`, which the user may
+    /// have overlooked, so the file must not name another group.
     pub(crate) fn targets(
         &self,
         groups: &[String],
@@ -80,7 +82,7 @@ impl OffsetsFile {
             let line = rows.values().map(|it| it.line).min();
             Err(self.table.error(line.unwrap_or(1), reason))
         };
-        let Some(own) = groups.first() else {
+        let Some(group_id) = groups.first() else {
             return match found.get(NO_GROUP) {
                 Some(rows) => fail(rows, "the line has no group; pass GROUP".into()),
                 None => Ok(()),
@@ -90,13 +92,14 @@ impl OffsetsFile {
             .iter()
             .find(|(name, _)| *name != NO_GROUP && !groups.contains(name));
         if !is_explicit && let Some((other, rows)) = only_in_file {
-            let [other, own] = [other, own].map(|it| excerpt(it));
+            let [other, group_id] = [other, group_id].map(|it| excerpt(it));
             let reason = format!(
-                "the offset is of group `{other}`, but group.id is `{own}`; pass the group to reset as GROUP"
+                "the offset is of group `{other}`, but group.id is `{group_id}`; pass the group to reset as GROUP"
             );
             return fail(rows, reason);
         }
         let not_in_file = groups.iter().find(|it| !found.contains_key(*it));
+        // `NO_GROUP` counts as a group here, so a file without groups is copied too.
         let is_copy = not_in_file.is_some() && found.len() == 1;
         if is_copy {
             return Ok(());
@@ -138,7 +141,7 @@ impl OffsetsFile {
         }
     }
 
-    /// Omits a group of which all lines are skipped.
+    /// Builds the result of `targets`. Omits a group whose lines are all skipped, and fails if no group remains.
     fn offsets_of(&self, groups: &[String]) -> Result<Vec<(String, ResetTarget)>, ExitError> {
         let names = match groups {
             [] => Vec::from_iter(self.groups.by_group.keys()),
@@ -148,7 +151,10 @@ impl OffsetsFile {
             let offsets = self
                 .rows_of(name)
                 .filter_map(|(partition, row)| Some((partition.clone(), row.offset?)));
-            let offsets = Some(BTreeMap::from_iter(offsets)).filter(|it| !it.is_empty())?;
+            let offsets = BTreeMap::from_iter(offsets);
+            if offsets.is_empty() {
+                return None;
+            }
             Some((name.clone(), ResetTarget::Offsets(offsets)))
         }));
         if targets.is_empty() {
@@ -196,15 +202,14 @@ impl OffsetsFile {
             Error::UnknownTopic { topic, .. } | Error::TopicDenied { topic, .. } => {
                 partition.topic() == topic
             }
+            // An invalid group name is the fault of a line only if the file has that name.
             Error::InvalidArgument { name: "group", .. } => {
                 self.groups.by_group.contains_key(group)
             }
             _ => ArgumentFault::MissingPartition(partition).explains(error),
         });
-        match (
-            ExitError::library(error),
-            rows.map(|(_, row)| row.line).min(),
-        ) {
+        let first_line = rows.map(|(_, row)| row.line).min();
+        match (ExitError::library(error), first_line) {
             (ExitError::Usage(text), Some(line)) => self.table.error(line, text),
             (ExitError::Runtime(text), Some(line)) => {
                 ExitError::Runtime(self.table.locate(line, text))
@@ -213,6 +218,7 @@ impl OffsetsFile {
         }
     }
 
+    /// Reads all lines in the same format: znodes, CSV with a group column, or CSV without one.
     fn parse(table: TextTable) -> Result<Self, ExitError> {
         let mut groups = GroupOffsets::default();
         let [_, without_group @ ..] = COLUMNS;
@@ -260,9 +266,9 @@ impl GroupOffsets {
         let offset = (!is_skipped)
             .then(|| whole_number("offset", offset))
             .transpose()?;
-        self.count += 1;
+        self.row_count += 1;
         let is_full = self.by_group.len() == MAX_GROUPS && !self.by_group.contains_key(group);
-        if is_full || self.count > MAX_OFFSETS {
+        if is_full || self.row_count > MAX_OFFSETS {
             return Err(format!(
                 "more than {MAX_GROUPS} groups or {MAX_OFFSETS} offsets; split the file"
             ));
@@ -354,7 +360,7 @@ fn check_printable(name: &str) -> Result<(), ExitError> {
 /// Rejects a name that a spreadsheet would evaluate, or that `--from-file` would read as another one.
 fn check_cell(name: &str) -> Result<(), ExitError> {
     check_printable(name)?;
-    // In many languages, a spreadsheet splits at semicolons, where quotes for commas do not protect a name.
+    // In many locales a spreadsheet splits at semicolons, so the name `a;=1+1` would yield the cell `=1+1`.
     let parts = name.split(';');
     let mut parts =
         parts.map(|it| it.trim_start_matches(|it: char| it.is_whitespace() || it == '"'));
@@ -398,7 +404,7 @@ fn split_znode(line: &str) -> Result<[&str; 4], String> {
         Some([group, topic, partition.trim(), offset.trim()])
     });
     match rows.find(|[group, ..]| !group.is_empty()) {
-        // Otherwise all entries before the last one would be the name of its group.
+        // We split from the right, so in a line of two entries the first one has become part of the group.
         Some([group, ..]) if group.contains("/offsets/") && group.contains("consumers/") => {
             Err("several offsets in one line; write one per line".into())
         }

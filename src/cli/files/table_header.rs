@@ -82,10 +82,12 @@ impl<const N: usize> TableHeader<N> {
     /// Rejects a column that could be the group, in a table that is read without groups.
     ///
     /// If we ignored `Gruppe` in `Gruppe,topic,partition,offset`, the offsets could move another group.
+    /// Only columns before the topic are suspect, unless their name means the group.
     /// A column without a name is only recorded here, and `select` checks its cells.
     pub(super) fn exclude_group(&mut self, cells: &[&str]) -> Result<(), String> {
         let topic = self.positions.first().copied().unwrap_or_default();
         for (position, name) in cells.iter().copied().enumerate() {
+            // The start of the file has no group column, so this is the header of an appended file.
             if has_column("group", &[name]) {
                 return Err("the rows above have no group; split the file".into());
             }
@@ -160,6 +162,7 @@ fn name_match(column: &str, cell: &str) -> Option<NameMatch> {
     }
     let mut letters = cell.to_ascii_lowercase();
     letters.retain(|it| !it.is_whitespace() && !"-._()".contains(it));
+    // `start` and `end` are the offsets in a file of `--ranges`.
     let is_offset = matches!(column, "offset" | "start" | "end");
     // For the column `offset`, the cell `Current offset` has "current" before the name, and "" after it.
     if let Some((before, after)) = letters.split_once(column) {

@@ -21,7 +21,7 @@ const MAX_EXCERPT_CHARS: usize = 100;
 
 pub(super) const SEPARATORS: [char; 3] = [',', ';', '\t'];
 
-/// Replaces a line break inside a quoted cell.
+/// The vertical tab, by which [`join_quoted_lines`] replaces a line break inside a quoted cell.
 pub(super) const CELL_BREAK: char = '\u{b}';
 
 /// The results of failed formulas, without their leading `#`.
@@ -75,7 +75,8 @@ pub(super) fn spreadsheet_error(line: &str) -> Option<&str> {
     let mut cells = line.split(SEPARATORS).map(unquote);
     let cell = cells.find(|it| !it.is_empty())?;
     let name = cell.strip_prefix('#')?;
-    // Each language has its own names, and a column that is too narrow shows `###`.
+    // Each language has its own names, and a column that is too narrow shows `###`. The comment `#TODO!` looks
+    // similar, so an unknown name counts only if another cell is a number or the same error.
     let is_similar = !name.contains(|it: char| it.is_lowercase() || it.is_whitespace())
         && (name.ends_with(['!', '?']) || name.contains('/') || name.ends_with("##"));
     let is_known = SPREADSHEET_ERRORS.split(' ').any(|it| it == name);

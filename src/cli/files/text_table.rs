@@ -5,6 +5,9 @@
 //! partition;topic;offset     a header: optional, and joined files can repeat it
 //! 0;orders;10                rows
 //! ```
+//!
+//! A broken first row, such as `orders,,`, looks like a title, and skipping it would leave out a partition. So unless
+//! a header follows, we fail if a title has the topic of a later row, and warn of each other title.
 
 use std::fmt::Display;
 use std::fs::File;
@@ -50,7 +53,7 @@ pub(super) struct Title {
     line: usize,
     /// The first cells, which could be the group and the topic of a broken row.
     names: Vec<String>,
-    /// The line could name the columns.
+    /// The line has a cell for each column and is no date, so it could be a header with unknown names.
     may_be_header: bool,
 }
 
@@ -75,6 +78,7 @@ impl TextTable {
             )));
         }
         if bytes.len() > MAX_FILE_MIB << 20 {
+            // The reading stopped at the limit, so the last line of `bytes` is the place to split the file.
             let count = |end| memchr::memchr_iter(end, bytes).count();
             let line = count(b'\n').max(count(b'\r')) + 1;
             return Err(ExitError::Usage(format!(
@@ -104,10 +108,14 @@ impl TextTable {
     pub(crate) fn has_first_column(&self, columns: &[&str]) -> Result<bool, ExitError> {
         let mut has_all = None;
         self.visit(|_, cells| {
-            let names = |column: &&str| has_column(column, cells);
-            if has_all.is_none() && columns.iter().skip(1).all(names) {
-                has_all = Some(columns.iter().all(names));
-            } else if has_all.is_none() && !is_title(cells) {
+            if has_all.is_some() {
+                return Ok(());
+            }
+            let is_named = |column: &&str| has_column(column, cells);
+            let is_header = columns.iter().skip(1).all(is_named);
+            if is_header {
+                has_all = Some(columns.iter().all(is_named));
+            } else if !is_title(cells) {
                 has_all = Some(cells.len() >= columns.len());
             }
             Ok(())
@@ -118,7 +126,7 @@ impl TextTable {
     /// Converts each row with `parse`, which receives the line number and the cells of `columns`.
     ///
     /// A header can reorder the columns and add others. Skips comments, empty rows, and titles above the table.
-    /// With `lacks_group`, an unknown column before the first of `columns` is an error.
+    /// With `lacks_group`, an unknown column before the first of `columns` is an error, as it could be the group.
     /// Fails without any header or row, because a failed export leaves such a file.
     pub(crate) fn rows<const N: usize, T>(
         &self,
@@ -283,7 +291,8 @@ impl TextTable {
             cells.drain(..empty.count());
             match cells.first() {
                 Some(cell) if !cell.starts_with('#') => on_line(line, &cells)?,
-                // Kafka puts a name such as `#1` in quotes, and a spreadsheet does so with some comments.
+                // `"#1",orders,0,10` can be a comment that a spreadsheet has quoted, or Kafka's row of the group
+                // `#1`. A number suggests a row, so we warn.
                 Some(_) if cells.iter().any(|cell| is_number(cell)) => {
                     self.warn(line, "skipped as a comment");
                 }
@@ -307,6 +316,7 @@ impl TextTable {
         let margins = self.lines().filter_map(|(_, line)| {
             let mut cells = line.split(separator).map(unquote);
             let margin = cells.position(|it| !it.is_empty())?;
+            // A line with only one cell can be a title to the left of the table, so it does not count.
             cells.any(|it| !it.is_empty()).then_some(margin)
         });
         margins.min().unwrap_or(0)

@@ -21,13 +21,13 @@ type DecodeUnit = fn([u8; 2]) -> u16;
 
 /// Converts input that starts with a UTF-16 byte order mark and a line of text. Other bytes stay unchanged.
 ///
-/// The rules are stricter than those for text files, because messages can be binary.
+/// The mark is converted too, and the line reader removes it.
 #[derive(Debug, Default)]
 pub(super) struct InputDecoder {
     encoding: InputEncoding,
     /// The start of a character, or the whole input while its encoding is unknown.
     held: Vec<u8>,
-    /// Number of bytes after the mark that are text. Checking them again would take quadratic time.
+    /// Number of bytes after the mark that `detect` accepted as text. Checking them again would take quadratic time.
     checked: usize,
     /// The first bytes of unconverted input, only for the warning of `check_sample`.
     sample: Vec<u8>,
@@ -150,7 +150,7 @@ fn likely_encoding(start: &[u8]) -> Option<&'static str> {
     }
 }
 
-/// Returns whether the input starts with four ASCII characters, or with one and a whole line of text.
+/// Returns whether the input starts with four ASCII characters, or with a line of text whose first one is ASCII.
 fn starts_with_text(start: &[u8], unit: DecodeUnit) -> bool {
     let mut units = start.as_chunks().0.iter().copied().map(unit);
     let ascii = units

@@ -16,13 +16,13 @@ use crate::cli::commands::produce::header_limit::{MAX_HEADERS, too_many_headers}
 use crate::cli::commands::produce::json_scan::{OMIT_JSON_HINT, extract_json_value};
 use crate::cli::printable::printable;
 
-/// Fields that describe the origin of a message. The new topic has its own values.
-const ORIGIN: [&str; 4] = ["topic", "partition", "offset", "timestamp_type"];
+/// Fields that describe the origin of a message. They are not sent, but `--keep-partitions` uses `partition`.
+const ORIGIN_FIELDS: [&str; 4] = ["topic", "partition", "offset", "timestamp_type"];
 
 /// Fields that only [`ValueFields`] reads.
-const OF_VALUE: [&str; 2] = ["value_json", "tombstone"];
+const VALUE_FIELDS: [&str; 2] = ["value_json", "tombstone"];
 
-/// Keeps the order of the line, so that an error names the same field in each build.
+/// Keeps the order of the line, so that the field in an error does not depend on the features of `serde_json`.
 type Object = IndexMap<String, Value>;
 
 /// Parses one object. An unknown field is an error, because its data would be lost.
@@ -35,13 +35,15 @@ pub(super) fn parse_json(line: &[u8]) -> Result<ParsedMessage<'static>, String> 
         let cause: String = printable(&text).chars().take(100).collect();
         format!("not a JSON object as from `kzc consume --json`: {cause}")
     })?;
-    let fields = ValueFields::read(&object, json)?;
+    let value_fields = ValueFields::read(&object, json)?;
     let partition = object.get("partition").and_then(Value::as_u64);
     // Each known field is removed from `object`, so that only unknown ones remain.
     let archived_time = take_archived_timestamp(&mut object);
-    object.retain(|name, _| !ORIGIN.contains(&name.as_str()) && !OF_VALUE.contains(&name.as_str()));
+    object.retain(|name, _| {
+        !ORIGIN_FIELDS.contains(&name.as_str()) && !VALUE_FIELDS.contains(&name.as_str())
+    });
     let key = take_bytes(&mut object, "key")?.into_bytes();
-    let value = take_bytes(&mut object, "value")?;
+    let plain_value = take_bytes(&mut object, "value")?;
     let headers = match object.swap_remove("headers") {
         None | Some(Value::Null) => Vec::new(),
         Some(Value::Array(all)) if all.len() > MAX_HEADERS => return Err(too_many_headers()),
@@ -53,7 +55,7 @@ pub(super) fn parse_json(line: &[u8]) -> Result<ParsedMessage<'static>, String> 
         None => short_line_timestamp(&object.swap_remove("timestamp").unwrap_or_default())?,
     };
     reject_unknown_fields(&object)?;
-    let value = fields.select(value)?;
+    let value = value_fields.select(plain_value)?;
     Ok(InputMessage {
         key: key.map(Cow::Owned),
         value: value.map(Cow::Owned),
@@ -66,9 +68,10 @@ pub(super) fn parse_json(line: &[u8]) -> Result<ParsedMessage<'static>, String> 
 
 /// Removes the timestamp of an archived line, which is restored exactly, even if it is null or negative.
 ///
-/// Leaves an invalid timestamp in `object`, so that [`short_line_timestamp`] reports it.
+/// Returns `None` for a short line. Leaves an invalid timestamp in `object` for [`short_line_timestamp`] to report.
 fn take_archived_timestamp(object: &mut Object) -> Option<InputTimestamp> {
-    if !object.contains_key("tombstone") {
+    let is_archived = object.contains_key("tombstone");
+    if !is_archived {
         return None;
     }
     let timestamp = match object.get("timestamp")? {
@@ -104,20 +107,20 @@ fn header(value: Value) -> Result<InputHeader, String> {
 
 /// Removes the fields `name` and `<name>_base64`, and returns the content of the field in use.
 fn take_bytes(object: &mut Object, name: &str) -> Result<FieldContent, String> {
-    let encoded = format!("{name}_base64");
+    let base64_name = format!("{name}_base64");
     let text = take_string(object, name)?;
-    let base64 = take_string(object, &encoded)?;
+    let base64 = take_string(object, &base64_name)?;
     // Empty base64 is a placeholder if the line has both fields. Alone, it is an empty key or value.
     if text != FieldContent::Missing && !base64.has_data() {
         return Ok(text);
     }
     match (text, base64) {
         (FieldContent::Bytes(_), _) => Err(format!(
-            "both `{name}` and `{encoded}` have data; remove one of them"
+            "both `{name}` and `{base64_name}` have data; remove one of them"
         )),
         (_, FieldContent::Bytes(base64)) => match BASE64_STANDARD.decode(base64) {
             Ok(bytes) => Ok(FieldContent::Bytes(bytes)),
-            Err(error) => Err(format!("`{encoded}` is not base64: {error}")),
+            Err(error) => Err(format!("`{base64_name}` is not base64: {error}")),
         },
         (_, missing_or_null) => Ok(missing_or_null),
     }
@@ -162,11 +165,12 @@ impl FieldContent {
     }
 }
 
-/// The fields of `--values` that apply in addition to `value` and `value_base64`.
+/// The facts about a line that decide which field has its value, or whether it is a tombstone.
 #[derive(Clone, Copy, Debug)]
 struct ValueFields<'a> {
     /// The bytes of `value_json`, unless it is missing or null.
     json: Option<&'a [u8]>,
+    /// `value_json` is null. `--values json` writes that both for a tombstone and for a value in `value_base64`.
     has_null_json: bool,
     /// `value` is a string.
     has_text: bool,
@@ -176,8 +180,8 @@ struct ValueFields<'a> {
 impl<'a> ValueFields<'a> {
     /// `json` has the bytes of `value_json` that the scan has extracted.
     fn read(object: &Object, json: Option<&'a [u8]>) -> Result<Self, &'static str> {
-        // The parser resolves escapes in a name, but the scan does not. If only one of them has found a value,
-        // the scan has missed the field, and we lack its original bytes.
+        // The parser reads the name `value\u005fjson` as `value_json`, but the scan does not. If only one of them
+        // has found a value, the scan has missed such a field, and we lack its original bytes.
         let parsed = object.get("value_json");
         if parsed.is_some_and(|it| it.is_null() != json.is_none()) {
             return Err("the name `value_json` must be written without escapes");

@@ -2,6 +2,9 @@
 //!
 //! The input arrives in *pieces*, one for each read. After the pieces `a\nb` and `c\nd`, the lines `a` and `bc` are
 //! complete. If the input then ends, `d` is line 3. If a signal stops the reading, `d` may be cut off, and is not sent.
+//!
+//! A line ends with `\n` or `\r\n`. Text without any `\n` is split at `\r` instead. Its lines wait until the input
+//! ends, stops or exceeds the limit of a line, because a `\n` could still follow.
 
 use std::mem;
 use std::ops::Range;
@@ -29,8 +32,8 @@ pub(super) struct LineReader {
     input: InputState,
     /// Reported only after the lines in `text`, which precede the invalid bytes.
     decode_error: Option<String>,
-    /// A line has begun with a byte order mark that stays in its message.
-    has_later_mark: bool,
+    /// We have warned of a byte order mark after the start of the input.
+    has_warned_of_bom: bool,
     /// The result for the caller, once all lines are in batches or one has failed.
     end: Option<Result<(), ExitError>>,
 }
@@ -39,7 +42,7 @@ pub(super) struct LineReader {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum InputState {
     Open,
-    /// The empty piece that ends the input has arrived. The thread closes the channel next.
+    /// The empty piece that ends the input has arrived. If it caused a `decode_error`, the last line fails.
     Closing,
     /// The channel has closed after the whole input, so the last line needs no line end.
     Complete,
@@ -78,7 +81,7 @@ impl LineReader {
             number: 1,
             input: InputState::Open,
             decode_error: None,
-            has_later_mark: false,
+            has_warned_of_bom: false,
             end: None,
         }
     }
@@ -86,6 +89,7 @@ impl LineReader {
     /// Adds the lines that were read so far, as far as they fit. Waits up to `timeout` for the first one.
     pub(super) fn fill(&mut self, batch: &mut LineBatch<'_>, mut timeout: Duration) {
         while self.end.is_none() {
+            // `take` leaves a timeout of zero for all later lines.
             let added = match self.await_line(mem::take(&mut timeout)) {
                 Ok(span) if batch.admits(span.len()) => self.add_line(span, batch),
                 // The batch is full, so the line stays in the buffer.
@@ -118,7 +122,9 @@ impl LineReader {
         (self.input == InputState::Stopped).then_some((self.number, has_part))
     }
 
-    /// Releases the complete lines that have waited for the detection of the encoding or the line end.
+    /// Handles a channel that has closed early.
+    ///
+    /// Decides the encoding and the line end from the bytes so far, so that the complete lines among them are sent.
     fn stop(&mut self) {
         self.input = InputState::Stopped;
         self.decode_error = self.decode(&[]).err();
@@ -171,8 +177,8 @@ impl LineReader {
             }
             line = line.strip_prefix(UTF8_BOM).unwrap_or(line);
         }
-        if line.starts_with(UTF8_BOM) && !self.has_later_mark {
-            self.has_later_mark = true;
+        if line.starts_with(UTF8_BOM) && !self.has_warned_of_bom {
+            self.has_warned_of_bom = true;
             log::warn!(
                 "line {} starts with a byte order mark, which stays in the line and changes its key or value; \
                  if the input joins several files, send each on its own",
@@ -249,6 +255,8 @@ impl LineBuffer {
         self.searched - self.start > max_mib << 20
     }
 
+    /// Sets `line_end` from the first line, and restarts the search.
+    ///
     /// A value can contain carriage returns, so they end lines only in text without any line feed.
     fn select_line_end(&mut self) {
         let first = self
@@ -260,10 +268,10 @@ impl LineBuffer {
             .iter()
             .all(|byte| *byte >= b' ' || matches!(byte, b'\t' | b'\r'));
         let has_line_feed = first.len() < self.bytes.len();
-        let splits = is_text && !has_line_feed && first.contains(&b'\r');
+        let splits_at_cr = is_text && !has_line_feed && first.contains(&b'\r');
         let has_inner_return = first.strip_suffix(b"\r").unwrap_or(first).contains(&b'\r');
         if is_text && has_inner_return {
-            if splits {
+            if splits_at_cr {
                 log::warn!("the input has no line feed, so each carriage return ends a message");
             } else {
                 log::warn!(
@@ -272,7 +280,7 @@ impl LineBuffer {
                 );
             }
         }
-        self.line_end = Some(if splits { b'\r' } else { b'\n' });
+        self.line_end = Some(if splits_at_cr { b'\r' } else { b'\n' });
         self.searched = 0;
     }
 

@@ -19,7 +19,7 @@ use crate::protocol::{
 /// The settings by which one broker stores a produced set.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AppendRules {
-    /// `message.max.bytes`.
+    /// `message.max.bytes`. Limits each entry, both as it arrives and after it is rebuilt.
     pub(crate) max_bytes: usize,
     /// The format in which messages are stored.
     pub(crate) format: MessageFormat,
@@ -107,6 +107,7 @@ impl AppendRules {
                 self.rebuild(bytes.to_vec().into(), content.codec, assigned)?;
             }
         }
+        // An entry that claims an impossibly small size is corrupt. One that is only cut off is dropped.
         if matches!(entries.end(), SetEnd::TooShort { .. }) {
             return Err(ErrorCode::CorruptMessage);
         }
