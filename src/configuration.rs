@@ -124,6 +124,8 @@
 //!
 //! Without a valid token, the time for retries counts from the first failure in a row, and the login's own timeout can
 //! end it earlier. A wrong secret fails at once, and a refused connection after three attempts.
+//!
+//! Signed assertions are not supported.
 
 pub use crate::config::{
     AutoOffsetReset, BrokerAddressMap, ConsumedOn, GroupCoordination, IsolationLevel,

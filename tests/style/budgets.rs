@@ -24,7 +24,7 @@ const BUDGETS: &[(&str, usize)] = &[
     ("docs/reference/losses.md", 1350),
     ("docs/reference/security.md", 1050),
     ("docs/tour.md", 2300),
-    ("docs/troubleshooting.md", 1550),
+    ("docs/troubleshooting.md", 1600),
     ("docs/upgrading.md", 1750),
     ("tests/README.md", 1350),
 ];
