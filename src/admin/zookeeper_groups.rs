@@ -268,7 +268,7 @@ fn add_incompatible(group: &mut GroupDescription, clients: &[Option<ForeignClien
     }
 }
 
-/// Adds each offset that the coordinator returns. Fails with the first error of a partition.
+/// Adds each offset that the coordinator returns. Skips unknown partitions, and fails with the first other error.
 fn add_kafka_offsets(
     group: &mut GroupDescription,
     partitions: &[TopicPartition],

@@ -206,7 +206,7 @@ impl CertificateVerifier {
         if names.iter().any(|it| it.tag() == DNS_NAME) {
             return None;
         }
-        // A host that is an IP address is compared only with the alternative names, if there are any.
+        // An IP address never matches the common name. Without alternative names, we add that name anyway.
         let is_compared_with_host = names.is_empty() || matches!(host, ServerName::DnsName(_));
         if self.checks_name && is_compared_with_host {
             if let Some(address) = self.zookeeper_address

@@ -150,7 +150,7 @@ impl TextTable {
                 if let Some(text) = header.warning(cells) {
                     self.warn_unless_repeated(line, text, &mut last_warning);
                 }
-                // Text above the header that starts the table cannot be a broken row.
+                // We assume that text above the first header is a title, and skip it without a warning.
                 if rows.is_empty() {
                     titles.clear();
                 }

@@ -2,8 +2,8 @@
 //!
 //! The [`ScalingRule`] decides whether a distant broker gets *further* fetchers beside its first one. For each fetch,
 //! a fetcher calls `begin`, then `on_chunk` for each piece that goes into a queue, and then `on_response`.
-//! For example, three chunks of 1 MiB arrive in 300 ms, while the streams wait and 500 MiB remain. The rule then wants
-//! more connections, so the meter wakes the leader finder, whose thread starts the fetchers.
+//! For example, three chunks of 1 MiB arrive in 300 ms for one waiting stream, and 500 MiB remain in several
+//! partitions. The rule then wants more connections, so the meter wakes the leader finder, which starts the fetchers.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

@@ -49,7 +49,7 @@ pub(crate) enum Confirmation {
     /// Accept the first response, unless it contradicts what the client knows.
     IfDoubtful,
     /// Try a second broker, but accept a single response if no other broker responds.
-    /// Ordinary lookups use this, also those of `kzc produce` and `GroupAdmin`.
+    /// Leader searches, `kzc produce` and the ordinary lookups of `GroupAdmin` use this.
     IfReachable,
     /// Accept a single response only if ZooKeeper lists its broker, or the other brokers refuse connections.
     /// With ZooKeeper, the state nodes then decide its leaders that have no epoch.

@@ -4,7 +4,7 @@
 //! of three messages arrives at a log that ends at offset 7:
 //!
 //! - If it has the log's format and the relative offsets 0, 1 and 2, the broker *keeps* its content, and writes the new
-//!   offset into its header (KIP-31).
+//!   offset into its header (KIP-31). That needs format 1 or 2.
 //! - Otherwise the broker *rebuilds* it: it encodes the messages again, with the offsets 7, 8 and 9.
 
 use bytes::Bytes;

@@ -38,7 +38,7 @@ fn a_single_response_causes_a_read_only_if_required() {
 }
 
 #[test]
-fn a_dead_replica_counts_as_one_of_several_brokers() {
+fn a_dead_replica_counts_as_a_second_broker() {
     let mut led = partition(0, Some(1), Some(ErrorCode::ReplicaNotAvailable));
     led.replicas = vec![1];
     let outdated = replaying(vec![MetadataResponse {
