@@ -29,7 +29,7 @@
 //!   settings, embedded     configurations and clusters with short timeouts
 //!   numbers, producer      messages "<partition>/<number>", written once or all the time
 //!   reader                 threads that collect the messages of streams
-//!   member, journal        members of one test, and all their deliveries in order
+//!   member, journal, pair  members of one test, and all their deliveries in order
 //!   process                kzc, and members in other processes
 //!   example                the programs of docs/examples
 //!   owners, watch          owner nodes and stored offsets in ZooKeeper
