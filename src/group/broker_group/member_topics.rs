@@ -127,6 +127,7 @@ impl MemberTopics {
         end: &CallEnd,
     ) -> Result<Partitions, Error> {
         self.assigned = self.look_up(topics, end)?;
+        // `track_unread` finds the denied topics again, later in this join.
         self.denied.clear();
         Ok(partition_lists(&self.assigned))
     }
@@ -143,18 +144,18 @@ impl MemberTopics {
     ) -> Sightings {
         let read = BTreeSet::from_iter(partitions.iter().map(TopicPartition::topic));
         let mut unread = Sightings::new();
-        let mut unknown = Vec::new();
+        let mut to_request = Vec::new();
         for topic in wanted.topics().filter(|it| !read.contains(it)) {
             match self.assigned.get(topic) {
                 Some(sighting) => _ = unread.insert(topic.to_owned(), sighting.clone()),
-                None => unknown.push(topic.to_owned()),
+                None => to_request.push(topic.to_owned()),
             }
         }
         // A failed request must not fail the join. Its topics are awaited like missing ones.
-        unread.extend(self.look_up(&unknown, end).unwrap_or_default());
+        unread.extend(self.look_up(&to_request, end).unwrap_or_default());
         // `check` requests the awaited and the denied topics again.
         let mut awaited = Vec::new();
-        for topic in unknown {
+        for topic in to_request {
             match unread.get(&topic) {
                 None | Some(Sighting::Missing) => awaited.push(topic),
                 Some(Sighting::Denied) => _ = self.denied.insert(topic),
@@ -274,6 +275,7 @@ impl MemberTopics {
             .partitions
             .keys()
             .filter(|it| view.lacks(it.topic(), it.partition()));
+        // `stopped` are already marked as deleted, and may be back. `removed` are missing in the cached metadata.
         let topics = topic_names(removed.chain(stopped.clone()));
         let mut found = self.look_up(&topics, end)?;
         found.retain(|_, it| it.exists());
@@ -309,6 +311,7 @@ impl MemberTopics {
     pub(super) fn stop_deleted(&self) {
         let owned = self.delivery.owned();
         let topics = topic_names(owned.partitions.keys());
+        // Cancel the requests once our session may have expired, because other members can then own the partitions.
         let session = Arc::clone(&self.session);
         let session_id = owned.session;
         let end = CallEnd::unless(&self.delivery.shutdown_begun, move || {
