@@ -1,6 +1,7 @@
 //! The files that options of `kzc` name.
 //!
-//! - `offsets_file`: the formats of `--from-file` and `export-offsets`
+//! - `offsets_file`: reads the offsets of `--from-file`
+//! - `offsets_export`: writes offsets in the same formats
 //! - `class_properties`: the properties of Kafka's formatter and line reader
 //! - `ranges_file`: the format of `--ranges` and `--ranges-out`
 //! - `text_table`: reads a table as editors and spreadsheets save it
@@ -9,6 +10,7 @@
 //! - `summary_file`: the file of `--summary-json`
 
 pub(crate) mod class_properties;
+pub(crate) mod offsets_export;
 pub(crate) mod offsets_file;
 pub(crate) mod ranges_file;
 pub(crate) mod result_file;

@@ -1,4 +1,4 @@
-//! The formats of `reset-offsets --from-file` and `export-offsets`.
+//! Reads the file of `reset-offsets --from-file`, and selects the offsets of each group.
 //!
 //! A line is `orders,0,10`, `billing,orders,0,10`, or the *znode* `/consumers/billing/offsets/orders/0:10` of Kafka's
 //! `ExportZkOffsets`. If the file has only `billing`, and the command line names `audit`, then `audit` gets a *copy*
@@ -77,18 +77,19 @@ impl OffsetsFile {
 
     /// Fails unless each of `groups` has its own lines or can get a copy.
     fn check_groups(&self, groups: &[String], is_explicit: bool) -> Result<(), ExitError> {
-        let found = &self.groups.by_group;
+        let in_file = &self.groups.by_group;
         let fail = |rows: &OffsetRows, reason: String| {
             let line = rows.values().map(|it| it.line).min();
             Err(self.table.error(line.unwrap_or(1), reason))
         };
+        // Without `groups`, all groups of the file are reset, so its lines must name them.
         let Some(group_id) = groups.first() else {
-            return match found.get(NO_GROUP) {
+            return match in_file.get(NO_GROUP) {
                 Some(rows) => fail(rows, "the line has no group; pass GROUP".into()),
                 None => Ok(()),
             };
         };
-        let only_in_file = found
+        let only_in_file = in_file
             .iter()
             .find(|(name, _)| *name != NO_GROUP && !groups.contains(name));
         if !is_explicit && let Some((other, rows)) = only_in_file {
@@ -98,9 +99,9 @@ impl OffsetsFile {
             );
             return fail(rows, reason);
         }
-        let not_in_file = groups.iter().find(|it| !found.contains_key(*it));
+        let not_in_file = groups.iter().find(|it| !in_file.contains_key(*it));
         // `NO_GROUP` counts as a group here, so a file without groups is copied too.
-        let is_copy = not_in_file.is_some() && found.len() == 1;
+        let is_copy = not_in_file.is_some() && in_file.len() == 1;
         if is_copy {
             return Ok(());
         }
@@ -222,6 +223,7 @@ impl OffsetsFile {
     fn parse(table: TextTable) -> Result<Self, ExitError> {
         let mut groups = GroupOffsets::default();
         let [_, without_group @ ..] = COLUMNS;
+        let has_lines = table.lines().next().is_some();
         if table.lines().any(|(_, line)| is_znode(line)) {
             groups.add_znodes(&table)?;
         } else if table.has_first_column(&COLUMNS)? {
@@ -229,7 +231,7 @@ impl OffsetsFile {
                 ["", ..] => Err("the group is empty".into()),
                 cells => groups.add(line, cells),
             })?;
-        } else if table.lines().next().is_some() {
+        } else if has_lines {
             table.rows(without_group, true, |line, [topic, partition, offset]| {
                 groups.add(line, [NO_GROUP, topic, partition, offset])
             })?;
@@ -247,8 +249,8 @@ impl OffsetsFile {
     ///
     /// A group that is not in the file gets a copy. `check_groups` has then ensured that the file has only one group.
     fn rows_of(&self, group: &str) -> impl Iterator<Item = (&TopicPartition, &OffsetRow)> {
-        let found = &self.groups.by_group;
-        let rows = found.get(group).or_else(|| found.values().next());
+        let in_file = &self.groups.by_group;
+        let rows = in_file.get(group).or_else(|| in_file.values().next());
         rows.into_iter()
             .flatten()
             .filter(|(_, it)| it.offset.is_some())
@@ -292,6 +294,7 @@ impl GroupOffsets {
             if text.is_empty() || text.starts_with('#') {
                 continue;
             }
+            // Text above the first entry can be a title. With `/offsets/` it is an entry, which must not be skipped.
             if self.by_group.is_empty() && !text.contains("/offsets/") && is_title(&[&text]) {
                 table.add_title(&mut titles, line, &[&text], false)?;
                 continue;
@@ -313,71 +316,8 @@ impl GroupOffsets {
     }
 }
 
-/// Returns lines for `ImportZkOffsets`.
-pub(crate) fn format_znodes<'a>(
-    offsets: impl Iterator<Item = (&'a str, &'a TopicPartition, i64)>,
-) -> Result<String, ExitError> {
-    let lines = offsets.map(|(group, partition, offset)| {
-        check_printable(group)?;
-        Ok(format!("/consumers/{group}/offsets/{partition}:{offset}\n"))
-    });
-    lines.collect()
-}
-
-/// Returns lines for `kafka-consumer-groups --from-file`, which accepts no header.
-pub(crate) fn format_csv<'a>(
-    offsets: impl Iterator<Item = (&'a str, &'a TopicPartition, i64)>,
-    with_groups: bool,
-) -> Result<String, ExitError> {
-    let failed = |error: &dyn std::error::Error| ExitError::runtime("writing CSV", error);
-    let mut writer = csv::Writer::from_writer(Vec::new());
-    for (group, partition, offset) in offsets {
-        let cells = [
-            group,
-            partition.topic(),
-            &partition.partition().to_string(),
-            &offset.to_string(),
-        ];
-        let cells = cells.into_iter().skip(usize::from(!with_groups));
-        cells.clone().try_for_each(check_cell)?;
-        writer.write_record(cells).map_err(|error| failed(&error))?;
-    }
-    let bytes = writer.into_inner().map_err(|error| failed(&error))?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
-}
-
-/// Rejects a line break, after which the rest of the name could address another group.
-fn check_printable(name: &str) -> Result<(), ExitError> {
-    if name.contains(char::is_control) {
-        return Err(ExitError::Runtime(format!(
-            "cannot export {}: its name has control characters; pass the other groups as GROUP",
-            encode_name(name)
-        )));
-    }
-    Ok(())
-}
-
-/// Rejects a name that a spreadsheet would evaluate, or that `--from-file` would read as another one.
-fn check_cell(name: &str) -> Result<(), ExitError> {
-    check_printable(name)?;
-    // In many locales a spreadsheet splits at semicolons, so the name `a;=1+1` would yield the cell `=1+1`.
-    let parts = name.split(';');
-    let mut parts =
-        parts.map(|it| it.trim_start_matches(|it: char| it.is_whitespace() || it == '"'));
-    let reason = if parts.any(|it| it.starts_with(['=', '+', '-', '@'])) {
-        "a spreadsheet would take it for a formula"
-    } else if name.starts_with(['#', '"']) || name.trim() != name || is_znode(name) {
-        "--from-file would not read the same name"
-    } else {
-        return Ok(());
-    };
-    Err(ExitError::Runtime(format!(
-        "cannot export {} as CSV: {reason}; use `export-offsets` without --csv, or `describe --json`",
-        encode_name(name)
-    )))
-}
-
-fn is_znode(line: &str) -> bool {
+/// Returns whether the line resembles a znode. One such line selects that format for the whole file.
+pub(super) fn is_znode(line: &str) -> bool {
     let line = line.trim_start().trim_start_matches('"');
     line.starts_with("/consumers/") && line.contains("/offsets/")
 }
@@ -416,6 +356,7 @@ fn split_znode(line: &str) -> Result<[&str; 4], String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::files::offsets_export::{format_csv, format_znodes};
 
     const TWO_GROUPS: &str = "a,t,0,5\nb,t,1,7\n";
 

@@ -44,11 +44,13 @@ const WORKBOOKS: [&[u8]; 2] = [b"PK\x03\x04", b"\xd0\xcf\x11\xe0"];
 pub(crate) struct TextTable {
     /// The name of the file in errors.
     name: String,
-    /// Has only `\n` as line ends.
+    /// Has only `\n` as line ends. Each row is on one line, even if a quoted cell had a line break.
     text: String,
 }
 
 /// A line of text above the first row.
+///
+/// A parser collects titles with `add_title`, calls `check_titles` for each row, and ends with `report_titles`.
 pub(super) struct Title {
     line: usize,
     /// The first cells, which could be the group and the topic of a broken row.
@@ -71,6 +73,7 @@ impl TextTable {
         Self::decode(&name, &bytes)
     }
 
+    /// Converts a file to text. Rejects workbooks, oversized input, and spreadsheet errors such as `#VALUE!`.
     pub(super) fn decode(name: &str, bytes: &[u8]) -> Result<Self, ExitError> {
         if WORKBOOKS.iter().any(|it| bytes.starts_with(it)) {
             return Err(ExitError::Usage(format!(
@@ -106,6 +109,7 @@ impl TextTable {
     ///
     /// The header decides, or else the number of cells in the first row.
     pub(crate) fn has_first_column(&self, columns: &[&str]) -> Result<bool, ExitError> {
+        // `visit` stops only at an error, so we ignore the lines after the first header or row.
         let mut has_all = None;
         self.visit(|_, cells| {
             if has_all.is_some() {
@@ -126,7 +130,8 @@ impl TextTable {
     /// Converts each row with `parse`, which receives the line number and the cells of `columns`.
     ///
     /// A header can reorder the columns and add others. Skips comments, empty rows, and titles above the table.
-    /// With `lacks_group`, an unknown column before the first of `columns` is an error, as it could be the group.
+    /// `lacks_group` is for an offsets file in which we found no group column. It rejects a header such as
+    /// `Gruppe,topic,partition,offset`, because ignoring the first column could reset the wrong group.
     /// Fails without any header or row, because a failed export leaves such a file.
     pub(crate) fn rows<const N: usize, T>(
         &self,
@@ -160,6 +165,7 @@ impl TextTable {
             if layout.is_none() && is_title(cells) {
                 return self.add_title(&mut titles, line, cells, cells.len() >= N);
             }
+            // The line is a row. If titles remain, no known header separates them from the first row.
             self.reject_unknown_header(&titles, &format)?;
             let layout = layout.get_or_insert_with(TableHeader::in_order);
             let cells = layout.select(cells, &format).map_err(fail)?;
@@ -229,7 +235,7 @@ impl TextTable {
         Ok(())
     }
 
-    /// Rejects a title that is the topic of a row, because it is an entry without its numbers.
+    /// Rejects a title that names `topic`. Above the row `orders,1,20`, the title `orders,,` is a broken row.
     pub(super) fn check_titles(
         &self,
         titles: &[Title],
@@ -311,7 +317,7 @@ impl TextTable {
         })
     }
 
-    /// Returns the number of columns at the left that are empty in the header and in all rows.
+    /// Returns the number of columns at the left that are empty in the header and in all rows: 2 for `,,a,0,10`.
     fn margin(&self, separator: char) -> usize {
         let margins = self.lines().filter_map(|(_, line)| {
             let mut cells = line.split(separator).map(unquote);
@@ -339,7 +345,7 @@ pub(super) fn line_excerpt(line: &str) -> String {
     excerpt(&line.replace(['\t', CELL_BREAK], " "))
 }
 
-/// Parses a cell as a whole number from 0. Rejects `1.000`, whose point can separate thousands.
+/// Parses a cell as a whole number from 0. Accepts `1.0` and `1.00`, but not `1.000`, whose point can separate thousands.
 pub(crate) fn whole_number<T: TryFrom<u64>>(column: &str, cell: &str) -> Result<T, String> {
     let digits = cell.strip_suffix(".0").or(cell.strip_suffix(".00"));
     let digits = digits.unwrap_or(cell);

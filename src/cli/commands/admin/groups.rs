@@ -18,7 +18,7 @@ use crate::cli::commands::admin::skipped_groups::{GroupAccess, SkippedGroups};
 use crate::cli::commands::admin::table::{print_lines, print_table};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::files::offsets_file::{format_csv, format_znodes};
+use crate::cli::files::offsets_export::{format_csv, format_znodes};
 use crate::cli::missing_topics::find_topics;
 use crate::cli::printable::printable;
 use crate::cli::standard_output::write;
