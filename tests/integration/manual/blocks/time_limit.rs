@@ -1,9 +1,9 @@
 use std::time::Duration;
 
 use kafka_zk_consumer::configuration::AutoOffsetReset;
-use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector};
 
-fn run(limit: Duration) -> Result<(), Error> {
+fn run(limit: Duration) -> Result<(), Box<dyn std::error::Error>> {
     let config = ConsumerConfig::builder()
         .load("consumer.properties")?
         .auto_commit_enable(true)
