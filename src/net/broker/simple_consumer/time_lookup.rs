@@ -305,7 +305,7 @@ fn mark_early_results(lookup: &OffsetLookup<'_>, times: &Times, listed: &mut Fou
             inexact.push(partition);
         }
     }
-    // The marks only cause a warning. So if an end is unknown, the mark stays, and the lookup still succeeds.
+    // If an end is unknown, the mark stays, and the lookup succeeds. The caller then warns, or a scan refuses `since`.
     let Ok(ends) = lookup.offsets(inexact.iter().copied(), OffsetTime::Latest) else {
         return;
     };
