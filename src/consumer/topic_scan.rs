@@ -17,7 +17,7 @@ use crate::thread::pause;
 /// Pause before a failed request is repeated.
 const BACKOFF: Duration = Duration::from_millis(300);
 
-/// Time after which the clock has passed the present, rounded up to milliseconds.
+/// Pause that lets the clock pass an `until` that was rounded up to the next millisecond.
 const ROUNDING_WAIT: Duration = Duration::from_millis(2);
 
 /// Reads whole topics or a time window once, without a group.

@@ -206,7 +206,7 @@ impl CertificateVerifier {
         if names.iter().any(|it| it.tag() == DNS_NAME) {
             return None;
         }
-        // An IP address never matches the common name. Without alternative names, we add that name anyway.
+        // An IP address never matches the common name. If that is the only name, we add it so that the error shows it.
         let is_compared_with_host = names.is_empty() || matches!(host, ServerName::DnsName(_));
         if self.checks_name && is_compared_with_host {
             if let Some(address) = self.zookeeper_address

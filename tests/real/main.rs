@@ -1,9 +1,9 @@
 //! Tests on real ZooKeeper servers and Kafka brokers.
 //!
-//! Tests that only `--all-brokers` runs are ignored, so after `setup.sh --all-brokers`, select them as in `on_2_8_2 --
-//! --include-ignored`. The feature `real-brokers` also repeats the tests of `src/zk` and `src/coordination` on real
-//! ZooKeeper, as in `--lib on_3_8 -- --ignored`. A JVM needs about 150 MB, so set `--test-threads` on a machine with
-//! many cores.
+//! Tests that only `--all-brokers` runs are ignored. After `setup.sh --all-brokers`, select them as in
+//! `on_2_8_2 -- --include-ignored`. The feature `real-brokers` also repeats the tests of `src/zk` and
+//! `src/coordination` on real ZooKeeper, as in `--lib on_3_8 -- --ignored`. A JVM needs about 150 MB, so set
+//! `--test-threads` on a machine with many cores.
 //!
 //! A new version of Kafka changes `setup.sh`, `kafka_version.rs`, `every_broker.rs`, and the tested brokers of the
 //! manual. A test for a known defect of Kafka has a comment that begins with `KAFKA-` or `Kafka 0.8.2.2`.

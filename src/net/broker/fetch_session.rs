@@ -1,8 +1,8 @@
 //! Incremental fetch sessions (KIP-227).
 //!
 //! In a session, the broker remembers the partitions of a fetcher, so a request names only the changes. The fetcher
-//! passes its *wanted* partitions for each request. It passes one at the end of its log only once, to be *kept* in all
-//! requests, so that thousands of quiet partitions cost no work.
+//! passes its *wanted* partitions for each request. A partition at the end of its log is passed only once, and then
+//! *kept* in all requests, so that thousands of quiet partitions cost no work.
 //!
 //! After each request, the broker must have exactly the wanted and the kept partitions. With C kept at offset 7:
 //!

@@ -84,8 +84,8 @@ impl CoordinatorCheck {
         coordinator: &Broker,
         end: &CallEnd,
     ) -> Result<Option<NamedCoordinator>, Error> {
-        // A new order is random, and does not put brokers last that have failed before. A former coordinator may be
-        // the only broker that knows of the next one.
+        // Use a random order that ignores earlier failures, because a former coordinator may be the only broker
+        // that knows of the next one.
         let mut others = BrokerOrder::default().sort(brokers);
         // An address in `bootstrap.servers`, which has a negative id, can lead to the coordinator itself.
         others.retain(|it| !it.is_bootstrap() && it.id != coordinator.id);

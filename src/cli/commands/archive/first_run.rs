@@ -145,7 +145,8 @@ fn offsets_of_group(
     let group = source.with_retries(|| {
         let admin = GroupAdmin::connect(source.config)?;
         match admin.describe(name) {
-            // Only then, because the list of groups waits for each silent broker.
+            // The name can be a listed form, such as `a%20b` for `a b`. We resolve it only if the group is unknown,
+            // because the list of groups waits for each silent broker.
             Err(kafka_zk_consumer::Error::UnknownGroup { .. }) => {
                 let exact = exact_names(source.config, vec![name.to_owned()])?.pop();
                 admin.describe(exact.as_deref().unwrap_or(name))

@@ -3,7 +3,8 @@
 //! Two brokers that agree usually suffice. If they differ, the client requests the metadata from a third, and the
 //! response with the highest [`Rank`] wins. Suppose that the brokers name different leaders of a partition:
 //!
-//! 1. Broker 1 reports *leader epoch* 4, broker 3 reports 5, and broker 2 reports 4. Elections raise it, so 3 wins.
+//! 1. Broker 1 reports *leader epoch* 4, broker 3 reports 5, and broker 2 reports 4. Elections raise it, so
+//!    broker 3 wins.
 //! 2. Before Kafka 2.4, metadata has no epochs. Brokers 1 and 2 then win as the majority.
 //! 3. Only 1 and 3 respond, without epochs. Broker 1 lists both as alive, but broker 3 omits broker 1. So the cluster
 //!    has *expelled* broker 1, which has not noticed that, and broker 3 wins.
