@@ -83,7 +83,11 @@ fn present_obstacle(
     }
     match &partition.progress.obstacle {
         // A full queue prevents the fetch that would clear the failure, so the leader may have returned long ago.
-        Some(Shortfall::Unfetched(_) | Shortfall::Silent) if partition.progress.has_backlog => None,
+        Some(Shortfall::Unfetched(_) | Shortfall::Silent)
+            if partition.progress.has_waiting_messages =>
+        {
+            None
+        }
         obstacle => obstacle.clone(),
     }
 }

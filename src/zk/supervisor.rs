@@ -22,11 +22,11 @@ use crate::zk::socket_link::{OwnedLink, SocketLink, open};
 /// Pause between attempts to connect, until the lease ends.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The longest pause after the lease has ended.
-const SLOW_PACE: Duration = Duration::from_secs(1);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest pause after a rejected login.
-const SLOWEST_LOGIN_PACE: Duration = Duration::from_secs(60);
+const MAX_LOGIN_DELAY: Duration = Duration::from_secs(60);
 /// The pause before another request for the watches that a server has not set.
-const WATCH_PACE: Duration = Duration::from_millis(500);
+const WATCH_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The shortest time that a host gets to respond.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(500);
 /// The longest wait for the response when a session is closed.
@@ -129,7 +129,7 @@ impl Supervisor {
                 // An attempt with too little time has a less exact reason than the earlier one.
                 Err(OpenError::Failed(_)) if time < SHORTEST_ATTEMPT && failures.has(&server) => {}
                 Err(error) => {
-                    let max_wait = remaining(deadline).min(SLOW_PACE);
+                    let max_wait = remaining(deadline).min(MAX_RETRY_DELAY);
                     failures.add(&server, error, max_wait).await;
                 }
             }
@@ -272,8 +272,8 @@ impl Supervisor {
 
     /// Tries one host after the other. Returns `None` if a server does not know the session `info`.
     async fn connect(&mut self, info: Option<&SessionInfo>) -> Option<OwnedLink> {
-        let mut pace = RETRY_DELAY;
-        let mut login_pace = SLOW_PACE;
+        let mut delay = RETRY_DELAY;
+        let mut login_delay = MAX_RETRY_DELAY;
         let mut is_kdc_reported = false;
         loop {
             let server = self.hosts.next()?;
@@ -284,8 +284,8 @@ impl Supervisor {
                 Err(OpenError::Rejected(reason)) => {
                     let reason = format!("{server}: {reason}");
                     self.emit(SessionEvent::LoginFailed { reason });
-                    pause(login_pace).await;
-                    login_pace = (login_pace * 2).min(SLOWEST_LOGIN_PACE);
+                    pause(login_delay).await;
+                    login_delay = (login_delay * 2).min(MAX_LOGIN_DELAY);
                 }
                 Err(OpenError::NoTicket(reason)) if !is_kdc_reported => {
                     is_kdc_reported = true;
@@ -300,9 +300,9 @@ impl Supervisor {
                     log::debug!("zookeeper {server}: {reason}");
                 }
             }
-            pause(pace).await;
+            pause(delay).await;
             if Instant::now() > self.session.lease_ends() {
-                pace = (pace * 3 / 2).min(SLOW_PACE);
+                delay = (delay * 3 / 2).min(MAX_RETRY_DELAY);
             }
         }
     }
@@ -487,7 +487,7 @@ async fn keep_watches(link: Weak<SocketLink>, postponed: Receiver<()>) {
             return;
         }
         let detached = async { while postponed.recv().await.is_ok() {} };
-        future::or(detached, pause(WATCH_PACE)).await;
+        future::or(detached, pause(WATCH_RETRY_DELAY)).await;
     }
 }
 

@@ -91,7 +91,8 @@ impl OffsetChannel {
         loop {
             let (part, after) = rest.split_at(most.min(rest.len()));
             let of_part = self.commit_once(part, origins, metadata, generation.clone(), end)?;
-            if rejects_own_text(&of_part, metadata) && (self.omit_cluster() || self.omit_texts()) {
+            if rejects_own_text(&of_part, metadata) && (self.omit_cluster() || self.omit_metadata())
+            {
                 (self.on_progress)();
                 continue;
             }
@@ -120,7 +121,7 @@ impl OffsetChannel {
     }
 
     /// Makes all later commits omit the texts of origins. Returns `false` if they did so already.
-    fn omit_texts(&self) -> bool {
+    fn omit_metadata(&self) -> bool {
         let is_new = !self.omits_metadata.swap(true, Ordering::Relaxed);
         if is_new {
             log::warn!(
@@ -140,7 +141,7 @@ impl OffsetChannel {
         generation: Option<Generation>,
         end: &CallEnd,
     ) -> Result<Vec<Result<(), Error>>, Error> {
-        let has_texts = !self.omits_metadata.load(Ordering::Relaxed);
+        let has_metadata = !self.omits_metadata.load(Ordering::Relaxed);
         let identity = self.channel.directory.identity();
         let cluster = identity
             .id()
@@ -148,7 +149,7 @@ impl OffsetChannel {
         let partitions = offsets.iter().map(|(topic_partition, offset)| {
             let origin = origins.get(topic_partition).copied().unwrap_or_default();
             let text = metadata.get(topic_partition).cloned();
-            let text = text.or_else(|| has_texts.then(|| origin.metadata(cluster.as_deref())));
+            let text = text.or_else(|| has_metadata.then(|| origin.metadata(cluster.as_deref())));
             FullCommitPartition {
                 topic_partition: topic_partition.clone(),
                 offset: *offset,
