@@ -32,10 +32,8 @@ impl ReachedTimeLimit {
             .iter()
             .filter(|(_, partition)| partition.is_in_latest_assignment())
             .filter_map(|(name, partition)| {
-                Some((
-                    name.clone(),
-                    present_obstacle(partition, streams, is_cut_off)?,
-                ))
+                let obstacle = present_obstacle(partition, streams, is_cut_off)?;
+                Some((name.clone(), obstacle))
             });
         Self {
             is_resumable,

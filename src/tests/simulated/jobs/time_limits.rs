@@ -246,8 +246,9 @@ fn the_limit_reports_the_partition_of_a_dropped_stream() {
     simulate(|| {
         let cluster = start(modern(), 2);
         let connector = connect(job(&config(&cluster)));
-        let mut streams = connector.create_message_streams([(TOPIC, 2)]).unwrap();
-        let stream = streams.remove(TOPIC).unwrap().remove(0);
+        let mut streams = streams(&connector, TOPIC, 2);
+        let stream = streams.remove(0);
+        drop(streams);
         reach_limit(&connector);
         assert_eq!(reasons(stream), [Stalled]);
     });
