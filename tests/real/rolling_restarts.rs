@@ -85,7 +85,7 @@ mod on_4_4_0 {
 }
 
 mod block {
-    use std::time::{Duration, UNIX_EPOCH};
+    use crate::kit::old_logs::system_time;
 
     include!("../integration/manual/blocks/window.rs");
 
@@ -94,8 +94,7 @@ mod block {
     fn child_process() {
         if let Ok(first_time) = std::env::var(super::FIRST_TIME) {
             let window = super::times(first_time.parse().unwrap());
-            let time = |it: i64| UNIX_EPOCH + Duration::from_millis(it.try_into().unwrap());
-            run(time(window.start), time(window.end)).unwrap();
+            run(system_time(window.start), system_time(window.end)).unwrap();
         }
     }
 }

@@ -27,7 +27,7 @@ fn a_signal_ends_the_stream_of_a_service_and_commits() {
         assert!(stream.next().is_none());
     });
     assert_eq!(run.output.status.code(), Some(0));
-    assert_eq!(run.stored_offset.as_deref(), Some("5"));
+    assert_eq!(run.stored_offset, Some(5));
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn a_handler_that_fails_in_the_shutdown_keeps_its_commit() {
         thread::sleep(Duration::from_millis(300));
     });
     assert_eq!(run.output.status.code(), Some(0));
-    assert_eq!(run.stored_offset.as_deref(), Some("3"));
+    assert_eq!(run.stored_offset, Some(3));
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn the_call_keeps_no_connector_alive() {
         stream.nth(2).unwrap().unwrap();
     });
     assert_eq!(run.output.status.code(), Some(0));
-    assert_eq!(run.stored_offset.as_deref(), Some("2"));
+    assert_eq!(run.stored_offset, Some(2));
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn a_program_without_the_call_gets_no_handler() {
 
 struct ProgramRun {
     output: Output,
-    stored_offset: Option<String>,
+    stored_offset: Option<i64>,
 }
 
 /// Runs `program` in a new process, on a partition with five messages. Only its shutdown commits.
@@ -184,7 +184,7 @@ fn run_program(program: impl FnOnce(ConsumerConfigBuilder)) -> ProgramRun {
     assert!(String::from_utf8_lossy(&output.stdout).contains("running 1 test"));
     ProgramRun {
         output,
-        stored_offset: cluster.shell().get("/consumers/g/offsets/orders/0").ok(),
+        stored_offset: stored(&cluster, 0),
     }
 }
 
