@@ -232,7 +232,7 @@ fn methods_of_a_type_are_in_its_file() {
     violations.extend(spread.map(|(name, files)| format!("{name} is in {files:?}")));
     assert_none(
         &violations,
-        "move the shared part into its own file or type",
+        "move the methods into the file of their type, or into a new type",
     );
 }
 

@@ -137,7 +137,6 @@ fn varied(format: MessageFormat) -> MessageSet {
         (101, i64::MAX, None, None, 0),
         (9000, 1000, None, Some(5), 0),
     ] {
-        println!("offset {offset:?}, millis {millis:?}, key {key:?}, value {value:?}");
         let field = |size: Option<usize>| size.map(|size| &[0; 64][..size]);
         let message = NewMessage {
             key: field(key),

@@ -65,6 +65,7 @@ fn a_leader_that_is_cut_off_resets_no_offset() {
 fn a_running_member_reads_a_recreated_topic_from_its_start() {
     // The new log is shorter, as long, and longer than the position.
     for (count, reset) in [(3, "largest"), (5, "none"), (8, "largest")] {
+        println!("{count} new messages, auto.offset.reset={reset}");
         simulate(move || {
             let cluster = cluster_on(&[0]);
             write(&cluster, 0..5);

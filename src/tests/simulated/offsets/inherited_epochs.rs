@@ -34,7 +34,7 @@ fn a_short_or_wiped_log_follows_auto_offset_reset() {
         ("wiped", Smallest, 0, 0, "0/100"),
         ("wiped", Largest, 0, 2, "later"),
     ] {
-        println!("{label}");
+        println!("{label}, {reset:?}");
         simulate(move || {
             let (cluster, connector, mut stream) = at_offset_10(reset);
             during_outage(&cluster, || replace_from(&cluster, kept, 2));
