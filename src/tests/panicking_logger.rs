@@ -60,21 +60,14 @@ fn no_commit_follows_an_unlogged_failure_of_on_revoke() {
                 .set_rebalance_listener(FailingFlush { spreads })
                 .unwrap();
             let mut stream = connector.create_message_stream("t").unwrap();
-            let committed = || {
-                connector
-                    .stats()
-                    .partitions
-                    .iter()
-                    .map(|it| it.committed)
-                    .collect::<Vec<_>>()
-            };
-            wait_until(LIMIT, "the first commit", || committed() == [Some(0); 2]);
             stream.nth(1).unwrap().unwrap();
             cluster.add_partitions("t", 3).unwrap();
             let rest = Vec::from_iter(stream);
             *FAULT.lock() = LogFault::None;
             assert!(matches!(rest[..], [Err(StreamError::ThreadFailed { .. })]));
-            assert_eq!(committed(), [Some(0); 2]);
+            let partitions = connector.stats().partitions;
+            let committed = Vec::from_iter(partitions.iter().map(|it| it.committed));
+            assert_eq!(committed, [Some(0); 2]);
         },
     );
 }
@@ -161,10 +154,6 @@ fn check_death(version: BrokerVersion, victim: &'static str, spreads: bool) {
     if victim.starts_with("job") {
         connector.pause(&[TopicPartition::new("t", 1)]).unwrap();
     }
-    // Otherwise the first automatic commit could leave nothing to the thread `job`.
-    wait_until(LIMIT, "the first commit", || {
-        connector.stats().partitions[0].committed.is_some()
-    });
 
     *FAULT.lock() = LogFault::InThread { victim, spreads };
     provoke_log_line(&cluster, &connector, victim);
@@ -216,6 +205,9 @@ fn provoke_log_line(cluster: &EmbeddedCluster, connector: &ConsumerConnector, vi
 }
 
 /// Starts two brokers, each with one partition and one message. Broker 0 is the coordinator.
+///
+/// The group gets stored offsets, because each missing one would cause an automatic commit. A late one would include
+/// the messages that a test has read, and the thread `job` would have no commit left to log.
 fn start_cluster(version: BrokerVersion) -> EmbeddedCluster {
     let cluster = EmbeddedCluster::builder().version(version).brokers(2);
     let cluster = cluster.topic(OFFSETS_TOPIC, 1, 1).start().unwrap();
@@ -225,6 +217,10 @@ fn start_cluster(version: BrokerVersion) -> EmbeddedCluster {
     for partition in [0, 1] {
         cluster.produce("t", partition, ["a"]).unwrap();
     }
+    let starts = [0, 1].map(|partition| (TopicPartition::new("t", partition), 0));
+    let config = cluster.consumer_config("g").build().unwrap();
+    let outsider = ConsumerConnector::connect(config).unwrap();
+    outsider.commit_offsets_for(starts).unwrap();
     cluster
 }
 
