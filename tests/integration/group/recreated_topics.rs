@@ -63,6 +63,9 @@ fn late_member_continues_after_others_in_a_recreated_topic() {
     wait_until(LIMIT, "a partition for each member", || {
         [&first, &late].map(|member| member.owned_partitions().len()) == [1, 1]
     });
+    // A forced expiry comes before the end of the lease, so the member could read the new topic before it rejoins.
+    // The pause prevents that, and ends with the session.
+    late.pause(&[orders(1)]).unwrap();
     let zookeeper = cluster.zookeeper();
     let registration = zookeeper.local_session().exists("/consumers/g/ids/g_b");
     let session = registration.unwrap().unwrap().ephemeral_owner.unwrap();
