@@ -206,7 +206,7 @@ fn provoke_log_line(cluster: &EmbeddedCluster, connector: &ConsumerConnector, vi
 
 /// Starts two brokers, each with one partition and one message. Broker 0 is the coordinator.
 ///
-/// The group gets stored offsets, because each missing one would cause an automatic commit. A late one would include
+/// The group gets stored offsets, because a start without one causes an automatic commit. That commit could include
 /// the messages that a test has read, and the thread `job` would have no commit left to log.
 fn start_cluster(version: BrokerVersion) -> EmbeddedCluster {
     let cluster = EmbeddedCluster::builder().version(version).brokers(2);
