@@ -1,4 +1,4 @@
-//! Tests on embedded clusters, and rules for the source tree.
+//! Tests on embedded clusters.
 
 // Clippy does not treat shared helpers as test code.
 #![allow(
@@ -8,7 +8,6 @@
     clippy::unwrap_used
 )]
 
-mod guards;
 #[cfg(target_os = "linux")]
 mod packages;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]

@@ -34,6 +34,7 @@ mod relay;
 mod search_depth;
 mod servers;
 mod tools;
+mod violations;
 mod wait;
 
 pub use clients::*;
@@ -44,4 +45,5 @@ pub use relay::Relay;
 pub(crate) use search_depth::search_depth;
 pub use servers::*;
 pub use tools::*;
+pub(crate) use violations::assert_none;
 pub use wait::{LIMIT, POLL, repeat_after_stall, wait_for, wait_until};

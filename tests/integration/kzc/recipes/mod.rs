@@ -5,7 +5,7 @@ mod recipe;
 
 use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
 
-use crate::guards::source_tree::assert_none;
+use crate::support::assert_none;
 use old_topic::{ALICE, ALL, DAY, FROM_DAY};
 use recipe::{Recipe, blocks, check};
 

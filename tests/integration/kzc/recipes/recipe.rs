@@ -7,8 +7,8 @@ use std::{env, fs};
 use kafka_zk_consumer::embedded::BrokerVersion::{self, V0_8_2, V2_3, V4_4};
 
 use super::old_topic::{TODAY, ZONE, empty_cluster, old_cluster};
-use crate::guards::source_tree::assert_none;
 use crate::kit::KZC;
+use crate::support::assert_none;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::pages::root;
+use crate::source_tree::root;
 
 /// The most words that each new user reads: the README, the start of the guide, and the guarantees.
 const NEW_USER_BUDGET: usize = 3200;

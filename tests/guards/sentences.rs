@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::pages::markdown;
-use crate::source_tree::assert_none;
+use crate::source_tree::markdown;
+use crate::violations::assert_none;
 
 #[test]
 fn markdown_has_one_sentence_per_line() {
@@ -28,10 +28,7 @@ fn markdown_has_one_sentence_per_line() {
             }
         }
     }
-    assert_none(
-        &violations,
-        "break the line after each sentence; `cargo test --test style` repeats this check",
-    );
+    assert_none(&violations, "break the line after each sentence");
 }
 
 /// Finds a full stop followed by a space and a capital letter.

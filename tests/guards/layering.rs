@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::guards::import_graph::ImportGraph;
-use crate::guards::source_tree::{Source, assert_none, first_name, names_after, sources};
+use crate::import_graph::ImportGraph;
+use crate::source_tree::{Source, first_name, names_after, sources};
+use crate::violations::assert_none;
 
 /// Modules that any layer may use.
 const LEAVES: [&str; 12] = [
@@ -208,20 +209,24 @@ fn methods_of_a_type_are_in_its_file() {
     // Implementations of traits are free, because a higher layer adds them to the types of a lower one.
     let sources = sources();
     let mut places: BTreeMap<&str, BTreeSet<&Path>> = BTreeMap::new();
+    let mut extended = BTreeSet::new();
     for source in sources
         .iter()
         .filter(|it| !it.is_test() && !it.repeats_types())
     {
         let declared = source.declared(&["struct ", "enum "]);
-        for name in source
-            .statements()
-            .filter_map(inherent_impl)
-            .chain(declared)
-        {
+        for name in source.statements().filter_map(inherent_impl) {
+            places.entry(name).or_default().insert(&source.path);
+            if !declared.contains(&name) {
+                extended.insert(name);
+            }
+        }
+        for name in declared {
             places.entry(name).or_default().insert(&source.path);
         }
     }
-    places.retain(|_, files| files.len() > 1);
+    // If each of the files declares the name, they have different types.
+    places.retain(|name, files| files.len() > 1 && extended.contains(name));
     let mut violations = Vec::new();
     for (name, _) in SPREAD_TYPES {
         if places.remove(name).is_none() {

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use crate::pages::{markdown, root};
-use crate::source_tree::{assert_none, files};
+use crate::source_tree::{files, markdown, root};
+use crate::violations::assert_none;
 
 const CURE: &str = "correct the link, or restore its target; keep each heading that kzc prints";
 

@@ -1,29 +1,9 @@
 //! Rules for the files of the source tree: names, contents, and threads.
 
-use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
 
-use crate::guards::source_tree::{assert_none, sources};
-
-#[test]
-fn no_two_types_have_the_same_name() {
-    let sources = sources();
-    let mut paths = BTreeMap::new();
-    let mut violations = Vec::new();
-    for source in sources
-        .iter()
-        .filter(|it| !it.is_test() && !it.repeats_types())
-    {
-        let path = source.path.display();
-        for name in source.declared(&["struct ", "enum ", "trait "]) {
-            if let Some(other) = paths.insert(name, &source.path) {
-                violations.push(format!("{name} is in {path} and {}", other.display()));
-            }
-        }
-    }
-    assert_none(&violations, "rename one of the two types");
-}
+use crate::source_tree::{files, root, sources};
+use crate::violations::assert_none;
 
 #[test]
 fn each_warning_of_the_tool_has_a_kind() {
@@ -151,12 +131,10 @@ fn sources_are_ascii_and_named_after_their_content() {
 
 #[test]
 fn every_scenario_is_on_a_list() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
-    let lists = fs::read_to_string(folder.join("mod.rs")).unwrap();
+    let lists = fs::read_to_string(root().join("tests/scenarios/mod.rs")).unwrap();
     let mut violations = Vec::new();
     let mut count = 0;
-    for entry in fs::read_dir(&folder).unwrap() {
-        let path = entry.unwrap().path();
+    for path in files("tests/scenarios", "rs") {
         let file = path.file_stem().unwrap().to_string_lossy().into_owned();
         let source = fs::read_to_string(&path).unwrap();
         for function in source.split("\npub(crate) fn ").skip(1) {

@@ -59,7 +59,7 @@ impl Source {
 }
 
 pub(crate) fn sources() -> Vec<Source> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let root = root().join("src");
     let sources = files("src", "rs").into_iter().map(|path| {
         let text = fs::read_to_string(&path).unwrap();
         Source::new(path.strip_prefix(&root).unwrap(), text)
@@ -69,7 +69,7 @@ pub(crate) fn sources() -> Vec<Source> {
 
 /// Files below a folder of the project.
 pub(crate) fn files(folder: &str, extension: &str) -> Vec<PathBuf> {
-    let mut folders = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)];
+    let mut folders = vec![root().join(folder)];
     let mut files = Vec::new();
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).unwrap() {
@@ -85,14 +85,15 @@ pub(crate) fn files(folder: &str, extension: &str) -> Vec<PathBuf> {
     files
 }
 
-/// Fails with all violations at once, and then with their cure.
-#[track_caller]
-pub(crate) fn assert_none(violations: &[String], cure: &str) {
-    assert!(
-        violations.is_empty(),
-        "\n{}\n\n{cure}",
-        violations.join("\n")
-    );
+/// All pages of the project.
+pub(crate) fn markdown() -> Vec<PathBuf> {
+    let readme = root().join("README.md");
+    [vec![readme], files("docs", "md"), files("tests", "md")].concat()
+}
+
+/// The top folder of the project.
+pub(crate) fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 pub(crate) fn names_after<'a>(text: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {

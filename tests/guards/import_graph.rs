@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::guards::source_tree::{Source, without_visibility};
+use crate::source_tree::{Source, without_visibility};
 
 /// Files, relative to `src`.
 pub(crate) type Files<'a> = BTreeSet<&'a Path>;

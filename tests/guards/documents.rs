@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
 
-use crate::guards::source_tree::{Source, assert_none, files, sources, without_visibility};
+use crate::source_tree::{Source, files, root, sources, without_visibility};
+use crate::violations::assert_none;
 
 /// An async program calls its loop in this way, so that an error cannot skip the shutdown.
 const LOOP_CALL: &str = "let result = read(";
@@ -221,8 +221,4 @@ fn has_member(source: &Source, owner: &str, member: &str) -> bool {
     let is_field = |line| without_visibility(line).starts_with(&format!("{member}: "));
     types.contains(&owner)
         && (source.declared(&["fn "]).contains(&member) || source.statements().any(is_field))
-}
-
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
 }

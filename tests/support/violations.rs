@@ -1,0 +1,11 @@
+//! Reports the places that break a rule. The guards include this file, so it uses only `std`.
+
+/// Fails with all violations at once, and then with their cure.
+#[track_caller]
+pub(crate) fn assert_none(violations: &[String], cure: &str) {
+    assert!(
+        violations.is_empty(),
+        "\n{}\n\n{cure}",
+        violations.join("\n")
+    );
+}
