@@ -46,6 +46,8 @@ page!(labs, "labs.md");
 page!(losses, "reference/losses.md");
 page!(migration, "migration.md");
 page!(security, "reference/security.md");
+page!(shutdown, "reference/shutdown.md");
+page!(times, "reference/times.md");
 page!(tour, "tour.md", "threads.svg", "demo.svg");
 page!(troubleshooting, "troubleshooting.md");
 page!(upgrading, "upgrading.md");

@@ -57,7 +57,7 @@ impl TopicScan {
 
     /// Starts each partition at its first message of this time or later.
     ///
-    /// Messages without timestamps can [move the start back](ConsumerConnector::offsets_for_times).
+    /// Messages without timestamps can [move the start back](crate::manual::times#messages-without-timestamps).
     #[must_use]
     pub fn since(mut self, time: impl Into<SystemTime>) -> Self {
         self.since = Some(time.into());

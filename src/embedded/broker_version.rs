@@ -20,7 +20,10 @@ use crate::protocol::{
 
 /// A Kafka version that the brokers emulate. Later versions compare greater.
 ///
-/// The table shows the versions of the requests. Real brokers from 0.10.2 on also support some higher ones.
+/// An unknown request closes the connection, except that 0.9.0 ignores it.
+///
+/// # Versions of the requests
+/// Real brokers from 0.10.2 on also support some higher ones.
 ///
 /// | version | message format | Produce | Fetch | ListOffsets | Metadata | OffsetCommit | OffsetFetch | OffsetForLeaderEpoch |
 /// |---|---|---|---|---|---|---|---|---|
@@ -32,8 +35,6 @@ use crate::protocol::{
 /// | 1.1 | 2 | 0 to 5 | 0 to 7 | 0 to 2 | 0 to 2 | 0 to 3 | 0 to 3 | 0 |
 /// | 2.3 | 2, with zstd | 0 to 7 | 0 to 11 | 0 to 2 | 0 to 2 | 0 to 6 | 0 to 5 | 0 to 3 |
 /// | 4.4 | 2, with zstd | 3 to 7 | 4 to 13 | 1 to 8 | 0 to 10 | 2 to 6 | 1 to 7 | 2 to 3 |
-///
-/// An unknown request closes the connection, except that 0.9.0 ignores it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum BrokerVersion {

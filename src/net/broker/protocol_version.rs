@@ -5,8 +5,11 @@ use crate::net::broker::cluster_identity::ClusterIdentity;
 
 /// The Kafka version of a broker, which decides the request versions to use.
 ///
-/// Trying a version is not safe: old brokers respond to unknown versions in the wrong layout. So a consumer chooses by
-/// the version of each broker's registration in ZooKeeper. Without ZooKeeper, the last column applies.
+/// A consumer chooses it by the version of each broker's registration in ZooKeeper. Trying a request is not safe,
+/// because old brokers respond to unknown versions in the wrong layout.
+///
+/// # Requests
+/// Without ZooKeeper, the last column applies.
 ///
 /// | request | registration 1: Kafka 0.8 | 2: 0.9, or an old `inter.broker.protocol.version` | 3 or higher: the highest common version |
 /// |---|---|---|---|
@@ -24,12 +27,12 @@ use crate::net::broker::cluster_identity::ClusterIdentity;
 /// `SimpleConsumer` reads and commits offsets in ZooKeeper with version 0, and offsets in Kafka with version 1 to 3.
 /// `SyncProducer` uses Produce up to 7, and converts messages to the format of the broker.
 ///
-/// | Kafka | effect |
-/// |---|---|
-/// | 0.11 | the broker converts no messages; after an unclean election, the consumer continues where the log was truncated (KIP-320) |
-/// | 1.1 | a fetch request contains only changes (KIP-227) |
-/// | 2.4 | requests contain the leader epoch, so a former leader rejects them |
-/// | 2.4 | if a leader refers to a follower (KIP-392), the consumer uses Fetch 10, and stays with the leader |
+/// # Newer brokers
+/// - From 0.11 on, the broker converts no messages, and the consumer [notices a truncation](crate::Event::LogTruncated)
+///   (KIP-320).
+/// - From 1.1 on, a fetch request contains only changes (KIP-227).
+/// - From 2.4 on, requests contain the leader epoch, so a former leader rejects them. If a leader refers to a follower
+///   (KIP-392), the consumer uses Fetch 10, and stays with the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ProtocolVersion {
