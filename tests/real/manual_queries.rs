@@ -118,7 +118,8 @@ fn cluster() -> EmbeddedCluster {
 /// Runs the first `kzc archive` of a page, with more options.
 fn archive(page: &str, cluster: &EmbeddedCluster, folder: &Path, options: &[&str]) {
     let arguments = between(page, "\nkzc archive ", "\n");
-    let arguments = arguments.replace("localhost:2181", &cluster.connect_string());
+    let address = between(&arguments, "--zookeeper ", " ");
+    let arguments = arguments.replace(&address, &cluster.connect_string());
     let mut kzc = kzc_command();
     kzc.arg("archive").args(arguments.split(' ')).args(options);
     kzc.current_dir(folder).assert().success();

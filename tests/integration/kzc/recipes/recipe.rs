@@ -193,8 +193,10 @@ fn localized(block: &str, version: BrokerVersion) -> String {
     let mut text = commands.trim_end_matches('`').to_owned();
     for (written, ours) in [
         ("localhost:2181", "$ZOOKEEPER"),
+        ("127.0.0.1:2181", "$ZOOKEEPER"),
         ("old-zookeeper:2181", "$ZOOKEEPER"),
         ("localhost:9092", "$BROKERS"),
+        ("127.0.0.1:9092", "$BROKERS"),
         ("new-broker:9092", "$NEW_BROKERS"),
         ("\"$ZOOKEEPER\"", "$ZOOKEEPER"),
         ("/data/", "data/"),
