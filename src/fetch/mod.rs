@@ -37,8 +37,11 @@
 //! - *lookup*: a request for offsets, epochs or topic ids, between two fetches
 //! - *further fetcher*: an additional one for a distant broker
 //!
-//! This layer sends no request to ZooKeeper or to a group's coordinator. It reaches a stream only through the layer
-//! `queue`: it fills the stream's queue, and decompresses the batches that the stream has put into `Offers`.
+//! This layer sends no request to a group's coordinator. It reaches ZooKeeper only through `ClusterMetadata`, which
+//! reads brokers, topics and leaders there, so the leader finder can wait for ZooKeeper.
+//!
+//! It reaches a stream only through the layer `queue`: it fills the stream's queue, and decompresses the batches that
+//! the stream has put into `Offers`.
 
 mod checks;
 mod fetch_context;
