@@ -255,6 +255,45 @@ fn the_limit_reports_the_partition_of_a_dropped_stream() {
 }
 
 #[test]
+fn the_wait_for_a_slow_batch_stalls_no_other_stream() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        cluster.produce(TOPIC, 1, ["more"; 100]).unwrap();
+        let connector = connect(job(&config(&cluster)).stop_wait(LIMIT));
+        let mut streams = streams(&connector, TOPIC, 2);
+        let (fast, mut slow) = (streams.remove(1), streams.remove(0));
+        connector.stop_after(LIMIT).unwrap();
+        let slow = spawn(move || {
+            let store = |_: &[crate::Message]| {
+                sleep(4 * LIMIT);
+                Ok::<_, StreamError>(())
+            };
+            assert_eq!(slow.process_batch(seconds(1), store), Ok(Some(2)));
+            reasons(slow)
+        });
+        for message in fast {
+            message.unwrap();
+            sleep(seconds(1));
+        }
+        assert_eq!(slow.join().unwrap(), []);
+    });
+}
+
+#[test]
+fn an_outage_still_stalls_a_run_before_its_limit() {
+    simulate(|| {
+        let cluster = start(EmbeddedCluster::builder(), 1);
+        let (connector, mut stream) = join(job(&config(&cluster)).stop_wait(LIMIT));
+        connector.stop_after(2 * LIMIT).unwrap();
+        consume_one(&mut stream);
+        cluster.stop(0).unwrap();
+        // Drops the fetched message.
+        connector.seek(&orders(0), 1).unwrap();
+        assert_eq!(reasons(stream), [Stalled]);
+    });
+}
+
+#[test]
 fn a_second_call_replaces_the_limit_of_a_service() {
     in_each_kind_of_group(|_, config| {
         for first in [LIMIT / 2, 2 * LIMIT, Duration::MAX] {
