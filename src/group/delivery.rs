@@ -131,6 +131,7 @@ impl Delivery {
     ///
     /// Fails if the session is lost, and at a shutdown, which then releases the partitions itself.
     pub(crate) fn revoke(&self) -> Result<(), Error> {
+        self.with_job(Job::note_dropped_messages);
         self.stop_fetching(PartitionTopicInfo::stop_delivery);
         // Other members can own the partitions after this call, so a lost assignment must not be recovered later.
         *self.lost.lock() = None;
@@ -152,6 +153,7 @@ impl Delivery {
 
     /// Releases all partitions without a commit, because the session may have ended.
     pub(crate) fn lose(&self) {
+        self.with_job(Job::note_dropped_messages);
         let owned = self.owned();
         // This runs when the lease ends, and again if the session then expires. Only the first call finds partitions.
         if !owned.partitions.is_empty() {

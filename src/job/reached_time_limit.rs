@@ -47,18 +47,29 @@ impl ReachedTimeLimit {
         name: &TopicPartition,
         partition: &JobPartition,
     ) -> Option<Shortfall> {
-        let obstacle = self.obstacles.get(name)?;
-        let fails_run = match obstacle {
-            Shortfall::Abandoned(_) => true,
-            // After progress, the cause may be a brief election. If it lasts, the next run reports it.
-            Shortfall::Denied(_)
-            | Shortfall::Unfetched(_)
-            | Shortfall::NoEnds(_)
-            | Shortfall::Silent
-            | Shortfall::Unassigned => partition.consumed().is_empty(),
-            _ => false,
-        };
-        fails_run.then(|| obstacle.clone())
+        if let Some(obstacle) = self.obstacles.get(name)
+            && fails_run(obstacle, partition)
+        {
+            return Some(obstacle.clone());
+        }
+        // The new owner receives a dropped message again, and may succeed with it.
+        if !partition.is_in_latest_assignment() {
+            return None;
+        }
+        partition.dropped.offset().map(Shortfall::Abandoned)
+    }
+}
+
+fn fails_run(obstacle: &Shortfall, partition: &JobPartition) -> bool {
+    match obstacle {
+        Shortfall::Abandoned(_) => true,
+        // After progress, the cause may be a brief election. If it lasts, the next run reports it.
+        Shortfall::Denied(_)
+        | Shortfall::Unfetched(_)
+        | Shortfall::NoEnds(_)
+        | Shortfall::Silent
+        | Shortfall::Unassigned => partition.consumed().is_empty(),
+        _ => false,
     }
 }
 
@@ -86,6 +97,8 @@ fn present_obstacle(
         {
             None
         }
+        // The listener may just have dropped its buffer. `DroppedMessage` has the drops from before the rebalance.
+        Some(Shortfall::Abandoned(_)) if partition.progress.is_revoked => None,
         obstacle => obstacle.clone(),
     }
 }

@@ -30,6 +30,7 @@
 //! | scan | a `TopicScan` outlasts short outages, delivers its window once and in order, and fails only for expired messages of that window |
 //! | stop | with automatic commits, `stop_after` causes no `ShutDown` error, and a success without a fault has committed all consumed messages |
 //! | obstacle | a run with `stop_after` ends on time, fails exactly if it has met an obstacle or cannot be continued, and begins where the last one ended |
+//! | dropped | of two workers with the same `stop_after`, one fails exactly if a message is dropped at each delivery |
 //! | alarm | no worker counts a possible skip, or warns that it has missed a new topic |
 //! | end | every stream and every shutdown ends |
 //!
@@ -84,6 +85,7 @@
 //! - `lags`: the same for the rule `lag`
 //! - `scans`: the same for the rule `scan`
 //! - `time_limits`: the same for the rule `obstacle`
+//! - `shared_limits`: the same for the rule `dropped`
 //! - `examples`: histories with a name
 
 mod buffering;
@@ -101,6 +103,7 @@ mod rules;
 mod scans;
 mod search;
 mod servers;
+mod shared_limits;
 mod ties;
 mod time_limits;
 mod topics;

@@ -2,6 +2,7 @@
 //!
 //! - `bounded_streams`: deprecated bounded streams whose logs lose messages
 //! - `dropped_errors`: the log of a job whose application ignores its errors
+//! - `dropped_messages`: a rebalance between a dropped message and the time limit
 //! - `last_commit`: jobs that are shut down before their end, and cannot commit
 //! - `late_events`: lookups by time in a compacted log whose last message is old
 //! - `late_starts`: several lookups before a seek to an expired start
@@ -16,6 +17,7 @@
 
 mod bounded_streams;
 mod dropped_errors;
+mod dropped_messages;
 mod last_commit;
 mod late_events;
 mod late_starts;

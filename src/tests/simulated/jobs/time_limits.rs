@@ -371,7 +371,7 @@ fn stops(obstacle: IncompleteReason) -> [(&'static str, Stop, IncompleteReason);
     ]
 }
 
-fn job(config: &ConsumerConfigBuilder) -> ConsumerConfigBuilder {
+pub(super) fn job(config: &ConsumerConfigBuilder) -> ConsumerConfigBuilder {
     config.clone().stop_at_end(true)
 }
 
@@ -381,7 +381,7 @@ fn chosen(connector: &ConsumerConnector) -> MessageStream {
 }
 
 /// Sets the limit, and waits until its shutdown has ended.
-fn reach_limit(connector: &ConsumerConnector) {
+pub(super) fn reach_limit(connector: &ConsumerConnector) {
     connector.stop_after(LIMIT).unwrap();
     sleep(LIMIT + seconds(10));
     assert_eq!(connector.state(), ConnectorState::ShutDown);
@@ -393,7 +393,7 @@ fn consume_one(stream: &mut MessageStream) {
 }
 
 /// Reads a stream to its end, and returns the reasons of its errors.
-fn reasons(stream: MessageStream) -> Vec<IncompleteReason> {
+pub(super) fn reasons(stream: MessageStream) -> Vec<IncompleteReason> {
     let errors = stream.filter_map(Result::err);
     errors.map(|it| it.incomplete_reason().unwrap()).collect()
 }

@@ -1,0 +1,51 @@
+//! Remembers across rebalances a message that the application has dropped without an acknowledgement.
+//!
+//! Suppose two workers have the same time limit, and ours drops message 5 in each run. The other worker leaves a second
+//! earlier. The rebalance forgets our unacknowledged messages, and our limit expires before message 5 comes again.
+//! Without this record, both workers would succeed each night, while the partition stays at 5.
+
+use crate::error::Shortfall;
+use crate::partition::Progress;
+
+/// The first dropped message of a partition, until its position passes that message, or the application seeks.
+#[derive(Debug, Default)]
+pub(super) struct DroppedMessage {
+    offset: Option<i64>,
+    /// A snapshot of the partition with a higher version shows a seek after the drop.
+    seek_version: u64,
+}
+
+impl DroppedMessage {
+    /// Notes the dropped message of an assignment that is about to end. Keeps the earlier one if there is none.
+    pub(super) fn note(&mut self, progress: &Progress) {
+        if let Some(Shortfall::Abandoned(offset)) = progress.obstacle {
+            self.offset = Some(offset);
+            self.seek_version = progress.seek_version;
+        }
+    }
+
+    /// Records that the partition is assigned again. Each assignment counts its versions from 0.
+    pub(super) fn on_prepare(&mut self) {
+        self.seek_version = 0;
+    }
+
+    pub(super) fn on_progress(&mut self, progress: &Progress) {
+        if progress.seek_version > self.seek_version {
+            self.offset = None;
+        }
+        self.on_position(progress.position);
+    }
+
+    /// Records our position, or the group's offset while we do not own the partition.
+    pub(super) fn on_position(&mut self, position: Option<i64>) {
+        if let (Some(position), Some(offset)) = (position, self.offset)
+            && position > offset
+        {
+            self.offset = None;
+        }
+    }
+
+    pub(super) fn offset(&self) -> Option<i64> {
+        self.offset
+    }
+}
