@@ -20,6 +20,8 @@ pub(super) struct GroupOffset {
     /// Whether a commit of a lower offset has failed since then.
     may_be_lower: bool,
     seek_back: SeekBack,
+    /// The first offset that this job has seen, or 0 if the group had none. `None` before any poll or assignment.
+    first_seen: Option<i64>,
 }
 
 /// Follows an uncommitted seek to before the stored offset through a rebalance.
@@ -68,8 +70,15 @@ impl GroupOffset {
         self.stored.unwrap_or(0).max(ends.start)
     }
 
+    /// Whether the group has committed no further message since we first saw its offset. `false` if we never have.
+    pub(super) fn is_unmoved(&self, ends: LogEnds) -> bool {
+        self.first_seen
+            .is_some_and(|first| self.next_to_read(ends) <= first.max(ends.start))
+    }
+
     /// Records the offset that the server has returned.
     pub(super) fn on_poll(&mut self, stored: Option<i64>) {
+        self.first_seen.get_or_insert(stored.unwrap_or(0));
         self.stored = stored;
         self.may_be_lower = false;
     }
@@ -78,6 +87,7 @@ impl GroupOffset {
     pub(super) fn on_progress(&mut self, progress: &Progress) {
         // After a deletion, a commit stores an offset for the next topic of that name, which is not part of the job.
         if !progress.is_deleted {
+            self.first_seen.get_or_insert(progress.stored.unwrap_or(0));
             self.stored = progress.stored;
             self.may_be_lower = progress.stored_may_be_lower;
         }

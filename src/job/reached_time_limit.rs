@@ -41,6 +41,11 @@ impl ReachedTimeLimit {
         }
     }
 
+    /// Whether anything held the partition back at the limit, even if that does not fail the run.
+    pub(super) fn had_obstacle(&self, name: &TopicPartition) -> bool {
+        self.obstacles.contains_key(name)
+    }
+
     /// Returns the reason that a released partition reports instead of the shutdown.
     pub(super) fn obstacle(
         &self,

@@ -14,6 +14,7 @@
 //! - `time_warnings`: lookups by time whose results are inexact or unchecked
 //! - `topic_scans`: the results, keys and errors of a `TopicScan`
 //! - `transactions`: jobs that end at a healthy or a hanging transaction
+//! - `unread_backlogs`: the warnings for partitions that a run with a time limit has not advanced
 
 mod bounded_streams;
 mod dropped_errors;
@@ -29,3 +30,4 @@ mod time_limits;
 mod time_warnings;
 mod topic_scans;
 mod transactions;
+mod unread_backlogs;

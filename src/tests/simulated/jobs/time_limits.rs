@@ -387,7 +387,7 @@ pub(super) fn reach_limit(connector: &ConsumerConnector) {
     assert_eq!(connector.state(), ConnectorState::ShutDown);
 }
 
-fn consume_one(stream: &mut MessageStream) {
+pub(super) fn consume_one(stream: &mut MessageStream) {
     take(stream, 1);
     consume(stream);
 }
