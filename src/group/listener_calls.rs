@@ -58,10 +58,11 @@ impl ListenerCalls {
         }
     }
 
-    pub(crate) fn set(&self, listener: Box<Listener>) {
+    /// Sets the listener, and returns the earlier one.
+    pub(crate) fn set(&self, listener: Box<Listener>) -> Option<Box<Listener>> {
         let before = self.listener.lock().replace(listener);
         self.is_set.store(true, Ordering::SeqCst);
-        drop(before);
+        before
     }
 
     /// Returns whether the application has set a listener.

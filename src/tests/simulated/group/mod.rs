@@ -1,6 +1,7 @@
 //! How do members join, share partitions and leave?
 //!
 //! - `dead_threads`: the shutdown after the death of a thread
+//! - `destructors`: listeners and hooks that call `shutdown` when they are dropped
 //! - `in_flight`: rebalances and shutdowns while the application is processing messages
 //! - `large_commits`: a last commit that takes many round trips
 //! - `large_groups`: the requests to ZooKeeper, and the warnings while a group grows
@@ -15,6 +16,7 @@
 //! - `zookeeper_groups`: members that wait for ZooKeeper or for an owner
 
 mod dead_threads;
+mod destructors;
 mod in_flight;
 mod large_commits;
 mod large_groups;
