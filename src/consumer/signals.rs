@@ -14,7 +14,7 @@ use signal_hook::flag;
 
 use crate::consumer::lifecycle::{Lifecycle, ShutdownCause};
 use crate::error::Error;
-use crate::thread::{ShutdownableThread, pause};
+use crate::thread::{ShutdownableThread, ignore_panic, pause};
 
 /// Time in which further signals are ignored, because `timeout` sends its signal twice.
 const SIGNAL_PAUSE: Duration = Duration::from_millis(200);
@@ -30,8 +30,8 @@ enum SignalState {
     Received,
 }
 
-/// Blocks until the first signal.
-type SignalWait = Box<dyn FnOnce() + Send>;
+/// Blocks until the first signal, and returns its name.
+type SignalWait = Box<dyn FnOnce() -> &'static str + Send>;
 
 /// Shuts `member` down at the first signal, or at once if that has arrived.
 pub(super) fn shut_down_on_signals(member: &Arc<Lifecycle>) -> Result<(), Error> {
@@ -49,13 +49,42 @@ pub(super) fn shut_down_on_signals(member: &Arc<Lifecycle>) -> Result<(), Error>
         // A member that was still connecting would otherwise miss the signal.
         SignalState::Received => {
             drop(state);
-            if member.is_called_by_listener() {
-                return member.start_shutdown(ShutdownCause::Signal);
-            }
-            member.shut_down_for(ShutdownCause::Signal);
+            shut_down_later_member(member)?;
         }
     }
     Ok(())
+}
+
+fn shut_down_later_member(member: &Arc<Lifecycle>) -> Result<(), Error> {
+    if member.is_called_by_listener() {
+        // The shutdown waits for the listener, so this thread must wait neither for the shutdown nor for the logger.
+        log_in_background(warn_of_later_member);
+        return member.start_shutdown(ShutdownCause::Signal);
+    }
+    let was_live = !member.is_shut_down();
+    member.shut_down_for(ShutdownCause::Signal);
+    if was_live {
+        ignore_panic(warn_of_later_member);
+    }
+    Ok(())
+}
+
+/// Warns once in a process, because a loop that retries would get a line for each attempt.
+fn warn_of_later_member() {
+    static HAS_WARNED: AtomicBool = AtomicBool::new(false);
+    if !HAS_WARNED.swap(true, Ordering::SeqCst) {
+        log::warn!(
+            "an earlier signal has shut this connector down, and does so at each call of shutdown_on_signals; \
+             do not retry after Error::Closed, and return from main"
+        );
+    }
+}
+
+/// Logs in the thread `signal-log`, because a logger can block. Omits the line if that thread cannot start.
+fn log_in_background(log_line: impl FnOnce() + Send + 'static) {
+    if let Ok(mut thread) = ShutdownableThread::start("signal-log", move |_| log_line()) {
+        thread.detach();
+    }
 }
 
 /// Starts the thread `signals`, and installs the handlers.
@@ -67,8 +96,8 @@ fn start_thread() -> Result<(), Error> {
     let (sender, installed) = bounded::<SignalWait>(1);
     let mut thread = ShutdownableThread::start("signals", move |_| {
         if let Ok(wait) = installed.recv() {
-            wait();
-            on_first_signal(&of_thread);
+            let signal = wait();
+            on_first_signal(signal, &of_thread);
         }
     })?;
     thread.detach();
@@ -93,7 +122,10 @@ fn install_handlers(next_exits: &Arc<AtomicBool>) -> io::Result<SignalWait> {
 #[cfg(not(windows))]
 fn watch_first_signal() -> io::Result<SignalWait> {
     let mut signals = signal_hook::iterator::Signals::new(HANDLED)?;
-    Ok(Box::new(move || _ = signals.forever().next()))
+    Ok(Box::new(move || match signals.forever().next() {
+        Some(SIGINT) => "SIGINT",
+        _ => "SIGTERM",
+    }))
 }
 
 /// Polls a flag, because signal-hook cannot wake a thread on Windows.
@@ -108,15 +140,21 @@ fn watch_first_signal() -> io::Result<SignalWait> {
         while !has_arrived.load(Ordering::SeqCst) {
             pause(POLL_INTERVAL);
         }
+        "Ctrl-C"
     }))
 }
 
 /// Shuts each member down in its own thread, and then lets the next signal end the process.
-fn on_first_signal(next_exits: &AtomicBool) {
+fn on_first_signal(signal: &'static str, next_exits: &AtomicBool) {
     let state = mem::replace(&mut *SIGNAL_STATE.lock(), SignalState::Received);
     let SignalState::Awaited(members) = state else {
         return;
     };
+    log_in_background(move || {
+        log::info!(
+            "received {signal}, shutting down; the process ends when main returns, or at a second signal"
+        );
+    });
     let mut is_any_live = false;
     let mut without_thread = Vec::new();
     for member in members.iter().filter_map(Weak::upgrade) {

@@ -2,7 +2,7 @@
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::Output;
-use std::sync::{Arc, Barrier};
+use std::sync::{Arc, Barrier, Mutex};
 use std::time::Duration;
 use std::{env, thread};
 
@@ -104,6 +104,47 @@ fn a_call_after_the_signal_closes_its_connector_at_once() {
 }
 
 #[test]
+fn a_loop_that_retries_after_the_signal_gets_one_warning() {
+    let run = run_program(|config| {
+        let first = connect_with_signals(config.clone());
+        raise(SIGTERM).unwrap();
+        wait_for_shutdown(&first);
+        for _ in 0..3 {
+            let joined = connect_with_signals(config.clone()).create_message_stream(TOPIC);
+            assert!(matches!(joined, Err(Error::Closed)), "{joined:?}");
+        }
+    });
+    assert_eq!(run.output.status.code(), Some(0));
+    let log = String::from_utf8_lossy(&run.output.stderr);
+    assert_eq!(log.matches("an earlier signal").count(), 1, "{log}");
+}
+
+#[test]
+fn a_blocked_logger_delays_no_shutdown_and_no_second_signal() {
+    static LOGGER: BlockingLogger = BlockingLogger(Mutex::new(Vec::new()));
+    if env::var_os(ZOOKEEPER).is_some() {
+        log::set_logger(&LOGGER).unwrap();
+    }
+    let run = run_program(|config| {
+        let first = connect_with_signals(config.clone());
+        let mut stream = first.create_message_stream(TOPIC).unwrap();
+        stream.nth(4).unwrap().unwrap();
+        raise(SIGTERM).unwrap();
+        assert!(stream.next().is_none());
+        LOGGER.wait_for("INFO received SIGTERM");
+
+        let later = connect(config);
+        let handle = later.clone();
+        thread::spawn(move || handle.shutdown_on_signals());
+        LOGGER.wait_for("WARN an earlier signal");
+        assert_eq!(later.state(), ConnectorState::ShutDown);
+        raise_until_exit(SIGINT);
+    });
+    assert_eq!(run.output.status.code(), Some(128 + SIGINT));
+    assert_eq!(run.stored_offset, Some(5));
+}
+
+#[test]
 fn the_first_signal_only_warns_if_no_connector_is_left() {
     let run = run_program(|config| {
         drop(connect_with_signals(config));
@@ -157,6 +198,9 @@ fn a_program_without_the_call_gets_no_handler() {
     assert_eq!(run.output.status.signal(), Some(SIGTERM));
 }
 
+/// The variable with the address of the cluster. Only the process of a program has it.
+const ZOOKEEPER: &str = "KZC_SIGNALS_ZOOKEEPER";
+
 struct ProgramRun {
     output: Output,
     stored_offset: Option<i64>,
@@ -164,7 +208,6 @@ struct ProgramRun {
 
 /// Runs `program` in a new process, on a partition with five messages. Only its shutdown commits.
 fn run_program(program: impl FnOnce(ConsumerConfigBuilder)) -> ProgramRun {
-    const ZOOKEEPER: &str = "KZC_SIGNALS_ZOOKEEPER";
     if let Ok(zookeeper) = env::var(ZOOKEEPER) {
         program(zookeeper_config(&zookeeper, GROUP).zookeeper_session_timeout(STEADY));
         // As with musl, no destructor of the thread runs after `main`.
@@ -215,4 +258,34 @@ impl RebalanceListener for WaitsInRevoke {
         self.0.wait();
         Ok(())
     }
+}
+
+/// Records each line about a signal, and then blocks its thread forever.
+struct BlockingLogger(Mutex<Vec<String>>);
+
+impl BlockingLogger {
+    fn wait_for(&self, start: &str) {
+        wait_until(LIMIT, start, || {
+            let lines = self.0.lock().unwrap();
+            lines.iter().any(|line| line.starts_with(start))
+        });
+    }
+}
+
+impl log::Log for BlockingLogger {
+    fn enabled(&self, metadata: &log::Metadata<'_>) -> bool {
+        metadata.target().ends_with("::signals")
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        if self.enabled(record.metadata()) {
+            let line = format!("{} {}", record.level(), record.args());
+            self.0.lock().unwrap().push(line);
+            loop {
+                thread::park();
+            }
+        }
+    }
+
+    fn flush(&self) {}
 }
