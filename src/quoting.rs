@@ -1,4 +1,4 @@
-//! Writes names and paths into recommended commands, tables and notes.
+//! Writes names and paths into recommended commands, tables and notes, and counts into log lines.
 
 /// Quotes `text` as a single word of a shell, which runs nothing when it is pasted.
 ///
@@ -63,6 +63,11 @@ pub fn percent_encode(text: &str, is_selected: fn(char) -> bool) -> String {
         }
     }
     encoded
+}
+
+/// Writes a number with its noun, such as "1 record" or "2 records".
+pub(crate) fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 #[cfg(test)]

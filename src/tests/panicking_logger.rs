@@ -12,8 +12,8 @@ use crate::embedded::{Api, BrokerVersion, EmbeddedCluster};
 use crate::support::{LIMIT, wait_until};
 use crate::tests::own_process;
 use crate::{
-    ConnectorState, ConsumerConnector, Event, ListenerResult, RebalanceListener, StreamError,
-    TopicPartition,
+    BatchLimits, ConnectorState, ConsumerConnector, Event, ListenerResult, RebalanceListener,
+    StreamError, TopicPartition,
 };
 
 /// The vital threads of both kinds of group.
@@ -105,6 +105,28 @@ fn an_unlogged_loss_is_still_an_event() {
         let events = Vec::from_iter(connector.events());
         let is_reset = |event: &Event| matches!(event, Event::OffsetReset { .. });
         assert!(events.iter().any(is_reset), "{events:?}");
+    });
+}
+
+#[test]
+fn an_unlogged_batch_reaches_the_application() {
+    with_logger("an_unlogged_batch_reaches_the_application", |_| {
+        let cluster = start_cluster(BrokerVersion::V2_3);
+        let connector = connect(&cluster, "reading");
+        let mut stream = connector.create_message_stream("t").unwrap();
+        let limits = BatchLimits {
+            messages: Some(1),
+            ..BatchLimits::from(LIMIT)
+        };
+        let read = move || {
+            panic_in("reading");
+            let taken = stream.next_batch(limits).unwrap().map(|it| it.len());
+            let visited = stream.visit_batch(limits, |_| {}).unwrap();
+            *FAULT.lock() = LogFault::None;
+            [taken, visited]
+        };
+        let reader = thread::Builder::new().name("reading".into()).spawn(read);
+        assert_eq!(reader.unwrap().join().unwrap(), [Some(1); 2]);
     });
 }
 

@@ -15,6 +15,7 @@
 //! jobs, the search for topics, the producer and error messages.
 
 mod elected_leaders;
+mod refresh_cause;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,6 +38,7 @@ use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::cluster::cluster_metadata::elected_leaders::ElectedLeaders;
+use crate::net::cluster::cluster_metadata::refresh_cause::RefreshCause;
 use crate::net::cluster::cluster_view::ClusterView;
 use crate::net::cluster::metadata_round::decided_leaders::DecidedLeaders;
 use crate::net::cluster::metadata_round::{
@@ -44,7 +46,7 @@ use crate::net::cluster::metadata_round::{
 };
 use crate::protocol::{FullMetadata, MetadataResponse};
 use crate::sync;
-use crate::thread::{StopSignal, Stopper};
+use crate::thread::{StopSignal, Stopper, guarded_log};
 use crate::topics::{Sighting, Sightings};
 
 /// How long the first request to each broker may take.
@@ -125,6 +127,24 @@ impl RefreshState {
                 .is_some_and(|it| it < least)
         };
         self.view.contradicts(response) || self.least_epochs.iter().any(is_lower)
+    }
+
+    /// Returns why the view needs a refresh at `now`. The first reason that applies is the cause.
+    fn cause(&self, now: Instant, max_age: Duration, is_confirmation: bool) -> RefreshCause {
+        let age = self.last_success.map(|then| now - then);
+        let text = if self.view.version() == 0 {
+            "first use"
+        } else if is_confirmation {
+            "to confirm the leaders"
+        } else if self.is_stale {
+            "marked as stale"
+        } else if age.is_some_and(|it| it >= max_age) {
+            "too old"
+        } else {
+            "a leader is unknown"
+        };
+        let version = self.view.version();
+        RefreshCause { version, age, text }
     }
 
     /// Uses a confirmed response of `sightings` as the first view, which saves the first refresh.
@@ -356,7 +376,10 @@ impl ClusterMetadata {
         let known = (confirmation == Confirmation::IfDoubtful).then(|| self.view().version());
         while !stop.is_stopped() {
             match self.next_step(topics, known) {
-                Step::Run(refresh) => return self.run(topics, refresh, confirmation, stop),
+                Step::Run(refresh) => {
+                    self.log_refresh(&refresh.cause);
+                    return self.run(topics, refresh, confirmation, stop);
+                }
                 Step::Done(view) => return Ok(view),
                 Step::Pause(until) => {
                     stop.pause_until(until);
@@ -558,6 +581,7 @@ impl ClusterMetadata {
         if let Some(due) = due.filter(|due| known.is_some() && *due > now) {
             return Step::Pause(due);
         }
+        let cause = state.cause(now, self.options.max_age, known.is_none());
         state.in_flight = true;
         state.last_try = Some(now);
         // Clear the flag before the request. If another thread sets it from here on, our response may be too old for
@@ -565,8 +589,17 @@ impl ClusterMetadata {
         state.is_stale = false;
         Step::Run(Refresh {
             metadata: self,
+            cause,
             has_succeeded: false,
         })
+    }
+
+    fn log_refresh(&self, cause: &RefreshCause) {
+        // The background cache counts its own versions, so with its lines the member's version would seem to jump.
+        if !self.is_background {
+            let client = &self.options.connection.client_id;
+            guarded_log(|| log::debug!("{client} refreshes metadata {cause}"));
+        }
     }
 
     /// Performs a refresh: requests the metadata without the lock, and then replaces the view.
@@ -703,6 +736,7 @@ enum Step<'a> {
 /// The refresh in flight. Its drop wakes the threads that wait for it, even after an error or a panic.
 struct Refresh<'a> {
     metadata: &'a ClusterMetadata,
+    cause: RefreshCause,
     has_succeeded: bool,
 }
 

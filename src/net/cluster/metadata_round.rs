@@ -40,6 +40,9 @@ const OLDEST_VERSION: i16 = 0;
 /// The first version with `allow_auto_topic_creation` (0.11, KAFKA-5291).
 const FIRST_WITHOUT_CREATION: i16 = 4;
 
+/// A log line counts the topics of a request if there are more than this.
+const MAX_LOGGED_TOPICS: usize = 3;
+
 /// Whether metadata needs the response of a second broker.
 ///
 /// A doubtful response always does, unless the cluster has only one broker. A lower leader epoch, another topic id or
@@ -138,6 +141,7 @@ impl MetadataRound<'_> {
             if self.end.is_reached() {
                 return RoundOutcome::aborted(Error::Closed, &failures);
             }
+            guarded_log(|| log::debug!("{}", self.describe_request(&broker)));
             let result = self.request(&broker, self.version_of(&broker, registered));
             self.order.note(broker.id, &result);
             tried.push(broker.address.clone());
@@ -320,6 +324,22 @@ impl MetadataRound<'_> {
         }
         let version = ProtocolVersion::of_registration(registration.copied());
         version.without_needless_probe(&self.directory.identity(), self.options.security.protocol())
+    }
+
+    fn describe_request(&self, broker: &Broker) -> String {
+        let topics = if self.query.finds_all {
+            String::from("all topics")
+        } else if self.query.topics.len() > MAX_LOGGED_TOPICS {
+            format!("{} topics", self.query.topics.len())
+        } else {
+            self.query.topics.join(", ")
+        };
+        let client = &self.options.client_id;
+        let mut line = format!("{client} requests metadata of {topics} from broker {broker}");
+        if self.is_background {
+            line.push_str(", in the background");
+        }
+        line
     }
 
     fn request(&self, broker: &Broker, version: ProtocolVersion) -> Result<FullMetadata, Error> {

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
+use crate::cluster::{OFFSETS_TOPIC, TopicPartition, java_hash};
 use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::control::cluster_state::{ClusterState, partition_of};
-use crate::embedded::broker::requests::loaded_offsets::LoadedOffsets;
+use crate::embedded::broker::requests::loaded_offsets::{CacheChange, LoadedOffsets};
 use crate::embedded::broker::requests::offset_record::{OffsetKey, OffsetValue, record_set};
 use crate::embedded::broker::requests::produce::replication;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
@@ -16,6 +16,7 @@ use crate::protocol::{
     FullCommitRequest, FullCommitResponse, FullFetchedOffset, FullOffsetFetchRequest,
     FullOffsetFetchResponse, MessageSetBuilder, OffsetFetchRequest, RequiredAcks,
 };
+use crate::quoting::counted;
 use crate::sync;
 use crate::thread::StopSignal;
 
@@ -44,13 +45,20 @@ impl RequestHandler {
             if !matches!(self.create_when_missing(OFFSETS_TOPIC), Ok(false)) {
                 return Err(ErrorCode::CoordinatorNotAvailable);
             }
-            let coordinator = self.shared.read(|state| {
+            let found = self.shared.read(|state| {
                 let tp = partition_of(state, &request.group);
                 let leader = state.partition(&tp)?.leader?;
                 let mut registered = state.registered().into_iter();
-                registered.find(|broker| broker.id == leader)
+                Some((tp, registered.find(|broker| broker.id == leader)?))
             });
-            coordinator.ok_or(ErrorCode::CoordinatorNotAvailable)
+            let (tp, coordinator) = found.ok_or(ErrorCode::CoordinatorNotAvailable)?;
+            log::debug!(
+                "group {} has hash {}, so it uses {tp}, which broker {} leads",
+                request.group,
+                java_hash(&request.group),
+                coordinator.id
+            );
+            Ok(coordinator)
         };
         let found = find();
         FindCoordinatorResponse {
@@ -220,6 +228,13 @@ impl RequestHandler {
             }
             stored => stored,
         };
+        if let Ok((offsets, _)) = &stored {
+            log::debug!(
+                "broker {} finds {} of group {group} in its cache",
+                self.id,
+                counted(offsets.len(), "offset")
+            );
+        }
         let all = stored.iter().flat_map(|(offsets, _)| offsets.keys());
         let is_all = |named: &Vec<_>| named.is_empty() && behaviour.returns_all_without_partitions;
         let named = request.basic.partitions.as_ref();
@@ -257,6 +272,12 @@ impl RequestHandler {
         let set = set.ok_or(ErrorCode::InvalidCommitOffsetSize)?;
         let appended = self.append_set(&tp, &set, RequiredAcks::All);
         let stored = appended.and_then(|appended| {
+            log::debug!(
+                "broker {} appends {} of group {group} to {tp} at {}",
+                self.id,
+                counted(records.len(), "record"),
+                appended.base_offset.unwrap_or(appended.log_end)
+            );
             let check = |state: &_| replication(state, self.id, &tp, appended, RequiredAcks::All);
             self.shared.wait_for(COMMIT_TIMEOUT, stop, check)
         });
@@ -294,14 +315,33 @@ impl RequestHandler {
         run: impl FnOnce(&mut LoadedOffsets) -> T,
     ) -> Result<T, ErrorCode> {
         let mut partitions = self.offsets.lock();
-        let loaded = self.shared.read(|state| {
+        let (tp, loaded, change) = self.shared.read(|state| {
             let tp = self.coordinated(state, group)?;
             let partition = state.known(&tp)?;
             let loaded = partitions.entry(tp.partition()).or_default();
-            loaded.catch_up(partition);
-            Ok::<_, ErrorCode>(loaded)
+            let change = loaded.catch_up(partition);
+            Ok::<_, ErrorCode>((tp, loaded, change))
         })?;
-        Ok(run(loaded))
+        let result = run(loaded);
+        // Under the lock, a slow logger would delay the requests of all groups.
+        drop(partitions);
+        self.log_change(&tp, change);
+        Ok(result)
+    }
+
+    fn log_change(&self, tp: &TopicPartition, change: CacheChange) {
+        match change {
+            CacheChange::Loaded { offsets, records } => log::debug!(
+                "broker {} loads {tp}: {} from {}",
+                self.id,
+                counted(offsets, "offset"),
+                counted(records, "record")
+            ),
+            CacheChange::Extended { first, last } => {
+                log::debug!("broker {} caches {tp} from {first} to {last}", self.id);
+            }
+            CacheChange::Unchanged => {}
+        }
     }
 
     fn check_known(&self, tp: &TopicPartition) -> Result<(), ErrorCode> {

@@ -20,9 +20,26 @@ pub(crate) struct LoadedOffsets {
     leadership: Option<(Instant, i32)>,
     /// The position of the first unread message.
     next: i64,
+    /// The number of records that were read, including outdated ones and tombstones.
+    records: usize,
     offsets: Commits,
     /// The offsets of open transactions, by producer id.
     pending: BTreeMap<i64, Commits>,
+}
+
+/// The effect of [`LoadedOffsets::catch_up`].
+pub(crate) enum CacheChange {
+    /// The cache was rebuilt from the whole log.
+    Loaded {
+        offsets: usize,
+        records: usize,
+    },
+    /// The records at these positions were added.
+    Extended {
+        first: i64,
+        last: i64,
+    },
+    Unchanged,
 }
 
 impl LoadedOffsets {
@@ -34,16 +51,29 @@ impl LoadedOffsets {
     }
 
     /// Reads the new messages below the high watermark. Starts again after a change of the leader or its epoch.
-    pub(crate) fn catch_up(&mut self, partition: &Partition) {
+    pub(crate) fn catch_up(&mut self, partition: &Partition) -> CacheChange {
         let leadership = Some((partition.term().1, partition.leader_epoch));
-        if self.leadership != leadership {
+        let starts_again = self.leadership != leadership;
+        if starts_again {
             *self = Self {
                 leadership,
                 ..Self::default()
             };
         }
+        let first = self.next;
         if let Some(log) = partition.leading_log() {
             self.read(log, partition.high_watermark);
+        }
+        if starts_again {
+            CacheChange::Loaded {
+                offsets: self.offsets.len(),
+                records: self.records,
+            }
+        } else if self.next > first {
+            let last = self.next - 1;
+            CacheChange::Extended { first, last }
+        } else {
+            CacheChange::Unchanged
         }
     }
 
@@ -96,6 +126,7 @@ impl LoadedOffsets {
                 log::warn!("skipped an unreadable message in {OFFSETS_TOPIC}");
                 continue;
             };
+            self.records += 1;
             let key = OffsetKey::decode(message.key.as_deref().unwrap_or_default());
             let Ok(Some(key)) = key else {
                 continue;

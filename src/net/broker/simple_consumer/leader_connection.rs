@@ -12,10 +12,11 @@ use crate::net::broker::simple_consumer::{
     OffsetLookup, SimpleConsumer, TimeLookup, largest_response, largest_set,
 };
 use crate::protocol::{
-    FETCH_BY_ID, FIRST_WITH_TOPIC_IDS, FetchDecoder, FetchRequest, FetchResponse,
+    FETCH_BY_ID, FIRST_WITH_TOPIC_IDS, FetchDecoder, FetchMetadata, FetchRequest, FetchResponse,
     FullMetadataRequest, HIGHEST_FETCH, IsolationLevel, MetadataRequest,
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetTime, Reader, Request,
 };
+use crate::quoting::counted;
 use crate::sync;
 
 /// The shortest time in which a broker can restart.
@@ -179,6 +180,13 @@ fn fetch_once(
     let sizes = session.sizes_with(&wanted.partitions);
     let max_response_bytes = largest_response(version, wanted, sizes);
     let request = session.request(version, wanted);
+    if let FetchMetadata::Incremental { session_id, epoch } = request.basic.metadata {
+        log::trace!(
+            "fetch session {session_id}, epoch {epoch}: {} changed and {}",
+            request.basic.partitions.len(),
+            counted(request.basic.forgotten.len(), "forgotten partition")
+        );
+    }
     let mut body = channel.begin_response(request, version, max_response_bytes)?;
     let decoder = channel.read::<FetchRequest, _>(&mut body, |body| {
         request.begin_response(version, largest_set(sizes), body)

@@ -1,6 +1,7 @@
 use std::collections::HashSet;
 mod elections;
 mod harness;
+mod log_lines;
 mod ties;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
