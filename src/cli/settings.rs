@@ -43,6 +43,8 @@ pub(crate) struct Settings {
     pub(crate) may_ignore_start: bool,
     /// A filter selects the topics, so it can match those of other users.
     pub(crate) has_filter: bool,
+    /// `max.poll.records` of `consume`, if the key is set.
+    pub(crate) max_poll_records: Option<usize>,
     pub(crate) broker_wait: BrokerWait,
 }
 
@@ -61,6 +63,7 @@ impl Settings {
         }
         let (builder, group) = with_reading_group(builder, group_name, "console-consumer")?;
         let builder = with_consume_flags(builder, arguments, &common, group)?;
+        let limits_batches = builder.get("max.poll.records").is_some();
         let (config, broker_wait) = build_config(builder, &arguments.common, group)?;
         // `--quiet` hides the warnings of possible losses, unless the run must fail for a loss.
         pass_losses(config.fail_on_data_loss());
@@ -76,6 +79,7 @@ impl Settings {
             group
         };
         Ok(Self {
+            max_poll_records: limits_batches.then(|| config.max_poll_records()),
             config,
             group,
             may_ignore_start: arguments.from_beginning && group == GroupMode::Named,
@@ -144,6 +148,7 @@ impl Settings {
             group,
             may_ignore_start: false,
             has_filter: false,
+            max_poll_records: None,
             broker_wait,
         })
     }

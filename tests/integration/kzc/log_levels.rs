@@ -47,6 +47,34 @@ fn an_archive_reports_a_deleted_topic_with_any_other_filter() {
     }
 }
 
+#[test]
+fn a_set_max_poll_records_lowers_the_size_of_logged_batches() {
+    let cluster = cluster_with_orders(1, 0);
+    cluster.produce("orders", 0, ["a"; 1001]).unwrap();
+    for (more, expected) in [
+        ("", "1000 messages, 1 message"),
+        (
+            " --property max.poll.records=500",
+            "500 messages, 500 messages, 1 message",
+        ),
+        (
+            " --property max.poll.records=5000",
+            "1000 messages, 1 message",
+        ),
+    ] {
+        let log = log_of(
+            &cluster,
+            "kafka_zk_consumer::stream=trace",
+            &format!("{JOB}{more}"),
+        );
+        let batches = log
+            .lines()
+            .filter_map(|it| it.split_once(" takes a batch of "));
+        let sizes = batches.map(|(_, rest)| rest.trim_end_matches(" from stream 0"));
+        assert_eq!(Vec::from_iter(sizes).join(", "), expected, "{more}: {log}");
+    }
+}
+
 /// Runs a command successfully with `filter` in `RUST_LOG`. Returns standard error.
 fn log_of(cluster: &EmbeddedCluster, filter: &str, words: &str) -> String {
     let result = kzc_command()

@@ -28,11 +28,15 @@ use crate::cli::standard_output;
 /// Maximum number of messages in a batch.
 const BATCH: usize = 1_000;
 
+/// The target of the library's log line for each batch.
+const BATCH_LINE: &str = "kafka_zk_consumer::stream::message_stream";
+
 /// State that the threads of all streams share.
 pub(super) struct Consumption<'a> {
     output: &'a Output<File>,
     checkpoint: &'a Checkpoint,
     message_limit: MessageLimit,
+    batch_size: usize,
     idle: IdleTimeout,
     on_bad_message: OnBadMessage,
     stop_at_end: bool,
@@ -63,6 +67,7 @@ impl<'a> Consumption<'a> {
             output,
             checkpoint,
             message_limit: MessageLimit::new(limit),
+            batch_size: batch_size(settings),
             idle: IdleTimeout::new(config.consumer_timeout()),
             on_bad_message: config.on_bad_message(),
             stop_at_end: config.stop_at_end(),
@@ -182,7 +187,8 @@ impl<'a> Consumption<'a> {
     }
 
     fn limits(&self) -> BatchLimits {
-        batch_limits(self.message_limit.at_most(BATCH), self.idle.poll_interval())
+        let messages = self.message_limit.at_most(self.batch_size);
+        batch_limits(messages, self.idle.poll_interval())
     }
 
     /// Writes as much of the batch as the limit and the output allow, and returns the rest to its partitions.
@@ -243,5 +249,34 @@ impl<'a> Consumption<'a> {
             // The library logs skipped messages.
             _ => {}
         }
+    }
+}
+
+/// Returns the maximum number of messages in a batch. `max.poll.records` lowers it only if the log shows the batches.
+///
+/// The key often comes from the file of an application with a slow handler, and its value would slow an export down.
+fn batch_size(settings: &Settings) -> usize {
+    let logs_batches = log::log_enabled!(target: BATCH_LINE, log::Level::Trace);
+    match settings.max_poll_records {
+        Some(limit) if logs_batches => limit.min(BATCH),
+        _ => BATCH,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::cli::arguments::{Arguments, Command};
+
+    #[test]
+    fn max_poll_records_does_not_limit_unlogged_batches() {
+        let line = "kzc consume --zookeeper h:1 --topic t --property max.poll.records=1";
+        let Command::Consume(arguments) = Arguments::parse_from(line.split(' ')).command else {
+            panic!("{line}");
+        };
+        let settings = Settings::for_consume(&arguments).unwrap();
+        assert_eq!(batch_size(&settings), BATCH);
     }
 }
