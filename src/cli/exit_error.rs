@@ -5,6 +5,7 @@ use std::error::Error;
 
 use kafka_zk_consumer::{ArgumentFault, ErrorCode, StreamError};
 
+use crate::cli::commit_record::OFFSETS_TOPIC;
 use crate::cli::printable::printable;
 
 /// A failure that ends the tool. Its text is printed on standard error.
@@ -31,7 +32,7 @@ impl ExitError {
     /// Wraps an error of the library, which checks some of the configuration late.
     pub(crate) fn library(error: &kafka_zk_consumer::Error) -> Self {
         use kafka_zk_consumer::Error::{
-            Coordinator, InvalidArgument, InvalidConfig, Refused, UnknownGroup,
+            Coordinator, InvalidArgument, InvalidConfig, Refused, UnknownGroup, UnknownTopic,
         };
         match error {
             // The prefix of the library would repeat the first words.
@@ -42,6 +43,10 @@ impl ExitError {
             UnknownGroup { .. } => Self::Runtime(format!(
                 "{}\n`kzc groups list` shows the groups: \
                  those of KafkaConsumer with --bootstrap-server, and the others with --zookeeper",
+                printable(&error.to_string())
+            )),
+            UnknownTopic { topic, .. } if topic == OFFSETS_TOPIC => Self::Runtime(format!(
+                "{}; the brokers create it when a group first uses offsets.storage=kafka",
                 printable(&error.to_string())
             )),
             Coordinator {

@@ -15,6 +15,7 @@ use kafka_zk_consumer::{
 
 use crate::cli::broker_wait::BrokerWait;
 use crate::cli::builder_values::{parsed_value, value};
+use crate::cli::commit_record::OFFSETS_TOPIC;
 use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments, PerfArguments};
 use crate::cli::consume_flags::{CONSUMED_ON, STOP_AT_TIME, with_consume_flags, with_offset_reset};
 use crate::cli::delayed_lines::pass_losses;
@@ -74,6 +75,9 @@ impl Settings {
         let is_window = has_own_start(arguments) && config.stop_at_end();
         let group = if is_window || arguments.chooses_partitions() {
             debug_assert_eq!(group, GroupMode::Temporary);
+            GroupMode::NoGroup
+        } else if group == GroupMode::Temporary && prints_only_commits(arguments) {
+            // Without ZooKeeper, the group would commit into the topic that it reads, and print its own offsets.
             GroupMode::NoGroup
         } else {
             group
@@ -170,6 +174,11 @@ impl Settings {
 /// Returns whether the command line gives a time or an offset to start at.
 fn has_own_start(arguments: &ConsumeArguments) -> bool {
     arguments.from_time.is_some() || arguments.offset().is_some()
+}
+
+/// Returns whether the run reads only the offsets topic, with Kafka's formatter for it.
+fn prints_only_commits(arguments: &ConsumeArguments) -> bool {
+    arguments.console.has_offsets_formatter() && arguments.topics.topic == [OFFSETS_TOPIC]
 }
 
 /// Fails if the run ends before it starts, or lacks the end that `--ranges-out` requires. Warns of an empty window.
@@ -600,6 +609,21 @@ mod tests {
             settings("perf", &more).unwrap().config.consumer_timeout(),
             None
         );
+    }
+
+    #[test]
+    fn only_a_plain_run_of_the_offsets_formatter_has_no_group() {
+        let formatter = "--formatter kafka.server.OffsetManager$OffsetsMessageFormatter";
+        for (more, group) in [
+            (formatter, GroupMode::NoGroup),
+            (&format!("{formatter} --group g"), GroupMode::Named),
+            (&format!("{formatter} --topic t"), GroupMode::Temporary),
+            ("--json", GroupMode::Temporary),
+        ] {
+            let line = format!("kzc consume --zookeeper h:1 --topic {OFFSETS_TOPIC} {more}");
+            let settings = parsed(&Vec::from_iter(line.split(' '))).unwrap();
+            assert_eq!(settings.group, group, "{more}");
+        }
     }
 
     #[test]

@@ -173,8 +173,16 @@ fn an_unusable_option_names_its_replacement() {
             "--print or --json",
         ),
         (
-            "consume --formatter kafka.coordinator.GroupMetadataManager$OffsetsMessageFormatter",
+            "consume --formatter kafka.coordinator.GroupMetadataManager$GroupMetadataMessageFormatter",
             "kzc groups describe",
+        ),
+        (
+            "consume --formatter kafka.server.OffsetManager",
+            "use single quotes",
+        ),
+        (
+            "consume --formatter kafka.coordinator.group.GroupMetadataManager",
+            "use single quotes",
         ),
         ("consume --value-deserializer com.example.Avro", "--json"),
         ("consume -b h:1 -e", "-e, use --exit-at-end"),

@@ -32,6 +32,26 @@ fn properties(pairs: &str) -> String {
     options.collect()
 }
 
+/// Lets a group read and commit two messages. Returns the options that read all of the offsets topic.
+fn commit_to_kafka(address: &str) -> String {
+    kzc("produce", &format!("{address} --topic t"), "a\nb\n");
+    let job = format!("{address} --from-beginning --exit-at-end");
+    let storage = properties("offsets.storage=kafka");
+    kzc(
+        "consume",
+        &format!("{job} --topic t --group g {storage}"),
+        "",
+    );
+    let topic = "--topic __consumer_offsets";
+    let offsets = kzc(
+        "consume",
+        &format!("{address} {topic} --offset -99 --exit-at-end --print offset"),
+        "",
+    );
+    let count = offsets.lines().count();
+    format!("{address} {topic} --from-beginning --max-messages {count}")
+}
+
 mod on_0_8_2_2 {
     use super::*;
 
@@ -62,6 +82,27 @@ mod on_0_8_2_2 {
             assert!(expected.contains("without a key"), "{expected}");
             assert_eq!(kzc("consume", &line, ""), expected, "{line}");
         }
+    }
+
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn kzc_prints_the_same_commits() {
+        let cluster = RealCluster::start(KafkaVersion::V0_8_2_2, 1);
+        cluster.create_topic("t", 1, 1);
+        let config = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&config, "exclude.internal.topics=false\n").unwrap();
+        let line = format!(
+            "{} --consumer.config {} --formatter kafka.server.OffsetManager$OffsetsMessageFormatter",
+            commit_to_kafka(&format!("--zookeeper {}", cluster.connect_string())),
+            config.path().display()
+        );
+        let tools = KafkaVersion::V0_8_2_2.class_path();
+        let expected = java(&tools, "kafka.tools.ConsoleConsumer", &line, "");
+        assert!(
+            expected.contains("[g,t,0]::OffsetAndMetadata[2,"),
+            "{expected}"
+        );
+        assert_eq!(kzc("consume", &line, ""), expected);
     }
 }
 
@@ -144,5 +185,22 @@ mod on_4_4_0 {
             assert!(expected.len() > 6, "{expected}");
             assert_eq!(kzc("consume", &line, ""), expected, "{line}");
         }
+    }
+
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn kzc_prints_the_same_commits() {
+        let node = KRaftNode::start_with_partitions("4.4.0", 1);
+        let read = commit_to_kafka(&format!("--bootstrap-server {}", node.address()));
+        let line =
+            format!("{read} --formatter org.apache.kafka.tools.consumer.OffsetsMessageFormatter");
+        let printed = kzc("consume", &line, "");
+        assert!(
+            printed.contains(r#""offset":2,"#) && printed.contains("topicId"),
+            "{printed}"
+        );
+        // In any other group, Kafka's tool could count its own membership before it has read the commits.
+        let expected = tool(CONSUMER, &format!("{line} --group g"), "");
+        assert_eq!(printed.replace('\n', ""), expected);
     }
 }

@@ -8,6 +8,7 @@ use kafka_zk_consumer::quoting::shell_group;
 
 use crate::cli::commands::consume::deserializer::Deserializer;
 use crate::cli::commands::consume::json_lines::ValueForm;
+use crate::cli::commands::consume::offsets_format::OffsetsFormat;
 use crate::cli::commands::consume::output_format::{FieldFormat, OutputField, OutputFormat};
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::class_properties::{ClassProperties, class_name};
@@ -97,6 +98,7 @@ pub(crate) struct ConsoleConsumerOptions {
 enum FormatterClass {
     Default,
     NoOp,
+    Offsets(OffsetsFormat),
 }
 
 impl ConsoleConsumerOptions {
@@ -111,6 +113,10 @@ impl ConsoleConsumerOptions {
         let skip = skip.then(|| ("on.bad.message".into(), "skip".into()));
         let given = own.chain(&self.consumer_property).cloned();
         given.chain(isolation).chain(skip).collect()
+    }
+
+    pub(crate) fn has_offsets_formatter(&self) -> bool {
+        matches!(self.formatter, Some(FormatterClass::Offsets(_)))
     }
 
     /// Reports options that cannot work. `group` is `None` if it is temporary.
@@ -159,6 +165,10 @@ impl ConsoleConsumerOptions {
         let fields = match (print, self.formatter) {
             ([_, ..], _) => print.to_vec(),
             ([], Some(FormatterClass::NoOp)) => Vec::new(),
+            ([], Some(FormatterClass::Offsets(format))) => {
+                self.warn_of_unused(&properties);
+                return Ok(OutputFormat::Offsets(format));
+            }
             ([], _) => printed(&properties),
         };
         let text = |key, default: &str| properties.get(key).unwrap_or(default).as_bytes().to_vec();
@@ -192,6 +202,21 @@ impl ConsoleConsumerOptions {
             headers_separator: text("headers.separator", ","),
             null_literal: text("null.literal", "null"),
         }))
+    }
+
+    /// Warns of each setting of the default formatter, in a run that prints commits.
+    fn warn_of_unused(&self, properties: &ClassProperties) {
+        let of_key = self.key_deserializer.as_ref().map(|_| "--key-deserializer");
+        let of_value = self
+            .value_deserializer
+            .as_ref()
+            .map(|_| "--value-deserializer");
+        for name in properties.keys().chain(of_key).chain(of_value) {
+            warning!(
+                WarningKind::Setting,
+                "{name} has no effect with OffsetsMessageFormatter"
+            );
+        }
     }
 }
 
@@ -233,9 +258,16 @@ fn printed(properties: &ClassProperties) -> Vec<OutputField> {
 }
 
 fn formatter(class: &str) -> Result<FormatterClass, &'static str> {
+    if let Some(format) = OffsetsFormat::of_class(class) {
+        return Ok(FormatterClass::Offsets(format));
+    }
     match class_name(class) {
         Some("DefaultMessageFormatter") => Ok(FormatterClass::Default),
         Some("NoOpMessageFormatter") => Ok(FormatterClass::NoOp),
+        // The shell has taken `$OffsetsMessageFormatter` for an empty variable.
+        Some("OffsetManager" | "GroupMetadataManager") => {
+            Err("the shell has removed a part of the class name; use single quotes")
+        }
         Some(name) if name.contains("Offsets") || name.contains("Group") => {
             Err("kzc cannot load Java classes; `kzc groups describe` shows offsets and members")
         }

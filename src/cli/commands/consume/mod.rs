@@ -5,6 +5,7 @@
 //! - `console_options`: the options of `kafka-console-consumer`
 //! - `record`, `output_format`, `deserializer`: turn a message into a line
 //! - `json_lines`, `json_string`, `json_syntax`: the lines of `--json`, which an archive also has
+//! - `offsets_format`: the lines of Kafka's formatters for `__consumer_offsets`
 //! - `output`: writes the lines
 //! - `checkpoint`: stores `output_file` and `ranges_out` before each commit
 //! - `incomplete_report`: lists the partitions that a job has not finished
@@ -19,6 +20,7 @@ mod incomplete_report;
 pub(crate) mod json_lines;
 mod json_string;
 mod json_syntax;
+mod offsets_format;
 mod output;
 mod output_file;
 pub(crate) mod output_format;

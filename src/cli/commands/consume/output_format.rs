@@ -5,6 +5,7 @@ use kafka_zk_consumer::{Headers, Timestamp};
 
 use crate::cli::commands::consume::deserializer::Deserializer;
 use crate::cli::commands::consume::json_lines::{ValueForm, append_short_line};
+use crate::cli::commands::consume::offsets_format::OffsetsFormat;
 use crate::cli::commands::consume::record::{Record, type_name};
 
 /// A part of a message that can be printed.
@@ -32,6 +33,7 @@ pub(crate) enum OutputFormat {
     Fields(FieldFormat),
     /// `None` omits the keys that do not apply to a message.
     Json(Option<ValueForm>),
+    Offsets(OffsetsFormat),
 }
 
 /// The format of Kafka's `DefaultMessageFormatter`, with fields in any order.
@@ -53,16 +55,17 @@ impl OutputFormat {
         match self {
             Self::Fields(format) if format.fields.is_empty() => b"",
             Self::Fields(format) => &format.line_separator,
-            Self::Json(_) => b"\n",
+            Self::Json(_) | Self::Offsets(_) => b"\n",
         }
     }
 
-    /// Appends a message with its line end. Fails if a deserializer rejects it.
+    /// Appends a message with its line end. Fails if a deserializer rejects it, or if it is a damaged commit.
     pub(crate) fn append(&self, record: &Record<'_>, line: &mut Vec<u8>) -> Result<(), String> {
         match self {
             Self::Fields(format) => format.append(record, line)?,
             Self::Json(None) => append_short_line(record, line),
             Self::Json(Some(values)) => values.append(record, line),
+            Self::Offsets(format) => format.append(record, line)?,
         }
         Ok(())
     }

@@ -10,11 +10,10 @@ use kafka_zk_consumer::{OffsetsStorage, TopicPartition};
 
 use crate::cli::commands::drill::drill_history::SeenCommit;
 use crate::cli::commands::drill::drill_message::TOPIC;
+use crate::cli::commit_record::{CommitRecord, OFFSETS_TOPIC};
 use crate::cli::exit_error::ExitError;
 
 pub(super) const GROUP: &str = "drill";
-
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 pub(super) struct CommitReader {
     writes: Receiver<(String, Vec<u8>)>,
@@ -66,17 +65,14 @@ fn in_node(path: &str, data: &[u8]) -> Option<SeenCommit> {
     })
 }
 
-/// Decodes a message of the offsets topic. Key and value each begin with a version of two bytes.
 fn in_record(message: &MessageAndOffset) -> Option<SeenCommit> {
-    let mut key = message.key.as_deref()?.get(2..)?;
-    for name in [GROUP, TOPIC] {
-        let length = u16::try_from(name.len()).ok()?.to_be_bytes();
-        key = key.strip_prefix(&length)?.strip_prefix(name.as_bytes())?;
+    let commit = CommitRecord::decode(message.key.as_deref(), message.value.as_deref()).ok()??;
+    if commit.group != GROUP || commit.topic != TOPIC {
+        return None;
     }
-    let offset = message.value.as_deref()?.get(2..)?.first_chunk()?;
     Some(SeenCommit {
         storage: OffsetsStorage::Kafka,
-        partition: usize::try_from(i32::from_be_bytes(*key.first_chunk()?)).ok()?,
-        offset: usize::try_from(i64::from_be_bytes(*offset)).ok()?,
+        partition: usize::try_from(commit.partition).ok()?,
+        offset: usize::try_from(commit.value?.offset).ok()?,
     })
 }
