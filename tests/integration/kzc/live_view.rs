@@ -64,6 +64,7 @@ fn cut_off_or_crashed_member_loses_its_partitions() {
     let mut terminal = demo("--members 2");
     terminal.shows(&["member-1-0", "member-2-0", "member-2-1"]);
     terminal.press("z");
+    terminal.shows(&["member-1 waits for ZooKeeper, and gets no partition"]);
     terminal.shows(&["ends the session of member-1"]);
     terminal.shows(&["-x- lease over", "    0      0 member-2-0"]);
     terminal.press("z");

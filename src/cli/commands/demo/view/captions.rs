@@ -39,8 +39,8 @@ impl Captions {
         self.add(format!("{step}  {}", printable(text)));
     }
 
-    pub(super) fn add_event(&mut self, member: &str, event: &Event) {
-        if let Some((step, text)) = explain(member, event) {
+    pub(super) fn add_event(&mut self, member: &str, is_cut_off: bool, event: &Event) {
+        if let Some((step, text)) = explain(member, is_cut_off, event) {
             self.add_step(step, &text);
         }
     }
@@ -66,8 +66,11 @@ impl Captions {
 }
 
 /// Returns the step and at most 67 characters. `None` if another event explains it.
-fn explain(member: &str, event: &Event) -> Option<(u8, String)> {
+fn explain(member: &str, is_cut_off: bool, event: &Event) -> Option<(u8, String)> {
     let (step, text) = match event {
+        Event::RebalanceStarted { .. } if is_cut_off => {
+            (1, "waits for ZooKeeper, and gets no partition until then")
+        }
         Event::RebalanceStarted { .. } => (1, "rebalances: the range rule gives it its share"),
         Event::NoBrokers => (1, "cannot rebalance until a broker runs"),
         Event::IdleThread { .. } => (1, "has an idle stream: too few partitions for all"),
@@ -122,7 +125,7 @@ mod tests {
             owned: Default::default(),
             took: Default::default(),
         };
-        let (_, text) = explain("member-9", &event).unwrap();
+        let (_, text) = explain("member-9", false, &event).unwrap();
         assert!(text.contains("more streams than partitions"), "{text}");
     }
 

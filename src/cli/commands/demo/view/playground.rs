@@ -124,7 +124,8 @@ impl<'a> Playground<'a> {
         }
         if let Some((member, events)) = self.members.iter().zip(&events).nth(self.shown) {
             for event in events {
-                self.captions.add_event(&member.name, event);
+                self.captions
+                    .add_event(&member.name, member.link.is_cut(), event);
             }
         }
         let is_stopped = self.member().is_some_and(SlowMember::is_stopped);
