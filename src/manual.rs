@@ -45,12 +45,14 @@ page!(kzc, "kzc.md");
 page!(labs, "labs.md");
 page!(losses, "reference/losses.md");
 page!(migration, "migration.md");
+page!(names, "reference/names.md");
 page!(security, "reference/security.md");
 page!(shutdown, "reference/shutdown.md");
 page!(times, "reference/times.md");
 page!(tour, "tour.md", "threads.svg", "demo.svg");
 page!(troubleshooting, "troubleshooting.md");
 page!(upgrading, "upgrading.md");
+page!(watching, "watching.md");
 
 /// Programs to [copy](guide#examples), rules for alerts, and a script that moves a topic.
 pub mod examples {

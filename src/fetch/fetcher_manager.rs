@@ -15,6 +15,8 @@ use crate::thread::ShutdownableThread;
 /// Fetches the partitions of one generation at a time.
 pub(crate) trait Fetchers: Send + Sync {
     /// Starts to fetch `infos`. Called by a rebalance, after [`stop`](Self::stop).
+    ///
+    /// In Kafka 0.8.2: `ConsumerFetcherManager.startConnections`.
     fn start(&self, infos: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error>;
 
     /// Stops all fetching. Afterwards no messages reach a queue.

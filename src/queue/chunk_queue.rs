@@ -37,6 +37,8 @@ use crate::sync::{self, AtomicU64, Condvar, Mutex, MutexGuard};
 ///
 /// A message set counts only once it is pushed. Several partitions can therefore reserve room while one place is free,
 /// and the queue can exceed its limit on message sets by one for each partition.
+///
+/// In Kafka 4.4: `FetchBuffer`.
 #[derive(Debug)]
 pub(crate) struct ChunkQueue {
     state: Mutex<QueueState>,
@@ -373,7 +375,7 @@ impl QueueEntry {
     }
 }
 
-/// A message set from a fetcher, or a part of a large one.
+/// A message set from a fetcher, or a part of a large one. In Kafka 0.8.2: `FetchedDataChunk`.
 #[derive(Debug)]
 pub(crate) struct Chunk {
     pub(crate) info: Arc<PartitionTopicInfo>,

@@ -12,6 +12,8 @@ const LOOP_CALL: &str = "let result = read(";
 /// With this call, a blocking program waits for its last commit, also after an error.
 const SIGNALS_CALL: &str = ".shutdown_on_signals()?";
 
+const NAMES: &str = "docs/reference/names.md";
+
 const FIRST_PROGRAM: &str =
     "a first program sets a logger, and shuts down at a signal and after an error";
 
@@ -100,13 +102,37 @@ fn async_programs_shut_down_after_an_error() {
 fn tour_and_design_name_only_what_exists() {
     let sources = sources();
     let mut violations = Vec::new();
-    for page in ["docs/tour.md", "docs/design.md", "src/sync.rs"] {
+    for page in [
+        "docs/tour.md",
+        "docs/watching.md",
+        "docs/design.md",
+        "src/sync.rs",
+    ] {
         let text = fs::read_to_string(root().join(page)).unwrap();
         let prose = text.split("```").step_by(2).flat_map(str::lines);
         let missing = prose.flat_map(|line| missing_names(line, &sources));
         violations.extend(missing.map(|name| format!("{page}: {name} does not exist")));
     }
+    for (_, ours) in table_of_names() {
+        let missing = missing_names(&ours, &sources).into_iter();
+        violations.extend(missing.map(|name| format!("{NAMES}: {name} does not exist")));
+    }
     assert_none(&violations, "correct the name on that page");
+}
+
+#[test]
+fn a_search_of_the_source_finds_kafkas_names() {
+    let mut violations = Vec::new();
+    for (kafkas, ours) in table_of_names() {
+        let file = ours.rsplit('`').nth(1).unwrap();
+        let text = fs::read_to_string(root().join(file)).unwrap_or_default();
+        let missing = kafkas.split(", ").filter(|name| !text.contains(name));
+        violations.extend(missing.map(|name| format!("{file} lacks {name}")));
+    }
+    assert_none(
+        &violations,
+        &format!("name it in a comment, or correct {NAMES}"),
+    );
 }
 
 #[test]
@@ -172,6 +198,18 @@ fn before_join(program: &str) -> &str {
     set_up
 }
 
+/// Returns the cells with Kafka's names and with ours, for each row of [`NAMES`].
+fn table_of_names() -> Vec<(String, String)> {
+    let text = fs::read_to_string(root().join(NAMES)).unwrap();
+    let mut rows = Vec::new();
+    for line in text.lines().filter(|it| it.contains("| `")) {
+        let cells = Vec::from_iter(line.split('|').map(str::trim));
+        rows.push((cells[2].to_owned(), cells[3].to_owned()));
+    }
+    assert!(!rows.is_empty(), "{NAMES} has no table");
+    rows
+}
+
 /// Returns the link targets and the names in backticks that the project lacks. The line is from a page in `docs`.
 fn missing_names<'a>(line: &'a str, sources: &[Source]) -> Vec<&'a str> {
     let links = line.split("](").skip(1);
@@ -215,9 +253,9 @@ fn exists<'a>(name: &str, mut sources: impl Iterator<Item = &'a Source>) -> bool
     }
 }
 
-/// Whether the file declares the type `owner`, and a function or field `member`.
+/// Whether the file declares or implements the type `owner`, and has a function or field `member`.
 fn has_member(source: &Source, owner: &str, member: &str) -> bool {
-    let types = source.declared(&["struct ", "enum ", "trait "]);
+    let types = source.declared(&["struct ", "enum ", "trait ", "impl "]);
     let is_field = |line| without_visibility(line).starts_with(&format!("{member}: "));
     types.contains(&owner)
         && (source.declared(&["fn "]).contains(&member) || source.statements().any(is_field))

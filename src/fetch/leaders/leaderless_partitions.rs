@@ -16,6 +16,8 @@ use crate::thread::StopSignal;
 /// Partitions that wait for a leader: all at the start of a generation, later the ones whose fetch failed.
 ///
 /// Adding a partition does not lock the fetchers, so a fetcher can add its own while it is being stopped (KAFKA-916).
+///
+/// In Kafka 0.8.2: `ConsumerFetcherManager.noLeaderPartitionSet`.
 #[derive(Debug)]
 pub(crate) struct LeaderlessPartitions {
     state: Mutex<LeaderlessState>,

@@ -55,6 +55,8 @@ const MAX_OMITTED: usize = 64;
 ///
 /// The leader finder can remove a partition during a request. That releases its room, which a silent broker would keep
 /// until the request times out.
+///
+/// In Kafka 0.8.2: `AbstractFetcherThread.partitionMap`.
 pub(crate) struct FetcherPartitions {
     slots: Slots,
     /// Overrides the ranks: a line comes last after one of its messages has exceeded `fetch.max.bytes`.
@@ -126,6 +128,8 @@ impl FetcherPartitions {
     /// Plans the next request: a lookup if a partition needs one, or else a fetch of the partitions that get room.
     ///
     /// The request lacks the idle partitions, which `session` keeps.
+    ///
+    /// In Kafka 4.4: `AbstractFetch.prepareFetchRequests` and `SubscriptionState.fetchablePartitions`.
     pub(crate) fn plan(&mut self, config: &ConsumerConfig, session: &mut FetchSession) -> Plan {
         let wake = self.changes.wake.clone();
         let mut draft = Draft {

@@ -99,6 +99,8 @@ impl Slots {
     ///
     /// A backlog that the response has passed over keeps its rank and its turn. So do all partitions of a response that
     /// a quota has emptied, or the same ones could meet each such response.
+    ///
+    /// In Kafka 4.4: `SubscriptionState.movePartitionToEnd`.
     pub(super) fn rank_requested(&mut self, response: ResponseKind) {
         let requested = self.due.iter().filter_map(|partition| {
             let (index, _, slot) = self.slots.get_full(partition)?;

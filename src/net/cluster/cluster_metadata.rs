@@ -268,7 +268,7 @@ impl ClusterMetadata {
         self.directory.connections()
     }
 
-    /// The current view, even if it is out of date.
+    /// The current view, even if it is out of date. In Kafka 0.10.2: `Metadata.fetch`.
     pub(crate) fn view(&self) -> Arc<ClusterView> {
         Arc::clone(&self.state.lock().view)
     }
@@ -288,7 +288,7 @@ impl ClusterMetadata {
         self.state.lock().last_success
     }
 
-    /// Makes the next [`view_of`](Self::view_of) refresh the view.
+    /// Makes the next [`view_of`](Self::view_of) refresh the view. In Kafka 0.10.2: `Metadata.requestUpdate`.
     ///
     /// Call it after a lost connection, a timeout, or a code that [`means_stale`].
     pub(crate) fn request_refresh(&self) {
@@ -367,6 +367,8 @@ impl ClusterMetadata {
     /// any response, ignore the backoff, and never use another thread's result. Use them before skipping messages,
     /// moving an offset back or ending a batch job: a leader that is cut off from its cluster still names itself, and
     /// its log lacks the newest messages.
+    ///
+    /// In Kafka 0.10.2: `Metadata.awaitUpdate`.
     pub(crate) fn confirm(
         &self,
         topics: &[String],
@@ -554,6 +556,7 @@ impl ClusterMetadata {
         }
     }
 
+    /// Returns the view unless it needs a refresh. In Kafka 0.10.2: `Metadata.timeToNextUpdate`.
     fn fresh_view_of(&self, partitions: &[TopicPartition]) -> Option<Arc<ClusterView>> {
         let state = self.state.lock();
         let is_young = state
@@ -567,6 +570,8 @@ impl ClusterMetadata {
     ///
     /// `known` is the version of the view that the caller wants to replace, so a later view from another thread will
     /// do. With `None`, the caller needs its own request, without the backoff.
+    ///
+    /// In Kafka 0.10.2: `Metadata.timeToNextUpdate`.
     fn next_step(&self, topics: &[String], known: Option<u64>) -> Step<'_> {
         let now = sync::now();
         let mut state = self.state.lock();
@@ -603,6 +608,8 @@ impl ClusterMetadata {
     }
 
     /// Performs a refresh: requests the metadata without the lock, and then replaces the view.
+    ///
+    /// In Kafka 0.10.2: `Metadata.update` and `DefaultMetadataUpdater.handleCompletedMetadataResponse`.
     fn run(
         &self,
         topics: &[String],

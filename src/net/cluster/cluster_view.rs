@@ -9,7 +9,7 @@ use crate::net::cluster::broker_directory::RegisteredBrokers;
 use crate::protocol::{FullMetadata, TopicMetadata};
 use crate::topics::TopicStamp;
 
-/// The brokers and the requested topics, as of the last metadata response.
+/// The brokers and the requested topics, as of the last metadata response. In Kafka 0.10.2: `Cluster`.
 ///
 /// Each refresh creates a new view with a higher version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub(crate) struct ClusterView {
     pub(crate) topics: BTreeMap<String, TopicView>,
 }
 
-/// One topic of a [`ClusterView`].
+/// One topic of a [`ClusterView`]. In Kafka 0.10.2: a list of `PartitionInfo`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TopicView {
     /// The error of the whole topic. Usually there are no partitions then.

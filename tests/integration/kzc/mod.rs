@@ -33,6 +33,8 @@ mod schedulers;
 mod security;
 #[cfg(target_os = "linux")]
 mod terminal;
+#[cfg(target_os = "linux")]
+mod watching;
 mod window_waits;
 mod without_group;
 

@@ -174,6 +174,8 @@ impl RequestHandler {
     }
 
     /// Appends the offsets to the offsets topic. They can be fetched after all replicas have them.
+    ///
+    /// In Kafka 0.10.2: `GroupCoordinator.handleCommitOffsets`.
     fn commit_to_log(
         &self,
         request: &FullCommitRequest,
@@ -206,6 +208,7 @@ impl RequestHandler {
         checked
     }
 
+    /// Returns offsets from the cache of the offsets topic. In Kafka 0.10.2: `GroupCoordinator.handleFetchOffsets`.
     fn offsets_of_log(
         &self,
         request: &FullOffsetFetchRequest,
@@ -257,6 +260,9 @@ impl RequestHandler {
         })
     }
 
+    /// Appends records of a group, waits until the replicas have them, and updates the cache.
+    ///
+    /// In Kafka 0.10.2: `GroupMetadataManager.prepareStoreOffsets` and `DelayedStore`.
     fn store(
         &self,
         group: &str,

@@ -18,6 +18,8 @@ use crate::protocol::{
 
 impl RequestHandler {
     /// Describes topics, and creates missing ones if `auto.create.topics.enable` is set.
+    ///
+    /// In Kafka 0.10.2: `KafkaApis.handleTopicMetadataRequest`.
     pub(crate) fn metadata(
         &self,
         FullMetadataRequest(request): &FullMetadataRequest,

@@ -73,7 +73,7 @@ impl RequestHandler {
         self.append_set(&wanted.topic_partition, &wanted.message_set, acks)
     }
 
-    /// Appends a message set to any topic, even an internal one.
+    /// Appends a message set to any topic, even an internal one. In Kafka 0.9.0: `ReplicaManager.appendMessages`.
     pub(super) fn append_set(
         &self,
         tp: &TopicPartition,
@@ -103,6 +103,8 @@ pub(crate) fn append_set(
 }
 
 /// Checks an append for `wait_for`. The outcome is its first offset or an error, and is final inside `Ok`.
+///
+/// In Kafka 0.9.0: the wait of `ReplicaManager.appendMessages`.
 pub(crate) fn replication(
     state: &ClusterState,
     broker: i32,

@@ -103,6 +103,7 @@ impl RequestHandler {
             .read(|state| state.denied.check(right, name, hides_topics))
     }
 
+    /// Handles one request. In Kafka 0.10.2: `KafkaApis.handle`.
     pub(crate) fn handle(&self, body: &mut Reader<'_>, stop: &StopSignal) -> Reaction {
         let header = match RequestHeader::decode(body) {
             Ok(header) => header,
