@@ -5,6 +5,9 @@ use std::io::{ErrorKind, Read, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+#[cfg(any(windows, test))]
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
 use crate::net::broker::canceller::Canceller;
 use crate::net::broker::silence_timer::SilenceTimer;
 use crate::sync::{self, TcpStream};
@@ -26,8 +29,13 @@ pub(in crate::net) struct DeadlineSocket {
     extension: Option<DeadlineExtension>,
     /// An earlier deadline for one wait.
     pub(crate) interim: Option<Instant>,
-    /// The timeout set on the socket for reads and writes.
+    /// The limit of one wait for the socket. `None` before the first read or write.
     timeout: Option<Duration>,
+    /// Whether the socket is non-blocking, and we wait for it with `poll` instead of setting a timeout.
+    ///
+    /// Windows needs that, because a connection is in an undefined state there once its timeout has expired. For
+    /// example, a write may have sent a part of its bytes, which our next write would send again.
+    uses_poll: bool,
 }
 
 /// How received bytes move a deadline.
@@ -52,6 +60,7 @@ impl DeadlineSocket {
             extension: None,
             interim: None,
             timeout: None,
+            uses_poll: cfg!(windows),
         }
     }
 
@@ -87,13 +96,13 @@ impl DeadlineSocket {
             return true;
         }
         let peeked = self.socket.peek(&mut [0]);
-        if self.socket.set_nonblocking(false).is_err() {
+        if !self.uses_poll && self.socket.set_nonblocking(false).is_err() {
             return true;
         }
         !matches!(peeked, Err(error) if error.kind() == ErrorKind::WouldBlock)
     }
 
-    /// Sets the socket's timeout. Fails with `late` at the deadline.
+    /// Sets the limit of the next wait. Fails with `late` at the deadline.
     fn limit_wait(&mut self, late: &'static str) -> io::Result<()> {
         let remaining = self.interim.unwrap_or(self.deadline) - sync::now();
         if remaining.is_zero() {
@@ -101,11 +110,34 @@ impl DeadlineSocket {
         }
         let wait = Some(remaining.min(self.canceller.longest_wait()).max(SHORTEST));
         if self.timeout != wait {
-            self.socket.set_read_timeout(wait)?;
-            self.socket.set_write_timeout(wait)?;
+            if self.uses_poll {
+                self.socket.set_nonblocking(true)?;
+            } else {
+                self.socket.set_read_timeout(wait)?;
+                self.socket.set_write_timeout(wait)?;
+            }
             self.timeout = wait;
         }
         Ok(())
+    }
+
+    /// Waits until a non-blocking socket is ready, or `timeout` has passed. The next read or write shows which.
+    #[cfg(any(windows, test))]
+    fn await_ready(&self, direction: PollFlags) -> io::Result<()> {
+        if !self.uses_poll {
+            return Ok(());
+        }
+        let socket = &*self.socket;
+        #[cfg(all(test, feature = "embedded"))]
+        let TcpStream::Real(socket) = socket else {
+            return Err(ErrorKind::Unsupported.into());
+        };
+        let timeout = self.timeout.unwrap_or(SHORTEST);
+        let timeout = Timespec::try_from(timeout).map_err(io::Error::other)?;
+        match poll(&mut [PollFd::new(socket, direction)], Some(&timeout)) {
+            Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 
     fn on_received(&mut self, bytes: usize) {
@@ -130,6 +162,8 @@ impl Read for DeadlineSocket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             self.limit_wait("no complete response in time")?;
+            #[cfg(any(windows, test))]
+            self.await_ready(PollFlags::IN)?;
             match (&*self.socket).read(buffer) {
                 Ok(0) if !buffer.is_empty() => {
                     return Err(closed_by_broker());
@@ -149,6 +183,8 @@ impl Write for DeadlineSocket {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         loop {
             self.limit_wait("request not sent in time")?;
+            #[cfg(any(windows, test))]
+            self.await_ready(PollFlags::OUT)?;
             match (&*self.socket).write(bytes) {
                 Err(error) if self.can_retry(&error) => {}
                 result => return result,
@@ -165,12 +201,10 @@ pub(super) fn closed_by_broker() -> io::Error {
     io::Error::new(ErrorKind::UnexpectedEof, "connection closed by the broker")
 }
 
-/// Whether only the socket's own timeout or a signal ended the call.
+/// Whether only the limit of one wait or a signal ended the call. `TimedOut` means that the peer is unreachable.
 fn is_temporary(error: &io::Error) -> bool {
-    match error.kind() {
-        ErrorKind::WouldBlock | ErrorKind::Interrupted => true,
-        // The socket's own timeout on Windows. On other systems, the peer no longer responds.
-        ErrorKind::TimedOut => cfg!(windows),
-        _ => false,
-    }
+    matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted)
 }
+
+#[cfg(test)]
+mod tests;
