@@ -2,6 +2,7 @@
 
 pub(crate) mod address_order;
 mod log_origin;
+pub(crate) mod resolver;
 mod topic_partition;
 
 use std::fmt;

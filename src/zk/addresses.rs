@@ -1,33 +1,10 @@
-//! Resolves the name of a server, which can have the addresses of several servers.
+//! Divides the time of a host among its addresses, and joins their failures.
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use async_io::Timer;
-use futures_lite::future;
-
-use crate::cluster::{BrokerAddress, address_order};
-
-/// Returns the addresses in the order in which to try them.
-pub(super) async fn resolve(
-    server: &BrokerAddress,
-    deadline: Instant,
-) -> io::Result<Vec<SocketAddr>> {
-    let lookup = async {
-        #[cfg(test)]
-        if let Some(addresses) = address_order::tests::addresses_of(server) {
-            return Ok(addresses);
-        }
-        async_net::resolve((server.host.as_str(), server.port)).await
-    };
-    let mut addresses = future::or(lookup, time_out(deadline)).await?;
-    if addresses.is_empty() {
-        return Err(io::Error::other("host has no address"));
-    }
-    address_order::sort(&mut addresses);
-    Ok(addresses)
-}
 
 /// Returns one of `parts` equal parts of `time`.
 pub(super) fn divide(time: Duration, parts: usize) -> Duration {

@@ -9,7 +9,8 @@ use async_net::TcpStream;
 use futures_lite::{AsyncReadExt, AsyncWriteExt, future};
 
 use crate::cluster::BrokerAddress;
-use crate::zk::addresses::{divide, join_reasons, resolve, time_out};
+use crate::cluster::resolver::LATE_LOOKUP;
+use crate::zk::addresses::{divide, join_reasons, time_out};
 use crate::zk::error::OpenError;
 
 /// A Kafka metadata request for an illegal topic, whose name ends with an empty line.
@@ -30,6 +31,8 @@ pub(super) struct ConnectFailures(BTreeMap<String, Diagnosis>);
 enum Diagnosis {
     /// A retry may succeed.
     Failed(String),
+    /// No lookup of its name has ended in time. A retry may succeed.
+    LateLookup,
     /// The KDC is unavailable. A retry may succeed.
     NoTicket(String),
     /// Another kind of server uses the port, so retries are useless.
@@ -39,23 +42,29 @@ enum Diagnosis {
 }
 
 impl ConnectFailures {
-    /// Records a failure. Connects to the server again if the cause is unknown.
+    /// Records a failure. Connects to the `addresses` of the server again if the cause is unknown.
     pub(super) async fn add(
         &mut self,
         server: &BrokerAddress,
+        addresses: &[SocketAddr],
         error: OpenError,
         timeout: Duration,
     ) {
+        let earlier = self.0.get(&server.to_string());
+        let was_resolved = earlier.is_some_and(|it| !matches!(it, Diagnosis::LateLookup));
         let diagnosis = match error {
+            // The server has failed after an earlier lookup, so a faster lookup would not help.
+            OpenError::LateLookup if was_resolved => return,
+            OpenError::LateLookup => Ok(Diagnosis::LateLookup),
             OpenError::Diagnosed(reason) => Ok(Diagnosis::Failed(reason)),
             OpenError::NoTicket(reason) => Ok(Diagnosis::NoTicket(reason)),
             OpenError::Rejected(reason) => Ok(Diagnosis::Rejected(reason)),
-            _ => diagnose(server, timeout).await,
+            _ => diagnose(addresses, timeout).await,
         };
         let diagnosis = match diagnosis {
             Ok(diagnosis) => diagnosis,
             // An earlier failure is more exact than a timeout, which may have been too short.
-            Err(error) if error.kind() == io::ErrorKind::TimedOut && self.has(server) => return,
+            Err(error) if error.kind() == io::ErrorKind::TimedOut && was_resolved => return,
             Err(error) => Diagnosis::Failed(reason(&error)),
         };
         self.0.insert(server.to_string(), diagnosis);
@@ -81,6 +90,12 @@ impl ConnectFailures {
             .any(|it| matches!(it, Diagnosis::Rejected(_) | Diagnosis::NoTicket(_)))
         {
             self.to_string()
+        } else if self
+            .0
+            .values()
+            .any(|it| matches!(it, Diagnosis::LateLookup))
+        {
+            format!("{self}; check the name servers, or raise zookeeper.connection.timeout.ms")
         } else {
             format!("{self}; check zookeeper.connect")
         }
@@ -109,6 +124,7 @@ impl fmt::Display for ConnectFailures {
                 Diagnosis::Failed(reason)
                 | Diagnosis::NoTicket(reason)
                 | Diagnosis::Rejected(reason) => write!(f, "{separator}{server}: {reason}")?,
+                Diagnosis::LateLookup => write!(f, "{separator}{server}: {LATE_LOOKUP}")?,
                 Diagnosis::OtherService(service) => {
                     write!(f, "{separator}{server} {service}")?;
                 }
@@ -118,10 +134,9 @@ impl fmt::Display for ConnectFailures {
     }
 }
 
-/// Diagnoses each address of `server`. Fails if none responds in time.
-async fn diagnose(server: &BrokerAddress, timeout: Duration) -> io::Result<Diagnosis> {
+/// Diagnoses each address of a server. Fails if none responds in time.
+async fn diagnose(addresses: &[SocketAddr], timeout: Duration) -> io::Result<Diagnosis> {
     let deadline = Instant::now() + timeout;
-    let addresses = resolve(server, deadline).await?;
     let mut errors = Vec::new();
     for (index, address) in addresses.iter().enumerate() {
         let remaining = deadline.saturating_duration_since(Instant::now());

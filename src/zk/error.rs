@@ -93,6 +93,8 @@ pub(super) enum OpenError {
     SessionRefused,
     /// An old server closed the connection at a request that the next attempt omits.
     Interrupted,
+    /// The lookup of the host's name is still running.
+    LateLookup,
     /// The cause needs a diagnosis.
     Failed(String),
     /// The cause is known, and a retry may succeed.

@@ -6,10 +6,11 @@ mod tls_tunnel;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use async_io::Timer;
 use async_net::TcpStream;
-use futures_lite::{AsyncReadExt, AsyncWriteExt};
+use futures_lite::{AsyncReadExt, AsyncWriteExt, future};
 use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions};
 
 use crate::cluster::BrokerAddress;
@@ -25,6 +26,9 @@ const UNUSED_VERSION: i32 = i32::MAX - 1;
 
 /// The only command that servers allow by default.
 const STATUS_COMMAND: &[u8] = b"srvr";
+
+/// The least time for a step of `unless_silent`, even in a very short session.
+const SHORTEST_STEP: Duration = Duration::from_secs(1);
 
 const CHECK_LOGIN: &str = "check zookeeper.sasl.jaas.config or the JAAS file";
 
@@ -163,15 +167,17 @@ async fn connect_once(
     let (mut endpoint, mut tunnel) = (address.to_string(), None);
     let tls = credentials.tls.as_ref();
     if tls.is_some() || exchange.is_some() {
-        let opened = tunnel
-            .insert(TlsTunnel::open(server, address, tls, exchange, &session.executor).await?);
+        let opening = TlsTunnel::open(server, address, tls, exchange, &session.executor);
+        let opened = tunnel.insert(unless_silent(session, Box::pin(opening)).await??);
         connector = connector.with_tls(opened.options.clone());
         endpoint = format!("tcp+tls://{}", opened.address);
     }
     // Checked first, because a server that is still starting closes connections too.
     let rejects_silently = credentials.login.is_some()
         && credentials.tls.is_none()
-        && is_serving_3_4(address).await.unwrap_or(false);
+        && unless_silent(session, is_serving_3_4(address))
+            .await?
+            .unwrap_or(false);
     let start = Instant::now();
     let error = match connector
         .connect(&format!("{endpoint}{}", session.connect.chroot()))
@@ -197,6 +203,21 @@ async fn connect_once(
         (Error::NoHosts, Some(tunnel)) => tunnel.failure(tls).await,
         (error, _) => error.into(),
     })
+}
+
+/// Limits a `step` of up to three round trips to the session timeout.
+///
+/// zookeeper-client notices a silent server only in its own steps. In ours, that server would count as slow, and delay
+/// the other hosts with ever longer attempts.
+async fn unless_silent<T>(
+    session: &ZkSession,
+    step: impl Future<Output = T>,
+) -> Result<T, OpenError> {
+    let silent = async {
+        Timer::after(session.timeout().max(SHORTEST_STEP)).await;
+        Err(OpenError::Failed("no response".into()))
+    };
+    future::or(async { Ok(step.await) }, silent).await
 }
 
 fn configure(mut connector: Connector, credentials: &ZooKeeperCredentials) -> Connector {

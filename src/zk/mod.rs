@@ -18,6 +18,7 @@
 //! - `link`: the trait of a connection, which tests replace by a server in memory, and the window of its requests
 //! - `supervisor`, `socket_link`: keeps a session, and sends requests over one socket
 //! - `shutdown_limit`: the time limit of a shutdown, which also shortens the waits for one server
+//! - `lookups`, `slow_hosts`: more time for a slow lookup of a name, and for a slow handshake
 //! - `addresses`, `diagnosis`: the addresses of a server's name, and why no connection could be opened
 //! - `login`, `access`: TLS and logins, the ACLs of new nodes, and the causes of denied requests
 //! - `watches`, `watch_request`: the watches of a session, over any number of links
@@ -51,9 +52,11 @@ mod event_queue;
 mod link;
 #[cfg(feature = "security")]
 mod login;
+mod lookups;
 mod request;
 mod session;
 mod shutdown_limit;
+mod slow_hosts;
 mod socket_link;
 mod supervisor;
 mod watch_request;

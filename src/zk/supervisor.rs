@@ -7,16 +7,19 @@ use crossbeam_channel::Sender;
 use futures_lite::future;
 use zookeeper_client::{SessionInfo, SessionState};
 
+use crate::cluster::resolver::LATE_LOOKUP;
 use crate::cluster::{BrokerAddress, address_order};
 use crate::error::Error;
 use crate::thread::ignore_panic;
-use crate::zk::addresses::{divide, resolve};
+use crate::zk::addresses::divide;
 use crate::zk::diagnosis::ConnectFailures;
 use crate::zk::error::OpenError;
 use crate::zk::event::{SessionEvent, ZkEvent};
 use crate::zk::link::Link;
+use crate::zk::lookups::Lookups;
 use crate::zk::session::ZkSession;
 use crate::zk::shutdown_limit::SHUTDOWN_SILENCE;
+use crate::zk::slow_hosts::SlowHosts;
 use crate::zk::socket_link::{OwnedLink, SocketLink, open};
 
 /// Pause between attempts to connect, until the lease ends.
@@ -71,6 +74,8 @@ async fn supervise(session: Arc<ZkSession>, report: Sender<Result<(), Error>>) {
     let mut supervisor = Supervisor {
         session,
         hosts,
+        lookups: Lookups::default(),
+        slow_hosts: SlowHosts::default(),
         generation: 0,
     };
     match supervisor.begin().await {
@@ -89,6 +94,8 @@ struct Supervisor {
     session: Arc<ZkSession>,
     /// The hosts in a cycle without end.
     hosts: Box<dyn Iterator<Item = BrokerAddress> + Send>,
+    lookups: Lookups,
+    slow_hosts: SlowHosts,
     generation: u64,
 }
 
@@ -111,8 +118,9 @@ impl Supervisor {
                 break;
             };
             match self.attempt(&server, None, time).await {
-                Ok(owned) => match self.has_chroot(&owned, remaining(deadline)).await {
+                Ok(mut owned) => match self.has_chroot(&owned, remaining(deadline)).await {
                     Some(true) => {
+                        renew_after_slow_handshake(&mut owned, remaining(deadline)).await;
                         self.adopt(&owned);
                         return Ok(owned);
                     }
@@ -130,7 +138,8 @@ impl Supervisor {
                 Err(OpenError::Failed(_)) if time < SHORTEST_ATTEMPT && failures.has(&server) => {}
                 Err(error) => {
                     let max_wait = remaining(deadline).min(MAX_RETRY_DELAY);
-                    failures.add(&server, error, max_wait).await;
+                    let addresses = self.lookups.last_addresses(&server);
+                    failures.add(&server, addresses, error, max_wait).await;
                 }
             }
             if failures.are_final(servers) || remaining(deadline) <= RETRY_DELAY {
@@ -278,9 +287,13 @@ impl Supervisor {
         loop {
             let server = self.hosts.next()?;
             match self.attempt(&server, info.cloned(), Duration::MAX).await {
-                Ok(owned) => return Some(owned),
+                Ok(mut owned) => {
+                    renew_after_slow_handshake(&mut owned, Duration::MAX).await;
+                    return Some(owned);
+                }
                 Err(OpenError::SessionRefused) if info.is_some() => return None,
                 Err(OpenError::SessionRefused | OpenError::Interrupted) => {}
+                Err(OpenError::LateLookup) => log::debug!("zookeeper {server}: {LATE_LOOKUP}"),
                 Err(OpenError::Rejected(reason)) => {
                     let reason = format!("{server}: {reason}");
                     self.emit(SessionEvent::LoginFailed { reason });
@@ -315,16 +328,17 @@ impl Supervisor {
         mut limit: Duration,
     ) -> Result<OwnedLink, OpenError> {
         let start = Instant::now();
-        let addresses = resolve(
-            server,
-            start + self.attempt_time(1, info.is_some()).min(limit),
-        )
-        .await;
-        let addresses = addresses.map_err(|error| OpenError::Failed(error.to_string()))?;
+        let host_time = self.attempt_time(1, info.is_some());
+        let lookup_deadline = start + host_time.min(limit);
+        let addresses = self.lookups.resolve(server, lookup_deadline).await?;
+        let without_contact = self.session.last_contact().elapsed();
+        let factor = self
+            .slow_hosts
+            .begin_attempt(server, without_contact, self.session.timeout());
         if self.session.connect.len() > 1 {
             // The addresses share the time of their host, or the other hosts would get theirs too late.
             let least = SHORTEST_ATTEMPT.saturating_mul(addresses.len().try_into().unwrap_or(1));
-            limit = limit.min(self.attempt_time(1, info.is_some()).max(least));
+            limit = limit.min(host_time.max(least).saturating_mul(factor));
         }
         let mut failures = Vec::new();
         for (index, &address) in addresses.iter().enumerate() {
@@ -335,11 +349,17 @@ impl Supervisor {
             );
             let max_wait = self
                 .attempt_time(untried, info.is_some())
+                .saturating_mul(factor)
                 .min(divide(remaining, untried));
+            let began = Instant::now();
             let (session, info) = (&self.session, info.clone());
             let opening = open(server, address, session, info, self.generation, max_wait);
             // A debug build copies this large future in each caller, which can overflow the stack.
-            match Box::pin(opening).await {
+            let result = Box::pin(opening).await;
+            if began.elapsed() >= max_wait {
+                self.slow_hosts.on_cut_off(server, factor);
+            }
+            match result {
                 Err(
                     error @ (OpenError::Failed(_)
                     | OpenError::Diagnosed(_)
@@ -359,7 +379,7 @@ impl Supervisor {
         Err(OpenError::of_all(failures))
     }
 
-    /// Returns the time for one of the `untried` addresses of a host.
+    /// Returns the usual time for one of the `untried` addresses of a host.
     fn attempt_time(&self, untried: usize, resumes: bool) -> Duration {
         let timeout = self.session.timeout();
         // Every host gets an attempt before the session expires, even if all of them hang.
@@ -390,7 +410,10 @@ impl Supervisor {
     }
 
     /// Starts to restore the watches of the session on the link, and makes the link available to calls at once.
-    fn adopt(&self, owned: &OwnedLink) {
+    fn adopt(&mut self, owned: &OwnedLink) {
+        // The link can last for days, after which the hosts may have other addresses and speeds.
+        self.lookups = Lookups::default();
+        self.slow_hosts = SlowHosts::default();
         let link = Arc::clone(&owned.link);
         // Without a sync, a lagging server could return older data than the session has read before.
         // Requests over one link stay in order, so nothing needs to wait for the response.
@@ -474,6 +497,24 @@ impl Supervisor {
     fn emit(&self, event: SessionEvent) {
         self.session.events.emit(ZkEvent::Session(event));
     }
+}
+
+/// Renews the lease of a new link if its handshake has used up much of it.
+///
+/// The lease counts from the start of the handshake. If it ended before the response to the first heartbeat,
+/// `watch_over` would drop this link, and each later one. It still does so if the server does not respond here.
+async fn renew_after_slow_handshake(owned: &mut OwnedLink, max_wait: Duration) {
+    let silence_limit = owned.link.client.session_timeout() * 2 / 5;
+    if owned.opened.elapsed() < silence_limit {
+        return;
+    }
+    let renew = async {
+        let sent = Instant::now();
+        if owned.link.client.sync("/").await.is_ok() {
+            owned.opened = sent;
+        }
+    };
+    future::or(renew, pause(max_wait.min(silence_limit))).await;
 }
 
 /// Restores the watches on a new link, and retries the `postponed` ones until the link is dropped.

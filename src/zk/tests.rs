@@ -6,6 +6,8 @@ mod closing;
 pub(crate) mod in_memory;
 pub(crate) mod servers;
 mod sessions;
+mod slow_handshakes;
+mod slow_lookups;
 mod slow_server;
 mod throttling;
 mod watching;
@@ -33,13 +35,17 @@ fn connect(server: &dyn TestZooKeeper, session: u64) -> Connected {
 }
 
 fn connect_to(connect: &str, session: u64) -> Connected {
-    let config = ZkConfig {
+    let timeout = Duration::from_millis(session);
+    ZkClient::connect(config(connect, timeout, timeout)).unwrap()
+}
+
+fn config(connect: &str, session_timeout: Duration, connection_timeout: Duration) -> ZkConfig {
+    ZkConfig {
         connect: connect.into(),
-        session_timeout: Duration::from_millis(session),
-        connection_timeout: Duration::from_millis(session),
+        session_timeout,
+        connection_timeout,
         security: Default::default(),
-    };
-    ZkClient::connect(config).unwrap()
+    }
 }
 
 /// Waits for the event and skips others.

@@ -1,0 +1,75 @@
+//! Resolves the names of the servers. One name can have the addresses of several servers.
+//!
+//! If the first name server is silent, each lookup takes 5 s, which is longer than an attempt to connect. So a late
+//! lookup keeps running while we try the other hosts, and the next attempt at its host uses the result.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use async_channel::Receiver;
+use async_io::Timer;
+use futures_lite::future;
+
+use crate::cluster::resolver::{self, LookupResult};
+use crate::cluster::{BrokerAddress, address_order};
+use crate::zk::error::OpenError;
+
+/// The lookups since the last connection.
+#[derive(Default)]
+pub(super) struct Lookups {
+    /// The lookups whose result no attempt has used yet.
+    late: BTreeMap<BrokerAddress, Receiver<LookupResult>>,
+    last_addresses: BTreeMap<BrokerAddress, Vec<SocketAddr>>,
+}
+
+impl Lookups {
+    /// Returns the addresses in the order in which to try them. Each result serves once, because a server can move.
+    pub(super) async fn resolve(
+        &mut self,
+        server: &BrokerAddress,
+        deadline: Instant,
+    ) -> Result<Vec<SocketAddr>, OpenError> {
+        let lookup = async {
+            let result = self.look_up(server).await;
+            result.map_err(|error| OpenError::Diagnosed(error.to_string()))
+        };
+        let late = async {
+            Timer::at(deadline).await;
+            Err(OpenError::LateLookup)
+        };
+        let mut addresses = future::or(lookup, late).await?;
+        if addresses.is_empty() {
+            return Err(OpenError::Diagnosed("host has no address".into()));
+        }
+        address_order::sort(&mut addresses);
+        self.last_addresses
+            .insert(server.clone(), addresses.clone());
+        Ok(addresses)
+    }
+
+    /// Returns the addresses that were tried last. The diagnosis of a failure has no time for another slow lookup.
+    pub(super) fn last_addresses(&self, server: &BrokerAddress) -> &[SocketAddr] {
+        self.last_addresses.get(server).map_or(&[], Vec::as_slice)
+    }
+
+    /// Waits for the late lookup of `server`, or else for a new one. If the caller stops waiting, it stays in `late`.
+    async fn look_up(&mut self, server: &BrokerAddress) -> LookupResult {
+        if let Some(addresses) = resolver::without_lookup(server) {
+            return Ok(addresses);
+        }
+        let lookup = match self.late.get(server) {
+            Some(late) => late.clone(),
+            None => {
+                let (sender, lookup) = async_channel::bounded(1);
+                resolver::start(server, move |result| drop(sender.try_send(result)))?;
+                self.late.insert(server.clone(), lookup.clone());
+                lookup
+            }
+        };
+        let result = lookup.recv().await;
+        self.late.remove(server);
+        result.map_err(io::Error::other)?
+    }
+}
