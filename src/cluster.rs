@@ -3,6 +3,7 @@
 pub(crate) mod address_order;
 mod log_origin;
 pub(crate) mod resolver;
+pub(crate) mod slow_lookups;
 mod topic_partition;
 
 use std::fmt;

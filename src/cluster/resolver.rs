@@ -25,6 +25,11 @@ pub(crate) fn start(
     name: &BrokerAddress,
     on_result: impl FnOnce(LookupResult) + Send + 'static,
 ) -> io::Result<()> {
+    #[cfg(all(test, feature = "embedded"))]
+    if let Some((result, time)) = crate::tests::simulator::look_up(name) {
+        crate::tests::simulator::spawn_after(time, move || on_result(result));
+        return Ok(());
+    }
     let name = name.clone();
     thread::Builder::new()
         // Without the host: a peer chooses it, and a zero byte in a thread name panics.

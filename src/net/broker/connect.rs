@@ -1,14 +1,14 @@
 //! Resolves a broker's host name and connects to it, with a timeout and cancellation.
 
-use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
-use std::{io, thread};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 
-use crate::cluster::BrokerAddress;
+use crate::cluster::resolver::{self, LATE_LOOKUP, LookupResult};
+use crate::cluster::{BrokerAddress, slow_lookups};
 use crate::net::broker::canceller::Canceller;
 use crate::sync::{self, TcpStream};
 
@@ -24,28 +24,26 @@ pub(super) fn resolve(
     timeout: Duration,
     canceller: &Canceller,
 ) -> io::Result<Vec<SocketAddr>> {
-    #[cfg(test)]
-    if let Some(targets) = crate::cluster::address_order::tests::addresses_of(address) {
+    if let Some(targets) = resolver::without_lookup(address).or_else(|| slow_lookups::get(address))
+    {
         return Ok(targets);
     }
+    let deadline = sync::now() + timeout;
     #[cfg(all(test, feature = "embedded"))]
-    if let Some(resolved) = crate::tests::simulator::in_network(|it| it.resolve(address)) {
+    if let Some((resolved, Duration::ZERO)) = crate::tests::simulator::look_up(address) {
         return resolved;
     }
-    if let Ok(ip) = address.host.parse::<IpAddr>() {
-        return Ok(vec![SocketAddr::new(ip, address.port)]);
-    }
-    let deadline = sync::now() + timeout;
-    let response = start_resolver(address)?;
+    let response = start_lookup(address)?;
     loop {
+        // The lookup of an earlier attempt can end before ours.
+        if let Some(targets) = slow_lookups::get(address) {
+            return Ok(targets);
+        }
         let now = sync::now();
         if now >= deadline {
-            return Err(io::Error::new(
-                ErrorKind::TimedOut,
-                "host name not resolved in time",
-            ));
+            return Err(io::Error::new(ErrorKind::TimedOut, LATE_LOOKUP));
         }
-        match response.recv_deadline(deadline.min(now + SLICE)) {
+        match sync::receive(&response, deadline.min(now + SLICE)) {
             // The standard library sets no specific kind.
             Ok(resolved) => {
                 return resolved.map_err(|error| io::Error::new(ErrorKind::NotFound, error));
@@ -56,18 +54,18 @@ pub(super) fn resolve(
     }
 }
 
-/// Resolves the host name in a detached thread. The system's resolver has no timeout and cannot be cancelled.
-fn start_resolver(address: &BrokerAddress) -> io::Result<Receiver<io::Result<Vec<SocketAddr>>>> {
+/// Starts a lookup. If it is slow, its result also serves the next connections.
+fn start_lookup(address: &BrokerAddress) -> io::Result<Receiver<LookupResult>> {
     let (sender, response) = bounded(1);
-    let target = (address.host.clone(), address.port);
-    thread::Builder::new()
-        // Without the host: a peer chooses it, and a zero byte in a thread name panics.
-        .name(String::from("resolver"))
-        .spawn(move || {
-            let resolved = target.to_socket_addrs().map(Iterator::collect);
-            // The caller may have timed out.
-            drop(sender.send(resolved));
-        })?;
+    let name = address.clone();
+    let began = sync::now();
+    resolver::start(address, move |resolved| {
+        if let Ok(targets) = &resolved {
+            slow_lookups::record(&name, targets, began);
+        }
+        // The caller may have timed out.
+        drop(sender.send(resolved));
+    })?;
     Ok(response)
 }
 

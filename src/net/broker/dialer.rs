@@ -17,7 +17,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::cluster::{BrokerAddress, address_order};
+use crate::cluster::{BrokerAddress, address_order, slow_lookups};
 use crate::error::{Error, ErrorCode};
 use crate::net::broker::address_attempts::{AddressAttempt, AddressAttempts, CONNECTING, is_final};
 use crate::net::broker::canceller::Canceller;
@@ -152,17 +152,19 @@ impl Dialer {
 
     /// Tries the IP addresses of the broker's name, or of its replacement in `broker.address.map`.
     fn try_addresses(&mut self, timeout: Duration) -> Result<Connection, Error> {
-        let deadline = sync::now() + timeout;
+        let began = sync::now();
         let reachable = self.options.address_map.reachable(&self.address);
-        let targets = resolve(reachable.unwrap_or(&self.address), timeout, &self.canceller);
+        let name = reachable.unwrap_or(&self.address).clone();
+        let targets = resolve(&name, timeout, &self.canceller);
         let targets = targets.map_err(|source| self.explain(self.not_connected(source)))?;
-        let mut attempts = AddressAttempts::new(targets, deadline);
+        let mut attempts = AddressAttempts::new(targets, began + timeout);
         while let Some(attempt) = attempts.next_attempt() {
             match self.open(attempt) {
                 Ok(connection) => return Ok(connection),
                 Err(error) => attempts.on_failure(attempt, self.explain(error)),
             }
         }
+        slow_lookups::on_failure(&name, began);
         let no_address = || io::Error::new(ErrorKind::NotFound, "host has no address");
         Err(attempts
             .into_failure()
@@ -441,3 +443,7 @@ fn is_unreachable(kind: ErrorKind) -> bool {
         ConnectionRefused | HostUnreachable | NetworkUnreachable | NotFound | TimedOut
     )
 }
+
+#[cfg(test)]
+#[cfg(feature = "embedded")]
+mod tests;

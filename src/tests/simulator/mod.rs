@@ -33,7 +33,9 @@ pub(crate) use shuttle::thread::JoinHandle;
 pub(crate) use sockets::{TcpListener, TcpStream};
 #[cfg(feature = "embedded")]
 pub(crate) use {
-    network::{FOREVER, NetworkFault, Route, in_network, network, simulate_seed},
+    network::{
+        FOREVER, NetworkFault, Route, in_network, look_up, network, simulate_seed, spawn_after,
+    },
     scheduler::{host, set_host, sleep_until},
     shared_link::SharedLink,
     simulated_cluster::{RequestTap, SimulatedCluster, set_tap, tap},
