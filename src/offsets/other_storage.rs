@@ -24,7 +24,7 @@ use crate::sync;
 use crate::thread::StopSignal;
 use crate::zk::{ZkClient, ZkConfig};
 
-/// The longest wait for one response of a coordinator, which the group does not need otherwise.
+/// The usual wait for one response of a coordinator, which the group does not need otherwise.
 const COORDINATOR_WAIT: Duration = Duration::from_secs(3);
 
 /// Time in which a failed search is repeated, if the member would skip messages otherwise.
@@ -54,6 +54,7 @@ impl OtherStorage {
             other: self,
             context: context.clone(),
             searched: Mutex::default(),
+            coordinator_wait: Mutex::new(COORDINATOR_WAIT),
         })
     }
 
@@ -68,11 +69,14 @@ impl OtherStorage {
         &self,
         partitions: &[TopicPartition],
         context: &Context,
+        coordinator_wait: Duration,
         stop: &StopSignal,
     ) -> Result<Vec<Found>, Error> {
         let config = &context.config;
         let zk = match self {
-            Self::Kafka(directory) => return read_kafka(directory, partitions, context, stop),
+            Self::Kafka(directory) => {
+                return read_kafka(directory, partitions, context, coordinator_wait, stop);
+            }
             Self::ZooKeeper(Some(zk)) => Arc::clone(zk),
             Self::ZooKeeper(None) if config.zookeeper_connect().is_none() => {
                 return Ok(Vec::new());
@@ -113,6 +117,7 @@ fn read_kafka(
     directory: &Arc<dyn BrokerDirectory>,
     partitions: &[TopicPartition],
     context: &Context,
+    coordinator_wait: Duration,
     stop: &StopSignal,
 ) -> Result<Vec<Found>, Error> {
     let mut found = Vec::new();
@@ -123,7 +128,7 @@ fn read_kafka(
     {
         return Ok(found);
     }
-    let mut options = CoordinatorOptions::of(&context.config).within(COORDINATOR_WAIT);
+    let mut options = CoordinatorOptions::of(&context.config).within(coordinator_wait);
     options.rounds = 1;
     let channel = OffsetChannel::new(Arc::clone(directory), options);
     let results = channel.fetch(partitions, &CallEnd::at(stop))?;
@@ -157,6 +162,8 @@ struct ComparedOffsets<S> {
     context: Context,
     /// The partitions of the last assignment that had no offset. They need no second search or report.
     searched: Mutex<BTreeSet<TopicPartition>>,
+    /// The limit for one response of a coordinator. It grows after a search has failed a rebalance.
+    coordinator_wait: Mutex<Duration>,
 }
 
 impl<S> ComparedOffsets<S> {
@@ -169,6 +176,9 @@ impl<S> ComparedOffsets<S> {
                 return Err(Error::Closed);
             }
             if error.is_retriable() && must_prevent_skip {
+                // The member cannot start without this search, and a slow coordinator would fail each short one.
+                *self.coordinator_wait.lock() =
+                    self.context.config.offsets_channel_socket_timeout();
                 return Err(error);
             }
             self.log_failure(&error, &offsets);
@@ -192,8 +202,11 @@ impl<S> ComparedOffsets<S> {
 
     fn read_with_retries(&self, partitions: &[TopicPartition], stop: &StopSignal) -> SearchResult {
         let deadline = sync::now() + RETRY_TIME;
+        let coordinator_wait = *self.coordinator_wait.lock();
         loop {
-            let read = self.other.read(partitions, &self.context, stop);
+            let read = self
+                .other
+                .read(partitions, &self.context, coordinator_wait, stop);
             let (mut offsets, mut failures) = (Offsets::new(), Vec::new());
             for result in read.unwrap_or_else(|error| vec![Err(error)]) {
                 match result {

@@ -260,6 +260,21 @@ fn a_failed_search_of_the_other_storage_is_repeated() {
 }
 
 #[test]
+fn a_necessary_search_waits_for_a_slow_coordinator() {
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V0_8_2), 1);
+        let single = || largest(&cluster).dual_commit_enabled(false);
+        connect(single().offsets_storage(OffsetsStorage::Kafka))
+            .commit_offsets_for([(orders(0), 1)])
+            .unwrap();
+        network(|it| it.round_trip = seconds(4));
+        let job = connect(single().stop_at_end(true).fail_on_data_loss(true));
+        let error = job.create_message_stream(TOPIC).err().unwrap().chain();
+        assert!(error.contains("orders/0 at 1"), "{error}");
+    });
+}
+
+#[test]
 fn a_hidden_topic_continues_at_its_stored_offset() {
     for &version in &BrokerVersion::VARIANTS[1..7] {
         simulate(move || {
