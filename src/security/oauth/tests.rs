@@ -20,7 +20,7 @@ use crate::config::{ConsumerConfig, ConsumerConfigBuilder};
 use crate::net::fake_broker::closed_port;
 use crate::security::keys::{LOGIN_HANDLER, TOKEN_URL};
 use crate::security::{Login, Security};
-use crate::support::{CLIENT_SECRET, LIMIT, OAUTH_PACKAGE, TokenEndpoint, security_fixture};
+use crate::support::{CLIENT_SECRET, LIMIT, OAUTH_PACKAGE, Relay, TokenEndpoint, security_fixture};
 
 const JAAS: &str = "sasl.jaas.config";
 const HOUR: Duration = Duration::from_secs(3600);
@@ -237,6 +237,22 @@ fn a_refused_connection_or_failed_callback_is_not_busy() {
         let failure = token(&security(config)).unwrap_err();
         assert!(matches!(failure, TokenFailure::Temporary(_)), "{failure:?}");
     }
+}
+
+#[test]
+fn a_slow_endpoint_serves_a_later_login() {
+    let endpoint = TokenEndpoint::start(HOUR);
+    let url: http::Uri = endpoint.url().parse().unwrap();
+    let relay = Relay::start(url.port_u16().unwrap());
+    let url = format!("https://{}/token", relay.connect_string());
+    let security = security(client(&endpoint, "").set(TOKEN_URL, url));
+    relay.stall(true);
+    for _ in 0..3 {
+        token_within(&security, Duration::from_millis(50), false).unwrap_err();
+    }
+    relay.stall(false);
+    token(&security).unwrap();
+    assert_eq!(endpoint.requests().len(), 1);
 }
 
 #[test]
