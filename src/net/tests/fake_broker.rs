@@ -1,6 +1,6 @@
 //! A broker for tests, which listens on a free local port and has one handler per API.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
@@ -51,8 +51,10 @@ struct Shared {
 #[derive(Default)]
 struct FakeBrokerState {
     is_closed: bool,
-    /// One for each connection so far.
-    streams: Vec<TcpStream>,
+    /// The number of connections so far.
+    connections: usize,
+    /// A second handle of each open connection, by its number.
+    streams: BTreeMap<usize, TcpStream>,
     received: Vec<RequestHeader>,
 }
 
@@ -129,7 +131,7 @@ impl FakeBroker {
 
     /// The number of connections so far.
     pub(crate) fn connections(&self) -> usize {
-        self.shared.state.lock().streams.len()
+        self.shared.state.lock().connections
     }
 
     /// The headers of all requests so far.
@@ -139,7 +141,7 @@ impl FakeBroker {
 
     /// Closes all connections, as a broker does with idle ones, and keeps listening.
     pub(crate) fn hang_up(&self) {
-        for stream in &self.shared.state.lock().streams {
+        for stream in self.shared.state.lock().streams.values() {
             drop(stream.shutdown(Shutdown::Both));
         }
     }
@@ -202,10 +204,16 @@ fn accept(listener: &TcpListener, shared: &Arc<Shared>) {
         if state.is_closed {
             break;
         }
-        state.streams.push(stream.try_clone().unwrap());
+        let number = state.connections;
+        state.connections += 1;
+        state.streams.insert(number, stream.try_clone().unwrap());
         drop(state);
         let shared = Arc::clone(shared);
-        threads.push(spawn(move || serve(stream, &shared)));
+        threads.push(spawn(move || {
+            serve(stream, &shared);
+            // The second handle would keep a file open, and hold back a reset.
+            shared.state.lock().streams.remove(&number);
+        }));
     }
     for thread in threads {
         drop(thread.join());
@@ -226,29 +234,11 @@ fn serve(mut stream: TcpStream, shared: &Shared) {
                 SockRef::from(&stream)
                     .set_linger(Some(Duration::ZERO))
                     .unwrap();
-                forget(&stream, shared);
                 return;
             }
         }
     }
     drop(stream.shutdown(Shutdown::Both));
-}
-
-/// Drops the broker's own handle, so that closing the stream closes the connection.
-fn forget(stream: &std::net::TcpStream, shared: &Shared) {
-    let peer = stream.peer_addr().unwrap();
-    let mut state = shared.state.lock();
-    for kept in &mut state.streams {
-        if matches!(kept, TcpStream::Real(it) if it.peer_addr().ok() == Some(peer)) {
-            *kept = unconnected();
-        }
-    }
-}
-
-fn unconnected() -> TcpStream {
-    Socket::new(Domain::IPV4, Type::STREAM, None)
-        .unwrap()
-        .into()
 }
 
 fn receive(stream: &mut TcpStream, shared: &Shared) -> Option<Received> {
