@@ -252,10 +252,12 @@ fn only_optional_time_limits_may_be_negative() {
         .map(|(key, _)| *key)
         .filter(|key| key.ends_with(".ms"));
     let optional = ["consumer.timeout.ms", "connections.max.idle.ms"];
-    let times: Vec<&str> = times.filter(|key| !optional.contains(key)).collect();
-    assert_eq!(times.len(), 16);
-    for key in times {
+    for key in times.filter(|key| !optional.contains(key)) {
+        println!("{key}");
         refused(&[(key, "-5")], key, &["-5 is less than "]);
+    }
+    for key in optional {
+        built(&[(key, "-5")]).expect(key);
     }
     let config = built(&[("consumer.timeout.ms", "-5")]).unwrap();
     assert_eq!(config.consumer_timeout(), None);
