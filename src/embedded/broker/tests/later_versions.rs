@@ -581,7 +581,7 @@ fn a_fetch_that_waited_returns_an_older_high_watermark() {
 }
 
 #[test]
-fn a_fetch_session_with_many_partitions_is_fast() {
+fn a_fetch_session_accepts_40_000_partitions() {
     // Quadratic time would block the other clients of the broker.
     // The only bound of this test is the client's timeout of 20 s.
     let cluster = start(BrokerVersion::V2_3);
