@@ -43,7 +43,8 @@ impl Output<File> {
     pub(crate) fn is_closed(&self) -> bool {
         let sink = self.sink.lock();
         let gone = PollFlags::ERR | PollFlags::HUP;
-        let mut polled = [PollFd::new(&*sink, PollFlags::empty())];
+        // macOS ignores a file for which we request no event. A full pipe lacks `OUT` too, so only `gone` counts.
+        let mut polled = [PollFd::new(&*sink, PollFlags::OUT)];
         match poll(&mut polled, Some(&Timespec::default())) {
             Ok(_) => polled.iter().any(|fd| fd.revents().intersects(gone)),
             Err(_) => false,
@@ -136,7 +137,10 @@ impl<W: Write> Output<W> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::fd::OwnedFd;
+
     use kafka_zk_consumer::Headers;
+    use rustix::io::ioctl_fionbio;
 
     use super::*;
     use crate::cli::commands::consume::output_format::{FieldFormat, OutputField};
@@ -201,6 +205,19 @@ mod tests {
         let (written, result) = output.write(records(10, &value), &mut Vec::new());
         assert_eq!(result.unwrap_err().kind(), io::ErrorKind::BrokenPipe);
         assert_eq!((written, output.written()), (2, 2));
+    }
+
+    #[test]
+    fn neither_an_empty_nor_a_full_pipe_is_closed() {
+        let (_reader, writer) = io::pipe().unwrap();
+        let pipe = File::from(OwnedFd::from(writer));
+        ioctl_fionbio(&pipe, true).unwrap();
+        let format = OutputFormat::Fields(FieldFormat::of(&[OutputField::Value]));
+        let output = Output::new(pipe, format, OnBadMessage::Fail);
+        assert!(!output.is_closed());
+        let filled = io::copy(&mut io::repeat(0), &mut *output.sink.lock());
+        assert_eq!(filled.unwrap_err().kind(), io::ErrorKind::WouldBlock);
+        assert!(!output.is_closed());
     }
 
     #[test]
