@@ -1,7 +1,7 @@
 //! Signals and closed pipes.
 
 use std::io::Write;
-use std::{fs, thread};
+use std::{fs, io, thread};
 
 use rustix::io::ioctl_fionread;
 use rustix::process::Signal;
@@ -122,14 +122,24 @@ fn a_signalled_producer_sends_all_lines_that_it_has_read() {
     let log_end = || cluster.describe().partition("orders", 0).unwrap().log_end;
     // More than a batch and a pipe, and less than the tool reads ahead.
     let lines = format!("{}\n", "x".repeat(999)).repeat(3_000);
+    let words = words(&cluster, "produce", &[]);
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
     for (rest, status) in [("", 0), ("part", 1)] {
         let before = log_end();
-        let mut running = Running::on(&cluster, "produce", &[]);
-        let mut input = running.child().stdin.take().unwrap();
-        input
-            .write_all(format!("{lines}{rest}").as_bytes())
-            .unwrap();
-        wait_until(LIMIT, "an empty pipe", || ioctl_fionread(&input) == Ok(0));
+        // On macOS, only the reading end of a pipe reports the unread bytes.
+        let (reading_end, mut writing_end) = io::pipe().unwrap();
+        let input = reading_end.try_clone().unwrap();
+        let mut running = Running::start_with_input(&["env"], &words, input.into());
+        // We hold a reading end, so the write would block forever if the tool failed.
+        let text = format!("{lines}{rest}");
+        let writer = thread::spawn(move || {
+            writing_end.write_all(text.as_bytes()).unwrap();
+            writing_end
+        });
+        wait_until(LIMIT, "an empty pipe", || {
+            writer.is_finished() && ioctl_fionread(&reading_end) == Ok(0)
+        });
+        let _still_open = writer.join().unwrap();
         wait_until(LIMIT, "a message", || log_end() > before);
         assert_eq!(running.signal(Signal::TERM), status);
         assert_eq!(log_end() - before, 3_000);

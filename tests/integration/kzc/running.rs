@@ -63,12 +63,17 @@ impl Running {
 
     /// Starts `kzc` through another program, which becomes it.
     pub(super) fn start_within(wrapper: &[&str], words: &[&str]) -> Self {
+        Self::start_with_input(wrapper, words, Stdio::piped())
+    }
+
+    /// As [`start_within`](Self::start_within), with this standard input.
+    pub(super) fn start_with_input(wrapper: &[&str], words: &[&str], input: Stdio) -> Self {
         let child = Command::new(wrapper[0])
             .args(&wrapper[1..])
             .arg(KZC)
             .env_remove("RUST_LOG")
             .args(words)
-            .stdin(Stdio::piped())
+            .stdin(input)
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn();
