@@ -3,6 +3,8 @@
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
+use crate::kit::script_command;
+
 const RUNNER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/runner.sh");
 
 const TEST: &str = "a=b-0123456789abcdef";
@@ -65,7 +67,7 @@ fn output_of(name: &str, script: &str) -> String {
         "umask 077; exec 3>&1; env --ignore-signal=HUP,INT,QUIT --block-signal=TERM \
          ./runner ./{name} -c '{script}' 4>&1 >&3 | cat"
     );
-    let output = Command::new("script")
+    let output = script_command()
         .envs([("SHELL", "/bin/sh"), ("TZ", "Asia/Tokyo")])
         .envs([("ZOOKEEPER", "unused"), ("KZC_RANDOM_SEED", "7")])
         .args(["--quiet", "--command", &command, "/dev/null"])

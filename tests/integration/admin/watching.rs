@@ -222,7 +222,10 @@ struct Top {
 impl Top {
     fn start(kzc: &Operator, terminal: Option<(usize, usize)>) -> Self {
         let line = format!("echo $$; exec '{KZC}' top g --interval 0.2 {}", kzc.options);
-        let mut command = Command::new(terminal.map_or("sh", |_| "script"));
+        let mut command = match terminal {
+            Some(_) => script_command(),
+            None => Command::new("sh"),
+        };
         match terminal {
             Some((width, height)) => command.args([
                 "-qec",

@@ -6,7 +6,7 @@ use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::running::{Pipe, Running};
-use crate::kit::{KZC, KilledOnDrop};
+use crate::kit::{KZC, KilledOnDrop, script_command};
 
 pub(super) const ENTER: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
 pub(super) const LEAVE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
@@ -31,7 +31,7 @@ impl PseudoTerminal {
              if [ $status = 147 ]; then echo stopped $(stty -g); read line; fg; status=$?; fi; \
              echo status $status $(stty -g)"
         );
-        let script = Command::new("script")
+        let script = script_command()
             .envs([("TERM", "xterm"), ("SHELL", "/bin/sh"), ("NO_COLOR", "1")])
             .env_remove("RUST_LOG")
             .args(["--quiet", "--command", &command, "/dev/null"])

@@ -1,13 +1,13 @@
 //! Text that is only shown on a terminal.
 
 use std::io::{BufRead, Write};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
 use super::connecting::member;
 use super::running::{Pipe, Running, cluster};
-use crate::kit::{KZC, KilledOnDrop, Operator};
+use crate::kit::{KZC, KilledOnDrop, Operator, script_command};
 use crate::support::{LIMIT, wait_until};
 
 /// Returns the output of a shell command on a terminal of this type.
@@ -19,7 +19,7 @@ pub(super) fn on_terminal(kind: &str, command: &str) -> String {
 fn watch_terminal(kind: &str, command: &str, on_line: impl Fn(&str)) -> String {
     let command = command.replace("kzc", KZC);
     let command = format!("stty cols 80 rows 30; {command}");
-    let script = Command::new("script")
+    let script = script_command()
         .env("TERM", kind)
         .args(["--quiet", "--return", "--command", &command, "/dev/null"])
         .stdin(Stdio::null())
@@ -43,7 +43,7 @@ fn type_into_top(cluster: &EmbeddedCluster, redirection: &str, keys: &str) -> St
         "trap : INT QUIT; ulimit -c 0; stty -g; \
          '{KZC}' top g --zookeeper {zookeeper} {redirection}; echo status $?; stty -g"
     );
-    let script = Command::new("script")
+    let script = script_command()
         .envs([("TERM", "xterm"), ("SHELL", "/bin/sh")])
         .args(["--quiet", "--return", "--command", &command, "/dev/null"])
         .stdin(Stdio::piped())

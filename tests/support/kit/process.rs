@@ -39,6 +39,18 @@ pub(crate) fn kzc_consume(zookeeper: &str, group: &str, topic: &str) -> Command 
     command
 }
 
+/// Returns a command for `script`, which runs a program on a terminal. Not every Linux has it.
+#[track_caller]
+pub(crate) fn script_command() -> Command {
+    if let Err(error) = Command::new("script").arg("--version").output() {
+        panic!(
+            "cannot run the program `script`: {error}; \
+             install the package util-linux-script on Fedora, or bsdutils on Debian"
+        );
+    }
+    Command::new("script")
+}
+
 /// A member in another process that prints one message per line. Killed on drop.
 pub(crate) struct Process {
     child: KilledOnDrop,
