@@ -1,5 +1,6 @@
 //! DuckDB runs the queries of the manual, on an archive that the command of the same page has written.
 
+use std::fs;
 use std::path::Path;
 
 use assert_cmd::Command;
@@ -127,6 +128,8 @@ fn archive(page: &str, cluster: &EmbeddedCluster, folder: &Path, options: &[&str
 
 /// Runs the first query of a page, and returns its rows as CSV.
 fn query(page: &str, folder: &Path) -> String {
+    // The Finder of macOS leaves this file in the folders that it shows.
+    fs::write(folder.join("data/orders/.DS_Store"), b"\0\0\0\x01Bud1").unwrap();
     let mut duckdb = Command::new(Components::duckdb());
     duckdb.args(["-no-init", "-csv", "-noheader", "-c"]);
     duckdb.arg(between(page, "\nduckdb -c \"", "\"\n```"));
