@@ -24,6 +24,7 @@ use crate::config::OffsetsStorage;
 use crate::coordination::{BrokerRegistry, ListenerChoice, unknown_topic};
 use crate::error::{ArgumentFault, Error};
 use crate::net::FoundOffset;
+use crate::sync;
 
 /// How long the plans of several groups use the same metadata. Leaders can move during a long import.
 const MAX_TOPOLOGY_AGE: Duration = Duration::from_secs(5);
@@ -255,9 +256,9 @@ impl TopologyCache {
 
     fn get_or_request(&mut self, brokers: &Brokers) -> Result<&Topology, Error> {
         let cached = self.0.take();
-        let entry = match cached.filter(|(_, at)| at.elapsed() < MAX_TOPOLOGY_AGE) {
+        let entry = match cached.filter(|(_, at)| sync::now() - *at < MAX_TOPOLOGY_AGE) {
             Some(recent) => recent,
-            None => (brokers.confirmed_topology()?, Instant::now()),
+            None => (brokers.confirmed_topology()?, sync::now()),
         };
         let (topology, _) = self.0.insert(entry);
         Ok(topology)

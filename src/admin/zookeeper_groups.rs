@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::admin::brokers::Brokers;
 use crate::admin::group_description::{GroupDescription, GroupMember};
@@ -19,6 +19,7 @@ use crate::coordination::{
 };
 use crate::error::Error;
 use crate::quoting::encode_name;
+use crate::sync;
 use crate::topics::{Sightings, partitions_of};
 use crate::zk::{ZkClient, ZkConfig, Znode};
 
@@ -173,8 +174,8 @@ impl ZooKeeperGroups {
         let topic_count = match TopicCount::parse(&node.data) {
             Ok(filter) if filter.regex().is_some() => {
                 let topics = TopicRegistry::new(Arc::clone(&self.zk)).topics()?;
-                let start = Instant::now();
-                let is_over = || start.elapsed() > FILTER_LIMIT;
+                let start = sync::now();
+                let is_over = || sync::now() - start > FILTER_LIMIT;
                 match filter.resolve_filter(&topics, self.exclude_internal, &is_over) {
                     Ok(resolved) => Ok(resolved),
                     // `Closed` means that `is_over` has returned true.

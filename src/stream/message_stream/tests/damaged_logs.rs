@@ -11,6 +11,7 @@ use crate::fetch::FetchContext;
 use crate::fetch::tests::{PlannedFetch, unconnected_context};
 use crate::protocol::OuterEntries;
 use crate::support::{Random, search_depth};
+use crate::tests::simulator::alone;
 
 use super::*;
 use damaged_log::DamagedLog;
@@ -75,17 +76,19 @@ fn a_restart_within_a_batch_reports_its_low_offsets() {
         let batch = MisnumberedBatch { records, last: 3 };
         for codec in [None, Some(Codec::Gzip)] {
             let set = batch.stored(&[0, 1, 2, 3], codec);
-            let mut harness = StreamHarness::with_end(start, None, &[]);
-            let context = unconnected_context(harness.stream.reader.parts.context.clone());
-            let mut received = StreamOutput::default();
-            // The second response confirms the damage.
-            for _ in 0..2 {
-                let fetch = PlannedFetch::new(&[&harness.info], &context);
-                SmallParts::new(usize::MAX).respond(fetch, 4, &set).unwrap();
-                receive(&mut harness, &mut received);
-            }
-            assert_eq!(received.corrupt, [start], "{label}, {codec:?}");
-            assert_eq!(harness.info.consumed(), Some(start), "{label}, {codec:?}");
+            alone(|| {
+                let mut harness = StreamHarness::with_end(start, None, &[]);
+                let context = unconnected_context(harness.stream.reader.parts.context.clone());
+                let mut received = StreamOutput::default();
+                // The second response confirms the damage.
+                for _ in 0..2 {
+                    let fetch = PlannedFetch::new(&[&harness.info], &context);
+                    SmallParts::new(usize::MAX).respond(fetch, 4, &set).unwrap();
+                    receive(&mut harness, &mut received);
+                }
+                assert_eq!(received.corrupt, [start], "{label}, {codec:?}");
+                assert_eq!(harness.info.consumed(), Some(start), "{label}, {codec:?}");
+            });
         }
     }
 }
@@ -140,12 +143,14 @@ fn a_skip_advances_past_two_wrappers_with_high_offsets() {
         wrapper[7] = claimed;
         wrapper
     });
-    let mut harness = StreamHarness::with(4, &[("on.bad.message", "skip")]);
-    for _ in 0..2 {
-        harness.fetch(set.concat(), 7);
-        assert!(harness.drain().is_empty());
-    }
-    assert_eq!(harness.position().offset, 5);
+    alone(|| {
+        let mut harness = StreamHarness::with(4, &[("on.bad.message", "skip")]);
+        for _ in 0..2 {
+            harness.fetch(set.concat(), 7);
+            assert!(harness.drain().is_empty());
+        }
+        assert_eq!(harness.position().offset, 5);
+    });
 }
 
 #[test]
@@ -213,6 +218,8 @@ fn check(log: &DamagedLog, is_job: bool) -> Result<(), String> {
 }
 
 /// Reads the log as a member does. With `is_job`, the stream must end at the end of the log.
+///
+/// The clock is simulated. Otherwise the search past a large batch could outlast `stop.wait.ms` on a busy machine.
 fn read(
     log: &DamagedLog,
     is_job: bool,
@@ -224,23 +231,25 @@ fn read(
         ("on.bad.message", "skip"),
         ("fetch.message.max.bytes", fetch_size.as_str()),
     ];
-    let mut harness = StreamHarness::with_end(0, is_job.then_some(log.end), &properties);
-    let connector = Context {
-        events: Context::with(&properties).0.events,
-        ..harness.stream.reader.parts.context.clone()
-    };
-    let context = unconnected_context(connector);
-    let mut received = StreamOutput::default();
-    for _ in 0..MAX_REQUESTS {
-        let is_over = receive(&mut harness, &mut received);
-        if is_over || (!is_job && harness.info.consumed() == Some(log.end)) {
-            return Ok(received);
+    alone(|| {
+        let mut harness = StreamHarness::with_end(0, is_job.then_some(log.end), &properties);
+        let connector = Context {
+            events: Context::with(&properties).0.events,
+            ..harness.stream.reader.parts.context.clone()
+        };
+        let context = unconnected_context(connector);
+        let mut received = StreamOutput::default();
+        for _ in 0..MAX_REQUESTS {
+            let is_over = receive(&mut harness, &mut received);
+            if is_over || (!is_job && harness.info.consumed() == Some(log.end)) {
+                return Ok(received);
+            }
+            fetch(log, &harness.info, &context, parts)?;
         }
-        fetch(log, &harness.info, &context, parts)?;
-    }
-    let position = harness.info.fetched();
-    let errors = &received.errors;
-    Err(format!("stalls at {position:?} of {}: {errors:?}", log.end))
+        let position = harness.info.fetched();
+        let errors = &received.errors;
+        Err(format!("stalls at {position:?} of {}: {errors:?}", log.end))
+    })
 }
 
 /// Receives fetched messages. Returns whether the stream has ended.

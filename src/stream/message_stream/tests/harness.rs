@@ -169,10 +169,10 @@ impl StreamHarness {
 
     /// Returns the next buffered message.
     pub(super) fn try_next(&mut self) -> Option<Result<Message, StreamError>> {
-        let began = Instant::now();
+        let began = now();
         let batch = self.stream.next_batch(up_to(1)).transpose()?;
         // A stall of the machine uses up the time for unpacking.
-        if batch.as_ref().is_ok_and(Vec::is_empty) && began.elapsed() > Duration::from_secs(1) {
+        if batch.as_ref().is_ok_and(Vec::is_empty) && now() - began > Duration::from_secs(1) {
             return self.try_next();
         }
         Some(batch.and_then(|batch| batch.into_iter().next().ok_or(StreamError::Timeout)))
