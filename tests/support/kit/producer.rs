@@ -9,11 +9,12 @@ use crossbeam_channel::{RecvTimeoutError, Sender, unbounded};
 
 use super::numbered;
 use crate::runtime::{JoinHandle, receive_within, spawn};
-use crate::support::{BrokerConnection, Cluster, LIMIT, RecordBatch, wait_until};
+use crate::support::{BrokerConnection, Cluster, LIMIT, POLL, RecordBatch, wait_until};
 
 /// Appends numbered messages to each partition, one at a time, each acknowledged by all in-sync replicas.
 ///
 /// Retries after a broker failure, so a number can occur twice in a row in the log.
+/// A test can stop its brokers for any time, so [`LIMIT`] applies to the retries only from [`stop`](Self::stop) on.
 pub(crate) struct NumberedProducer {
     stop: Vec<Sender<()>>,
     threads: Vec<JoinHandle<()>>,
@@ -92,9 +93,17 @@ impl NumberedProducer {
             producer.sent.push(Arc::clone(&sent));
             let mut leader = leader();
             let body = move || {
-                while receive_within(&stopped, pause) == Err(RecvTimeoutError::Timeout) {
+                let runs_after =
+                    |time| receive_within(&stopped, time) == Err(RecvTimeoutError::Timeout);
+                while runs_after(pause) {
                     let value = numbered(first + partition, sent.load(Ordering::SeqCst));
-                    leader.append(topic, partition, &value);
+                    while !leader.try_append(topic, partition, &value) {
+                        if !runs_after(POLL) {
+                            // The message may be in the log already, so it must count.
+                            leader.append(topic, partition, &value);
+                            break;
+                        }
+                    }
                     sent.fetch_add(1, Ordering::SeqCst);
                 }
             };
@@ -160,25 +169,30 @@ impl Leader {
 
     fn append(&mut self, topic: &str, partition: i32, value: &str) {
         wait_until(LIMIT, "a leader that accepts a message", || {
-            if self.connection.is_none() {
-                self.tried += 1;
-                let address = &self.brokers[self.tried % self.brokers.len()];
-                self.connection = BrokerConnection::open(address).ok();
-            }
-            let appended = self.connection.as_mut().is_some_and(|connection| {
-                if self.has_batches {
-                    let batch = RecordBatch::of(&[value]).encode(None);
-                    return connection
-                        .produce_batch(topic, partition, None, &batch)
-                        .is_ok();
-                }
-                let message = (None, value.as_bytes());
-                connection.produce(topic, partition, &[message]).is_ok()
-            });
-            if !appended {
-                self.connection = None;
-            }
-            appended
+            self.try_append(topic, partition, value)
         });
+    }
+
+    /// Returns whether the broker has accepted the message. If not, the next call tries another broker.
+    fn try_append(&mut self, topic: &str, partition: i32, value: &str) -> bool {
+        if self.connection.is_none() {
+            self.tried += 1;
+            let address = &self.brokers[self.tried % self.brokers.len()];
+            self.connection = BrokerConnection::open(address).ok();
+        }
+        let appended = self.connection.as_mut().is_some_and(|connection| {
+            if self.has_batches {
+                let batch = RecordBatch::of(&[value]).encode(None);
+                return connection
+                    .produce_batch(topic, partition, None, &batch)
+                    .is_ok();
+            }
+            let message = (None, value.as_bytes());
+            connection.produce(topic, partition, &[message]).is_ok()
+        });
+        if !appended {
+            self.connection = None;
+        }
+        appended
     }
 }

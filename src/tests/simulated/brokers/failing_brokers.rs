@@ -67,3 +67,16 @@ fn reconnects_to_a_broker_that_refused_connections() {
         });
     });
 }
+
+#[test]
+fn the_numbered_producer_outlasts_a_slow_restart() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let producer = NumberedProducer::start_with_batches(&cluster.servers(), TOPIC, 1, POLL);
+        cluster.kill(0).unwrap();
+        sleep(LIMIT + seconds(20));
+        let before = producer.sent()[0];
+        cluster.restart(0).unwrap();
+        assert!(producer.stop()[0] > before);
+    });
+}
