@@ -1,9 +1,8 @@
 //! A shutdown takes less than five seconds, ends the streams and leaves no thread.
 //! Each test runs in a separate process, whose threads it counts on Linux.
 
-use std::process::Command;
 use std::time::{Duration, Instant};
-use std::{env, fs, thread};
+use std::{fs, thread};
 
 use kafka_zk_consumer::embedded::{BrokerVersion, CreateMode, EmbeddedCluster};
 use kafka_zk_consumer::{ConnectorState, ConsumerConfigBuilder, ConsumerConnector, Error, Event};
@@ -180,20 +179,8 @@ fn wait_until_constant(what: &str, number: impl Fn() -> u64) {
 /// Runs a test of this file in a separate process.
 #[track_caller]
 fn alone(name: &str, body: impl FnOnce()) {
-    const ALONE: &str = "KZC_ALONE";
-    if env::var_os(ALONE).is_some() {
-        return body();
-    }
     let (_, module) = module_path!().split_once("::").unwrap();
-    let output = Command::new(env::current_exe().unwrap())
-        .args(["--exact", &format!("{module}::{name}"), "--nocapture"])
-        .env(ALONE, "yes")
-        .output()
-        .unwrap();
-    let [stdout, stderr] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
-    println!("{stdout}");
-    assert!(output.status.success(), "{stderr}");
-    assert!(stdout.contains("1 passed"), "no test {module}::{name}");
+    in_own_process(&format!("{module}::{name}"), body);
 }
 
 /// Names of the connectors' threads.

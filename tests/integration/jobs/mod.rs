@@ -7,6 +7,7 @@ mod manual_commits;
 mod nothing_to_do;
 mod one_worker;
 mod ranges;
+mod recent_windows;
 mod times;
 
 use std::time::Duration;

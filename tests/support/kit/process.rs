@@ -21,6 +21,24 @@ pub(crate) fn kzc_command() -> assert_cmd::Command {
     command
 }
 
+/// Runs the `body` of the test with the full `name` in a separate process.
+#[track_caller]
+pub(crate) fn in_own_process(name: &str, body: impl FnOnce()) {
+    const ALONE: &str = "KZC_ALONE";
+    if std::env::var_os(ALONE).is_some() {
+        return body();
+    }
+    let output = Command::new(std::env::current_exe().unwrap())
+        .args(["--exact", name, "--nocapture"])
+        .env(ALONE, "yes")
+        .output()
+        .unwrap();
+    let [stdout, stderr] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+    println!("{stdout}");
+    assert!(output.status.success(), "{stderr}");
+    assert!(stdout.contains("1 passed"), "no test {name}");
+}
+
 /// `kzc consume` with the settings of [`zookeeper_config`], for [`Process::start`].
 pub(crate) fn kzc_consume(zookeeper: &str, group: &str, topic: &str) -> Command {
     let mut command = Command::new(KZC);

@@ -69,6 +69,16 @@ fn rounds_both_times_up() {
 }
 
 #[test]
+fn a_window_up_to_now_does_not_wait_for_late_messages() {
+    simulate(|| {
+        let cluster = with_pasts(modern(), &[Past::Uneventful]);
+        let (read, took) = timed(|| offsets(window().until(SystemTime::now()), config(&cluster)));
+        assert_eq!(read, [1, 2]);
+        assert!(took < seconds(1), "{took:?}");
+    });
+}
+
+#[test]
 fn omits_later_messages_and_partitions() {
     simulate(|| {
         let cluster = start(modern(), 1);

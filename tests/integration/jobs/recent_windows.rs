@@ -1,0 +1,85 @@
+//! Time windows whose last messages can still be on their way to the broker.
+
+use std::thread;
+use std::time::SystemTime;
+
+use jiff::Timestamp;
+use kafka_zk_consumer::TopicScan;
+
+use super::*;
+use crate::kit::old_logs::{PRESENT, system_time, timed_message};
+
+const WARNING: &str = "less than a minute ago";
+
+#[test]
+fn consecutive_scans_up_to_now_warn_once_in_a_process() {
+    in_own_process(thread::current().name().unwrap(), || {
+        let cluster = with_old_message();
+        let whole = || TopicScan::new(TOPIC);
+        let since = || whole().since(system_time(PRESENT));
+        let old_end = SystemTime::now() - seconds(61);
+        assert_eq!(warnings(&cluster, &since().until(old_end)), 0);
+        assert_eq!(warnings(&cluster, &since()), 0);
+        assert_eq!(warnings(&cluster, &whole().until(SystemTime::now())), 0);
+        assert_eq!(warnings(&cluster, &since().until(SystemTime::now())), 1);
+        assert_eq!(warnings(&cluster, &since().until(SystemTime::now())), 0);
+    });
+}
+
+#[test]
+fn kzc_warns_only_of_a_recent_window_with_a_start() {
+    let cluster = with_old_message();
+    let kzc = Operator::of_brokers(&cluster.servers());
+    kzc.import("g", "orders,0,0");
+    for (words, expected) in [
+        ("--from-time 2020-01-01 --until-time now", 1),
+        ("--from-time 2020-01-01 --until-time 2m", 0),
+        ("--from-time 2020-01-01 --exit-at-end", 0),
+        (
+            "--from-time 2020-01-01 --until-time now --quiet --fail-on-data-loss",
+            0,
+        ),
+        ("--group g --until-time now", 0),
+        ("--partition 0 --offset 0 --until-time now", 0),
+        ("--offset -1 --until-time now", 0),
+    ] {
+        println!("{words}");
+        let (stdout, stderr) = kzc.run(&format!("consume --topic orders {words}"), "", 0);
+        assert_eq!(stdout, "old\n");
+        assert_eq!(stderr.matches(WARNING).count(), expected, "{stderr}");
+    }
+}
+
+#[test]
+fn a_window_that_ends_at_a_message_does_not_warn() {
+    // A late message follows that one in the log, so the next window reads it.
+    let cluster = with_old_message();
+    let end = Timestamp::now().as_millisecond();
+    cluster
+        .produce_messages(TOPIC, 0, [timed_message("next", end)])
+        .unwrap();
+    let words = format!("consume --topic orders --from-time {PRESENT} --until-time {end}");
+    let (stdout, stderr) = Operator::of_brokers(&cluster.servers()).run(&words, "", 0);
+    assert_eq!(stdout, "old\n");
+    assert!(!stderr.contains(WARNING), "{stderr}");
+}
+
+fn with_old_message() -> EmbeddedCluster {
+    let builder = quick_cluster().version(BrokerVersion::V4_4);
+    let cluster = builder.topic(TOPIC, 1, 1).start().unwrap();
+    cluster
+        .produce_messages(TOPIC, 0, [timed_message("old", PRESENT)])
+        .unwrap();
+    cluster
+}
+
+/// Runs a scan that must return one message, and counts its warnings of a recent end.
+fn warnings(cluster: &EmbeddedCluster, scan: &TopicScan) -> usize {
+    let (sender, lines) = crossbeam_channel::unbounded();
+    let record_line = move |it: &log::Record<'_>| sender.send(it.args().to_string()).unwrap();
+    observe_log(record_line, || {
+        let stream = scan.open(config(cluster)).unwrap();
+        assert_eq!(stream.map(Result::unwrap).count(), 1);
+    });
+    lines.try_iter().filter(|it| it.contains(WARNING)).count()
+}
