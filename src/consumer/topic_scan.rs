@@ -84,7 +84,8 @@ impl TopicScan {
     /// Connects, and returns one stream for all existing partitions.
     ///
     /// Needs no `group.id`. Overrides `auto.offset.reset`, `stop.at.end`, `stop.at.time`, `fail.on.data.loss` and
-    /// `consumer.timeout.ms`.
+    /// `consumer.timeout.ms`. A file's `consumed.on=ack` applies, so the scan then fails unless you acknowledge each
+    /// message.
     ///
     /// # Errors
     /// [`Error::InvalidArgument`] if `until` is in the future or before `since`, or a time is before 1970. Also for a

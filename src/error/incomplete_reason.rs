@@ -102,6 +102,8 @@ const LOST: &str = "the log has lost";
 const DELETED: &str = "the topic was deleted";
 const STALLED: &str = "no progress within stop.wait.ms";
 const ABANDONED: &str = "the application has dropped";
+/// Names the key, because a program can get it from the property file of another one.
+const ACK_REQUIRED: &str = "which consumed.on=ack requires";
 const DENIED: &str = "the brokers deny access";
 pub(super) const UNLISTED: &str = ", which cannot even list its partitions";
 const OTHER_MEMBER: &str = "no member of the group has committed the rest";
@@ -200,14 +202,17 @@ impl fmt::Display for Shortfall {
                 "{STALLED}: the broker sends no messages, as it does if tiered storage is slow or over its quota"
             ),
             Self::Paused => write!(f, "{STALLED}: the partition is paused"),
-            Self::Unacknowledged => write!(f, "{STALLED}: a message is not acknowledged"),
+            Self::Unacknowledged => write!(
+                f,
+                "{STALLED}: a message is not acknowledged, {ACK_REQUIRED}"
+            ),
             Self::Abandoned(offset) => write!(
                 f,
-                "{ABANDONED} message {offset} without an acknowledgement; the next run repeats it"
+                "{ABANDONED} message {offset} without an acknowledgement, {ACK_REQUIRED}; the next run repeats it"
             ),
             Self::Blocked => write!(
                 f,
-                "{ABANDONED} ack.max.pending messages of this stream without an acknowledgement"
+                "{ABANDONED} ack.max.pending messages of this stream without an acknowledgement, {ACK_REQUIRED}"
             ),
             Self::Silent => write!(
                 f,

@@ -158,6 +158,23 @@ fn consumed_on_applies() {
 }
 
 #[test]
+fn the_error_of_unacknowledged_messages_names_the_key() {
+    for max_pending in ["1", "100"] {
+        println!("ack.max.pending={max_pending}");
+        simulate(move || {
+            let cluster = start(modern(), 2);
+            let config = config(&cluster).set("consumed.on", "ack");
+            let stream = scan().open(config.set("ack.max.pending", max_pending));
+            let errors = Vec::from_iter(stream.unwrap().filter_map(Result::err));
+            assert!(!errors.is_empty());
+            for error in errors {
+                assert!(error.to_string().contains("consumed.on=ack"), "{error}");
+            }
+        });
+    }
+}
+
+#[test]
 fn the_group_is_only_the_default_of_the_client_id() {
     simulate(|| {
         let cluster = start(modern(), 1);
