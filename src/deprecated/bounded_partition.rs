@@ -27,7 +27,9 @@ pub struct BoundedPartition {
 #[non_exhaustive]
 pub enum BoundedOutcome {
     Reached,
-    /// The log has lost its messages from `log_end` on. The earlier ones are consumed.
+    /// The log has lost messages. Those that it still has before `log_end` are consumed.
+    ///
+    /// Either the log was cut off at `log_end`, or retention has deleted unread messages during the run.
     Truncated {
         log_end: i64,
     },
@@ -58,6 +60,9 @@ impl BoundedOutcome {
     pub(super) fn of(partition: &WorkerPartition, is_truncated: bool) -> Self {
         let progress = &partition.progress;
         match (&progress.obstacle, progress.position) {
+            (_, Some(log_end)) if progress.is_read && partition.has_passed_gap => {
+                Self::Truncated { log_end }
+            }
             _ if progress.is_read => Self::Reached,
             _ if partition.is_deleted || progress.is_deleted => Self::Deleted,
             _ if !partition.is_owned => Self::HandedOver,
@@ -88,7 +93,9 @@ impl fmt::Display for BoundedOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Reached => f.write_str("end reached"),
-            Self::Truncated { log_end } => write!(f, "the log was cut off at {log_end}"),
+            Self::Truncated { log_end } => {
+                write!(f, "the log has lost messages, and was read up to {log_end}")
+            }
             Self::HandedOver => f.write_str("handed over to another member"),
             Self::Deleted => f.write_str("deleted"),
             Self::BadMessage { offset } => write!(f, "bad message at {offset}"),

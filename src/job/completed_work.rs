@@ -16,6 +16,8 @@ pub(crate) struct WorkerPartition {
     /// Whether the last assignment has it.
     pub(crate) is_owned: bool,
     pub(crate) is_deleted: bool,
+    /// Whether the worker has continued after offsets that retention had deleted.
+    pub(crate) has_passed_gap: bool,
 }
 
 /// Returns the partitions that this worker owns or has owned.
@@ -28,6 +30,7 @@ pub(super) fn worker_partitions(job: &JobState) -> BTreeMap<TopicPartition, Work
                 progress: partition.progress.clone(),
                 is_owned: partition.is_in_latest_assignment(),
                 is_deleted: partition.log.is_deleted(),
+                has_passed_gap: partition.has_passed_gap,
             };
             own.insert(name.clone(), copy);
         }

@@ -19,10 +19,27 @@ fn a_single_bounded_stream_reads_the_rest_after_a_gap() {
             meet_gap(cluster, &connector);
             let offsets = Vec::from_iter(stream.by_ref().map(|it| it.unwrap().offset()));
             assert_eq!(offsets, Vec::from_iter(20..30));
-            assert_eq!(stream.report()[0].outcome, BoundedOutcome::Reached);
+            let report = stream.report().remove(0);
+            assert_eq!(report.outcome, BoundedOutcome::Truncated { log_end: 30 });
+            assert!(report.is_reached());
+            let text = "the log has lost messages, and was read up to 30";
+            assert_eq!(report.outcome.to_string(), text);
             assert_eq!(gaps(&connector).pop(), Some(0..20));
             connector.shutdown();
             assert_eq!(cluster.committed(), [Some(30)]);
+        });
+    });
+}
+
+#[test]
+fn a_bounded_stream_that_seeks_past_a_gap_is_reached() {
+    simulate(|| {
+        in_both_modes(1, 30, |cluster| {
+            let (connector, mut stream) = bounded(small_queue(cluster));
+            meet_gap(cluster, &connector);
+            connector.seek(&orders(0), 25).unwrap();
+            assert_eq!(stream.by_ref().map(Result::unwrap).count(), 5);
+            assert_eq!(stream.report()[0].outcome, BoundedOutcome::Reached);
         });
     });
 }
