@@ -55,6 +55,8 @@ pub(super) struct Topology {
     pub(super) logs: BTreeMap<TopicPartition, PartitionLog>,
     /// The partitions whose lists of replicas may lack dead brokers.
     partly_listed: BTreeSet<TopicPartition>,
+    /// The partitions whose leaders only one of several old brokers has named.
+    unproven: BTreeSet<TopicPartition>,
     pub(super) clients: BTreeMap<i32, Arc<SimpleConsumer>>,
     /// The groups of all coordinators, once the search for a group has needed them.
     pub(super) groups: OnceCell<GroupList>,
@@ -133,6 +135,9 @@ impl Brokers {
     }
 
     /// As [`topology`](Self::topology), but fails while the other brokers are silent.
+    ///
+    /// A cluster can have thousands of state nodes, so the caller must pass the partitions that it uses to
+    /// [`prove_leaders`](Self::prove_leaders).
     pub(super) fn confirmed_topology(&self) -> Result<Topology, Error> {
         self.topology_with(Confirmation::Required)
     }
@@ -141,8 +146,9 @@ impl Brokers {
     fn topology_with(&self, confirmation: Confirmation) -> Result<Topology, Error> {
         let stop = self.stopper.signal();
         let response = self.metadata.all_topics(confirmation, &stop);
-        let response = response.inspect_err(|_| self.report_if_empty())?;
+        let (response, unproven) = response.inspect_err(|_| self.report_if_empty())?;
         let mut topology = Topology::default();
+        topology.unproven.extend(unproven);
         for broker in response.brokers {
             let version = self.directory.version_of(broker.id, &stop)?;
             let options = SimpleConsumerOptions::of(&self.config).with_version(version);
@@ -170,6 +176,20 @@ impl Brokers {
             }
         }
         Ok(topology)
+    }
+
+    /// Lets ZooKeeper decide the unproven leaders of a confirmed topology. Reads one node for each.
+    pub(super) fn prove_leaders(&self, topology: &mut Topology) -> Result<(), Error> {
+        let names = Vec::from_iter(topology.unproven.iter().cloned());
+        if names.is_empty() {
+            return Ok(());
+        }
+        let stop = self.stopper.signal();
+        let view = self.metadata.prove_leaders(&names, &stop)?;
+        for (name, log) in &mut topology.logs {
+            log.leader = view.leader(name).map(|it| it.id);
+        }
+        Ok(())
     }
 
     pub(super) fn offsets_at(&self, time: i64, topology: &Topology) -> Result<FoundOffsets, Error> {
@@ -306,6 +326,7 @@ impl Topology {
         Self {
             logs: partitions.iter().filter_map(log).collect(),
             partly_listed: &self.partly_listed & partitions,
+            unproven: &self.unproven & partitions,
             clients: self.clients.clone(),
             groups: OnceCell::new(),
         }

@@ -173,6 +173,7 @@ impl ResetPlanner<'_> {
         mut selected: Topology,
         notes: &mut Vec<String>,
     ) -> Result<BTreeMap<TopicPartition, OffsetChange>, Error> {
+        self.brokers.prove_leaders(&mut selected)?;
         let at_time = match *self.target {
             ResetTarget::Time(time) => self.find_time(time, &selected, notes)?,
             _ => BTreeMap::new(),

@@ -17,6 +17,7 @@
 mod elected_leaders;
 mod refresh_cause;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,7 +26,7 @@ use std::{mem, slice};
 
 use parking_lot::Mutex;
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{TopicPartition, topic_names};
 use crate::config::{ConsumerConfig, SecurityProtocol};
 use crate::error::{Error, ErrorCode, GRANT_TOPIC};
 use crate::events::ReportedReasons;
@@ -454,21 +455,43 @@ impl ClusterMetadata {
     }
 
     /// Requests the metadata of all topics, and makes it the view.
+    ///
+    /// Also returns the partitions that need [`prove_leaders`](Self::prove_leaders) to meet `confirmation`.
     pub(crate) fn all_topics(
         &self,
         confirmation: Confirmation,
         stop: &StopSignal,
-    ) -> Result<MetadataResponse, Error> {
+    ) -> Result<(MetadataResponse, Vec<TopicPartition>), Error> {
         let names = [String::from("all topics")];
+        let unproven = Cell::default();
         let query = MetadataQuery {
             finds_all: true,
+            deferred: Some(&unproven),
             ..MetadataQuery::new(&names, confirmation)
         };
         let (registered, full, _) = self.request(query, &CallEnd::at(stop))?;
         let mut state = self.state.lock();
         state.view = Arc::new(state.view.updated(full.clone(), &registered, |_| false));
         (state.last_success, state.is_stale) = (Some(sync::now()), false);
-        Ok(full.basic)
+        Ok((full.basic, unproven.take()))
+    }
+
+    /// Returns a view whose leaders of `partitions` are those of their state nodes.
+    pub(crate) fn prove_leaders(
+        &self,
+        partitions: &[TopicPartition],
+        stop: &StopSignal,
+    ) -> Result<Arc<ClusterView>, Error> {
+        let view = self.view();
+        for (partition, stored) in self.directory.leaders(partitions, None, stop) {
+            let stored = stored?;
+            if view.leader(&partition).map(|it| it.id) != Some(stored) {
+                // The view may lack the stored leader. A new round adds that broker, or finds that it is dead.
+                return self.confirm(&topic_names(partitions), Confirmation::Required, stop);
+            }
+            self.decided.remember(partition, stored);
+        }
+        Ok(view)
     }
 
     /// Requests the metadata of `topic`, from two brokers if possible, which may create it. Does not change the view.

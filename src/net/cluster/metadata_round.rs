@@ -13,11 +13,12 @@
 pub(super) mod decided_leaders;
 mod quorum;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::cluster::{Broker, BrokerAddress};
+use crate::cluster::{Broker, BrokerAddress, TopicPartition};
 use crate::error::{Error, ErrorCode, NO_LISTENER};
 use crate::net::broker::canceller::CallEnd;
 use crate::net::broker::cluster_identity::ForeignBroker;
@@ -73,6 +74,8 @@ pub(super) struct MetadataQuery<'a> {
     pub(super) confirmation: Confirmation,
     /// Whether a response contradicts what is known. A broker that is cut off from its cluster sends such ones.
     pub(super) is_doubtful: &'a dyn Fn(&FullMetadata) -> bool,
+    /// If set, receives the partitions whose leaders only one broker names. The caller then reads their state nodes.
+    pub(super) deferred: Option<&'a Cell<Vec<TopicPartition>>>,
 }
 
 impl<'a> MetadataQuery<'a> {
@@ -84,6 +87,7 @@ impl<'a> MetadataQuery<'a> {
             first_timeout: Duration::MAX,
             confirmation,
             is_doubtful: &|_| false,
+            deferred: None,
         }
     }
 }
@@ -292,7 +296,11 @@ impl MetadataRound<'_> {
         let has_several = shows_several(&chosen.response.basic) || registered.brokers.len() > 1;
         let needs_second = has_several && self.query.confirmation == Confirmation::Required;
         self.decided.forget_agreed(chosen);
-        let unproven = self.decided.unproven(chosen, needs_second);
+        let mut unproven = self.decided.unproven(chosen, needs_second);
+        if needs_second && let Some(deferred) = self.query.deferred {
+            deferred.set(unproven);
+            unproven = self.decided.unproven(chosen, false);
+        }
         if unproven.is_empty() {
             return Ok(());
         }

@@ -60,6 +60,11 @@ impl DecidedLeaders {
         unproven
     }
 
+    /// Remembers a leader that its state node has confirmed.
+    pub(crate) fn remember(&self, partition: TopicPartition, leader: i32) {
+        self.leaders.lock().insert(partition, Some(leader));
+    }
+
     /// Writes the leaders that are `stored` in state nodes into `response`, and remembers them.
     pub(super) fn apply(
         &self,

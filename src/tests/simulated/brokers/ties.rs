@@ -1,5 +1,6 @@
 //! Two registered brokers that name different leaders, because one misses the requests of the controller.
 
+use crate::Error;
 use crate::admin::{GroupAdmin, ResetTarget};
 use crate::config::{GroupCoordination, OffsetsStorage};
 use crate::tests::kit::two_brokers::{ROUNDS, run_job, write};
@@ -105,11 +106,48 @@ fn a_reset_plans_the_end_of_the_new_leader() {
         run_job(config(&cluster));
         cause_tie(&cluster);
         for _ in 0..ROUNDS {
-            let admin = GroupAdmin::connect(&config(&cluster).build().unwrap()).unwrap();
-            let plan = admin.plan_reset(GROUP, &[], &ResetTarget::Latest, false);
-            assert_eq!(plan.unwrap().changes[&orders(0)].new, 5);
+            assert_eq!(planned_offset(&cluster, &ResetTarget::Latest).unwrap(), 5);
         }
     });
+}
+
+#[test]
+fn a_reset_reads_no_state_node_of_other_partitions() {
+    simulate(|| {
+        let cluster = healthy(BrokerVersion::V0_8_2);
+        cluster.create_topic("other", 100, 2).unwrap();
+        run_job(config(&cluster));
+        let requests_of_plan = || {
+            let before = cluster.sessions.with(|it| it.requests);
+            assert_eq!(planned_offset(&cluster, &ResetTarget::Latest).unwrap(), 2);
+            cluster.sessions.with(|it| it.requests) - before
+        };
+        let usual = requests_of_plan();
+        cluster.stop(1).unwrap();
+        let with_one_broker = requests_of_plan();
+        assert!(
+            with_one_broker <= usual + 1,
+            "{with_one_broker} requests instead of {usual}"
+        );
+    });
+}
+
+#[test]
+fn a_reset_fails_if_only_the_former_leader_responds() {
+    for stored in [r#"{"leader":1}"#, r#"{"leader":-1}"#] {
+        println!("{stored}");
+        simulate(move || {
+            let cluster = healthy(BrokerVersion::V0_8_2);
+            run_job(config(&cluster));
+            cause_tie(&cluster);
+            cluster.disturb(1, ConnectionFault::Refuse).unwrap();
+            cluster.sessions.with(|it| it.put(STATE, stored));
+            for target in [ResetTarget::Latest, ResetTarget::Offset(4)] {
+                let planned = planned_offset(&cluster, &target);
+                assert!(planned.is_err(), "{target:?}: {planned:?}");
+            }
+        });
+    }
 }
 
 #[test]
@@ -179,6 +217,12 @@ fn cause_tie(cluster: &SimulatedCluster) {
     cluster.set_misses_controller(0, true);
     cluster.move_leader(TOPIC, 0, 1).unwrap();
     write(cluster, 2..5);
+}
+
+fn planned_offset(cluster: &SimulatedCluster, target: &ResetTarget) -> Result<i64, Error> {
+    let admin = GroupAdmin::connect(&config(cluster).build().unwrap()).unwrap();
+    let plan = admin.plan_reset(GROUP, &[], target, false)?;
+    Ok(plan.changes[&orders(0)].new)
 }
 
 #[track_caller]

@@ -49,8 +49,7 @@ fn a_dead_replica_counts_as_a_second_broker() {
     let directory = Directory::of(vec![outdated.as_broker(1)]);
     *directory.leader.lock() = Some(-1);
     let metadata = metadata_of(&directory);
-    metadata.all_topics(Required, &never().signal()).unwrap();
-    assert_eq!(id_of_leader(&metadata.view(), "a", 0), None);
+    assert_eq!(leader_of_round(&metadata, Required), None);
 }
 
 #[test]
@@ -87,20 +86,23 @@ fn refresh_in_turn(brokers: i32, rows: &[Row]) {
             .map(|(id, it)| it.as_broker(id))
             .collect();
         *directory.leader.lock() = Some(stored);
-        metadata
-            .all_topics(confirmation, &never().signal())
-            .unwrap();
-        assert_eq!(
-            id_of_leader(&metadata.view(), "a", 0),
-            Some(expected),
-            "{label}"
-        );
+        let leader = leader_of_round(&metadata, confirmation);
+        assert_eq!(leader, Some(expected), "{label}");
         assert_eq!(
             directory.leader_reads.swap(0, Ordering::SeqCst),
             reads,
             "{label}"
         );
     }
+}
+
+/// Requests the metadata, and returns the leader of the only partition.
+fn leader_of_round(metadata: &ClusterMetadata, confirmation: Confirmation) -> Option<i32> {
+    let topics = names(&["a"]);
+    let query = MetadataQuery::new(&topics, confirmation);
+    let result = metadata.request(query, &CallEnd::at(&never().signal()));
+    let (_, response, _) = result.unwrap();
+    response.basic.topics[0].partitions[0].leader
 }
 
 /// Starts a broker that names `leader` once, and lists this many `brokers`.
