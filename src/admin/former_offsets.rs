@@ -53,7 +53,10 @@ impl FormerOffsets {
         }
         let mut missing = Vec::new();
         for (partition, seen) in registry.read(&partitions)? {
-            let offset = seen.stored.unwrap_or_default();
+            let offset = seen.stored.unwrap_or_else(|reason| {
+                group.invalid_offsets.insert(partition.clone(), reason);
+                None
+            });
             group.partition(partition.clone()).is_outdated =
                 seen.is_of_earlier_topic && offset > Some(0);
             match offset {

@@ -38,6 +38,8 @@ pub struct GroupDescription {
     pub(super) missing_partitions: BTreeSet<TopicPartition>,
     /// The partitions that their topic has lost when it was created again.
     pub(super) gone_partitions: BTreeSet<TopicPartition>,
+    /// The partitions whose offset nodes have other content, each with a description of it.
+    pub(super) invalid_offsets: BTreeMap<TopicPartition, String>,
     /// Invalid znodes and unreachable brokers.
     pub(super) problems: Vec<String>,
 }

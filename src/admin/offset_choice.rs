@@ -36,8 +36,10 @@ impl OffsetChoice<'_> {
             let (start, end) = log.start.zip(log.end).ok_or_else(|| Error::NoLeader {
                 topic_partition: name.clone(),
             })?;
+            let invalid_node = describe_invalid_node(self.group, self.target, name);
             let Some(wanted) = self.wanted_offset(name, start, end) else {
-                notes.push(format!("{name}: skipped, because no offset is stored"));
+                let reason = invalid_node.as_deref().unwrap_or("no offset is stored");
+                notes.push(format!("{name}: skipped, because {reason}"));
                 continue;
             };
             let stored = self.group.partitions.get(name);
@@ -51,6 +53,9 @@ impl OffsetChoice<'_> {
                 ResetTarget::Current => wanted,
                 _ => wanted.max(start).min(end),
             };
+            if let Some(reason) = invalid_node {
+                notes.push(format!("{name}: {reason}; using {new}"));
+            }
             if new != wanted {
                 notes.push(format!(
                     "{name}: offset {wanted} is outside the log; using {new}"
@@ -99,5 +104,20 @@ impl OffsetChoice<'_> {
             ResetTarget::Stored(_) => wanted > 0,
             _ => false,
         }
+    }
+}
+
+/// Describes the offset node of `partition`, if its content is invalid and `target` refers to it.
+pub(super) fn describe_invalid_node(
+    group: &GroupDescription,
+    target: &ResetTarget,
+    partition: &TopicPartition,
+) -> Option<String> {
+    let content = group.invalid_offsets.get(partition)?;
+    match target {
+        ResetTarget::Current
+        | ResetTarget::Shift(_)
+        | ResetTarget::Stored(OffsetsStorage::ZooKeeper) => Some(format!("its znode {content}")),
+        _ => None,
     }
 }

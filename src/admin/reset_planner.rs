@@ -15,7 +15,7 @@ use crate::admin::brokers::{Brokers, Topology};
 use crate::admin::former_offsets::FormerOffsets;
 use crate::admin::group_description::{GroupDescription, GroupPartition};
 use crate::admin::group_store::{GroupStore, unknown_among};
-use crate::admin::offset_choice::OffsetChoice;
+use crate::admin::offset_choice::{OffsetChoice, describe_invalid_node};
 use crate::admin::reset_plan::{OffsetChange, ResetPlan, ResetTarget, invalid, topics_of};
 use crate::admin::topic_selection::TopicSelection;
 use crate::admin::zookeeper_groups::ZooKeeperGroups;
@@ -77,7 +77,7 @@ impl ResetPlanner<'_> {
         let mut notes = Vec::new();
         let changes = self.find_changes(&group, &former, topology.only(&selected), &mut notes)?;
         if changes.is_empty() && former.recreated.is_empty() {
-            return Err(invalid("no selected partition has an offset to start from"));
+            return Err(self.no_offset_error(&group, &selected));
         }
         let all_partitions = Vec::from_iter(topics.iter().flat_map(|it| topology.partitions(it)));
         let mut plan = ResetPlan {
@@ -94,6 +94,21 @@ impl ResetPlanner<'_> {
             plan.note_pending_offsets(brokers);
         }
         Ok(plan)
+    }
+
+    /// Returns the error for a plan without changes. The caller gets no notes, so it names the first invalid node.
+    fn no_offset_error(
+        &self,
+        group: &GroupDescription,
+        selected: &BTreeSet<TopicPartition>,
+    ) -> Error {
+        const NO_OFFSET: &str = "no selected partition has an offset to start from";
+        for name in selected {
+            if let Some(reason) = describe_invalid_node(group, self.target, name) {
+                return invalid(&format!("{NO_OFFSET}; {name}: {reason}"));
+            }
+        }
+        invalid(NO_OFFSET)
     }
 
     /// Connects to ZooKeeper if the target copies its offsets to a group of the brokers.

@@ -224,6 +224,7 @@ fn add_zookeeper_offsets(group: &mut GroupDescription, nodes: &[(TopicPartition,
         let offset = parse_offset(&node.data).unwrap_or_else(|reason| {
             let name = encode_name(&partition.to_string());
             group.problems.push(format!("offsets/{name} {reason}"));
+            group.invalid_offsets.insert(partition.clone(), reason);
             None
         });
         let partition = group.partition(partition.clone());

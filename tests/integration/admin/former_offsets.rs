@@ -52,6 +52,32 @@ fn copy_starts_only_added_partitions_at_the_beginning() {
 }
 
 #[test]
+fn a_reset_names_the_content_of_an_invalid_node() {
+    let moved = Moved::start();
+    moved.store("orders", None, &[4, 5]);
+    let node = offset_path("g", "orders", 1);
+    moved.shell.put(&node, "4x").unwrap();
+    let classic = cluster_with_orders(2, 9);
+    let in_zookeeper = Operator::of(&classic);
+    in_zookeeper.import("g", "orders,0,4");
+    classic.shell().put(&node, "4x").unwrap();
+    for (kzc, words, status) in [
+        (&moved.kzc, "--from-storage zookeeper --all-topics", 0),
+        (&moved.kzc, "--from-storage zookeeper --topic orders:1", 2),
+        (&in_zookeeper, "--from-storage zookeeper --all-topics", 0),
+        (&in_zookeeper, "--shift-by 1 --all-topics", 0),
+        (&in_zookeeper, "--to-current --topic orders", 0),
+    ] {
+        println!("{words}");
+        let words = format!("reset-offsets g {words}");
+        kzc.reports(&words, status, "its znode contains `4x`");
+    }
+    let repair = "groups reset-offsets g --to-earliest --all-topics";
+    let (_, stderr) = in_zookeeper.run(repair, "", 0);
+    assert!(!stderr.contains("4x"), "{stderr}");
+}
+
+#[test]
 fn copy_omits_a_recreated_topic_and_fails() {
     let moved = Moved::start();
     moved.store("orders", Some(moved.id_of("orders") ^ 1), &[4, 5]);
