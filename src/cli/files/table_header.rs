@@ -15,7 +15,7 @@ const PREFIXES: [&str; 7] = [
     "new",
     "target",
 ];
-const SUFFIXES: [&str; 6] = ["", "id", "name", "no", "number", "offset"];
+const SUFFIXES: [&str; 5] = ["", "id", "name", "no", "number"];
 
 /// Words that mark the column with the new offset. Each is also a name of that column.
 const NEW: [&str; 7] = [
@@ -175,7 +175,9 @@ fn name_match(column: &str, cell: &str) -> Option<NameMatch> {
         if is_offset && (starts_with_new || ends_with_new) {
             return Some(NameMatch::New);
         }
-        if PREFIXES.contains(&before) && SUFFIXES.contains(&after) {
+        // `Start offset` names the start, but `Group offset` does not name the group.
+        let is_suffix = SUFFIXES.contains(&after) || (is_offset && after == "offset");
+        if PREFIXES.contains(&before) && is_suffix {
             return Some(NameMatch::Similar);
         }
     }
