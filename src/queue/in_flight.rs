@@ -35,9 +35,9 @@ pub(crate) struct InFlight {
     resumes: AtomicUsize,
     /// Whether a thread may be waiting for `unacknowledged` to reach 0. If not, `remove` saves the lock and the signal.
     is_awaited: AtomicBool,
-    /// Whether the application has requested several messages at once. It only selects the advice of a warning, so
-    /// the simulator need not switch threads here.
-    reads_batches: std::sync::atomic::AtomicBool,
+    /// The maximum number of messages in the last batch, or 1 without batches. It only selects the advice of a
+    /// warning, so the simulator need not switch threads here.
+    batch_limit: std::sync::atomic::AtomicUsize,
     state: Mutex<InFlightState>,
 }
 
@@ -85,7 +85,7 @@ impl InFlight {
             abandoned: AtomicUsize::new(0),
             resumes: AtomicUsize::new(0),
             is_awaited: AtomicBool::new(false),
-            reads_batches: false.into(),
+            batch_limit: 1.into(),
             state: Mutex::default(),
         }
     }
@@ -133,13 +133,13 @@ impl InFlight {
         state.is_handling && state.reader.is_some_and(|it| !ignored.contains(&it))
     }
 
-    /// Records that the application has requested several messages at once.
-    pub(crate) fn set_reads_batches(&self) {
-        self.reads_batches.store(true, Ordering::Relaxed);
+    /// Records that the application has requested up to this many `messages` at once.
+    pub(crate) fn set_batch_limit(&self, messages: usize) {
+        self.batch_limit.store(messages, Ordering::Relaxed);
     }
 
-    pub(crate) fn reads_batches(&self) -> bool {
-        self.reads_batches.load(Ordering::Relaxed)
+    pub(crate) fn batch_limit(&self) -> usize {
+        self.batch_limit.load(Ordering::Relaxed)
     }
 
     /// Registers `waiter`, which is signalled at the release of the permit and at the last acknowledgement.
