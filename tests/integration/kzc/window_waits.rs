@@ -118,6 +118,24 @@ fn a_window_with_a_typo_fails_at_once() {
     }
 }
 
+#[test]
+fn a_missing_partition_is_not_blamed_on_its_leader() {
+    let cluster = cluster();
+    cluster.create_topic("few", 1, 1).unwrap();
+    let selection = "--topic orders --topic few --partition 1";
+    for start in ["--from-time 1h", "--offset -1"] {
+        println!("{start}");
+        let (status, stdout, stderr) = run(&cluster, &format!("{selection} {start}"));
+        assert_eq!((status, &*stdout), (1, "1\n"), "{stderr}");
+        assert!(stderr.contains("few/1 does not exist"), "{stderr}");
+        assert!(!stderr.contains("no leader"), "{stderr}");
+    }
+    cluster.stop(1).unwrap();
+    let words = format!("{selection} --from-time 1h --property stop.wait.ms=3000");
+    let (_, _, stderr) = run(&cluster, &words);
+    assert!(!stderr.contains("no leader of few/1"), "{stderr}");
+}
+
 /// Starts two brokers. Each has one partition, whose only message is its number.
 fn cluster() -> EmbeddedCluster {
     let builder = quick_cluster().version(BrokerVersion::V4_4).brokers(2);
