@@ -4,11 +4,9 @@ use std::error::Error;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::builder::StyledStr;
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::ContextValue;
 use clap::{CommandFactory, Parser};
 use clap_complete::Shell;
-use kafka_zk_consumer::quoting::shell_option;
 
 use crate::cli::arguments::{Arguments, Command};
 use crate::cli::commands::admin::{groups, top, topics, translate_kafka_flags};
@@ -27,39 +25,14 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
 use crate::cli::status_line::print_status_lines;
 use crate::cli::terminal_log::start_log;
-use crate::cli::value_parsers::duration_ago;
+use crate::cli::tips::with_tips;
 use crate::cli::{delayed_lines, standard_output};
-
-/// The options of kcat, and their replacements.
-const KCAT_OPTIONS: [(&str, &str); 16] = [
-    ("-C", "kzc consume"),
-    ("-P", "kzc produce"),
-    ("-L", "kzc topics"),
-    ("-b", "--bootstrap-server"),
-    ("-t", "--topic"),
-    ("-p", "--partition"),
-    ("-o", "--offset, --from-beginning or --from-time"),
-    ("-e", "--exit-at-end"),
-    ("-c", "--max-messages"),
-    ("-f", "--print"),
-    ("-F", "--config"),
-    ("-G", "--group"),
-    ("-J", "--json"),
-    ("-K", "--key-separator, or --print key,value"),
-    ("-X", "--property"),
-    (
-        "-Z",
-        r#"--json with "value":null to send a tombstone; kzc consume prints it as null"#,
-    ),
-];
-
-const TIME_OPTIONS: [&str; 3] = ["--from-time", "--until-time", "--by-duration"];
 
 /// Runs the tool with these arguments. The first one is the name of the program.
 pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {
     let parse = |words: Vec<OsString>| {
         let parsed = Arguments::try_parse_from(&words);
-        parsed.map_err(|error| with_time_tip(with_kcat_tips(error, &words), &words))
+        parsed.map_err(|error| with_tips(error, &words))
     };
     let arguments = match translate_kafka_flags(words.collect()).and_then(parse) {
         Ok(arguments) => arguments,
@@ -124,41 +97,4 @@ fn completions(shell: Shell) -> Result<(), ExitError> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Arguments::command(), "kzc", &mut script);
     standard_output::write(script).map(drop)
-}
-
-/// Adds a tip if `error` rejects a negative duration in `words`, which looks like an option.
-fn with_time_tip(mut error: clap::Error, words: &[OsString]) -> clap::Error {
-    let mut pairs = words.iter().zip(words.iter().skip(1));
-    let tip = pairs.find_map(|(option, value)| {
-        let option = TIME_OPTIONS.iter().find(|it| option == **it)?;
-        let duration = value.to_str()?.strip_prefix('-')?;
-        duration_ago(duration).ok()?;
-        let option = shell_option(option, duration);
-        Some(StyledStr::from(format!(
-            "a time ago has no sign; write {option}"
-        )))
-    });
-    if let Some(tip) = tip.filter(|_| error.kind() == ErrorKind::UnknownArgument) {
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
-    }
-    error
-}
-
-/// If `error` rejects an option of kcat, adds a tip for each such option in `words`.
-fn with_kcat_tips(mut error: clap::Error, words: &[OsString]) -> clap::Error {
-    let rejected = error.get(ContextKind::InvalidArg).map(ToString::to_string);
-    let is_rejected = |option: &str| rejected.as_deref() == Some(option);
-    if error.kind() == ErrorKind::UnknownArgument
-        && KCAT_OPTIONS.iter().any(|(option, _)| is_rejected(option))
-    {
-        let tips = KCAT_OPTIONS
-            .iter()
-            .filter(|(option, _)| is_rejected(option) || words.iter().any(|word| word == option))
-            .map(|(option, own)| StyledStr::from(format!("for kcat's {option}, use {own}")));
-        error.insert(
-            ContextKind::Suggested,
-            ContextValue::StyledStrs(tips.collect()),
-        );
-    }
-    error
 }

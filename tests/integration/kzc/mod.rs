@@ -33,6 +33,7 @@ mod schedulers;
 mod security;
 #[cfg(target_os = "linux")]
 mod terminal;
+mod tips;
 #[cfg(target_os = "linux")]
 mod watching;
 mod window_waits;

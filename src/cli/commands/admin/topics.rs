@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::admin::{GroupAdmin, PartitionLog};
 use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
+use kafka_zk_consumer::{Error, TopicPartition};
 
 use crate::cli::commands::admin::arguments::TopicsArguments;
 use crate::cli::commands::admin::table::{print_lines, print_table};
 use crate::cli::exit_error::ExitError;
 use crate::cli::missing_topics::find_topics;
+use crate::cli::printable::printable;
 
 pub(crate) fn topics(arguments: &TopicsArguments) -> Result<(), ExitError> {
     let config = arguments.cluster.settings()?.config;
@@ -23,7 +24,18 @@ pub(crate) fn topics(arguments: &TopicsArguments) -> Result<(), ExitError> {
     if !logs.is_empty() {
         print(&logs, arguments)?;
     }
-    ExitError::all(failures.into_iter().map(ExitError::from))
+    ExitError::all(failures.into_iter().map(with_list_tip))
+}
+
+/// Explains a list such as `a,b`, which `kafka-topics` accepts. No topic has a comma in its name.
+fn with_list_tip(error: Error) -> ExitError {
+    match error {
+        Error::UnknownTopic { topic, .. } if topic.contains(',') => ExitError::Runtime(format!(
+            "no topic matches {}; to name several topics, repeat --topic",
+            printable(&topic)
+        )),
+        error => error.into(),
+    }
 }
 
 fn print(
