@@ -12,9 +12,10 @@ use kafka_zk_consumer::{
 use crate::cli::commands::perf_report::{
     DETAILED_HEADER, PerfCounters, SUMMARY_HEADER, Volume, row,
 };
-use crate::cli::consume_arguments::PerfArguments;
+use crate::cli::consume_arguments::{CommonArguments, PerfArguments};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::group_mode::GROUP;
 use crate::cli::left_out::LeftOut;
 use crate::cli::limits::IdleTimeout;
 use crate::cli::message_progress::{MessageProgress, suspend_bar};
@@ -52,6 +53,7 @@ struct StreamCounts {
 /// Reads a topic at full speed until the run ends, and prints the throughput.
 pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), ExitError> {
     let settings = Settings::for_perf(arguments)?;
+    warn_if_group_of_file(&arguments.common, &settings);
     if !settings.config.stop_at_end() {
         // The connector would wait for a missing topic, and the run would succeed after the timeout.
         GroupAdmin::connect(&settings.config)?.topics(slice::from_ref(&arguments.topic))?;
@@ -99,6 +101,19 @@ pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), Exi
         print(&summary.row(), ending);
     }
     result.and(ending.outcome())
+}
+
+/// Warns if only the property file names the group, because that file often belongs to a running application.
+fn warn_if_group_of_file(arguments: &CommonArguments, settings: &Settings) {
+    let has_property = arguments.properties.iter().any(|(key, _)| key == GROUP);
+    if settings.has_named_group() && arguments.group.is_none() && !has_property {
+        warning!(
+            WarningKind::Setting,
+            "the group {} comes from the property file, so this run starts at its offsets, and can rebalance \
+             its members; to avoid that, pass --group with an unused name",
+            settings.config.group_id()
+        );
+    }
 }
 
 impl Measurement<'_> {
