@@ -13,7 +13,9 @@ use kafka_zk_consumer::net::for_kzc::{InputHeader, InputMessage, InputTimestamp,
 use serde_json::Value;
 
 use crate::cli::commands::produce::header_limit::{MAX_HEADERS, too_many_headers};
-use crate::cli::commands::produce::json_scan::{OMIT_JSON_HINT, extract_json_value};
+use crate::cli::commands::produce::json_scan::{
+    OMIT_JSON_HINT, VALUE_JSON_HINT, extract_json_value,
+};
 use crate::cli::printable::printable;
 
 /// Fields that describe the origin of a message. They are not sent, but `--keep-partitions` uses `partition`.
@@ -21,6 +23,13 @@ const ORIGIN_FIELDS: [&str; 4] = ["topic", "partition", "offset", "timestamp_typ
 
 /// Fields that only [`ValueFields`] reads.
 const VALUE_FIELDS: [&str; 2] = ["value_json", "tombstone"];
+
+/// Fields that each line of `kcat -J` has.
+const KCAT_FIELDS: [&str; 4] = ["topic", "partition", "offset", "payload"];
+
+const KCAT_LINE: &str = "the fields are those of `kcat -J`; convert the lines with \
+                         jq -c '{partition,key,value:.payload,timestamp:.ts}', \
+                         which drops headers and suits only text";
 
 /// Keeps the order of the line, so that the field in an error does not depend on the features of `serde_json`.
 type Object = IndexMap<String, Value>;
@@ -35,6 +44,7 @@ pub(super) fn parse_json(line: &[u8]) -> Result<ParsedMessage<'static>, String> 
         let cause: String = printable(&text).chars().take(100).collect();
         format!("not a JSON object as from `kzc consume --json`: {cause}")
     })?;
+    reject_other_formats(&object)?;
     let value_fields = ValueFields::read(&object, json)?;
     let partition = object.get("partition").and_then(Value::as_u64);
     // Each known field is removed from `object`, so that only unknown ones remain.
@@ -64,6 +74,19 @@ pub(super) fn parse_json(line: &[u8]) -> Result<ParsedMessage<'static>, String> 
         partition: partition.and_then(|number| number.try_into().ok()),
         ..InputMessage::default()
     })
+}
+
+/// Rejects the lines that need only a conversion. The usual advice to omit `--json` would send the whole line.
+fn reject_other_formats(object: &Object) -> Result<(), String> {
+    if KCAT_FIELDS.iter().all(|it| object.contains_key(*it)) {
+        return Err(KCAT_LINE.into());
+    }
+    match object.get("value") {
+        None | Some(Value::Null | Value::String(_)) => Ok(()),
+        Some(_) => Err(format!(
+            "`value` is not a string or null; {VALUE_JSON_HINT}"
+        )),
+    }
 }
 
 /// Removes the timestamp of an archived line, which is restored exactly, even if it is null or negative.
@@ -393,6 +416,38 @@ mod tests {
         ] {
             let error = parse_json(line.as_bytes()).unwrap_err();
             assert!(error.contains(part), "{line}: {error}");
+        }
+    }
+
+    #[test]
+    fn only_a_value_gets_the_advice_of_value_json() {
+        let long = format!(r#"{{"value":[{}0]}}"#, "0,".repeat(5 * MAX_HEADERS));
+        for (label, line, is_advised) in [
+            ("object", r#"{"value":{"a":1}}"#, true),
+            ("number", r#"{"value":7}"#, true),
+            ("long array", &long, true),
+            ("key", r#"{"key":{},"value":""}"#, false),
+            ("header", r#"{"headers":[{"name":"a","value":1}]}"#, false),
+        ] {
+            println!("{label}");
+            let error = parse_json(line.as_bytes()).unwrap_err();
+            assert_eq!(error.contains("`value_json`"), is_advised, "{error}");
+        }
+    }
+
+    #[test]
+    fn only_a_line_of_kcat_gets_the_advice_of_jq() {
+        let origin = r#""topic":"t","partition":0,"offset":1"#;
+        for (fields, is_kcat) in [
+            (format!(r#"{origin},"ts":5,"key":null"#), true),
+            (format!(r#"{origin},"headers":["a","1"]"#), true),
+            (String::from(r#""schema":null"#), false),
+        ] {
+            println!("{fields}");
+            let line = format!(r#"{{{fields},"payload":"v"}}"#);
+            let error = parse_json(line.as_bytes()).unwrap_err();
+            assert_eq!(error.contains("jq -c"), is_kcat, "{error}");
+            assert_eq!(error.contains(OMIT_JSON_HINT), !is_kcat, "{error}");
         }
     }
 

@@ -19,6 +19,8 @@ const MAX_JSON_NODES: usize = 4 * MAX_HEADERS + 20;
 
 pub(super) const OMIT_JSON_HINT: &str = "to send the whole line as a value, omit --json";
 
+pub(super) const VALUE_JSON_HINT: &str = "to send JSON as the value, name its field `value_json`";
+
 /// A line with a placeholder for `value_json`, and the bytes of that field unless it is null.
 type SplitLine<'a> = (Cow<'a, [u8]>, Option<&'a [u8]>);
 
@@ -96,7 +98,7 @@ fn too_many_nodes(field: Option<&[u8]>, commas_in_field: usize) -> String {
     }
     format!(
         "the line has an array or object that is too long, but keys and values must be strings; \
-         {OMIT_JSON_HINT}"
+         {VALUE_JSON_HINT}; {OMIT_JSON_HINT}"
     )
 }
 
