@@ -1,5 +1,7 @@
 //! The advice for command lines that were written for other tools.
 
+use kafka_zk_consumer::Event;
+
 use super::kzc;
 use super::running::{cluster, run};
 use crate::kit::Operator;
@@ -53,5 +55,37 @@ fn perf_warns_only_of_a_group_from_its_file() {
         let first = stderr.lines().next().unwrap_or_default();
         assert_eq!(first.contains("live comes from"), warns, "{stderr}");
         assert_eq!(stderr.contains("--group"), warns, "{stderr}");
+    }
+}
+
+#[test]
+fn a_filter_with_a_shell_wildcard_gets_its_expression() {
+    let cluster = cluster(1);
+    cluster.create_topic("ev-b", 1, 1).unwrap();
+    for (filter, end) in [
+        ("ev-*", "; did you mean ev-.*?"),
+        ("x.*,ord*", "; did you mean x.*|ord.*?"),
+        ("ev-c", "; did you mean ev-b?"),
+        ("missing-*", "matches missing-*"),
+    ] {
+        println!("{filter}");
+        let words = format!("consume --exit-at-end --whitelist {filter}");
+        let (_, stderr) = Operator::of(&cluster).run(&words, "", 1);
+        assert!(stderr.trim_end().ends_with(end), "{stderr}");
+    }
+}
+
+#[test]
+fn a_service_gets_the_expression_in_its_warning() {
+    for (regex, end) in [
+        ("ev-*", "did you mean ev-.*?"),
+        ("ev-.*", "`"),
+        (r"ev-\d*", "`"),
+        ("ev-[a-z]*", "`"),
+    ] {
+        println!("{regex}");
+        let regex = regex.to_owned();
+        let text = Event::NoTopics { regex }.to_string();
+        assert!(text.ends_with(end), "{text}");
     }
 }
