@@ -45,10 +45,14 @@ impl ExitError {
                  those of KafkaConsumer with --bootstrap-server, and the others with --zookeeper",
                 printable(&error.to_string())
             )),
-            UnknownTopic { topic, .. } if topic == OFFSETS_TOPIC => Self::Runtime(format!(
-                "{}; the brokers create it when a group first uses offsets.storage=kafka",
-                printable(&error.to_string())
-            )),
+            UnknownTopic { topic, nearest } if topic == OFFSETS_TOPIC => {
+                let hint = if nearest.as_ref() == Some(topic) {
+                    "it exists, but the filter omits it; to read it, use --topic"
+                } else {
+                    "the brokers create it when a group first uses offsets.storage=kafka"
+                };
+                Self::Runtime(format!("no topic matches {topic}; {hint}"))
+            }
             Coordinator {
                 code: Some(code), ..
             }

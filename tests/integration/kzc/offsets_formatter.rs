@@ -103,6 +103,23 @@ fn a_missing_offsets_topic_is_explained() {
     }
 }
 
+#[test]
+fn an_offsets_topic_that_a_filter_omits_is_not_missing() {
+    let cluster = cluster_with_orders(1, 0);
+    let config = cluster
+        .consumer_config("g")
+        .offsets_storage(OffsetsStorage::Kafka);
+    connect(config)
+        .commit_offsets_for([(orders(0), 0)])
+        .unwrap();
+    let (status, _, stderr) = consume(&format!(
+        "--zookeeper {} --include __consumer_offsets --from-beginning --exit-at-end",
+        cluster.connect_string()
+    ));
+    let error = "no topic matches __consumer_offsets; it exists, but the filter omits it";
+    assert!(status == 1 && stderr.contains(error), "{stderr}");
+}
+
 fn consume(options: &str) -> (i32, String, String) {
     let line = format!("consume {FORMATTER} {options}");
     kzc(&Vec::from_iter(line.split_whitespace()), "")
