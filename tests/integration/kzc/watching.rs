@@ -25,7 +25,13 @@ fn a_dead_leader_causes_a_refresh() {
 fn the_coordinator_keeps_a_commit_over_a_restart() {
     let mut terminals = Terminals::start("");
     let log = terminals.run(&command("--group tour"));
-    assert_has(&log, &["order 20\n", "CoordinatorNotAvailable"]);
+    assert_has(&log, &["order 20\n"]);
+    // If the broker is slow to create the topic, the member repeats its request, and never reads the first response.
+    let is_repeated = log.contains("replacing a silent connection");
+    assert!(
+        is_repeated || log.contains("CoordinatorNotAvailable"),
+        "{log}"
+    );
     terminals.await_block("--group tour", "output");
     terminals.await_block("has hash", "cluster");
     assert_has(
