@@ -102,6 +102,8 @@ pub struct FetchResponse {
     /// How long a quota delayed the response. `None` in version 0.
     pub throttle_time: Option<Duration>,
     /// The error of the whole request, such as an unknown session. From version 7 on.
+    ///
+    /// [`has_error`](Self::has_error) also checks the partitions.
     pub error: Option<ErrorCode>,
     /// The fetch session for the next request. `None` without a session, and before version 7.
     pub session_id: Option<i32>,
@@ -165,6 +167,14 @@ impl Field for FetchResponse {
 }
 
 impl FetchResponse {
+    /// Returns whether the whole request or any of its partitions has failed.
+    ///
+    /// The field [`error`](Self::error) does not show the error of a partition, such as an offset outside its log.
+    #[doc(alias = "hasError")]
+    pub fn has_error(&self) -> bool {
+        self.error.is_some() || self.partitions.iter().any(|it| it.header.error.is_some())
+    }
+
     /// Reads all partitions.
     pub(crate) fn collect(
         mut decoder: FetchDecoder,
@@ -184,5 +194,35 @@ impl FetchResponse {
             partitions,
             ..decoder.header
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn has_error_covers_the_request_and_each_partition() {
+        let failed = Some(ErrorCode::OffsetOutOfRange);
+        let partition = |number, error| FetchedPartition {
+            topic_partition: TopicPartition::new("orders", number),
+            header: PartitionHeader {
+                error,
+                ..PartitionHeader::default()
+            },
+            message_set: MessageSet::from(Vec::new()),
+        };
+        for (error, of_partition, expected) in [
+            (None, None, false),
+            (failed, None, true),
+            (None, failed, true),
+        ] {
+            let response = FetchResponse {
+                error,
+                partitions: vec![partition(0, None), partition(1, of_partition)],
+                ..FetchResponse::default()
+            };
+            assert_eq!(response.has_error(), expected, "{response:?}");
+        }
     }
 }
