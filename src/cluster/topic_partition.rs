@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 /// A partition of a topic, with the text form `topic/partition`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[doc(alias = "TopicAndPartition")]
 pub struct TopicPartition {
     topic: Arc<str>,
     partition: i32,

@@ -48,6 +48,7 @@ pub(crate) enum WildcardPattern {
 /// such a topic is created later, rebalances fail until it is deleted, and the member keeps its partitions. If another
 /// member has such a filter, its subscription is reported and counts as empty.
 #[derive(Clone, Debug)]
+#[doc(alias("Whitelist", "Blacklist"))]
 pub struct TopicFilter {
     pub(super) pattern: WildcardPattern,
     regex: JavaRegex,

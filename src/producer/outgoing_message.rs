@@ -16,6 +16,7 @@ use crate::producer::input_message::{InputHeader, InputMessage, InputTimestamp, 
 /// let tombstone = OutgoingMessage::new(Some(b"bob"), None);
 /// ```
 #[derive(Clone, PartialEq, Eq)]
+#[doc(alias("KeyedMessage", "ProducerRecord"))]
 pub struct OutgoingMessage {
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
