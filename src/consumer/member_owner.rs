@@ -11,7 +11,6 @@ use crate::stream::StreamOwner;
 pub(super) struct MemberOwner {
     pub(super) core: Arc<ConnectorCore>,
     /// The streams hold the owner of the handles, so that dropping all handles does not shut the member down.
-    #[cfg_attr(not(feature = "async"), expect(dead_code))]
     pub(super) handles: Option<Arc<MemberOwner>>,
 }
 
@@ -43,6 +42,13 @@ impl StreamOwner for MemberOwner {
 
 impl Drop for MemberOwner {
     fn drop(&mut self) {
+        let delivery = &self.core.delivery;
+        let is_of_streams = self.handles.is_some();
+        let has_other_cause =
+            delivery.shutdown_begun.is_stopped() || delivery.context.failure.has_occurred();
+        if is_of_streams && !has_other_cause {
+            delivery.hints.on_last_stream_drop();
+        }
         self.shut_down();
     }
 }

@@ -45,7 +45,7 @@ use crate::job::Job;
 use crate::offsets::offset_store::OffsetStore;
 use crate::offsets::{Committer, GroupSession, OwnedPartitions};
 use crate::queue::{PartitionTopicInfo, SkipOccasion, report_skipped};
-use crate::stream::{Drain, StreamOwner, StreamParts, StreamQueues};
+use crate::stream::{Drain, PortHints, StreamOwner, StreamParts, StreamQueues};
 use crate::sync::Mutex;
 use crate::thread::{StopSignal, Stopper};
 use crate::topics::Sightings;
@@ -63,6 +63,7 @@ pub(crate) struct Delivery {
     pub(crate) session: Arc<dyn GroupSession>,
     /// Commits, and holds the current assignment.
     pub(crate) committer: Arc<Committer>,
+    pub(crate) hints: Arc<PortHints>,
     pub(crate) listener: ListenerCalls,
     pub(crate) state: Arc<StateCell>,
     /// The result of the last rebalance, unless the next one is due. Only the statistics read it.
@@ -192,6 +193,7 @@ impl Delivery {
             session,
             topics: Arc::new(TopicTracker::new(Arc::clone(&committer))),
             committer,
+            hints: Arc::default(),
             listener: ListenerCalls::new(Arc::clone(&state), context.events.clone()),
             state,
             settled: SettledAssignment::default(),
@@ -257,6 +259,7 @@ impl Delivery {
             end: self.job().map(|job| job as _),
             context: self.context.clone(),
             committer: Arc::clone(&self.committer),
+            hints: Arc::clone(&self.hints),
             offers: self.fetchers.offers(),
             is_leased: Arc::new(move |id| session.is_leased(id)),
             shutdown_begun: self.shutdown_begun.clone(),
@@ -314,7 +317,7 @@ impl Delivery {
         self.listener.lose(lost, &self.shutdown_begun);
     }
 
-    fn has_ranges(&self) -> bool {
+    pub(crate) fn has_ranges(&self) -> bool {
         self.job().is_some_and(|job| job.has_ranges())
     }
 
@@ -351,6 +354,8 @@ impl Delivery {
         MessageWait {
             context: &self.context,
             drain: &self.drain,
+            hints: &self.hints,
+            owned,
             queues: self.queues(),
             can_commit: Box::new(|| !owned.partitions.is_empty() && self.is_leased(owned)),
         }

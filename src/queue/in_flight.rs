@@ -47,6 +47,10 @@ struct InFlightState {
     reader: Option<ThreadId>,
     /// Whether that thread runs the handler of `process_batch`, for which a shutdown waits longer.
     is_handling: bool,
+    /// The thread that has the permit, even if no rebalance waits for it. Only selects a hint.
+    holder: Option<ThreadId>,
+    /// Like `is_handling`, but it stays set after the handler has failed. Only selects a hint.
+    has_called_handler: bool,
     /// Wakes the rebalance or the shutdown that waits.
     waiter: Option<Sender<()>>,
     /// The application acknowledged a message, but `consumed.on` is not `ack`.
@@ -108,6 +112,8 @@ impl InFlight {
             return PermitResult::Full;
         }
         state.reader = reader;
+        state.holder = Some(sync::thread_id());
+        state.has_called_handler = false;
         self.needs_permit.store(false, Ordering::Relaxed);
         PermitResult::Granted
     }
@@ -116,6 +122,7 @@ impl InFlight {
     pub(crate) fn release_permit(&self) {
         let mut state = self.state.lock();
         (state.reader, state.is_handling) = (None, false);
+        state.holder = None;
         self.needs_permit.store(true, Ordering::Relaxed);
         state.notify();
     }
@@ -125,6 +132,17 @@ impl InFlight {
         let thread = sync::thread_id();
         let mut state = self.state.lock();
         (state.reader, state.is_handling) = (Some(thread), is_handling);
+        state.has_called_handler = is_handling;
+    }
+
+    /// Whether the calling thread has the permit, and so a message of this stream.
+    pub(crate) fn is_held_by_caller(&self) -> bool {
+        self.state.lock().holder == Some(sync::thread_id())
+    }
+
+    /// Whether the unconsumed messages, if there are any, went to a handler of `process_batch`.
+    pub(crate) fn has_called_handler(&self) -> bool {
+        self.state.lock().has_called_handler
     }
 
     /// Whether a handler of `process_batch` runs, except in `ignored` threads.

@@ -6,9 +6,11 @@
 //! The stream calls `note` when it returns messages, `leave` when it closes a chunk, and `mark_consumed` at its next
 //! call. Skip the rest at a first reading. As a parameter, `present` is the open chunk; the field is an offset in it.
 
+use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 
+use crate::cluster::TopicPartition;
 use crate::queue::PartitionTopicInfo;
 use crate::stream::chunk_reader::ChunkReader;
 use crate::stream::message::Message;
@@ -26,6 +28,8 @@ pub(crate) struct HandedOut {
     /// If the handler fails, `process_batch` retries the batch, or `mark_consumed` rewinds to it. Neither relies on a
     /// destructor, so the batch is safe even if the future of an async call is leaked.
     pub(super) unprocessed: Vec<Message>,
+    /// For each partition, the highest offset that a rewind has taken out of `unprocessed`.
+    last_failed: BTreeMap<TopicPartition, i64>,
 }
 
 impl HandedOut {
@@ -62,6 +66,11 @@ impl HandedOut {
     pub(crate) fn rewind(&mut self, rest: &[Message], present: Option<&ChunkReader>) {
         present.into_iter().for_each(|chunk| self.leave(chunk));
         let unprocessed = mem::take(&mut self.unprocessed);
+        for message in &unprocessed {
+            let partition = message.topic_partition().clone();
+            let last = self.last_failed.entry(partition).or_default();
+            *last = message.offset().max(*last);
+        }
         let mut all = Vec::from_iter(unprocessed.iter().chain(rest));
         // `rest` can have any order. `forget` succeeds once per partition, so its lowest offset must come first.
         all.sort_by_key(|it| it.offset());
@@ -75,6 +84,28 @@ impl HandedOut {
                 info.with_state(|state| state.rewind(Some(offset), version));
             }
         }
+    }
+
+    /// Whether a batch has failed, and the stream has not consumed all its messages since. `infos` are its partitions.
+    pub(super) fn has_failed_batch<'a>(
+        &self,
+        mut infos: impl Iterator<Item = &'a Arc<PartitionTopicInfo>>,
+    ) -> bool {
+        let awaits_retry = |info: &Arc<PartitionTopicInfo>| {
+            let Some(&last) = self.last_failed.get(info.topic_partition()) else {
+                return false;
+            };
+            let consumed = info.with_state(|state| state.committable());
+            consumed.is_none_or(|it| it <= last)
+        };
+        !self.unprocessed.is_empty() || infos.any(awaits_retry)
+    }
+
+    /// Forgets the returned messages without consuming them.
+    pub(super) fn clear(&mut self) {
+        self.present = None;
+        self.before.clear();
+        self.unprocessed.clear();
     }
 
     /// Removes the offsets of a partition and position version from `before`. Returns whether there were any.

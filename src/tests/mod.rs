@@ -9,6 +9,7 @@
 //! - `mutated_bytes`: damaged input for all decoders
 //! - `own_process`: runs a test in another process, for its own logger or to measure its memory
 //! - `panicking_logger`: ends each vital thread of a member
+//! - `real_drops`: the hints after a panic, a signal, or the drop of an async stream
 //! - `search`: the seeds of the checkers, and the shrinking of a failure
 //! - `simulated`: named tests of whole clients and clusters, on the simulated clock and network
 //! - `simulator`: runs threads in an order that a seed chooses
@@ -28,6 +29,8 @@ pub(crate) mod mutated_bytes;
 pub(crate) mod own_process;
 #[cfg(feature = "embedded")]
 mod panicking_logger;
+#[cfg(all(feature = "embedded", unix))]
+mod real_drops;
 mod search;
 #[cfg(feature = "embedded")]
 mod simulated;

@@ -9,8 +9,10 @@
 //! - `chosen`: streams of chosen partitions
 //! - `debug_output`: programs that log their streams and messages
 //! - `filled_batches`: batches of a job that cannot become full
+//! - `literal_ports`: programs that are translated line by line, beside the results of the JVM
 //! - `losses`: the counter of losses
 //! - `outages`: programs that pause a partition, drop its messages, and seek later
+//! - `port_hints`: the hints for literal ports, and the programs that get none
 //! - `positions`: partitions that must stay silent until a seek or a resume
 //! - `possible_skips`: the counter of possible skips
 //! - `queue_limit`: the message sets that an unread stream holds
@@ -27,8 +29,10 @@ mod caught_up;
 mod chosen;
 mod debug_output;
 mod filled_batches;
+mod literal_ports;
 mod losses;
 mod outages;
+mod port_hints;
 mod positions;
 mod possible_skips;
 mod queue_limit;

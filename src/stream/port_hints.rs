@@ -1,0 +1,162 @@
+//! Explains in the log why a line-by-line port of a JVM consumer gets another result. Skip it at a first reading.
+//!
+//! Two differences surprise such a program. A `for` loop drops its stream, which can shut the member down before the
+//! final commit. And a message is consumed only at the next call, so a commit or a shutdown omits the last message.
+//!
+//! The hints change no result. A program whose work has failed makes the same calls as one that has finished, so no
+//! text may advise a commit that could cover an unfinished message.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::config::ConsumedOn;
+use crate::context::Context;
+use crate::error::Truncated;
+use crate::offsets::OwnedPartitions;
+use crate::partition::PartitionState;
+use crate::queue::PartitionTopicInfo;
+
+/// The calls of one connector that decide which hints apply.
+#[derive(Default)]
+pub(crate) struct PortHints(Mutex<HintState>);
+
+#[derive(Default)]
+struct HintState {
+    /// Whether a hint may name messages that will come again.
+    explains_repeats: bool,
+    /// Whether the drop of the last stream has begun the shutdown.
+    is_closed_by_drop: bool,
+    /// Whether the program has a reason to expect `Error::Closed`, or has had the warning.
+    expects_closed: bool,
+    /// The number of successful calls of `commit_offsets` that have omitted their caller's current message.
+    short_commits: u64,
+}
+
+/// The offsets that a commit of the connector stores.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CommitOf {
+    Consumed,
+    Explicit,
+}
+
+impl PortHints {
+    /// Enables the hints about repeats, for a program whose next run continues at the stored offsets.
+    pub(crate) fn explain_repeats(&self) {
+        self.0.lock().explains_repeats = true;
+    }
+
+    /// Records that the drop of the last stream begins the shutdown.
+    pub(crate) fn on_last_stream_drop(&self) {
+        self.0.lock().is_closed_by_drop = true;
+    }
+
+    /// Records that `Error::Closed` needs no explanation.
+    pub(crate) fn expect_closed(&self) {
+        self.0.lock().expects_closed = true;
+    }
+
+    /// Warns once if a commit has failed only because the program has dropped its streams.
+    pub(crate) fn report_late_commit(&self, offsets: CommitOf, consumed_on: ConsumedOn) {
+        {
+            let mut state = self.0.lock();
+            if !state.is_closed_by_drop || state.expects_closed {
+                return;
+            }
+            state.expects_closed = true;
+        }
+        let can_cover_unfinished =
+            offsets == CommitOf::Explicit || consumed_on == ConsumedOn::Return;
+        let cure = if can_cover_unfinished {
+            ""
+        } else {
+            "; keep a stream until the commit: lend `&mut stream` to the loop, or to workers in thread::scope"
+        };
+        log::warn!(
+            "cannot commit, because dropping the last stream has shut the member down{cure}"
+        );
+    }
+
+    /// Records a successful call of `commit_offsets` by this thread.
+    pub(crate) fn on_commit(&self, owned: &OwnedPartitions) {
+        if !self.explains_repeats() {
+            return;
+        }
+        let mut of_caller = owned
+            .infos()
+            .filter(|it| it.queue().in_flight().is_held_by_caller());
+        if of_caller.any(|info| !info.with_state(|it| unconsumed(it)).is_empty()) {
+            self.0.lock().short_commits += 1;
+        }
+    }
+
+    /// Returns a text that names the returned but unconsumed messages of these partitions, and the cure.
+    pub(crate) fn repeat_hint<'a>(
+        &self,
+        infos: impl Iterator<Item = &'a Arc<PartitionTopicInfo>>,
+    ) -> Option<String> {
+        if !self.explains_repeats() {
+            return None;
+        }
+        // A failed or running handler of `process_batch` has followed the advice already.
+        let infos = infos.filter(|it| !it.queue().in_flight().has_called_handler());
+        let starts = list_starts(infos, unconsumed)?;
+        Some(format!(
+            "unconsumed messages will come again: {starts}; to stop reading without a repeat, use process_batch \
+             with a handler that finishes every message, and limit their number with BatchLimits::messages"
+        ))
+    }
+
+    /// Logs which messages the next run will repeat. Called by the shutdown, after the release of the partitions.
+    pub(crate) fn report_repeats(&self, owned: &OwnedPartitions, context: &Context) {
+        let released = || owned.just_released.values();
+        if let Some(hint) = self.repeat_hint(released()) {
+            log::info!("{hint}");
+        }
+        // A program that commits less often accepts repeats.
+        let commits = self.0.lock().short_commits;
+        let commits_each_message = commits > 0 && commits >= context.stats.messages.get();
+        if commits_each_message
+            && !context.config.auto_commit_enable()
+            && let Some(starts) = list_starts(released(), uncommitted)
+        {
+            log::warn!(
+                "commit_offsets does not cover the current message, so the next run repeats {starts}; \
+                 call MessageStream::commit instead, after the message's work has succeeded"
+            );
+        }
+    }
+
+    fn explains_repeats(&self) -> bool {
+        self.0.lock().explains_repeats
+    }
+}
+
+/// Lists the partitions that have any `offsets`, each with the first one. `None` if the list is empty.
+fn list_starts<'a>(
+    infos: impl Iterator<Item = &'a Arc<PartitionTopicInfo>>,
+    offsets: fn(&PartitionState) -> Range<i64>,
+) -> Option<String> {
+    let starts = Vec::from_iter(infos.filter_map(|info| {
+        let first = info.with_state(|it| offsets(it)).next()?;
+        Some(format!("{} from offset {first}", info.topic_partition()))
+    }));
+    (!starts.is_empty()).then(|| Truncated(&starts).to_string())
+}
+
+/// Returns the offsets that are returned, but neither consumed nor covered by an explicit commit.
+fn unconsumed(state: &PartitionState) -> Range<i64> {
+    let view = state.stream_view();
+    match (view.consumed, view.returned) {
+        (Some(consumed), Some(returned)) => {
+            consumed.max(state.commits.stored().unwrap_or(0))..returned
+        }
+        _ => Range::default(),
+    }
+}
+
+/// Returns the offsets that are consumed, but not stored.
+fn uncommitted(state: &PartitionState) -> Range<i64> {
+    state.uncommitted_start()..state.committable().unwrap_or(0)
+}

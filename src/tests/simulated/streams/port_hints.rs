@@ -1,0 +1,426 @@
+//! The hints for literal ports, and the correct programs that must not get them.
+
+use log::Level::{self, Info, Warn};
+
+use crate::partition::REPORT_INTERVAL;
+use crate::tests::kit::*;
+use crate::tests::logged_warnings::log_of;
+use crate::{BatchLimits, Error, ListenerResult, RebalanceListener, StreamError};
+
+type Key = (&'static str, &'static str);
+
+const MANUAL: Key = ("auto.commit.enable", "false");
+const ON_NEXT: Key = ("consumed.on", "next");
+const ON_RETURN: Key = ("consumed.on", "return");
+const ON_ACK: Key = ("consumed.on", "ack");
+const JOB: Key = ("stop.at.end", "true");
+
+const LAST_STREAM: &str = "dropping the last stream";
+const REPEAT: &str = "will come again: orders/0 from offset 4; ";
+const DROPPED: &str = "stream dropped; until the shutdown, nothing reads orders/0";
+
+// A commit after the drop of the last stream.
+
+#[test]
+fn a_late_commit_names_its_cause_and_cure_once() {
+    for keys in [&[][..], &[MANUAL], &[JOB], &[ON_NEXT]] {
+        println!("{keys:?}");
+        let log = run(Warn, keys, |connector| {
+            let mut stream = only_stream(connector, TOPIC);
+            in_thread(move || read(&mut stream, |_| {}));
+            assert_closed(connector);
+            assert_closed(connector);
+        });
+        assert_one_line(&log, &[LAST_STREAM, "&mut stream", "thread::scope"]);
+    }
+}
+
+#[test]
+fn commits_in_the_loop_or_the_listener_are_no_timer() {
+    for keys in [&[MANUAL][..], &[MANUAL, ON_RETURN]] {
+        println!("{keys:?}");
+        let log = run(Warn, keys, |connector| {
+            connector.set_rebalance_listener(CommitOnRevoke).unwrap();
+            read(&mut only_stream(connector, TOPIC), |_| commit(connector));
+            assert_closed(connector);
+        });
+        assert_one_line(&log, &[LAST_STREAM]);
+    }
+}
+
+#[test]
+fn a_late_commit_of_unfinished_work_gets_no_cure() {
+    let on_return = run(Warn, &[MANUAL, ON_RETURN], |connector| {
+        take(&mut only_stream(connector, TOPIC), 1);
+        assert_closed(connector);
+    });
+    let explicit = run(Warn, &[MANUAL], |connector| {
+        take(&mut only_stream(connector, TOPIC), 1);
+        let result = connector.commit_offsets_for([(orders(0), 1)]);
+        assert!(matches!(result, Err(Error::Closed)));
+    });
+    for log in [on_return, explicit] {
+        assert_one_line(&log, &[LAST_STREAM]);
+        assert!(log.ends_with("has shut the member down"), "{log}");
+    }
+}
+
+#[test]
+fn a_commit_after_a_requested_shutdown_is_silent() {
+    type Ending = fn(&ConsumerConnector, MessageStream);
+    let endings: [(&str, Ending); 3] = [
+        ("shutdown, then drop", |connector, _stream| {
+            connector.shutdown()
+        }),
+        ("drop, then shutdown", |connector, stream| {
+            drop(stream);
+            connector.shutdown();
+        }),
+        ("time limit", |connector, stream| {
+            connector.stop_after(seconds(5)).unwrap();
+            stream.for_each(drop);
+        }),
+    ];
+    for (name, end) in endings {
+        let log = run(Warn, &[], move |connector| {
+            end(connector, only_stream(connector, TOPIC));
+            assert_closed(connector);
+        });
+        assert_eq!(log, "", "{name}");
+    }
+}
+
+#[test]
+fn a_timer_gets_no_hint() {
+    for keys in [&[][..], &[MANUAL], &[MANUAL, ON_RETURN]] {
+        let log = run(Warn, keys, |connector| {
+            let tick = |_| in_thread(|| commit(connector));
+            read(&mut only_stream(connector, TOPIC), tick);
+            in_thread(|| assert_closed(connector));
+        });
+        assert_eq!(log, "", "{keys:?}");
+    }
+}
+
+#[test]
+fn scoped_workers_leave_their_streams_for_the_commit() {
+    let log = run(Warn, &[MANUAL], |connector| {
+        let mut streams = streams(connector, TOPIC, 2);
+        in_thread(|| read(&mut streams[0], |_| {}));
+        // This worker fails at offset 4, which the commit must not cover.
+        in_thread(|| drop(take(&mut streams[1], 5)));
+        let committed = connector.commit_offsets().unwrap();
+        assert_eq!(committed, [(orders(0), 10), (orders(1), 4)]);
+    });
+    assert_eq!(log, "");
+}
+
+// `commit_offsets` after each message.
+
+#[test]
+fn commits_that_omit_each_message_cause_one_warning() {
+    for (keys, count) in [(&[MANUAL][..], 1), (&[MANUAL], 2), (&[MANUAL, JOB], 1)] {
+        println!("{keys:?}, {count} streams");
+        let log = run(Warn, keys, move |connector| {
+            let streams = streams(connector, TOPIC, count);
+            scope(|scope| {
+                for mut stream in streams {
+                    scope.spawn(move || read(&mut stream, |_| commit(connector)));
+                }
+            });
+            connector.shutdown();
+        });
+        assert_one_line(
+            &log,
+            &["from offset 9", "MessageStream::commit", "has succeeded"],
+        );
+    }
+}
+
+#[test]
+fn other_manual_commits_are_silent() {
+    type Program = fn(&ConsumerConnector, &mut MessageStream);
+    let programs: [(&str, Program); 5] = [
+        ("none", |_, stream| read(stream, |_| {})),
+        ("occasional", |connector, stream| {
+            read(stream, |offset| {
+                if offset % 5 == 4 {
+                    commit(connector);
+                }
+            });
+        }),
+        ("a final commit", |connector, stream| {
+            read(stream, |_| commit(connector));
+            commit(connector);
+        }),
+        ("before work that fails", |connector, stream| {
+            stream.take(5).for_each(|_| commit(connector));
+        }),
+        ("as advised", |_, stream| {
+            while let Some(Ok(_)) = stream.next() {
+                stream.commit().unwrap();
+            }
+        }),
+    ];
+    for (name, program) in programs {
+        let log = run(Warn, &[MANUAL], move |connector| {
+            program(connector, &mut only_stream(connector, TOPIC));
+        });
+        assert_eq!(log, "", "{name}");
+    }
+}
+
+#[test]
+fn a_commit_for_each_message_is_silent_with_other_keys() {
+    for keys in [&[][..], &[MANUAL, ON_NEXT], &[MANUAL, ON_RETURN]] {
+        let log = run(Warn, keys, |connector| {
+            read(&mut only_stream(connector, TOPIC), |_| commit(connector));
+        });
+        assert_eq!(log, "", "{keys:?}");
+    }
+}
+
+// A program that stops after a message.
+
+#[test]
+fn a_repeat_is_explained_only_at_the_level_info() {
+    assert_eq!(run(Warn, &[], take_five), "");
+    let log = run(Info, &[], take_five);
+    assert_eq!(log.matches(REPEAT).count(), 1, "{log}");
+    assert!(!log.contains("MessageStream::commit"), "{log}");
+}
+
+#[test]
+fn warnings_of_an_unread_stream_explain_the_repeat() {
+    let dropped = run(Warn, &[], |connector| {
+        let mut streams = streams(connector, TOPIC, 2);
+        take(&mut streams[1], 1);
+        take(&mut streams[0], 5);
+    });
+    let idle = run(Warn, &[], |connector| {
+        let mut streams = streams(connector, TOPIC, 2);
+        in_thread(|| drop(take(&mut streams[0], 5)));
+        connector.shutdown();
+    });
+    for (log, warning) in [(dropped, DROPPED), (idle, "not consumed in time")] {
+        assert_one_line(
+            &log,
+            &[warning, REPEAT, "process_batch", "BatchLimits::messages"],
+        );
+        assert!(!log.contains("commit"), "{log}");
+    }
+}
+
+#[test]
+fn no_repeat_is_explained_if_consumed_on_is_set() {
+    for keys in [&[ON_NEXT], &[ON_RETURN], &[ON_ACK]] {
+        let log = run(Info, keys, take_five);
+        assert!(!log.contains("process_batch"), "{keys:?}: {log}");
+    }
+}
+
+#[test]
+fn no_repeat_is_explained_without_a_group() {
+    let log = log_of(Info, || {
+        simulate(|| {
+            let cluster = cluster_with_orders(1, 10);
+            let config = config(&cluster).build().unwrap();
+            let connector = ConsumerConnector::connect_without_group(config).unwrap();
+            let streams = connector.create_message_streams_for([orders(0)], 1);
+            take(&mut streams.unwrap()[0], 5);
+        });
+    });
+    assert!(!log.contains("process_batch"), "{log}");
+}
+
+#[test]
+fn process_batch_is_not_advised_where_it_cannot_help() {
+    type Program = fn(&ConsumerConnector);
+    let programs: [(&str, Program); 4] = [
+        ("a processed batch", |it| {
+            process(&mut only_stream(it, TOPIC), 5)
+        }),
+        ("a failed batch", |it| fail(&mut only_stream(it, TOPIC))),
+        ("ranges", |it| {
+            let streams = it.create_message_streams_for_ranges([(orders(0), 0..10)], 1);
+            take(&mut streams.unwrap()[0], 5);
+        }),
+        ("an explicit commit", |it| {
+            let mut streams = streams(it, TOPIC, 2);
+            take(&mut streams[0], 5);
+            it.commit_offsets_for([(orders(0), 5)]).unwrap();
+        }),
+    ];
+    for (name, program) in programs {
+        let log = run(Info, &[], program);
+        assert!(!log.contains("process_batch"), "{name}: {log}");
+    }
+}
+
+// Workers that end one after the other.
+
+#[test]
+fn the_last_call_decides_whether_a_drop_is_a_warning() {
+    use Call::*;
+    let rows: [(&[Key], &[Call], Level); 20] = [
+        (&[], &[Take(10), Timeout], Info),
+        (&[], &[Take(10), Peek], Info),
+        (&[], &[Take(10), NextBatch], Info),
+        (&[MANUAL], &[Take(5), Commit], Info),
+        (&[], &[Process(5)], Info),
+        (&[], &[Fail, Process(5)], Info),
+        (&[], &[Fail, Commit, Process(5)], Info),
+        (&[], &[], Warn),
+        (&[], &[NextBatch], Warn),
+        (&[], &[Commit, Peek], Warn),
+        (&[], &[Process(5), RefusedCommit], Warn),
+        (&[MANUAL], &[Process(5), Take(1)], Warn),
+        (&[ON_RETURN], &[Take(5), Commit, Take(1)], Warn),
+        (&[ON_ACK], &[Process(5), Take(1)], Warn),
+        (&[], &[Process(5), Fail], Warn),
+        (&[], &[Fail, Commit], Warn),
+        (&[], &[Fail, Process(4)], Warn),
+        (&[], &[Fail, Pause, Timeout], Warn),
+        (&[JOB], &[Process(5)], Warn),
+        (&[JOB], &[Take(5), Commit], Warn),
+    ];
+    for (keys, calls, level) in rows {
+        println!("{keys:?}, {calls:?}");
+        let program = move |connector: &ConsumerConnector| {
+            let mut streams = streams(connector, TOPIC, 2);
+            for call in calls {
+                call.make(connector, &mut streams[0]);
+            }
+            drop(streams);
+            let partitions = vec![orders(0)];
+            assert!(events(connector).contains(&Event::StreamDropped { partitions }));
+        };
+        assert!(run(level, keys, program).contains(DROPPED));
+        if level == Info {
+            assert_eq!(run(Warn, keys, program), "");
+        }
+    }
+}
+
+#[test]
+fn an_orderly_drop_becomes_a_warning_after_a_minute() {
+    let log = run(Warn, &[], |connector| {
+        let mut streams = streams(connector, TOPIC, 2);
+        process(&mut streams.remove(0), 5);
+        sleep(REPORT_INTERVAL * 3 / 2);
+    });
+    assert_one_line(&log, &[DROPPED]);
+}
+
+/// A step of the worker that reads partition 0.
+#[derive(Clone, Copy, Debug)]
+enum Call {
+    Take(usize),
+    Timeout,
+    Peek,
+    NextBatch,
+    Process(usize),
+    Fail,
+    Commit,
+    RefusedCommit,
+    Pause,
+}
+
+impl Call {
+    fn make(self, connector: &ConsumerConnector, stream: &mut MessageStream) {
+        match self {
+            Self::Take(count) => drop(take(stream, count)),
+            Self::Timeout => assert!(matches!(stream.next(), Some(Err(StreamError::Timeout)))),
+            Self::Peek => drop(stream.peek()),
+            Self::NextBatch => drop(stream.next_batch(seconds(5)).unwrap()),
+            Self::Process(count) => process(stream, count),
+            Self::Fail => fail(stream),
+            Self::Commit => drop(stream.commit().unwrap()),
+            Self::RefusedCommit => {
+                connector.set_commit_hook(|_| Err("the disk is full".into()));
+                stream.commit().unwrap_err();
+            }
+            Self::Pause => connector.pause(&[orders(0)]).unwrap(),
+        }
+    }
+}
+
+struct CommitOnRevoke;
+
+impl RebalanceListener for CommitOnRevoke {
+    fn on_revoke(&mut self, connector: &ConsumerConnector, _: &[TopicPartition]) -> ListenerResult {
+        commit(connector);
+        Ok(())
+    }
+}
+
+/// Runs `program` on two partitions of ten messages, and returns what a logger at `level` shows.
+fn run(
+    level: Level,
+    keys: &'static [Key],
+    program: impl Fn(&ConsumerConnector) + Send + Sync + 'static,
+) -> String {
+    let (sender, logs) = unbounded();
+    simulate(move || {
+        let cluster = cluster_with_orders(2, 10);
+        let config = config(&cluster).consumer_timeout(Some(seconds(3)));
+        let config = config.properties(keys.iter().copied());
+        sender
+            .send(log_of(level, || program(&connect(config))))
+            .unwrap();
+    });
+    // The simulator can run several orders of the threads.
+    logs.try_iter().last().unwrap()
+}
+
+#[track_caller]
+fn assert_one_line(log: &str, parts: &[&str]) {
+    assert_eq!(log.lines().count(), 1, "{log}");
+    assert!(parts.iter().all(|it| log.contains(it)), "{log}");
+}
+
+#[track_caller]
+fn assert_closed(connector: &ConsumerConnector) {
+    assert!(matches!(connector.commit_offsets(), Err(Error::Closed)));
+}
+
+fn commit(connector: &ConsumerConnector) {
+    connector.commit_offsets().unwrap();
+}
+
+/// Passes each offset to `work`, until the timeout or the end.
+fn read(stream: &mut MessageStream, work: impl Fn(i64)) {
+    stream
+        .map_while(Result::ok)
+        .for_each(|it| work(it.offset()));
+}
+
+fn take_five(connector: &ConsumerConnector) {
+    let mut streams = streams(connector, TOPIC, 2);
+    take(&mut streams[0], 5);
+    connector.shutdown();
+}
+
+fn process(stream: &mut MessageStream, count: usize) {
+    let processed = stream.process_batch(exactly(count), |_| Ok::<_, Error>(()));
+    assert_eq!(processed.unwrap(), Some(count));
+}
+
+/// Lets a batch of five messages fail.
+fn fail(stream: &mut MessageStream) {
+    stream
+        .process_batch(exactly(5), |_| Err(Error::Closed))
+        .unwrap_err();
+}
+
+fn exactly(count: usize) -> BatchLimits {
+    BatchLimits {
+        messages: Some(count),
+        fill: true,
+        ..LIMIT.into()
+    }
+}
+
+fn in_thread(work: impl FnOnce() + Send) {
+    scope(|scope| drop(scope.spawn(work)));
+}
