@@ -95,7 +95,9 @@ choices! {
     ConsumedOn("consumed.on") {
         /// When the application requests the next message; a crash repeats the message.
         Next = "next",
-        /// When the application receives the message, as in Kafka; a crash loses the message.
+        /// When the application receives the message, as in Kafka.
+        ///
+        /// An error, a `break` or a crash loses the unfinished message, or the rest of a `next_batch`.
         Return = "return",
         /// When the application acknowledges the message, from any thread; a crash repeats the message.
         Ack = "ack",
