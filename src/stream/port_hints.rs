@@ -3,7 +3,7 @@
 //! Two differences surprise such a program. A `for` loop drops its stream, which can shut the member down before the
 //! final commit. And a message is consumed only at the next call, so a commit or a shutdown omits the last message.
 //!
-//! The hints change no result. A program whose work has failed makes the same calls as one that has finished, so no
+//! The hints change no result. A program whose work has failed makes the same calls as a successful program, so no
 //! text may advise a commit that could cover an unfinished message.
 
 use std::ops::Range;
