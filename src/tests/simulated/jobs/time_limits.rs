@@ -280,6 +280,36 @@ fn the_wait_for_a_slow_batch_stalls_no_other_stream() {
 }
 
 #[test]
+fn a_listener_that_hangs_after_the_limit_stalls_the_run() {
+    struct Hangs(crossbeam_channel::Receiver<()>);
+
+    impl crate::RebalanceListener for Hangs {
+        fn on_revoke(
+            &mut self,
+            _: &ConsumerConnector,
+            _: &[TopicPartition],
+        ) -> crate::ListenerResult {
+            let _ = crate::sync::receive_or_stop::<(), ()>(&self.0, &[], now() + seconds(300));
+            Ok(())
+        }
+    }
+
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let connector = connect(job(&config(&cluster)).stop_wait(LIMIT));
+        let (end_hang, hang_ended) = unbounded();
+        connector.set_rebalance_listener(Hangs(hang_ended)).unwrap();
+        let mut stream = connector.create_message_stream(TOPIC).unwrap();
+        consume_one(&mut stream);
+        connector.stop_after(Duration::ZERO).unwrap();
+        sleep(seconds(1));
+        assert_eq!(reasons(stream), [Stalled]);
+        drop(end_hang);
+        connector.shutdown();
+    });
+}
+
+#[test]
 fn an_outage_still_stalls_a_run_before_its_limit() {
     simulate(|| {
         let cluster = start(EmbeddedCluster::builder(), 1);
