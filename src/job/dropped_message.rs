@@ -5,7 +5,7 @@
 //! Without this record, both workers would succeed each night, while the partition stays at 5.
 
 use crate::error::Shortfall;
-use crate::partition::Progress;
+use crate::partition::{Ownership, Progress};
 
 /// The first dropped message of a partition, until its position passes that message, or the application seeks.
 #[derive(Debug, Default)]
@@ -18,6 +18,10 @@ pub(super) struct DroppedMessage {
 impl DroppedMessage {
     /// Notes the dropped message of an assignment that is about to end. Keeps the earlier one if there is none.
     pub(super) fn note(&mut self, progress: &Progress) {
+        // A session that ends during a drain causes a second call. A correct program may have dropped messages by then.
+        if progress.ownership != Ownership::Owned {
+            return;
+        }
         if let Some(Shortfall::Abandoned(offset)) = progress.obstacle {
             self.offset = Some(offset);
             self.seek_version = progress.seek_version;

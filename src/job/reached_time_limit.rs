@@ -10,6 +10,7 @@ use crate::error::Shortfall;
 use crate::job::job_partition::JobPartition;
 use crate::job::job_streams::JobStreams;
 use crate::job::log_status::LogStatus;
+use crate::partition::Ownership;
 
 /// The state of a job when its time limit begins the shutdown.
 #[derive(Debug)]
@@ -103,7 +104,7 @@ fn present_obstacle(
             None
         }
         // The listener may just have dropped its buffer. `DroppedMessage` has the drops from before the rebalance.
-        Some(Shortfall::Abandoned(_)) if partition.progress.is_revoked => None,
+        Some(Shortfall::Abandoned(_)) if partition.progress.ownership == Ownership::Revoked => None,
         obstacle => obstacle.clone(),
     }
 }

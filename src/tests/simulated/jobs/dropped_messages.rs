@@ -100,6 +100,24 @@ fn a_message_dropped_during_the_drain_is_no_error() {
 }
 
 #[test]
+fn a_session_lost_during_the_drain_adds_no_error() {
+    simulate(|| {
+        let cluster = start(EmbeddedCluster::builder(), 2);
+        let (other, _unread) = join(worker(&config(&cluster), "a"));
+        let patient = worker(&config(&cluster), "b").drain_timeout(seconds(30));
+        let (connector, mut stream) = join(patient);
+        let first = next(&mut stream).unwrap();
+        let second = next(&mut stream).unwrap();
+        other.shutdown();
+        wait_for_drain(&connector);
+        drop(first);
+        during_outage(&cluster, || drop(second));
+        reach_limit(&connector);
+        assert_eq!(reasons(stream), []);
+    });
+}
+
+#[test]
 fn a_dropped_message_is_left_to_the_next_owner() {
     in_each_kind_of_group(|_, config| {
         let (connector, mut stream) = join(worker(&config, "b"));
