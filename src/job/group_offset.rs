@@ -76,6 +76,11 @@ impl GroupOffset {
             .is_some_and(|first| self.next_to_read(ends) <= first.max(ends.start))
     }
 
+    /// Whether we have seen the group commit further messages.
+    pub(super) fn has_moved(&self, ends: LogEnds) -> bool {
+        self.first_seen.is_some() && !self.is_unmoved(ends)
+    }
+
     /// Records the offset that the server has returned.
     pub(super) fn on_poll(&mut self, stored: Option<i64>) {
         self.first_seen.get_or_insert(stored.unwrap_or(0));

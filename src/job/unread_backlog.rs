@@ -21,6 +21,8 @@ pub(super) enum UnreadBacklog {
     Unreached(Vec<TopicPartition>),
     /// Our worker has consumed nothing, and no other member has advanced these partitions.
     NothingConsumed(Vec<TopicPartition>),
+    /// The same, but other members own them all. Until its next commit, a healthy member looks like a stuck one.
+    NoCommitSeen(Vec<TopicPartition>),
 }
 
 impl UnreadBacklog {
@@ -33,11 +35,13 @@ impl UnreadBacklog {
         }
         let mut unread = Vec::new();
         let mut unreached = Vec::new();
+        let mut is_any_ours = false;
         for (name, partition) in &state.partitions {
             if !is_unread(state, partition) || has_error(state, name, partition) {
                 continue;
             }
             unread.push(name.clone());
+            is_any_ours |= partition.is_in_latest_assignment();
             if awaits_first_turn(job, name) {
                 unreached.push(name.clone());
             }
@@ -52,8 +56,20 @@ impl UnreadBacklog {
         if has_consumed || unread.is_empty() {
             return None;
         }
-        Some(Self::NothingConsumed(unread))
+        if is_any_ours {
+            return Some(Self::NothingConsumed(unread));
+        }
+        // Our worker had nothing to do. Other members read one partition after another too, so any progress suffices.
+        if state.partitions.values().any(has_group_advanced) {
+            return None;
+        }
+        Some(Self::NoCommitSeen(unread))
     }
+}
+
+fn has_group_advanced(partition: &JobPartition) -> bool {
+    let ends = partition.log.ends();
+    ends.is_some_and(|it| partition.group_offset.has_moved(it))
 }
 
 /// Whether a partition has a backlog, of which no member has consumed anything during this run.
@@ -97,6 +113,13 @@ impl fmt::Display for UnreadBacklog {
                 f,
                 "the time limit has expired before the run consumed any message, although offsets remain in {}; \
                  check for a paused partition, and for a handler or another member that is stuck",
+                list_by_topic(partitions)
+            ),
+            Self::NoCommitSeen(partitions) => write!(
+                f,
+                "the time limit has expired before the run consumed any message, and it has seen no commit for the \
+                 backlog of {} from another member; check whether that member is stuck, or set its \
+                 auto.commit.interval.ms well below the limit",
                 list_by_topic(partitions)
             ),
         }

@@ -112,10 +112,10 @@ fn a_hung_handler_gets_no_advice_on_the_fetch_size() {
 }
 
 #[test]
-fn a_spare_worker_warns_only_beside_a_stuck_member() {
+fn a_spare_worker_warns_only_if_it_sees_no_commit() {
     in_each_kind_of_group(|_, config| {
         let (_, mut of_owner) = join(named(config.clone(), "a"));
-        for (consumed, expected) in [(0, NOTHING_CONSUMED), (1, "")] {
+        for (consumed, expected) in [(0, NO_COMMIT_SEEN), (1, "")] {
             println!("the owner consumes {consumed}");
             let (connector, stream) = join(named(job(&config), "b"));
             sleep(seconds(5));
@@ -123,6 +123,34 @@ fn a_spare_worker_warns_only_beside_a_stuck_member() {
             of_owner.commit().unwrap();
             assert_eq!(warnings_of_success(&connector, stream), expected);
         }
+    });
+}
+
+#[test]
+fn a_member_that_advances_any_partition_is_not_stuck() {
+    simulate(|| {
+        let cluster = start(EmbeddedCluster::builder(), 2);
+        let owner = connect(named(config(&cluster), "a"));
+        let mut of_owner = streams(&owner, TOPIC, 2);
+        let (spare, stream) = join(named(job(&config(&cluster)), "b"));
+        sleep(seconds(5));
+        consume_one(&mut of_owner[0]);
+        of_owner[0].commit().unwrap();
+        assert_eq!(warnings_of_success(&spare, stream), "");
+    });
+}
+
+#[test]
+fn the_commit_of_another_member_hides_no_paused_partition() {
+    simulate(|| {
+        let cluster = start(EmbeddedCluster::builder(), 2);
+        let (connector, stream) = join(named(job(&config(&cluster)), "a"));
+        let (_, mut of_other) = join(named(config(&cluster), "b"));
+        sleep(seconds(5));
+        connector.pause(&[orders(0)]).unwrap();
+        consume_one(&mut of_other);
+        of_other.commit().unwrap();
+        assert_eq!(warnings_of_success(&connector, stream), NOTHING_CONSUMED);
     });
 }
 
@@ -147,6 +175,10 @@ fn a_partition_with_an_error_gets_no_warning() {
 
 const NOTHING_CONSUMED: &str = "the time limit has expired before the run consumed any message, although offsets \
     remain in orders/0; check for a paused partition, and for a handler or another member that is stuck";
+
+const NO_COMMIT_SEEN: &str = "the time limit has expired before the run consumed any message, and it has seen no \
+    commit for the backlog of orders/0 from another member; check whether that member is stuck, or set its \
+    auto.commit.interval.ms well below the limit";
 
 /// Returns the warnings until the end of a run that succeeds at its time limit.
 fn warnings_of_success(connector: &ConsumerConnector, stream: MessageStream) -> String {
