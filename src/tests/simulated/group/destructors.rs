@@ -43,6 +43,43 @@ fn the_destructor_of_a_replaced_listener_can_call_shutdown() {
 }
 
 #[test]
+fn a_hook_replaced_during_its_call_can_shut_down_in_its_drop() {
+    in_each_kind_of_group(|_, config| {
+        let (connector, mut stream) = join(config);
+        take(&mut stream, 1);
+        consume(&mut stream);
+        let guard = ShutsDown(connector.clone());
+        connector.set_commit_hook(move |_| {
+            let _captured = &guard;
+            sleep(seconds(1));
+            Ok(())
+        });
+        let committing = spawn(move || {
+            let _ = stream.commit();
+            stream
+        });
+        sleep(millis(500));
+        connector.set_commit_hook(|_| Ok(()));
+        wait_until(2 * DROP_TIME, "the shutdown", || {
+            connector.state() == ConnectorState::ShutDown
+        });
+        assert!(committing.join().unwrap().next().is_none());
+    });
+}
+
+#[test]
+fn a_thread_that_has_run_the_hook_waits_for_its_shutdown() {
+    in_each_kind_of_group(|_, config| {
+        let (connector, mut stream) = join(config);
+        set_hook(&connector);
+        take(&mut stream, 1);
+        consume(&mut stream);
+        stream.commit().unwrap();
+        assert_ends_with_destructor(|| connector.shutdown());
+    });
+}
+
+#[test]
 fn another_thread_still_waits_for_the_whole_shutdown() {
     in_each_kind_of_group(|_, config| {
         let (connector, _stream) = join(config);
