@@ -47,7 +47,10 @@ pub(super) fn run(session: Arc<ZkSession>, report: Sender<Result<(), Error>>) {
             limited.shutdown_limit.end().await;
             limited.cancel();
         });
-        executor.run(supervise(Arc::clone(&session), report)).await;
+        // As a task, the supervisor gets its turn right after a link breaks. Otherwise zookeeper-client could first
+        // resume the session by itself, and a late handshake of that kind takes the session from our next link.
+        let supervisor = executor.spawn(Box::pin(supervise(Arc::clone(&session), report)));
+        executor.run(supervisor).await;
         drop(limit);
         session.events.close();
         // Tasks hold the session, the session holds the executor, and the executor holds the tasks.
@@ -93,7 +96,7 @@ async fn supervise(session: Arc<ZkSession>, report: Sender<Result<(), Error>>) {
 struct Supervisor {
     session: Arc<ZkSession>,
     /// The hosts in a cycle without end.
-    hosts: Box<dyn Iterator<Item = BrokerAddress> + Send>,
+    hosts: Box<dyn Iterator<Item = BrokerAddress> + Send + Sync>,
     lookups: Lookups,
     slow_hosts: SlowHosts,
     generation: u64,

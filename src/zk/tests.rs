@@ -4,6 +4,8 @@ mod addresses;
 mod calls;
 mod closing;
 pub(crate) mod in_memory;
+mod reconnecting;
+mod scripted_servers;
 pub(crate) mod servers;
 mod sessions;
 mod slow_handshakes;
@@ -13,7 +15,6 @@ mod throttling;
 mod watching;
 
 use std::io::{self, Read};
-use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -84,14 +85,25 @@ fn settle(client: &ZkClient) {
     }
 }
 
+/// Checks that the next events are the loss of the link, and a new link of the same session.
+#[track_caller]
+fn assert_resumes(events: &Receiver<ZkEvent>) {
+    for expected in [SessionEvent::Disconnected, SessionEvent::Reconnected] {
+        assert_eq!(events.recv_timeout(LIMIT), Ok(ZkEvent::Session(expected)));
+    }
+}
+
+fn numbered_paths(count: usize) -> Vec<String> {
+    (0..count).map(|number| format!("/{number}")).collect()
+}
+
 /// Reads a request or a response, including its size.
-fn read_frame(socket: &mut TcpStream) -> io::Result<Vec<u8>> {
+fn read_frame(mut socket: impl Read) -> io::Result<Vec<u8>> {
     let mut size = [0; 4];
     socket.read_exact(&mut size)?;
     let mut frame = size.to_vec();
-    socket
-        .take(u32::from_be_bytes(size).into())
-        .read_to_end(&mut frame)?;
+    frame.resize(4 + usize::try_from(u32::from_be_bytes(size)).unwrap(), 0);
+    socket.read_exact(&mut frame[4..])?;
     Ok(frame)
 }
 

@@ -1,52 +1,28 @@
 //! Many requests to a healthy server that handles few in a second.
 
-use std::io::{self, Write};
-use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
-use std::thread;
 use std::time::Duration;
 
 use crate::support::repeat_after_stall;
 use crate::zk::NodeLifetime::Ephemeral;
-use crate::zk::tests::servers::ServerKind;
-use crate::zk::tests::{LIMIT, await_session, connect, connect_to, created, read_frame};
+use crate::zk::tests::scripted_servers::{Action, ScriptedServers};
+use crate::zk::tests::{LIMIT, await_session, connect, connect_to, created, numbered_paths};
 use crate::zk::{CreateOutcome, SessionEvent};
 
 const SESSION_MS: u64 = 2_000;
 const TIME_OF_A_REQUEST: Duration = Duration::from_millis(2);
 
-/// Passes the requests of each connection to `port`, one after the other. Returns its own address.
-fn slow_relay(port: u16) -> String {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    thread::spawn(move || {
-        for mut near in listener.incoming().flatten() {
-            let Ok(mut far) = TcpStream::connect((Ipv4Addr::LOCALHOST, port)) else {
-                continue;
-            };
-            let (mut from, mut to) = (far.try_clone().unwrap(), near.try_clone().unwrap());
-            thread::spawn(move || (io::copy(&mut from, &mut to), to.shutdown(Shutdown::Both)));
-            thread::spawn(move || while relay_request(&mut near, &mut far).is_ok() {});
-        }
-    });
-    address
-}
-
-fn relay_request(near: &mut TcpStream, far: &mut TcpStream) -> io::Result<()> {
-    let frame = read_frame(near)?;
-    thread::sleep(TIME_OF_A_REQUEST);
-    far.write_all(&frame)
-}
-
-fn paths(count: usize) -> Vec<String> {
-    (0..count).map(|number| format!("/{number}")).collect()
+fn slow_server() -> ScriptedServers {
+    let server = ScriptedServers::start(1);
+    server.script(|_| Action::Delay(TIME_OF_A_REQUEST));
+    server
 }
 
 #[test]
 fn many_writes_and_reads_keep_the_connection() {
     repeat_after_stall(|| {
-        let server = ServerKind::Embedded.start();
-        let (client, events) = connect_to(&slow_relay(server.port()), SESSION_MS);
-        let (paths, session) = (paths(1_100), client.session_id().unwrap());
+        let server = slow_server();
+        let (client, events) = connect_to(&server.connect_string(), SESSION_MS);
+        let (paths, session) = (numbered_paths(1_100), client.session_id().unwrap());
         let nodes: Vec<_> = paths.iter().map(|it| (it.clone(), Vec::new())).collect();
         for outcome in client.create_all(&nodes, Ephemeral) {
             assert_eq!(outcome.unwrap(), CreateOutcome::Created);
@@ -61,14 +37,13 @@ fn many_writes_and_reads_keep_the_connection() {
 #[test]
 fn many_watches_are_restored_on_one_connection() {
     repeat_after_stall(|| {
-        let mut server = ServerKind::Embedded.start();
-        let (client, events) = connect_to(&slow_relay(server.port()), SESSION_MS);
-        let paths = paths(600);
+        let server = slow_server();
+        let (client, events) = connect_to(&server.connect_string(), SESSION_MS);
+        let paths = numbered_paths(600);
         assert!(client.watch_data_all(&paths).iter().all(Result::is_ok));
-        server.kill();
-        server.restart();
+        server.zookeeper.restart().unwrap();
         await_session(&events, SessionEvent::Reconnected);
-        let (other, _events) = connect(&*server, 20_000);
+        let (other, _events) = connect(&server.zookeeper, 20_000);
         let nodes: Vec<_> = paths.iter().map(|it| (it.clone(), Vec::new())).collect();
         assert!(
             other
