@@ -3,11 +3,18 @@
 mod addresses;
 mod calls;
 mod closing;
+mod first_connection;
 pub(crate) mod in_memory;
+mod interrupted_calls;
+mod interrupted_watches;
+mod leases;
+#[cfg(feature = "security")]
+mod logins;
 mod reconnecting;
 mod scripted_servers;
 pub(crate) mod servers;
 mod sessions;
+mod shutdowns;
 mod slow_handshakes;
 mod slow_lookups;
 mod slow_server;

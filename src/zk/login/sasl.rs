@@ -105,7 +105,7 @@ pub(crate) mod tests {
     use std::io::{Cursor, Read, Write};
 
     use futures_lite::future::block_on;
-    use futures_lite::io::AssertAsync;
+    use futures_lite::io::{AssertAsync, BufWriter};
 
     use super::*;
     use crate::security::SaslToken;
@@ -153,6 +153,13 @@ pub(crate) mod tests {
             let error = result.unwrap_err().to_string();
             assert!(error.contains(expected) && to_client.is_empty(), "{error}");
         }
+    }
+
+    #[test]
+    fn a_frame_does_not_stay_in_the_buffer_of_tls() {
+        let mut stream = BufWriter::new(Vec::new());
+        block_on(send(&mut stream, b"c")).unwrap();
+        assert_eq!(stream.get_ref(), b"\0\0\0\x01c");
     }
 
     pub(crate) fn samples() -> Vec<Sample> {
