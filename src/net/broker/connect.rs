@@ -148,11 +148,23 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs a connection to itself")]
+    fn a_connection_to_itself_counts_as_refused() {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+        socket
+            .bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into())
+            .unwrap();
+        socket.connect(&socket.local_addr().unwrap()).unwrap();
+        let error = refuse_own_port(&socket).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
+    }
+
+    #[test]
     fn sets_socket_options() {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let target = listener.local_addr().unwrap();
         let timeout = Duration::from_secs(20);
-        let stream = connect(target, 100_000, timeout, &Canceller::new()).unwrap();
+        let stream = connect(target, 20_000, timeout, &Canceller::new()).unwrap();
         #[cfg(feature = "embedded")]
         let TcpStream::Real(stream) = stream else {
             panic!("a simulated socket")
@@ -160,6 +172,11 @@ mod tests {
         assert!(stream.nodelay().unwrap());
         let socket = Socket::from(stream);
         assert!(socket.keepalive().unwrap());
-        assert!(socket.recv_buffer_size().unwrap() >= 100_000);
+        let size = socket.recv_buffer_size().unwrap();
+        assert!(size >= 20_000, "{size}");
+        // Linux doubles the size, and its default is larger than that.
+        if cfg!(target_os = "linux") {
+            assert!(size <= 40_000, "{size}");
+        }
     }
 }

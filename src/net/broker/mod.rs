@@ -46,3 +46,6 @@ pub(crate) mod simple_consumer;
 pub(crate) mod simple_consumer_options;
 pub(crate) mod sync_producer;
 pub(crate) mod transport;
+
+#[cfg(test)]
+mod tests;

@@ -265,7 +265,7 @@ pub(crate) fn closed_port() -> BrokerAddress {
 /// A port with a full backlog, so that connecting hangs.
 pub(crate) struct FullPort {
     pub(crate) address: BrokerAddress,
-    _listener: Socket,
+    listener: Socket,
     _waiting: Vec<Socket>,
 }
 
@@ -290,8 +290,13 @@ impl FullPort {
         }
         Self {
             address: BrokerAddress::new("127.0.0.1", target.as_socket().unwrap().port()),
-            _listener: listener,
+            listener,
             _waiting: waiting,
         }
+    }
+
+    /// Lets a waiting client connect when it repeats its first packet.
+    pub(crate) fn make_room(&self) {
+        self.listener.listen(16).unwrap();
     }
 }

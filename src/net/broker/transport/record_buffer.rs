@@ -87,6 +87,17 @@ mod tests {
         assert_eq!(respond(100, 1), MIN_BYTES);
     }
 
+    #[test]
+    fn an_idle_buffer_keeps_an_incomplete_record() {
+        let mut buffer = RecordBuffer::default();
+        buffer.receive(&mut io::repeat(0)).unwrap();
+        buffer.discard(MIN_BYTES);
+        buffer.shrink_if_idle();
+        buffer.receive(&mut &b"half"[..]).unwrap();
+        buffer.shrink_if_idle();
+        assert_eq!(buffer.pending(), b"half");
+    }
+
     /// rustls discards nothing until a handshake message is complete, and each of its bytes can have its own record.
     #[test]
     fn a_full_buffer_is_an_error() {

@@ -2,6 +2,8 @@
 
 mod script;
 mod sessions;
+mod sockets;
+mod tokens;
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -11,9 +13,11 @@ use crossbeam_channel::bounded;
 use crate::cluster::address_order::tests::name_of;
 use crate::error::ErrorCode::{IllegalSaslState, UnsupportedSaslMechanism};
 use crate::net::broker::canceller::Canceller;
+use crate::net::broker::transport::{DeadlineSocket, Transport, log_in};
 use crate::protocol::{ApiVersionsRequest, MetadataRequest};
 use crate::runtime::now;
 use crate::support::{LIMIT, security_fixture, wait_until};
+use crate::sync::TcpStream;
 use crate::tests::simulator::simulate;
 use script::Certificate::{Expired, OfStranger, Valid, WrongName};
 use script::Step::*;
@@ -229,6 +233,36 @@ fn one_timeout_covers_the_handshake_and_the_login() {
         let error = failure("SASL_SSL", &[("socket.timeout.ms", "1000")], steps);
         assert_eq!(now() - began, Duration::from_secs(1));
         assert!(error.contains("in time"), "{error}");
+    });
+}
+
+/// The broker counts from its side of the login, and closes the connection at a request after the end.
+#[test]
+#[cfg_attr(not(feature = "embedded"), ignore = "needs sockets in memory")]
+fn the_lifetime_of_a_login_counts_from_its_request() {
+    simulate(|| {
+        let address = serve(vec![
+            Versions(1),
+            Mechanisms(None),
+            Delay(Duration::from_secs(1)),
+            Lifetime(4_000),
+        ]);
+        let channel = channel_at(&address, "kafka", "SASL_PLAINTEXT", &[], Canceller::new());
+        let options = &channel.dialer.options;
+        let credentials = options.security.credentials();
+        let login = credentials.login.as_ref().unwrap();
+        let began = now();
+        let socket = TcpStream::connect(address.to_string()).unwrap();
+        let mut transport = Transport::Plain(DeadlineSocket::new(socket.into(), began + LIMIT));
+        let (_, renewal) = log_in(
+            &mut transport,
+            login,
+            &address,
+            options,
+            options.broker_version,
+        )
+        .unwrap();
+        assert!(renewal.unwrap() < began + Duration::from_secs(4));
     });
 }
 

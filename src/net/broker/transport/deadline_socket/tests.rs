@@ -72,6 +72,13 @@ fn a_silent_peer_ends_reads_and_writes_at_the_deadline() {
     assert_eq!(error.kind(), ErrorKind::TimedOut);
 }
 
+/// A signal interrupts a socket with a timeout, even if its handler requests a restart.
+#[test]
+fn a_call_is_repeated_after_a_signal() {
+    assert!(is_temporary(&ErrorKind::Interrupted.into()));
+    assert!(!is_temporary(&ErrorKind::TimedOut.into()));
+}
+
 /// Returns the client's end as on Windows, another handle of that end, and the broker's end.
 fn connect() -> (DeadlineSocket, Socket, net::TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -45,6 +45,8 @@ pub(super) enum Step {
     Reject(&'static str),
     /// Responds to SaslAuthenticate with this token and without an error.
     Token(&'static str),
+    /// Accepts the login with this lifetime in milliseconds.
+    Lifetime(i64),
     Receive,
     /// Sends bytes without TLS.
     Send(&'static [u8]),
@@ -160,6 +162,12 @@ impl ScriptedBroker {
                 message: None,
                 token: token.into(),
                 session_lifetime_ms: 0,
+            })?,
+            Step::Lifetime(session_lifetime_ms) => self.respond(&SaslAuthenticateResponse {
+                error: None,
+                message: None,
+                token: "".into(),
+                session_lifetime_ms,
             })?,
             Step::Receive => drop(self.receive()?),
             Step::Send(bytes) => self.socket.write_all(bytes)?,

@@ -241,7 +241,7 @@ fn size(random: &mut Random) -> usize {
     1 + random.below(most)
 }
 
-fn trusting_client() -> (Security, NamedTempFile) {
+pub(super) fn trusting_client() -> (Security, NamedTempFile) {
     let file = NamedTempFile::new().unwrap();
     fs::write(&file, to_pem("CERTIFICATE", TRUSTED.der())).unwrap();
     let path = file.path().display().to_string();
