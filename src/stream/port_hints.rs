@@ -17,6 +17,7 @@ use crate::error::Truncated;
 use crate::offsets::OwnedPartitions;
 use crate::partition::PartitionState;
 use crate::queue::PartitionTopicInfo;
+use crate::thread::ignore_panic;
 
 /// The calls of one connector that decide which hints apply.
 #[derive(Default)]
@@ -73,9 +74,12 @@ impl PortHints {
         } else {
             "; keep a stream until the commit: lend `&mut stream` to the loop, or to workers in thread::scope"
         };
-        log::warn!(
-            "cannot commit, because dropping the last stream has shut the member down{cure}"
-        );
+        // The caller must get `Error::Closed` even if the logger panics.
+        ignore_panic(|| {
+            log::warn!(
+                "cannot commit, because dropping the last stream has shut the member down{cure}"
+            );
+        });
     }
 
     /// Records a successful call of `commit_offsets` by this thread.

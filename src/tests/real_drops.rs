@@ -6,6 +6,7 @@ use log::{Level, LevelFilter, Log, Metadata, Record};
 use parking_lot::Mutex;
 
 use crate::Error;
+use crate::support::observe_log;
 use crate::tests::kit::*;
 use crate::tests::own_process;
 
@@ -18,6 +19,18 @@ fn a_commit_after_a_panic_gets_no_hint() {
         assert!(matches!(connector.commit_offsets(), Err(Error::Closed)));
         assert_eq!(LOG.take_level("last stream"), None);
     });
+}
+
+#[test]
+fn a_late_commit_returns_closed_if_the_logger_panics() {
+    let cluster = quick_cluster().topic(TOPIC, 1, 1).start().unwrap();
+    let (connector, stream) = join(steady_config(&cluster, GROUP));
+    drop(stream);
+    let result = observe_log(
+        |_| panic!("stderr is closed"),
+        || connector.commit_offsets(),
+    );
+    assert!(matches!(result, Err(Error::Closed)));
 }
 
 #[test]
