@@ -6,11 +6,13 @@
 //! The hints change no result. A program whose work has failed makes the same calls as a successful program, so no
 //! text may advise a commit that could cover an unfinished message.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::cluster::TopicPartition;
 use crate::config::ConsumedOn;
 use crate::context::Context;
 use crate::error::Truncated;
@@ -31,8 +33,10 @@ struct HintState {
     is_closed_by_drop: bool,
     /// Whether the program has a reason to expect `Error::Closed`, or has had the warning.
     expects_closed: bool,
-    /// The number of successful calls of `commit_offsets` that have omitted their caller's current message.
-    short_commits: u64,
+    /// The number of calls of `commit_offsets` by threads that had a message.
+    reader_commits: u64,
+    /// For each partition, the offset after the last message that such a call has omitted.
+    omitted_ends: BTreeMap<TopicPartition, i64>,
 }
 
 /// The offsets that a commit of the connector stores.
@@ -82,16 +86,25 @@ impl PortHints {
         });
     }
 
-    /// Records a successful call of `commit_offsets` by this thread.
+    /// Counts a call of `commit_offsets` by a thread that has a message.
+    pub(crate) fn count_reader_commit(&self) {
+        self.0.lock().reader_commits += 1;
+    }
+
+    /// Records the messages of this thread that its successful `commit_offsets` has omitted.
     pub(crate) fn on_commit(&self, owned: &OwnedPartitions) {
         if !self.explains_repeats() {
             return;
         }
-        let mut of_caller = owned
+        let of_caller = owned
             .infos()
             .filter(|it| it.queue().in_flight().is_held_by_caller());
-        if of_caller.any(|info| !info.with_state(|it| unconsumed(it)).is_empty()) {
-            self.0.lock().short_commits += 1;
+        for info in of_caller {
+            let omitted = info.with_state(|it| unconsumed(it));
+            if !omitted.is_empty() {
+                let partition = info.topic_partition().clone();
+                self.0.lock().omitted_ends.insert(partition, omitted.end);
+            }
         }
     }
 
@@ -119,17 +132,27 @@ impl PortHints {
             log::info!("{hint}");
         }
         // A program that commits less often accepts repeats.
-        let commits = self.0.lock().short_commits;
-        let commits_each_message = commits > 0 && commits >= context.stats.messages.get();
+        let commits = self.0.lock().reader_commits;
+        let commits_each_message = commits >= context.stats.messages.get();
+        // The consumed offset also passes compacted offsets and control records, which the next run does not repeat.
+        let omitted = released().filter(|it| self.has_omitted_message(it));
         if commits_each_message
             && !context.config.auto_commit_enable()
-            && let Some(starts) = list_starts(released(), uncommitted)
+            && let Some(starts) = list_starts(omitted, uncommitted)
         {
             log::warn!(
                 "commit_offsets does not cover the current message, so the next run repeats {starts}; \
                  call MessageStream::commit instead, after the message's work has succeeded"
             );
         }
+    }
+
+    /// Whether `commit_offsets` has omitted a message of this partition that no later commit has covered.
+    fn has_omitted_message(&self, info: &Arc<PartitionTopicInfo>) -> bool {
+        let start = info.with_state(|it| it.uncommitted_start());
+        let state = self.0.lock();
+        let end = state.omitted_ends.get(info.topic_partition());
+        end.is_some_and(|&end| start < end)
     }
 
     fn explains_repeats(&self) -> bool {

@@ -138,6 +138,41 @@ fn commits_that_omit_each_message_cause_one_warning() {
 }
 
 #[test]
+fn a_message_that_outlasts_a_rebalance_keeps_the_warning() {
+    let log = log_of(Warn, || {
+        simulate(|| {
+            let cluster = cluster_with_orders(1, 10);
+            let config = config(&cluster).consumer_timeout(Some(seconds(3)));
+            let (connector, mut stream) = join(config.auto_commit_enable(false));
+            take(&mut stream, 1);
+            cluster.add_partitions(TOPIC, 2).unwrap();
+            sleep(seconds(10));
+            commit(&connector);
+            read(&mut stream, |_| commit(&connector));
+        });
+    });
+    assert!(log.contains("not consumed in time"), "{log}");
+    assert!(log.contains("repeats orders/0 from offset 9"), "{log}");
+}
+
+#[test]
+fn the_compacted_end_of_a_log_is_no_repeat() {
+    let log = log_of(Warn, || {
+        simulate(|| {
+            let cluster = cluster_with_orders(1, 10);
+            cluster.compact(TOPIC, 0, 8..10).unwrap();
+            let (connector, mut stream) = join(config(&cluster).properties([MANUAL, JOB]));
+            while let Some(message) = stream.next() {
+                message.unwrap();
+                commit(&connector);
+                stream.commit().unwrap();
+            }
+        });
+    });
+    assert_eq!(log, "");
+}
+
+#[test]
 fn other_manual_commits_are_silent() {
     type Program = fn(&ConsumerConnector, &mut MessageStream);
     let programs: [(&str, Program); 5] = [
