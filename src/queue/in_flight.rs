@@ -38,6 +38,8 @@ pub(crate) struct InFlight {
     /// The maximum number of messages in the last batch, or 1 without batches. It only selects the advice of a
     /// warning, so the simulator need not switch threads here.
     batch_limit: std::sync::atomic::AtomicUsize,
+    /// Whether `process_batch` cannot avoid the repeat of the unconsumed messages. It too only selects advice.
+    is_repeat_unavoidable: std::sync::atomic::AtomicBool,
     state: Mutex<InFlightState>,
 }
 
@@ -49,8 +51,6 @@ struct InFlightState {
     is_handling: bool,
     /// The thread that has the permit, even if no rebalance waits for it. Only selects a hint.
     holder: Option<ThreadId>,
-    /// Like `is_handling`, but it stays set after the handler has failed. Only selects a hint.
-    has_called_handler: bool,
     /// Wakes the rebalance or the shutdown that waits.
     waiter: Option<Sender<()>>,
     /// The application acknowledged a message, but `consumed.on` is not `ack`.
@@ -90,6 +90,7 @@ impl InFlight {
             resumes: AtomicUsize::new(0),
             is_awaited: AtomicBool::new(false),
             batch_limit: 1.into(),
+            is_repeat_unavoidable: false.into(),
             state: Mutex::default(),
         }
     }
@@ -113,7 +114,6 @@ impl InFlight {
         }
         state.reader = reader;
         state.holder = Some(sync::thread_id());
-        state.has_called_handler = false;
         self.needs_permit.store(false, Ordering::Relaxed);
         PermitResult::Granted
     }
@@ -132,7 +132,6 @@ impl InFlight {
         let thread = sync::thread_id();
         let mut state = self.state.lock();
         (state.reader, state.is_handling) = (Some(thread), is_handling);
-        state.has_called_handler = is_handling;
     }
 
     /// Whether the calling thread has the permit, and so a message of this stream.
@@ -140,9 +139,14 @@ impl InFlight {
         self.state.lock().holder == Some(sync::thread_id())
     }
 
-    /// Whether the unconsumed messages, if there are any, went to a handler of `process_batch`.
-    pub(crate) fn has_called_handler(&self) -> bool {
-        self.state.lock().has_called_handler
+    pub(crate) fn set_repeat_unavoidable(&self, is_unavoidable: bool) {
+        self.is_repeat_unavoidable
+            .store(is_unavoidable, Ordering::Relaxed);
+    }
+
+    /// Whether the last handler of `process_batch` has not succeeded, or the shutdown has discarded a batch.
+    pub(crate) fn is_repeat_unavoidable(&self) -> bool {
+        self.is_repeat_unavoidable.load(Ordering::Relaxed)
     }
 
     /// Whether a handler of `process_batch` runs, except in `ignored` threads.

@@ -21,6 +21,7 @@ impl<'a> LentBatch<'a> {
         reader.handed_out.withhold(batch, reader.current.as_ref());
         reader.permit.on_return();
         reader.queue.in_flight().set_handling(true);
+        reader.queue.in_flight().set_repeat_unavoidable(true);
         let permit = reader.permit.guard();
         Some(Self { reader, permit })
     }
@@ -41,6 +42,7 @@ impl<'a> LentBatch<'a> {
         let (count, reader) = (self.messages().len(), self.reader);
         reader.handed_out.unprocessed = Vec::new();
         reader.mark_consumed();
+        reader.queue.in_flight().set_repeat_unavoidable(false);
         // A rebalance must wait for the manual commit that follows, or the next owner would repeat the batch.
         if reader.handover == Handover::Next && !reader.parts.commits_automatically {
             reader.queue.in_flight().set_handling(false);

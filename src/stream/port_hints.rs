@@ -116,8 +116,7 @@ impl PortHints {
         if !self.explains_repeats() {
             return None;
         }
-        // A failed or running handler of `process_batch` has followed the advice already.
-        let infos = infos.filter(|it| !it.queue().in_flight().has_called_handler());
+        let infos = infos.filter(|it| !it.queue().in_flight().is_repeat_unavoidable());
         let starts = list_starts(infos, unconsumed)?;
         Some(format!(
             "unconsumed messages will come again: {starts}; to stop reading without a repeat, use process_batch \

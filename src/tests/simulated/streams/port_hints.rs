@@ -271,11 +271,26 @@ fn no_repeat_is_explained_without_a_group() {
 #[test]
 fn process_batch_is_not_advised_where_it_cannot_help() {
     type Program = fn(&ConsumerConnector);
-    let programs: [(&str, Program); 4] = [
+    let programs: [(&str, Program); 6] = [
         ("a processed batch", |it| {
             process(&mut only_stream(it, TOPIC), 5)
         }),
         ("a failed batch", |it| fail(&mut only_stream(it, TOPIC))),
+        ("retries until the shutdown", |it| {
+            let mut stream = only_stream(it, TOPIC);
+            it.stop_after(millis(2500)).unwrap();
+            let handler = |_: &[crate::Message]| {
+                sleep(seconds(1));
+                Err(Error::Closed)
+            };
+            while stream.process_batch(exactly(5), handler).is_err() {}
+        }),
+        ("a batch that fills until the shutdown", |it| {
+            let mut stream = only_stream(it, TOPIC);
+            it.stop_after(seconds(2)).unwrap();
+            let processed = stream.process_batch(exactly(100), |_| Err(Error::Closed));
+            assert_eq!(processed.unwrap(), None);
+        }),
         ("ranges", |it| {
             let streams = it.create_message_streams_for_ranges([(orders(0), 0..10)], 1);
             take(&mut streams.unwrap()[0], 5);
