@@ -120,7 +120,7 @@ impl PortHints {
         let starts = list_starts(infos, unconsumed)?;
         Some(format!(
             "unconsumed messages will come again: {starts}; to stop reading without a repeat, use process_batch \
-             with a handler that finishes every message, and limit their number with BatchLimits::messages"
+             with a handler that finishes every message, and limit their number with the field BatchLimits::messages"
         ))
     }
 
@@ -141,7 +141,7 @@ impl PortHints {
         {
             log::warn!(
                 "commit_offsets does not cover the current message, so the next run repeats {starts}; \
-                 call MessageStream::commit instead, after the message's work has succeeded"
+                 call MessageStream::commit in a `while let` loop instead, after the message's work has succeeded"
             );
         }
     }
