@@ -2,13 +2,16 @@
 //!
 //! If the first name server is silent, each lookup takes 5 s, which is longer than an attempt to connect. So a late
 //! lookup keeps running while we try the other hosts, and the next attempt at its host uses the result.
+//!
+//! One lost packet also delays a lookup by 5 s, which is longer than the lease. So an attempt that finds no result
+//! starts another lookup, and uses the first result.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use async_channel::Receiver;
+use async_channel::{Receiver, Sender};
 use async_io::Timer;
 use futures_lite::future;
 
@@ -19,8 +22,8 @@ use crate::zk::error::OpenError;
 /// The lookups since the last connection.
 #[derive(Default)]
 pub(super) struct Lookups {
-    /// The lookups whose result no attempt has used yet.
-    late: BTreeMap<BrokerAddress, Receiver<LookupResult>>,
+    /// For each host with late lookups, a channel that holds their first result.
+    late: BTreeMap<BrokerAddress, (Sender<LookupResult>, Receiver<LookupResult>)>,
     last_addresses: BTreeMap<BrokerAddress, Vec<SocketAddr>>,
 }
 
@@ -54,21 +57,17 @@ impl Lookups {
         self.last_addresses.get(server).map_or(&[], Vec::as_slice)
     }
 
-    /// Waits for the late lookup of `server`, or else for a new one. If the caller stops waiting, it stays in `late`.
+    /// Waits for a late or a new lookup of `server`. If the caller stops waiting, their channel stays in `late`.
     async fn look_up(&mut self, server: &BrokerAddress) -> LookupResult {
         if let Some(addresses) = resolver::without_lookup(server) {
             return Ok(addresses);
         }
-        let lookup = match self.late.get(server) {
-            Some(late) => late.clone(),
-            None => {
-                let (sender, lookup) = async_channel::bounded(1);
-                resolver::start(server, move |result| drop(sender.try_send(result)))?;
-                self.late.insert(server.clone(), lookup.clone());
-                lookup
-            }
-        };
-        let result = lookup.recv().await;
+        let channel = self.late.entry(server.clone());
+        let (sender, results) = channel.or_insert_with(|| async_channel::bounded(1)).clone();
+        if results.is_empty() {
+            resolver::start(server, move |result| drop(sender.try_send(result)))?;
+        }
+        let result = results.recv().await;
         self.late.remove(server);
         result.map_err(io::Error::other)?
     }

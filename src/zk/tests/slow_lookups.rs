@@ -10,11 +10,11 @@ use crossbeam_channel::{Receiver, Sender, unbounded};
 use crate::cluster::BrokerAddress;
 use crate::cluster::resolver::LookupResult;
 use crate::cluster::resolver::tests::name_with;
-use crate::support::{Relay, free_port, repeat_after_stall};
+use crate::support::{Relay, free_port, repeat_after_stall, wait_until};
 use crate::zk::error::OpenError;
 use crate::zk::lookups::Lookups;
 use crate::zk::tests::servers::ServerKind;
-use crate::zk::tests::{LIMIT, await_session, config, connect_to};
+use crate::zk::tests::{LIMIT, await_session, config};
 use crate::zk::{SessionEvent, ZkClient};
 
 /// An attempt then gets at most 1 s.
@@ -39,45 +39,58 @@ fn a_late_result_serves_one_attempt_at_its_own_host() {
         async_io::block_on(lookups.resolve(name, Instant::now() + time))
     };
     let hosts = [held_name(), held_name()];
-    for round in [10, 20] {
-        for (name, _) in hosts.iter().chain(&hosts) {
-            let result = resolve(name, Duration::ZERO);
-            assert!(matches!(result, Err(OpenError::LateLookup)));
-        }
-        for ((name, started), port) in hosts.iter().zip(round..) {
-            let lookup = started.recv_timeout(LIMIT).unwrap();
-            lookup.send(local(port)).unwrap();
-            assert_eq!(resolve(name, LIMIT).ok(), local(port).ok());
-            assert!(started.is_empty());
-        }
+    for (name, _) in &hosts {
+        let result = resolve(name, Duration::ZERO);
+        assert!(matches!(result, Err(OpenError::LateLookup)));
     }
+    for ((name, started), port) in hosts.iter().zip(10..) {
+        let lookup = started.recv_timeout(LIMIT).unwrap();
+        lookup.send(local(port)).unwrap();
+        assert_eq!(resolve(name, LIMIT).ok(), local(port).ok());
+        let result = resolve(name, Duration::ZERO);
+        assert!(matches!(result, Err(OpenError::LateLookup)));
+    }
+}
+
+#[test]
+fn one_stuck_lookup_does_not_block_the_next_attempt() {
+    let mut lookups = Lookups::default();
+    let (name, started) = held_name();
+    assert!(async_io::block_on(lookups.resolve(&name, Instant::now())).is_err());
+    let _stuck = started.recv_timeout(LIMIT).unwrap();
+    thread::spawn(move || started.recv_timeout(LIMIT).unwrap().send(local(10)));
+    let result = async_io::block_on(lookups.resolve(&name, Instant::now() + LIMIT));
+    assert_eq!(result.ok(), local(10).ok());
 }
 
 #[test]
 fn a_connection_discards_the_late_lookups_of_other_hosts() {
     let server = ServerKind::Embedded.start();
     let relay = Relay::start(server.port());
+    let old_address = TcpListener::bind("127.0.0.1:0").unwrap();
+    old_address.set_nonblocking(true).unwrap();
+    let old_port = old_address.local_addr().unwrap().port();
     let (name, started) = held_name();
     let hosts = format!("{name},{}", relay.connect_string());
-    let (_client, events) = connect_to(&hosts, 6_000);
+    let (client, _events) = ZkClient::connect(config(&hosts, SESSION * 3, LIMIT)).unwrap();
     started.try_iter().for_each(drop);
-    let mut running = Vec::new();
     for _ in 0..2 {
         relay.cut();
-        running.push(started.recv_timeout(LIMIT).expect("no new lookup"));
+        let late = started.recv_timeout(LIMIT).unwrap();
         relay.mend();
-        await_session(&events, SessionEvent::Reconnected);
+        wait_until(LIMIT, "a connection", || client.is_connected());
+        late.send(local(old_port)).unwrap();
     }
+    assert!(old_address.accept().is_err());
 }
 
 #[test]
 fn the_error_names_a_late_lookup_and_its_cure() {
-    let (name, started) = held_name();
+    let (name, _started) = held_name();
     let text = failure(&name.to_string(), LOOKUP);
     let cure = "check the name servers, or raise zookeeper.connection.timeout.ms";
     let expected = format!("{name}: host name not resolved in time; {cure}");
     assert!(text.ends_with(&expected), "{text}");
-    assert!(started.len() <= 1);
 }
 
 #[test]
@@ -92,7 +105,7 @@ fn a_late_lookup_hides_no_other_failure() {
     thread::scope(|scope| {
         for (result, reason) in cases {
             scope.spawn(move || {
-                // The first lookup is slow, and the second one never ends.
+                // The first lookup is slow, and the later ones never end.
                 let (name, started) = held_name();
                 let client = thread::spawn(move || failure(&name.to_string(), LOOKUP * 4));
                 let first = started.recv_timeout(LIMIT).unwrap();
