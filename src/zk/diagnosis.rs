@@ -84,20 +84,19 @@ impl ConnectFailures {
 
     /// Returns the failures with their cure. A failed login contains its own.
     pub(super) fn with_cure(&self) -> String {
+        let is_late = |it: &Diagnosis| matches!(it, Diagnosis::LateLookup);
         if self
             .0
             .values()
             .any(|it| matches!(it, Diagnosis::Rejected(_) | Diagnosis::NoTicket(_)))
         {
             self.to_string()
-        } else if self
-            .0
-            .values()
-            .any(|it| matches!(it, Diagnosis::LateLookup))
-        {
+        } else if !self.0.values().any(is_late) {
+            format!("{self}; check zookeeper.connect")
+        } else if self.0.values().all(is_late) {
             format!("{self}; check the name servers, or raise zookeeper.connection.timeout.ms")
         } else {
-            format!("{self}; check zookeeper.connect")
+            format!("{self}; check zookeeper.connect and the name servers")
         }
     }
 

@@ -94,6 +94,16 @@ fn the_error_names_a_late_lookup_and_its_cure() {
 }
 
 #[test]
+fn a_late_lookup_hides_no_cure_of_another_host() {
+    repeat_after_stall(|| {
+        let (name, _started) = held_name();
+        let text = failure(&format!("{name},127.0.0.1:{}", free_port()), SESSION);
+        let cure = "; check zookeeper.connect and the name servers";
+        assert!(text.ends_with(cure), "{text}");
+    });
+}
+
+#[test]
 fn a_late_lookup_hides_no_other_failure() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let cases = [
