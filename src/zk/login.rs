@@ -205,16 +205,16 @@ async fn connect_once(
     })
 }
 
-/// Limits a `step` of up to three round trips to the session timeout.
+/// Limits a `step` of up to three round trips to half the session timeout, which is the longest usual attempt.
 ///
 /// zookeeper-client notices a silent server only in its own steps. In ours, that server would count as slow, and delay
-/// the other hosts with ever longer attempts.
+/// the other hosts with ever longer attempts. Restarted servers wait only one session timeout for the client.
 async fn unless_silent<T>(
     session: &ZkSession,
     step: impl Future<Output = T>,
 ) -> Result<T, OpenError> {
     let silent = async {
-        Timer::after(session.timeout().max(SHORTEST_STEP)).await;
+        Timer::after((session.timeout() / 2).max(SHORTEST_STEP)).await;
         Err(OpenError::Failed("no response".into()))
     };
     future::or(async { Ok(step.await) }, silent).await

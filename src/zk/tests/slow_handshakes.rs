@@ -103,6 +103,9 @@ fn a_server_that_has_refused_gets_the_usual_time() {
 #[test]
 #[cfg(feature = "security")]
 fn a_silent_server_gets_no_long_attempt_for_tls_or_a_login() {
+    use async_io::Timer;
+    use futures_lite::future;
+
     use crate::config::ConsumerConfig;
     use crate::support::security_fixture;
     use crate::zk::ZkConfig;
@@ -125,12 +128,17 @@ fn a_silent_server_gets_no_long_attempt_for_tls_or_a_login() {
     let login = plain.clone().set("zookeeper.sasl.jaas.config", jaas);
     for (label, builder) in [("plain", plain), ("TLS", tls), ("login", login)] {
         let mut config = ZkConfig::of(&builder.build().unwrap());
-        config.session_timeout = Duration::from_millis(500);
+        config.session_timeout = Duration::from_secs(2);
         let (session, _events) = ZkSession::new(config).unwrap();
-        let began = Instant::now();
-        let opening = Box::pin(open(&server, address, &session, None, 1, LIMIT));
-        assert!(async_io::block_on(session.executor.run(opening)).is_err());
-        assert!(began.elapsed() < LIMIT, "{label}");
+        repeat_after_stall(|| {
+            let opening = Box::pin(open(&server, address, &session, None, 1, LIMIT));
+            let too_late = async {
+                Timer::after(session.timeout() * 9 / 10).await;
+                false
+            };
+            let fails = future::or(async { opening.await.is_err() }, too_late);
+            assert!(async_io::block_on(session.executor.run(fails)), "{label}");
+        });
     }
 }
 
