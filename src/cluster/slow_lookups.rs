@@ -2,7 +2,8 @@
 //!
 //! Some connections get only a few seconds, such as those for the lag, or to the coordinator of a short session. If the
 //! first name server is silent, each lookup takes 5 s, so they would fail forever. With this memory, the next attempt
-//! succeeds. A quick lookup is repeated for each connection, because a broker can move.
+//! succeeds. An attempt that has time for its own lookup uses no old result, because a broker can move, and a silent
+//! old address would take all that time.
 //!
 //! The memory belongs to the process, like that of `address_order`.
 
@@ -27,27 +28,36 @@ pub(crate) type SlowLookups = BTreeMap<BrokerAddress, SlowLookup>;
 
 pub(crate) struct SlowLookup {
     addresses: Vec<SocketAddr>,
+    duration: Duration,
     ended: Instant,
 }
 
-/// Returns the result of a recent slow lookup.
-pub(crate) fn get(name: &BrokerAddress) -> Option<Vec<SocketAddr>> {
+/// Returns the result of a recent lookup, if another one would take at least half the `timeout` of an attempt.
+pub(crate) fn get(name: &BrokerAddress, timeout: Duration) -> Option<Vec<SocketAddr>> {
     let now = sync::now();
     with_results(|results| {
         results.retain(|_, it| now < it.ended + MAX_AGE);
-        results.get(name).map(|it| it.addresses.clone())
+        let lookup = results.get(name).filter(|it| it.duration >= timeout / 2)?;
+        Some(lookup.addresses.clone())
     })
 }
 
-/// Keeps the result of a lookup that has just ended, if it was slow.
+/// Keeps the result of a lookup that has just ended, if it was slow. A quick one only drops the older result.
 pub(crate) fn record(name: &BrokerAddress, addresses: &[SocketAddr], began: Instant) {
     let ended = sync::now();
-    if ended - began >= SLOW {
-        with_results(|results| {
-            let addresses = addresses.to_vec();
-            results.insert(name.clone(), SlowLookup { addresses, ended });
-        });
-    }
+    let duration = ended - began;
+    with_results(|results| {
+        if duration >= SLOW {
+            let lookup = SlowLookup {
+                addresses: addresses.to_vec(),
+                duration,
+                ended,
+            };
+            results.insert(name.clone(), lookup);
+        } else {
+            results.remove(name);
+        }
+    });
 }
 
 /// Drops the result with which a failed attempt to connect `began`, because the broker may have moved.

@@ -24,8 +24,8 @@ pub(super) fn resolve(
     timeout: Duration,
     canceller: &Canceller,
 ) -> io::Result<Vec<SocketAddr>> {
-    if let Some(targets) = resolver::without_lookup(address).or_else(|| slow_lookups::get(address))
-    {
+    let kept = || slow_lookups::get(address, timeout);
+    if let Some(targets) = resolver::without_lookup(address).or_else(kept) {
         return Ok(targets);
     }
     let deadline = sync::now() + timeout;
@@ -36,7 +36,7 @@ pub(super) fn resolve(
     let response = start_lookup(address)?;
     loop {
         // The lookup of an earlier attempt can end before ours.
-        if let Some(targets) = slow_lookups::get(address) {
+        if let Some(targets) = kept() {
             return Ok(targets);
         }
         let now = sync::now();

@@ -34,9 +34,9 @@ fn a_lookup_that_leaves_too_little_time_serves_again() {
 }
 
 #[test]
-fn a_quick_lookup_finds_a_moved_broker_at_once() {
+fn an_attempt_with_time_finds_a_moved_broker_at_once() {
     simulate(|| {
-        let (_cluster, mut dialer) = with_lookup_time(SLOW - millis(1));
+        let (_cluster, mut dialer) = with_lookup_time(ATTEMPT / 2 - millis(1));
         dialer.connect(ATTEMPT).unwrap();
         let new = network(|it| it.add_name("kafka", 1)[0]);
         assert_eq!(dialer.connect(ATTEMPT).unwrap().target.ip(), new);
@@ -44,9 +44,23 @@ fn a_quick_lookup_finds_a_moved_broker_at_once() {
 }
 
 #[test]
+fn a_quick_lookup_drops_the_result_of_a_slow_one() {
+    simulate(|| {
+        let (_cluster, mut dialer) = with_lookup_time(seconds(5));
+        dialer.connect(seconds(30)).unwrap();
+        network(|it| it.lookup_time = millis(1));
+        let new = network(|it| it.add_name("kafka", 1)[0]);
+        for timeout in [seconds(30), ATTEMPT] {
+            let target = dialer.connect(timeout).unwrap().target;
+            assert_eq!(target.ip(), new, "{timeout:?}");
+        }
+    });
+}
+
+#[test]
 fn a_slow_lookup_finds_a_moved_broker_after_one_failure() {
     simulate(|| {
-        let (_cluster, mut dialer) = with_lookup_time(SLOW);
+        let (_cluster, mut dialer) = with_lookup_time(ATTEMPT / 2);
         let old = Route::ToAddress(dialer.connect(ATTEMPT).unwrap().target.ip());
         network(|it| it.disturb(old, NetworkFault::Silence, FOREVER));
         let new = network(|it| it.add_name("kafka", 1)[0]);
