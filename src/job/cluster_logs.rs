@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel;
 use crate::context::Context;
-use crate::coordination::{TopicCount, TopicFilter, TopicRegistry, nearest_topic, unknown_topic};
-use crate::error::{Error, glob_as_regex};
+use crate::coordination::{TopicCount, TopicRegistry, nearest_topic, unknown_topic};
+use crate::error::Error;
 use crate::job::log_ends::JobLogs;
 use crate::job::window_ends::WindowEnds;
 use crate::net::{
@@ -278,7 +278,7 @@ impl ClusterLogs {
             return Ok(topics);
         }
         if let Some(regex) = topic_count.regex().filter(|_| topics.is_empty()) {
-            return Err(unmatched_filter(regex, &existing));
+            return Err(unknown_topic(regex, &existing));
         }
         let is_listed = |it: &String| existing.binary_search(it).is_ok();
         for topic in topics.iter().filter(|it| !is_listed(it)) {
@@ -292,20 +292,4 @@ impl ClusterLogs {
         }
         Ok(topics)
     }
-}
-
-/// Returns the error for a filter without topics. Prefers to suggest `ev-.*` for `ev-*`, if that matches a topic.
-fn unmatched_filter(regex: &str, existing: &[String]) -> Error {
-    if let Some(corrected) = glob_as_regex(regex)
-        && let Ok(filter) = TopicFilter::whitelist(&corrected)
-        && existing
-            .iter()
-            .any(|it| filter.selects(it, true).unwrap_or(false))
-    {
-        return Error::UnknownTopic {
-            topic: regex.to_owned(),
-            nearest: Some(corrected),
-        };
-    }
-    unknown_topic(regex, existing)
 }

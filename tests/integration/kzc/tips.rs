@@ -63,10 +63,10 @@ fn a_filter_with_a_shell_wildcard_gets_its_expression() {
     let cluster = cluster(1);
     cluster.create_topic("ev-b", 1, 1).unwrap();
     for (filter, end) in [
-        ("ev-*", "; did you mean ev-.*?"),
-        ("x.*,ord*", "; did you mean x.*|ord.*?"),
+        ("ev-*", "the whitelist ev-.*, or the topic ev-b?"),
+        ("x.*,ord*", "; did you mean the whitelist x.*|ord.*?"),
         ("ev-c", "; did you mean ev-b?"),
-        ("missing-*", "matches missing-*"),
+        ("missing-.*", "matches missing-.*"),
     ] {
         println!("{filter}");
         let words = format!("consume --exit-at-end --whitelist {filter}");
@@ -78,7 +78,7 @@ fn a_filter_with_a_shell_wildcard_gets_its_expression() {
 #[test]
 fn a_service_gets_the_expression_in_its_warning() {
     for (regex, end) in [
-        ("ev-*", "did you mean ev-.*?"),
+        ("ev-*", "did you mean the whitelist ev-.*?"),
         ("ev-.*", "`"),
         (r"ev-\d*", "`"),
         ("ev-[a-z]*", "`"),

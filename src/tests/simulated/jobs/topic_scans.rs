@@ -269,6 +269,29 @@ fn a_missing_or_denied_topic_fails_at_once() {
 }
 
 #[test]
+fn a_shell_wildcard_is_corrected_only_in_the_text() {
+    // A program can use `nearest` as the name of a topic.
+    simulate(|| {
+        let cluster = start(modern().topic("ev-b", 1, 1), 1);
+        for (filter, name, end) in [
+            ("ev-*", Some("ev-b"), "ev-.*, or the topic ev-b?"),
+            ("x.*,ord*", None, "; did you mean the whitelist x.*|ord.*?"),
+            ("ev-c", Some("ev-b"), "; did you mean ev-b?"),
+            ("missing-.*", None, "matches missing-.*"),
+        ] {
+            println!("{filter}");
+            let scan = TopicScan::new(TopicFilter::whitelist(filter).unwrap());
+            let error = scan.open(config(&cluster)).unwrap_err();
+            let Error::UnknownTopic { nearest, .. } = &error else {
+                panic!("{error}");
+            };
+            assert_eq!(nearest.as_deref(), name);
+            assert!(error.to_string().ends_with(end), "{error}");
+        }
+    });
+}
+
+#[test]
 fn outlasts_a_restart_and_warns_once() {
     for version in [V2_3, V4_4] {
         println!("{version:?}");
