@@ -178,16 +178,25 @@ impl Brokers {
         Ok(topology)
     }
 
-    /// Lets ZooKeeper decide the unproven leaders of a confirmed topology. Reads one node for each.
-    pub(super) fn prove_leaders(&self, topology: &mut Topology) -> Result<(), Error> {
-        let names = Vec::from_iter(topology.unproven.iter().cloned());
+    /// Lets ZooKeeper decide the unproven leaders of the `selected` partitions. Reads one node for each.
+    ///
+    /// The topology keeps the results, so that the plans of several groups do not read the same nodes again.
+    pub(super) fn prove_leaders(
+        &self,
+        topology: &mut Topology,
+        selected: &BTreeSet<TopicPartition>,
+    ) -> Result<(), Error> {
+        let names = Vec::from_iter(&topology.unproven & selected);
         if names.is_empty() {
             return Ok(());
         }
         let stop = self.stopper.signal();
         let view = self.metadata.prove_leaders(&names, &stop)?;
-        for (name, log) in &mut topology.logs {
-            log.leader = view.leader(name).map(|it| it.id);
+        for name in &names {
+            if let Some(log) = topology.logs.get_mut(name) {
+                log.leader = view.leader(name).map(|it| it.id);
+            }
+            topology.unproven.remove(name);
         }
         Ok(())
     }

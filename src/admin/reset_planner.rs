@@ -74,6 +74,7 @@ impl ResetPlanner<'_> {
         let topics = topics_of(selected.iter());
         self.check_stopped(&group, &topics)?;
 
+        brokers.prove_leaders(topology, &selected)?;
         let mut notes = Vec::new();
         let changes = self.find_changes(&group, &former, topology.only(&selected), &mut notes)?;
         if changes.is_empty() && former.recreated.is_empty() {
@@ -188,7 +189,6 @@ impl ResetPlanner<'_> {
         mut selected: Topology,
         notes: &mut Vec<String>,
     ) -> Result<BTreeMap<TopicPartition, OffsetChange>, Error> {
-        self.brokers.prove_leaders(&mut selected)?;
         let at_time = match *self.target {
             ResetTarget::Time(time) => self.find_time(time, &selected, notes)?,
             _ => BTreeMap::new(),
@@ -270,7 +270,7 @@ impl TopologyCache {
         self.0.is_none()
     }
 
-    fn get_or_request(&mut self, brokers: &Brokers) -> Result<&Topology, Error> {
+    fn get_or_request(&mut self, brokers: &Brokers) -> Result<&mut Topology, Error> {
         let cached = self.0.take();
         let entry = match cached.filter(|(_, at)| sync::now() - *at < MAX_TOPOLOGY_AGE) {
             Some(recent) => recent,

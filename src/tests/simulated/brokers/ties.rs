@@ -1,10 +1,10 @@
 //! Two registered brokers that name different leaders, because one misses the requests of the controller.
 
-use crate::Error;
 use crate::admin::{GroupAdmin, ResetTarget};
 use crate::config::{GroupCoordination, OffsetsStorage};
 use crate::tests::kit::two_brokers::{ROUNDS, run_job, write};
 use crate::tests::kit::*;
+use crate::{Error, TopicPartition};
 
 const STATE: &str = "/brokers/topics/orders/partitions/0/state";
 
@@ -133,6 +133,37 @@ fn a_reset_reads_no_state_node_of_other_partitions() {
 }
 
 #[test]
+fn resets_of_several_groups_read_a_state_node_once() {
+    simulate(|| {
+        let cluster = healthy(BrokerVersion::V0_8_2);
+        let requests_of_plans = || {
+            let before = cluster.sessions.with(|it| it.requests);
+            assert_eq!(planned_imports(&cluster, &[TOPIC; 10]), [Some(2); 10]);
+            cluster.sessions.with(|it| it.requests) - before
+        };
+        let usual = requests_of_plans();
+        cluster.stop(1).unwrap();
+        let with_one_broker = requests_of_plans();
+        assert!(
+            with_one_broker <= usual + 1,
+            "{with_one_broker} requests instead of {usual}"
+        );
+    });
+}
+
+#[test]
+fn the_plan_of_one_group_proves_no_leader_of_another() {
+    simulate(|| {
+        let cluster = healthy(BrokerVersion::V0_8_2);
+        cluster.create_assigned_topic("other", &[vec![0]]).unwrap();
+        cause_tie(&cluster);
+        cluster.disturb(1, ConnectionFault::Refuse).unwrap();
+        let planned = planned_imports(&cluster, &["other", TOPIC, TOPIC, "other"]);
+        assert_eq!(planned, [Some(0), None, None, Some(0)]);
+    });
+}
+
+#[test]
 fn a_reset_fails_if_only_the_former_leader_responds() {
     for stored in [r#"{"leader":1}"#, r#"{"leader":-1}"#] {
         println!("{stored}");
@@ -223,6 +254,20 @@ fn planned_offset(cluster: &SimulatedCluster, target: &ResetTarget) -> Result<i6
     let admin = GroupAdmin::connect(&config(cluster).build().unwrap()).unwrap();
     let plan = admin.plan_reset(GROUP, &[], target, false)?;
     Ok(plan.changes[&orders(0)].new)
+}
+
+/// Plans offset 4 in partition 0 of each topic, each for another group. A failed plan yields `None`.
+fn planned_imports(cluster: &SimulatedCluster, topics: &[&str]) -> Vec<Option<i64>> {
+    let mut targets = Vec::new();
+    for (number, topic) in topics.iter().enumerate() {
+        let offsets = [(TopicPartition::new(*topic, 0), 4)];
+        targets.push((format!("g{number}"), ResetTarget::Offsets(offsets.into())));
+    }
+    let admin = GroupAdmin::connect(&config(cluster).build().unwrap()).unwrap();
+    admin
+        .plan_resets(&targets, &[], false)
+        .map(|plan| plan.ok()?.changes.into_values().next().map(|it| it.new))
+        .collect()
 }
 
 #[track_caller]
