@@ -387,6 +387,8 @@ mod tests {
             "g,t,0,5\ng,t,1,7\n\n",
             "Backup\ntopic;partition;offset;lag\nt;0;5;1\nt;1;7;1",
             "topic,partition,Group offset,New offset\nt,0,7,5\nt,1,8,7",
+            "Group offset,topic,partition,offset\n0,t,0,5\n0,t,1,7",
+            "CONSUMER-GROUP-OFFSET,topic,partition,offset\n-,t,0,5\n8,t,1,7",
             "Group ID,topic,Partition ID,Partition offset,offset\ng,t,0,7,5\ng,t,1,8,7",
             "Backup\nTOPIC,PARTITION,NEW-OFFSET,Consumer group\nt,0,5,g\nt,1,7,g",
             "/consumers/g/offsets/t/0:5\r/consumers/g/offsets/t/1:7\r",

@@ -91,7 +91,7 @@ impl<const N: usize> TableHeader<N> {
             if has_column("group", &[name]) {
                 return Err("the rows above have no group; split the file".into());
             }
-            if position >= topic || self.positions.contains(&position) {
+            if position >= topic || self.positions.contains(&position) || is_group_offset(name) {
                 continue;
             }
             if !name.is_empty() {
@@ -160,8 +160,7 @@ fn name_match(column: &str, cell: &str) -> Option<NameMatch> {
     if !cell.starts_with(char::is_alphabetic) {
         return None;
     }
-    let mut letters = cell.to_ascii_lowercase();
-    letters.retain(|it| !it.is_whitespace() && !"-._()".contains(it));
+    let letters = normalized(cell);
     // `start` and `end` are the offsets in a file of `--ranges`.
     let is_offset = matches!(column, "offset" | "start" | "end");
     // For the column `offset`, the cell `Current offset` has "current" before the name, and "" after it.
@@ -187,6 +186,17 @@ fn name_match(column: &str, cell: &str) -> Option<NameMatch> {
         ("group", "consumer" | "consumers") => Some(NameMatch::Synonym),
         _ => None,
     }
+}
+
+/// Returns whether the cell is like `Group offset`. Such a column has old offsets, so it cannot be the group.
+fn is_group_offset(cell: &str) -> bool {
+    normalized(cell).ends_with("groupoffset")
+}
+
+fn normalized(cell: &str) -> String {
+    let mut letters = cell.to_ascii_lowercase();
+    letters.retain(|it| !it.is_whitespace() && !"-._()".contains(it));
+    letters
 }
 
 fn unknown_before_topic(column: &str) -> String {
