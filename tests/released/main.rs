@@ -31,6 +31,7 @@
 //! - 1.5.0: 86b1feeb
 //! - 1.6.0: 0ff02dd2
 //! - 1.7.0: 68510149
+//! - 1.8.0: fdbe2f6c
 
 // Clippy does not treat shared helpers as test code.
 #![allow(
