@@ -14,7 +14,11 @@ use crate::tests::own_process;
 fn a_commit_after_a_panic_gets_no_hint() {
     run("a_commit_after_a_panic_gets_no_hint", |config| {
         let (connector, stream) = join(config);
-        let worker = thread::spawn(|| stream.for_each(|_| panic!("the work has failed")));
+        let worker = thread::spawn(|| {
+            let mut stream = stream;
+            let _message = stream.next();
+            panic!("the work has failed");
+        });
         worker.join().unwrap_err();
         assert!(matches!(connector.commit_offsets(), Err(Error::Closed)));
         assert_eq!(LOG.take_level("last stream"), None);
