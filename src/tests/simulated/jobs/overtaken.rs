@@ -174,8 +174,14 @@ fn expire(cluster: &JobCluster, log_start: i64) {
 
 /// Deletes the offsets before 20, and empties the queue, so that the fetcher meets the gap.
 pub(super) fn meet_gap(cluster: &JobCluster, connector: &ConsumerConnector) {
+    connector.pause(&[orders(0)]).unwrap();
     expire(cluster, 20);
     connector.seek(&orders(0), 0).unwrap();
+    // Outdated chunks stay queued until the stream's next call. If they filled the queue, no fetch would follow.
+    for queue in connector.core.delivery.queues().all() {
+        queue.clear();
+    }
+    connector.resume(&[orders(0)]).unwrap();
     sleep(seconds(2));
 }
 
