@@ -14,7 +14,7 @@ use signal_hook::flag;
 
 use crate::consumer::lifecycle::{Lifecycle, ShutdownCause};
 use crate::error::Error;
-use crate::thread::{ShutdownableThread, ignore_panic, pause};
+use crate::thread::{ShutdownableThread, ignore_panic, log_in_background, pause};
 
 /// Time in which further signals are ignored, because `timeout` sends its signal twice.
 const SIGNAL_PAUSE: Duration = Duration::from_millis(200);
@@ -58,7 +58,7 @@ pub(super) fn shut_down_on_signals(member: &Arc<Lifecycle>) -> Result<(), Error>
 fn shut_down_later_member(member: &Arc<Lifecycle>) -> Result<(), Error> {
     if member.is_called_by_listener() {
         // The shutdown waits for the listener, so this thread must wait neither for the shutdown nor for the logger.
-        log_in_background(warn_of_later_member);
+        log_in_background(Duration::ZERO, warn_of_later_member);
         return member.start_shutdown(ShutdownCause::Signal);
     }
     let was_live = !member.is_shut_down();
@@ -77,13 +77,6 @@ fn warn_of_later_member() {
             "an earlier signal has shut this connector down, and does so at each call of shutdown_on_signals; \
              do not retry after Error::Closed, and return from main"
         );
-    }
-}
-
-/// Logs in the thread `signal-log`, because a logger can block. Omits the line if that thread cannot start.
-fn log_in_background(log_line: impl FnOnce() + Send + 'static) {
-    if let Ok(mut thread) = ShutdownableThread::start("signal-log", move |_| log_line()) {
-        thread.detach();
     }
 }
 
@@ -150,7 +143,7 @@ fn on_first_signal(signal: &'static str, next_exits: &AtomicBool) {
     let SignalState::Awaited(members) = state else {
         return;
     };
-    log_in_background(move || {
+    log_in_background(Duration::ZERO, move || {
         log::info!(
             "received {signal}, shutting down; the process ends when main returns, or at a second signal"
         );

@@ -19,7 +19,7 @@ use crate::error::Truncated;
 use crate::offsets::OwnedPartitions;
 use crate::partition::PartitionState;
 use crate::queue::PartitionTopicInfo;
-use crate::thread::ignore_panic;
+use crate::thread::{HINT_WAIT, ignore_panic, log_in_background};
 
 /// The calls of one connector that decide which hints apply.
 #[derive(Default)]
@@ -139,10 +139,11 @@ impl PortHints {
             && !context.config.auto_commit_enable()
             && let Some(starts) = list_starts(omitted, uncommitted)
         {
-            log::warn!(
+            let hint = format!(
                 "commit_offsets does not cover the current message, so the next run repeats {starts}; \
                  call MessageStream::commit in a `while let` loop instead, after the message's work has succeeded"
             );
+            log_in_background(HINT_WAIT, move || log::warn!("{hint}"));
         }
     }
 

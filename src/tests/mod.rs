@@ -1,5 +1,6 @@
 //! Tests across all layers.
 //!
+//! - `blocked_logger`: the hints of a shutdown, while the program holds the lock of its output
 //! - `connector_checker`: histories of whole connectors, on a simulated cluster and network
 //! - `group_checker`: histories of a group, on a ZooKeeper in memory
 //! - `kit`: the clusters, members and checks that tests in the simulator share
@@ -15,6 +16,8 @@
 //! - `simulator`: runs threads in an order that a seed chooses
 //! - `thread_exits`: threads that end during a shutdown
 
+#[cfg(feature = "embedded")]
+mod blocked_logger;
 #[cfg(feature = "embedded")]
 mod connector_checker;
 #[cfg(feature = "embedded")]
