@@ -156,6 +156,7 @@ impl Delivery {
     pub(crate) fn lose(&self) {
         self.with_job(Job::note_dropped_messages);
         let owned = self.owned();
+        self.with_job(|job| job.note_second_deliveries(&owned));
         // This runs when the lease ends, and again if the session then expires. Only the first call finds partitions.
         if !owned.partitions.is_empty() {
             self.context.stats.sessions_lost.increment();
@@ -385,6 +386,7 @@ impl Delivery {
 
     /// Releases the partitions, after a running commit has ended. Fails if they are lost.
     fn release(&self, Release { owned, kind }: &Release) -> Result<(), Error> {
+        self.with_job(|job| job.note_second_deliveries(owned));
         match kind {
             ReleaseKind::Commit => {
                 let attempts = self.context.config.commit_attempts();

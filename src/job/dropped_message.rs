@@ -4,10 +4,13 @@
 //! earlier. The rebalance forgets our unacknowledged messages, and our limit expires before message 5 comes again.
 //! Without this record, both workers would succeed each night, while the partition stays at 5.
 
+use std::sync::Arc;
+
 use crate::error::Shortfall;
 use crate::partition::{Ownership, Progress};
+use crate::queue::PartitionTopicInfo;
 
-/// The first dropped message of a partition, until its position passes that message, or the application seeks.
+/// The first dropped message of a partition, until it is acknowledged, the position passes it, or a seek.
 #[derive(Debug, Default)]
 pub(super) struct DroppedMessage {
     offset: Option<i64>,
@@ -38,6 +41,15 @@ impl DroppedMessage {
             self.offset = None;
         }
         self.on_position(progress.position);
+    }
+
+    /// Forgets the message if its second delivery has succeeded. An unfinished message can keep the position before it.
+    pub(super) fn forget_if_acknowledged(&mut self, info: &Arc<PartitionTopicInfo>) {
+        if let Some(offset) = self.offset
+            && info.with_state(|state| state.is_acknowledged(offset))
+        {
+            self.offset = None;
+        }
     }
 
     /// Records our position, or the group's offset while we do not own the partition.

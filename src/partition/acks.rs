@@ -207,6 +207,14 @@ impl Unacknowledged {
         self.len > 0 || self.discarded.is_some()
     }
 
+    /// Whether a message at `offset` is unacknowledged, or may have been taken back.
+    pub(super) fn is_unfinished(&self, offset: i64) -> bool {
+        let is_open = |it: &Returned| it.id.offset == offset && it.at.is_some();
+        self.ring.iter().any(is_open)
+            || self.discarded.is_some_and(|first| first <= offset)
+            || self.peeked.is_some_and(|(id, _)| id.offset == offset)
+    }
+
     /// The lowest unacknowledged offset, and when its message was returned.
     fn oldest(&self) -> Option<(i64, Instant)> {
         let mut open = self

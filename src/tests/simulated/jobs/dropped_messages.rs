@@ -51,6 +51,39 @@ fn the_second_delivery_can_succeed_even_after_the_limit() {
 }
 
 #[test]
+fn the_second_delivery_can_succeed_behind_an_unfinished_message() {
+    beside_another_worker(|other, connector, mut stream| {
+        let _unfinished = drop_second_message(other, connector, &mut stream);
+        let again = next(&mut stream).unwrap();
+        connector.stop_after(Duration::ZERO).unwrap();
+        sleep(millis(500));
+        again.ack();
+        sleep(seconds(30));
+        assert_eq!(reasons(stream), []);
+    });
+}
+
+#[test]
+fn an_unfinished_second_delivery_is_no_success() {
+    beside_another_worker(|other, connector, mut stream| {
+        let _unfinished = drop_second_message(other, connector, &mut stream);
+        let _again = next(&mut stream).unwrap();
+        reach_limit(connector);
+        assert_eq!(reasons(stream), [Abandoned]);
+    });
+}
+
+#[test]
+fn a_peek_at_the_second_delivery_is_no_success() {
+    beside_another_worker(|other, connector, mut stream| {
+        let _unfinished = drop_second_message(other, connector, &mut stream);
+        assert!(stream.peek().unwrap().is_some());
+        reach_limit(connector);
+        assert_eq!(reasons(stream), [Abandoned]);
+    });
+}
+
+#[test]
 fn a_seek_after_the_rebalance_clears_the_dropped_message() {
     beside_another_worker(|other, connector, mut stream| {
         // Both seeks are the first of their assignments, so they have the same version.
@@ -173,6 +206,19 @@ fn leave(leaving: &ConsumerConnector, staying: &ConsumerConnector) {
     wait_until(LIMIT, "the rebalance", || {
         staying.owned_partitions().len() == 2
     });
+}
+
+/// Holds message 0 and drops message 1 before a rebalance. Returns the second delivery of message 0.
+fn drop_second_message(
+    other: &ConsumerConnector,
+    connector: &ConsumerConnector,
+    stream: &mut MessageStream,
+) -> Message {
+    let _first = next(stream).unwrap();
+    drop(next(stream).unwrap());
+    leave(other, connector);
+    connector.pause(&[orders(0)]).unwrap();
+    next(stream).unwrap()
 }
 
 fn wait_for_drain(connector: &ConsumerConnector) {
