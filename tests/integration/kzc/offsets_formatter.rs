@@ -69,6 +69,26 @@ fn a_message_without_a_line_counts_for_the_limit() {
 }
 
 #[test]
+fn no_group_passes_the_unprinted_messages_of_another_topic() {
+    let cluster = cluster_with_orders(1, 3);
+    let line = format!(
+        "--zookeeper {} --topic orders --group {GROUP} --from-beginning --exit-at-end",
+        cluster.connect_string()
+    );
+    for (more, status, offset) in [
+        ("", 2, None),
+        ("--topic __consumer_offsets", 2, None),
+        ("--no-commit", 0, None),
+        ("--json", 0, Some(3)),
+    ] {
+        println!("{more}");
+        let (found, _, stderr) = consume(&format!("{line} {more}"));
+        assert_eq!((found, stored(&cluster, 0)), (status, offset), "{stderr}");
+        assert_eq!(stderr.contains("only commits"), status == 2, "{stderr}");
+    }
+}
+
+#[test]
 fn print_and_json_override_the_class_and_properties_warn() {
     let (_cluster, line) = topic_with_commits();
     for (more, start, warnings) in [
