@@ -12,6 +12,7 @@ use socket2::{Domain, SockAddr, SockRef, Socket, Type};
 use crate::cluster::{Broker, BrokerAddress};
 use crate::protocol::{Reader, Request, RequestHeader, Response, response_frame};
 use crate::runtime::{JoinHandle, spawn};
+use crate::support::free_port;
 use crate::tests::simulator::{TcpListener, TcpStream};
 
 /// The action on the connection after a request.
@@ -272,8 +273,10 @@ pub(crate) struct FullPort {
 impl FullPort {
     pub(crate) fn new() -> Self {
         let listener = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-        let any = SocketAddr::from(([127, 0, 0, 1], 0));
-        listener.bind(&SockAddr::from(any)).unwrap();
+        // A test can close the port and expect a refusal, so the system must not pass it to another test.
+        let address = SocketAddr::from(([127, 0, 0, 1], free_port()));
+        listener.set_reuse_address(true).unwrap();
+        listener.bind(&SockAddr::from(address)).unwrap();
         listener.listen(1).unwrap();
         let target = listener.local_addr().unwrap();
         let mut waiting = Vec::new();
