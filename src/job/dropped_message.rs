@@ -10,7 +10,7 @@ use crate::error::Shortfall;
 use crate::partition::{Ownership, Progress};
 use crate::queue::PartitionTopicInfo;
 
-/// The first dropped message of a partition, until it is acknowledged, the position passes it, or a seek.
+/// The first dropped message of a partition. Its acknowledgement, a position past it, or a seek clears it.
 #[derive(Debug, Default)]
 pub(super) struct DroppedMessage {
     offset: Option<i64>,
