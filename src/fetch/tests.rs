@@ -645,11 +645,12 @@ fn a_broker_on_another_port_gets_a_new_fetcher() {
     assert_eq!(harness.next_chunk(0), 0);
     *cluster.brokers.lock() = vec![new_broker.clone()];
     drop(old);
+    // The old broker may have filled the queue with two chunks. The fetcher then sends no request, and would never
+    // notice the closed port, so we read before we wait for the event.
+    assert_eq!([0; 4].map(|_| harness.next_chunk(0)), [2, 4, 6, 8]);
     harness.await_event(
         |event| matches!(event, Event::FetchingFrom { broker, .. } if *broker == new_broker),
     );
-    let first = harness.next_chunk(0);
-    assert_eq!(harness.next_chunk(0), first + 2);
 }
 
 #[test]

@@ -89,13 +89,17 @@ fn ignores_messages_and_damage_after_the_end() {
 
 #[test]
 fn requests_exclude_partitions_at_their_end_until_a_seek() {
-    let harness = harness(10, |requested, _| {
+    let (allow_response, allowed) = bounded(1);
+    let harness = harness(10, move |requested, _| {
+        // An immediate response could finish the job again before we have seen the effect of the seek.
+        allowed.recv_timeout(TIMEOUT).unwrap();
         response_to(requested, 10, messages(8..10))
     });
     harness.await_end();
     assert!(harness.requested(0).is_empty());
     harness.infos[0].seek(8);
     assert!(!harness.infos[0].with_state(|it| jobs::is_fetched(it)));
+    allow_response.send(()).unwrap();
     assert_eq!(harness.next_chunk(0), 8);
     harness.await_end();
     assert_eq!(harness.requested(0), [8]);

@@ -43,9 +43,9 @@ fn a_full_queue_removes_only_its_partition_from_the_session() {
     }
     let omitting = later.await_request(|it| !it.forgotten.is_empty());
     assert!(omitting.metadata.is_incremental());
-    assert_eq!(harness.next_chunk(1), 0);
-    // Now there is room, and the partition returns to the same session.
     later.requests.lock().clear();
+    // This makes room for one chunk, so the partition returns to the same session for a single request.
+    assert_eq!(harness.next_chunk(1), 0);
     while !later
         .requests()
         .iter()
