@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use crate::cluster::{LogOrigin, TopicPartition};
-use crate::topics::{Sightings, TopicStamp};
+use crate::topics::{Incarnation, Sightings, TopicStamp};
 
 /// The start of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,6 +44,15 @@ pub(crate) struct StoredOffsets {
 }
 
 impl StoredOffsets {
+    /// Whether the store has found the topic with this `stamp` when it read the offset of `partition`.
+    pub(super) fn is_present_topic(&self, partition: &TopicPartition, stamp: TopicStamp) -> bool {
+        let found = match stamp {
+            TopicStamp::Id(_) => self.origins.get(partition).map(|it| it.topic_id.into()),
+            _ => self.stamps.get(partition.topic()).copied(),
+        };
+        found.is_some_and(|it| stamp.compare(it) == Incarnation::Same)
+    }
+
     /// Adds the offsets of a second store. The larger ones count, because some members update only one store.
     ///
     /// [`StartOffset::Unusable`] is larger than any offset.

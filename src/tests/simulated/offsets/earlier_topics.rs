@@ -28,6 +28,34 @@ fn one_old_offset_starts_all_partitions_at_their_beginning() {
 }
 
 #[test]
+fn a_job_keeps_its_uncommitted_position_in_the_new_topic() {
+    for version in [BrokerVersion::V0_8_2, BrokerVersion::V4_4] {
+        println!("{version:?}");
+        simulate(move || {
+            let cluster = start(modern().version(version), 1);
+            let (_earlier, stream) = join(config(&cluster).stop_at_end(true));
+            assert_eq!(stream.count(), 2);
+            cluster.delete_topic(TOPIC).unwrap();
+            cluster.create_topic(TOPIC, 2, 1).unwrap();
+            cluster.produce(TOPIC, 0, ["a", "b", "c"]).unwrap();
+
+            let config = config(&cluster).auto_commit_enable(false);
+            let job = config.clone().stop_at_end(true);
+            let (connector, mut stream) = join(named(job, "a"));
+            assert_eq!(take(&mut stream, 1), ["a"]);
+            consume(&mut stream);
+            let _other = join(named(config, "b"));
+            wait_until(LIMIT, "the rebalance", || {
+                connector.owned_partitions() == [orders(0)]
+            });
+            assert_eq!(take(&mut stream, 2), ["b", "c"]);
+            assert_eq!(stream.commit().unwrap(), [(orders(0), 3)]);
+            assert!(stream.next().is_none());
+        });
+    }
+}
+
+#[test]
 fn a_copy_from_either_storage_notes_a_recreated_topic() {
     simulate(|| {
         let cluster = start(modern().version(BrokerVersion::V0_8_2), 1);
