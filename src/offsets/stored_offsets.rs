@@ -10,7 +10,8 @@ use crate::topics::{Incarnation, Sightings, TopicStamp};
 pub(crate) enum StartOffset {
     /// At the stored offset. A negative one counts as none.
     At(i64),
-    /// At the first message, because the stored offset belongs to a deleted topic of the same name.
+    /// At the first message, because the stored offset belongs to a deleted topic of the same name. A member that has
+    /// read the new topic already can keep its position instead.
     First,
     /// Nowhere until a seek, because the stored value is not an offset.
     Unusable,
