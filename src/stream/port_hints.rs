@@ -127,8 +127,10 @@ impl PortHints {
     /// Logs which messages the next run will repeat. Called by the shutdown, after the release of the partitions.
     pub(crate) fn report_repeats(&self, owned: &OwnedPartitions, context: &Context) {
         let released = || owned.just_released.values();
-        if let Some(hint) = self.repeat_hint(released()) {
-            log::info!("{hint}");
+        if log::log_enabled!(log::Level::Info)
+            && let Some(hint) = self.repeat_hint(released())
+        {
+            log_in_background(HINT_WAIT, move || log::info!("{hint}"));
         }
         // A program that commits less often accepts repeats.
         let commits = self.0.lock().reader_commits;

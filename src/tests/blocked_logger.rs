@@ -28,15 +28,32 @@ fn a_service_ends_despite_an_omitted_message() {
     });
 }
 
-/// Requires that the shutdown ends under the lock, and that its `warning` follows afterwards.
-fn reach_limit_with_locked_output(connector: &ConsumerConnector, warning: &str) {
+#[test]
+fn a_service_ends_despite_an_unconsumed_message() {
+    run("a_service_ends_despite_an_unconsumed_message", |config| {
+        let (connector, mut stream) = join(config);
+        take(&mut stream, 1);
+        shut_down_with_locked_output(&connector, "will come again", || {
+            spawn(move || drop(stream));
+        });
+    });
+}
+
+fn reach_limit_with_locked_output(connector: &ConsumerConnector, hint: &str) {
+    shut_down_with_locked_output(connector, hint, || {
+        connector.stop_after(Duration::ZERO).unwrap();
+    });
+}
+
+/// Requires that the shutdown ends under the lock, and that its `hint` follows afterwards.
+fn shut_down_with_locked_output(connector: &ConsumerConnector, hint: &str, start: impl FnOnce()) {
     let output = OUTPUT.0.lock();
-    connector.stop_after(Duration::ZERO).unwrap();
+    start();
     wait_until(LIMIT, "the shutdown", || {
         connector.state() == ConnectorState::ShutDown
     });
     drop(output);
-    wait_until(LIMIT, warning, || OUTPUT.0.lock().contains(warning));
+    wait_until(LIMIT, hint, || OUTPUT.0.lock().contains(hint));
 }
 
 /// Runs the test `name` on one message, in a process that logs to `OUTPUT`.
@@ -46,7 +63,7 @@ fn run(name: &str, test: impl FnOnce(ConsumerConfigBuilder)) {
         let cluster = quick_cluster().topic(TOPIC, 1, 1).start().unwrap();
         cluster.produce(TOPIC, 0, ["0"]).unwrap();
         let config = steady_config(&cluster, GROUP);
-        log::set_max_level(LevelFilter::Warn);
+        log::set_max_level(LevelFilter::Info);
         test(config);
     });
 }
@@ -57,7 +74,8 @@ struct SharedOutput(Mutex<String>);
 
 impl Log for SharedOutput {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.level() <= LevelFilter::Warn
+        // Other lines at `info` wait for the logger, for example that of a closed session.
+        metadata.level() <= LevelFilter::Warn || metadata.target().ends_with("port_hints")
     }
 
     fn log(&self, record: &Record<'_>) {
