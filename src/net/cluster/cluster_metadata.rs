@@ -16,6 +16,7 @@
 
 mod elected_leaders;
 mod refresh_cause;
+mod restart_watch;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +41,7 @@ use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::cluster::cluster_metadata::elected_leaders::ElectedLeaders;
 use crate::net::cluster::cluster_metadata::refresh_cause::RefreshCause;
+use crate::net::cluster::cluster_metadata::restart_watch::RestartWatch;
 use crate::net::cluster::cluster_view::ClusterView;
 use crate::net::cluster::metadata_round::decided_leaders::DecidedLeaders;
 use crate::net::cluster::metadata_round::{
@@ -88,8 +90,9 @@ pub(crate) struct ClusterMetadata {
     /// The leaders that ZooKeeper has decided, because no two brokers agreed on them.
     decided: DecidedLeaders,
     state: Mutex<RefreshState>,
-    /// The topics for which we have warned that an ACL may hide them.
-    hidden: Mutex<ReportedReasons>,
+    restart: Mutex<RestartWatch>,
+    /// The warnings that explain an unknown topic, so that each appears once.
+    reported: Mutex<ReportedReasons>,
     /// Whether the brokers report a topic that an ACL denies as unknown, as Kafka 0.10.1 to 0.11 do.
     hides_topics: AtomicBool,
     /// See [`for_background`](Self::for_background).
@@ -193,7 +196,8 @@ impl ClusterMetadata {
             elected: ElectedLeaders::default(),
             decided: DecidedLeaders::default(),
             state: Mutex::default(),
-            hidden: Mutex::default(),
+            restart: Mutex::default(),
+            reported: Mutex::default(),
             hides_topics: AtomicBool::new(false),
             is_background: false,
         }
@@ -418,6 +422,7 @@ impl ClusterMetadata {
         }
         let query = MetadataQuery {
             finds_all: topics.is_none(),
+            finds_deletions: true,
             ..MetadataQuery::new(names, confirmation)
         };
         let began = sync::now();
@@ -427,12 +432,11 @@ impl ClusterMetadata {
         let mut codes = response.topics.iter().filter_map(|topic| topic.error);
         let is_temporary =
             |code: ErrorCode| code.is_retriable() && code != ErrorCode::UnknownTopicOrPartition;
+        if response.brokers.is_empty() {
+            self.restart.lock().on_outage();
+        }
         if response.brokers.is_empty() || codes.any(is_temporary) {
-            return Err(Error::Metadata {
-                topics: names.to_vec(),
-                brokers: vec![String::from("a broker with complete metadata")],
-                source: None,
-            });
+            return Err(Error::partial_metadata(names));
         }
         let requested = topics.into_iter().flatten();
         let mut found = Sightings::from_iter(requested.map(|it| (it.clone(), Sighting::Missing)));
@@ -550,7 +554,7 @@ impl ClusterMetadata {
     pub(super) fn warn_if_hidden(&self, topic: &str, error: Option<ErrorCode>) {
         if error == Some(ErrorCode::UnknownTopicOrPartition)
             && self.directory.is_authoritative()
-            && self.hidden.lock().is_new(topic)
+            && self.reported.lock().is_new(topic)
         {
             let hint = self.unknown_topic_hint();
             log::warn!("ZooKeeper lists topic {topic}, but the brokers do not know it{hint}");
@@ -710,10 +714,12 @@ impl ClusterMetadata {
                 end,
                 order: &self.order,
                 decided: &self.decided,
+                on_outage: &|| self.restart.lock().on_outage(),
                 query,
                 hides_topics: &self.hides_topics,
                 is_background: self.is_background,
             };
+            let began = sync::now();
             match round.run(&registered) {
                 RoundOutcome::Accepted {
                     response,
@@ -721,6 +727,10 @@ impl ClusterMetadata {
                 } => {
                     if !self.is_background {
                         self.directory.update(&response.basic.brokers);
+                    }
+                    let is_partial = self.watch(&response, query, began);
+                    if is_partial && query.finds_deletions {
+                        return Err(Error::partial_metadata(query.topics));
                     }
                     return Ok((registered, response, is_confirmed));
                 }
@@ -741,6 +751,16 @@ impl ClusterMetadata {
                 }
             }
         }
+    }
+
+    /// Passes a response to the [`RestartWatch`], unless ZooKeeper lists the topics. Returns whether it is doubted.
+    fn watch(&self, response: &FullMetadata, query: MetadataQuery<'_>, began: Instant) -> bool {
+        if self.directory.is_authoritative() || response.basic.brokers.is_empty() {
+            return false;
+        }
+        let (cluster, time) = (self.identity().id(), began..sync::now());
+        let mut restart = self.restart.lock();
+        restart.on_response(cluster, query, response, time)
     }
 }
 

@@ -67,6 +67,8 @@ pub(super) struct MetadataQuery<'a> {
     pub(super) topics: &'a [String],
     /// Whether to request all topics instead, which never creates one.
     pub(super) finds_all: bool,
+    /// Whether a missing topic counts as deleted, so that the partial list of a starting cluster must be an error.
+    pub(super) finds_deletions: bool,
     /// Whether brokers from 0.11 on may create missing topics too.
     pub(super) may_create: bool,
     /// Limits the first request to each broker, if it is shorter than the usual time.
@@ -83,6 +85,7 @@ impl<'a> MetadataQuery<'a> {
         Self {
             topics,
             finds_all: false,
+            finds_deletions: false,
             may_create: false,
             first_timeout: Duration::MAX,
             confirmation,
@@ -99,6 +102,8 @@ pub(super) struct MetadataRound<'a> {
     pub(super) end: &'a CallEnd,
     pub(super) order: &'a BrokerOrder,
     pub(super) decided: &'a DecidedLeaders,
+    /// Is called if no broker responds.
+    pub(super) on_outage: &'a dyn Fn(),
     pub(super) query: MetadataQuery<'a>,
     /// Receives whether the last responding broker reports a denied topic as unknown.
     pub(super) hides_topics: &'a AtomicBool,
@@ -251,6 +256,7 @@ impl MetadataRound<'_> {
             return failed(self.no_metadata_from(vec![cluster], failures), Vec::new());
         }
         if quorum.is_empty() {
+            (self.on_outage)();
             let foreign = ForeignBroker::among(failures.iter().map(|(_, error)| error));
             let addresses = registered.brokers.iter().map(|it| it.address.to_string());
             return failed(

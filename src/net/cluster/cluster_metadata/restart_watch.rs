@@ -1,0 +1,96 @@
+//! Recognises the partial metadata of a cluster that starts again.
+//!
+//! After a restart of all brokers of Kafka 2.2 to 3.9, the first one lists no topic, and then only the partitions with
+//! a replica on a running broker. It reports no error, so we would take the others for deleted. After an *outage*, in
+//! which no broker has metadata, we therefore *doubt* a response that shows less of a topic than we know.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use crate::error::ErrorCode;
+use crate::net::cluster::metadata_round::MetadataQuery;
+use crate::protocol::FullMetadata;
+use crate::topics::TopicStamp;
+
+/// The longest doubt, from the first response after an outage. A broker can need 7 s to list 1,000 partitions.
+const START_TIME: Duration = Duration::from_secs(60);
+
+/// The brokers and topics that one cluster has shown.
+#[derive(Default)]
+pub(super) struct RestartWatch {
+    cluster: Option<String>,
+    is_down: bool,
+    /// Includes dead replicas, because a starting cluster omits their partitions too.
+    brokers: BTreeSet<i32>,
+    topics: BTreeMap<String, KnownTopic>,
+}
+
+#[derive(Default)]
+struct KnownTopic {
+    stamp: TopicStamp,
+    partitions: usize,
+    /// We doubt the requests that began before this time, even if their responses arrive later.
+    doubt_ends: Option<Instant>,
+}
+
+impl RestartWatch {
+    pub(super) fn on_outage(&mut self) {
+        // Without an id, we would also doubt a wiped cluster. Such old brokers list all topics at once.
+        self.is_down = self.cluster.is_some();
+    }
+
+    /// Records the response to a request that ran during `time`. Returns whether it may be a partial list.
+    pub(super) fn on_response(
+        &mut self,
+        cluster: Option<String>,
+        query: MetadataQuery<'_>,
+        full: &FullMetadata,
+        time: Range<Instant>,
+    ) -> bool {
+        if cluster != self.cluster {
+            *self = Self::default();
+            self.cluster = cluster;
+        }
+        if mem::take(&mut self.is_down) {
+            for known in self.topics.values_mut() {
+                known.doubt_ends = Some(time.end + START_TIME);
+            }
+        }
+        let listed = BTreeMap::from_iter(full.basic.topics.iter().map(|it| (&it.topic, it)));
+        for (&name, topic) in &listed {
+            let replicas = topic.partitions.iter().flat_map(|it| &it.replicas);
+            self.brokers.extend(replicas);
+            self.topics.entry(name.clone()).or_default();
+        }
+        let requested = BTreeSet::from_iter(query.topics);
+        let mut is_short = false;
+        for (name, known) in &mut self.topics {
+            let partitions = match listed.get(name) {
+                Some(it) if it.error == Some(ErrorCode::TopicAuthorizationFailed) => continue,
+                Some(it) => it.partitions.len(),
+                None if query.finds_all || requested.contains(name) => 0,
+                None => continue,
+            };
+            let stamp = TopicStamp::from(full.topic_ids.get(name).copied());
+            if partitions >= known.partitions || TopicStamp::differ(stamp, known.stamp) {
+                known.doubt_ends = known.doubt_ends.map(|it| it.min(time.end));
+            } else if known.doubt_ends.is_some_and(|it| time.start < it) {
+                is_short = true;
+                continue;
+            }
+            (known.stamp, known.partitions) = (stamp, partitions);
+        }
+        self.topics.retain(|_, it| it.partitions > 0);
+
+        // A cluster with all its brokers and some topics has started, so a deletion need not wait.
+        let live = BTreeSet::from_iter(full.basic.brokers.iter().map(|it| it.id));
+        self.brokers.extend(&live);
+        let has_topics = listed.values().any(|it| !it.partitions.is_empty());
+        is_short && (!has_topics || live != self.brokers)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,185 @@
+//! Which responses are in doubt. Before each outage, brokers 0 and 1 have listed 3 partitions of `a` and of `b`.
+
+use super::*;
+use crate::cluster::{Broker, BrokerAddress, TopicId};
+use crate::net::Confirmation;
+use crate::protocol::{MetadataResponse, PartitionMetadata, TopicMetadata};
+
+const BOTH: &[i32] = &[0, 1];
+const FIRST: &[i32] = &[0];
+
+/// The number of partitions of each topic. A topic without any is unknown.
+type Topics<'a> = &'a [(&'a str, i32)];
+
+const WHOLE: Topics<'_> = &[("a", 3), ("b", 3)];
+
+#[test]
+fn only_a_short_list_of_a_starting_cluster_is_partial() {
+    let rows: [(&str, &[i32], Topics<'_>, bool); 8] = [
+        ("no topic", FIRST, &[("a", 0), ("b", 0)], true),
+        ("no topic, all brokers", BOTH, &[("a", 0), ("b", 0)], true),
+        ("some partitions", FIRST, &[("a", 2), ("b", 3)], true),
+        ("some topics", FIRST, &[("a", 0), ("b", 3)], true),
+        ("a dead broker", FIRST, WHOLE, false),
+        ("a deletion", BOTH, &[("a", 0), ("b", 3)], false),
+        ("a request for one topic", FIRST, &[("b", 3)], false),
+        ("a misspelt topic", FIRST, &[("c", 0)], false),
+    ];
+    for (label, brokers, topics, right) in rows {
+        let response = response(brokers, topics);
+        assert_eq!(Trial::after_outage().at(1, &response), right, "{label}");
+        assert!(!Trial::new().at(1, &response), "{label}, without an outage");
+    }
+}
+
+#[test]
+fn a_list_of_all_topics_is_partial_without_a_known_one() {
+    let mut trial = Trial::after_outage();
+    trial.finds_all = true;
+    assert!(trial.at(1, &response(FIRST, &[])));
+    assert!(trial.at(2, &response(FIRST, &[("b", 3)])));
+    assert!(!trial.at(3, &response(FIRST, WHOLE)));
+}
+
+#[test]
+fn the_doubt_counts_from_the_first_response() {
+    let (mut trial, missing) = (Trial::after_outage(), response(FIRST, &[("a", 0)]));
+    let end = 1000 + START_TIME.as_secs();
+    assert!(!trial.at(1000, &response(FIRST, &[("c", 0)])));
+    assert!(trial.at(end - 1, &missing));
+    assert!(!trial.at(end, &missing));
+    trial.watch.on_outage();
+    assert!(!trial.at(end + 1, &missing), "the deletion is known");
+}
+
+#[test]
+fn a_whole_topic_ends_only_its_own_doubt() {
+    let mut trial = Trial::after_outage();
+    assert!(!trial.at(1, &response(FIRST, &[("a", 3)])));
+    assert!(!trial.at(2, &response(FIRST, &[("a", 0)])));
+    assert!(trial.at(3, &response(FIRST, &[("b", 0)])));
+}
+
+#[test]
+fn a_slow_response_from_the_start_stays_in_doubt() {
+    let mut trial = Trial::after_outage();
+    assert!(!trial.at(3, &response(BOTH, WHOLE)));
+    assert!(trial.during(1..4, &response(FIRST, &[("a", 0)])));
+}
+
+#[test]
+fn a_new_id_ends_the_doubt() {
+    let mut recreated = response(FIRST, &[("a", 1)]);
+    recreated.topic_ids.insert("a".into(), id(2));
+    assert!(!Trial::after_outage().at(1, &recreated));
+}
+
+#[test]
+fn a_denial_neither_fails_nor_ends_the_doubt() {
+    let (mut trial, missing) = (Trial::after_outage(), response(FIRST, &[("a", 0)]));
+    let mut denied = missing.clone();
+    denied.basic.topics[0].error = Some(ErrorCode::TopicAuthorizationFailed);
+    assert!(!trial.at(1, &denied));
+    assert!(trial.at(2, &missing));
+}
+
+#[test]
+fn a_wiped_cluster_is_not_doubted() {
+    for (before, after) in [(Some("old"), Some("new")), (None, None)] {
+        let in_cluster = |id: Option<&str>, topics| {
+            let mut response = response(FIRST, topics);
+            response.basic.cluster_id = id.map(String::from);
+            response
+        };
+        let mut trial = Trial::new();
+        trial.at(1, &in_cluster(before, WHOLE));
+        trial.watch.on_outage();
+        assert!(!trial.at(2, &in_cluster(after, &[("a", 0)])), "{after:?}");
+    }
+}
+
+#[test]
+fn a_broker_counts_that_was_dead_before_the_outage() {
+    let mut trial = Trial::new();
+    let mut before = response(BOTH, WHOLE);
+    before.basic.topics[0].partitions[2].replicas = vec![2];
+    trial.at(1, &before);
+    trial.watch.on_outage();
+    assert!(trial.at(2, &response(BOTH, &[("a", 2)])));
+}
+
+struct Trial {
+    watch: RestartWatch,
+    start: Instant,
+    finds_all: bool,
+}
+
+impl Trial {
+    fn new() -> Self {
+        let mut trial = Self {
+            watch: RestartWatch::default(),
+            start: Instant::now(),
+            finds_all: false,
+        };
+        assert!(!trial.at(0, &response(BOTH, WHOLE)));
+        trial
+    }
+
+    fn after_outage() -> Self {
+        let mut trial = Self::new();
+        trial.watch.on_outage();
+        trial
+    }
+
+    /// Returns whether a response at this second is partial.
+    fn at(&mut self, second: u64, response: &FullMetadata) -> bool {
+        self.during(second..second, response)
+    }
+
+    fn during(&mut self, seconds: Range<u64>, response: &FullMetadata) -> bool {
+        let time = |second| self.start + Duration::from_secs(second);
+        let time = time(seconds.start)..time(seconds.end);
+        let cluster = response.basic.cluster_id.clone();
+        let query = MetadataQuery {
+            finds_all: self.finds_all,
+            ..MetadataQuery::new(&[], Confirmation::IfReachable)
+        };
+        self.watch.on_response(cluster, query, response, time)
+    }
+}
+
+fn response(brokers: &[i32], topics: Topics<'_>) -> FullMetadata {
+    let broker = |id: &i32| Broker {
+        id: *id,
+        address: BrokerAddress::new("kafka", 9092),
+    };
+    let partition = |partition| PartitionMetadata {
+        error: None,
+        partition,
+        leader: Some(0),
+        replicas: vec![0],
+        isr: vec![0],
+        offline_replicas: Vec::new(),
+    };
+    let topic = |(name, count): &(&str, i32)| TopicMetadata {
+        error: (*count == 0).then_some(ErrorCode::UnknownTopicOrPartition),
+        topic: name.to_string(),
+        is_internal: false,
+        partitions: (0..*count).map(partition).collect(),
+    };
+    let mut response = FullMetadata::from(MetadataResponse {
+        brokers: brokers.iter().map(broker).collect(),
+        topics: topics.iter().map(topic).collect(),
+        cluster_id: Some("home".into()),
+        ..MetadataResponse::default()
+    });
+    let existing = topics.iter().filter(|(_, count)| *count > 0);
+    response.topic_ids = existing
+        .map(|(name, _)| (name.to_string(), id(1)))
+        .collect();
+    response
+}
+
+fn id(number: u128) -> TopicId {
+    TopicId::parse(&format!("{number:032x}")).unwrap()
+}
