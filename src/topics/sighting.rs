@@ -44,6 +44,13 @@ impl Sighting {
         matches!(self, Self::Present { partitions, .. } if partitions.binary_search(&partition).is_err())
     }
 
+    /// Whether it skips a partition number. Only a starting cluster, or a partition that never had a leader, causes that.
+    pub(crate) fn has_gap(&self) -> bool {
+        (0..)
+            .zip(self.partitions())
+            .any(|(number, it)| number != *it)
+    }
+
     pub(crate) fn partitions(&self) -> &[i32] {
         match self {
             Self::Present { partitions, .. } => partitions,
