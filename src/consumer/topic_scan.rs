@@ -104,17 +104,28 @@ impl TopicScan {
         }
 
         let mut wait = LookupWait::new(config.stop_wait());
-        let connector = wait.retry(|| ConsumerConnector::connect_without_group(config.clone()))?;
-        let topics = wait.retry(|| connector.describe_topics(self.topics.clone()))?;
-        let partitions = Vec::from_iter(topics.into_values().flat_map(|it| it.partitions));
-        // The job starts before the lookup of `since`, so that it notices a topic that is created again in between.
-        let mut streams = wait
-            .retry(|| connector.create_message_streams_for(partitions.clone(), 1))
-            .map_err(with_method_name)?;
-        if let Some(since) = since {
-            wait.retry(|| seek_to_time(&connector, &partitions, since))?;
+        loop {
+            let connector =
+                wait.retry(|| ConsumerConnector::connect_without_group(config.clone()))?;
+            let partitions = wait.retry(|| self.list(&connector))?;
+            // The job starts before the lookup of `since`, so that it notices a topic that is created again in between.
+            let mut streams = wait
+                .retry(|| connector.create_message_streams_for(partitions.clone(), 1))
+                .map_err(with_method_name)?;
+            if let Some(since) = since {
+                wait.retry(|| seek_to_time(&connector, &partitions, since))?;
+            }
+            // A starting cluster lists only some partitions, so after a wait there can be more. We then begin again.
+            if !wait.has_paused || wait.retry(|| self.list(&connector))?.len() <= partitions.len() {
+                return streams.pop().ok_or(Error::Closed);
+            }
+            connector.shutdown();
         }
-        streams.pop().ok_or(Error::Closed)
+    }
+
+    fn list(&self, connector: &ConsumerConnector) -> Result<Vec<TopicPartition>, Error> {
+        let topics = connector.describe_topics(self.topics.clone())?;
+        Ok(topics.into_values().flat_map(|it| it.partitions).collect())
     }
 
     /// Fails for a window that is reversed or has not ended, because its result would look complete.
@@ -202,7 +213,7 @@ fn with_method_name(error: Error) -> Error {
 struct LookupWait {
     began: Instant,
     limit: Duration,
-    has_warned: bool,
+    has_paused: bool,
 }
 
 impl LookupWait {
@@ -210,7 +221,7 @@ impl LookupWait {
         Self {
             began: sync::now(),
             limit,
-            has_warned: false,
+            has_paused: false,
         }
     }
 
@@ -224,8 +235,8 @@ impl LookupWait {
             if sync::now() - self.began >= self.limit {
                 return Err(error);
             }
-            if !self.has_warned {
-                self.has_warned = true;
+            if !self.has_paused {
+                self.has_paused = true;
                 log::warn!(
                     "{}; retrying for up to {} ms (stop.wait.ms)",
                     error.chain(),
