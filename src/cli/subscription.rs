@@ -33,22 +33,19 @@ impl Subscription {
     ) -> Result<Vec<MessageStream>, ExitError> {
         Ok(match self {
             Self::Topics(topics, streams) if group == GroupMode::NoGroup => {
-                let visible = left_out.omit_denied(connector, topics.clone());
-                let visible =
-                    visible.map_err(|error| with_missing_topics(&error, topics, config))?;
+                let partitions = left_out.find_readable(connector, |left_out| {
+                    let visible = left_out.omit_denied(connector, topics.clone());
+                    visible.map_err(|error| with_missing_topics(&error, topics, config))
+                })?;
                 let streams = streams.saturating_mul(topics.len());
-                connector.create_message_streams_for(
-                    left_out.omit_unreachable(connector, visible)?,
-                    streams,
-                )?
+                connector.create_message_streams_for(partitions, streams)?
             }
             Self::Filter(filter, streams) if group == GroupMode::NoGroup => {
-                let found = left_out.wait.retry(|| connector.describe_topics(filter))?;
-                let all = found.into_values().flat_map(|it| it.partitions).collect();
-                connector.create_message_streams_for(
-                    left_out.omit_unreachable(connector, all)?,
-                    *streams,
-                )?
+                let partitions = left_out.find_readable(connector, |left_out| {
+                    let found = left_out.wait.retry(|| connector.describe_topics(filter))?;
+                    Ok(found.into_values().flat_map(|it| it.partitions).collect())
+                })?;
+                connector.create_message_streams_for(partitions, *streams)?
             }
             Self::Topics(topics, streams) => {
                 let counts = topics.iter().map(|topic| (topic.as_str(), *streams));

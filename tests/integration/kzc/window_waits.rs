@@ -1,7 +1,9 @@
 //! Runs of `kzc consume` that need a missing leader to find their start.
 
 use kafka_zk_consumer::ErrorCode;
-use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use kafka_zk_consumer::embedded::{
+    Api, BrokerVersion, ConnectionFault, EmbeddedCluster, ResponseFault,
+};
 use rustix::process::Signal;
 
 use super::kzc;
@@ -31,6 +33,44 @@ fn a_window_waits_for_a_leader() {
         assert_eq!(lines, expected, "{selection}");
         assert_eq!(run.end(), 0, "{selection}");
     }
+}
+
+#[test]
+fn a_window_lists_its_partitions_again_after_a_wait() {
+    for selection in ["--topic orders", "--include o.*"] {
+        let cluster = with_dead_partition();
+        let mut run = start(&cluster, &format!("{selection} --from-time 1h {LONG_WAIT}"));
+        run.wait_for_error(RETRY);
+        // A starting cluster completes its list in the same way.
+        cluster.add_partitions(TOPIC, 3).unwrap();
+        cluster.produce(TOPIC, 2, ["2"]).unwrap();
+        cluster.restart(1).unwrap();
+        let mut lines = Vec::from_iter(run.lines().map(Result::unwrap));
+        lines.sort();
+        assert_eq!(lines, ["0", "1", "2"], "{selection}");
+        assert_eq!(run.end(), 0, "{selection}");
+    }
+}
+
+#[test]
+fn a_window_waits_for_a_topic_that_zookeeper_lists() {
+    let builder = quick_cluster().version(BrokerVersion::V2_3);
+    let cluster = builder.topic(TOPIC, 2, 1).start().unwrap();
+    cluster.produce(TOPIC, 1, ["1"]).unwrap();
+    let fault = ResponseFault::Error(ErrorCode::UnknownTopicOrPartition);
+    for _ in 0..12 {
+        cluster.spoil_response(0, Api::Metadata, fault).unwrap();
+    }
+    cluster.disturb(0, ConnectionFault::Refuse).unwrap();
+    let words = format!(
+        "consume --zookeeper {} --topic orders --exit-at-end --from-time 1h {LONG_WAIT}",
+        cluster.connect_string()
+    );
+    let mut run = Running::start(&Vec::from_iter(words.split(' ')));
+    run.wait_for_error(RETRY);
+    cluster.heal(0).unwrap();
+    assert_eq!(Vec::from_iter(run.lines().map(Result::unwrap)), ["1"]);
+    assert_eq!(run.end(), 0);
 }
 
 #[test]
