@@ -579,8 +579,19 @@ impl ClusterMetadata {
             Error::UnknownTopic { topic, nearest } if is_denied(&topic) => {
                 Error::TopicDenied { topic, nearest }
             }
-            error => error,
+            error => self.explain_if_starting(error),
         }
+    }
+
+    /// Warns once if the brokers have listed no topic at all, because [`Error::UnknownTopic`] has no field for that.
+    pub(crate) fn explain_if_starting(&self, error: Error) -> Error {
+        let warning = "the brokers list no topic; if the cluster is starting, try again later";
+        let is_empty = !self.directory.is_authoritative() && !self.restart.lock().knows_topics();
+        let is_unknown = matches!(error, Error::UnknownTopic { .. });
+        if is_unknown && is_empty && self.reported.lock().is_new(warning) {
+            log::warn!("{warning}");
+        }
+        error
     }
 
     /// Returns the view unless it needs a refresh. In Kafka 0.10.2: `Metadata.timeToNextUpdate`.

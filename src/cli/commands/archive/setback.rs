@@ -47,9 +47,9 @@ impl From<Error> for Setback {
         match error {
             // A range is no longer within its log.
             Error::InvalidArgument { reason, .. } => Self::Changed(reason),
-            Error::UnknownTopic { topic, .. } => {
-                Self::Failed(format!("topic {topic} was deleted during the run"))
-            }
+            Error::UnknownTopic { topic, .. } => Self::Failed(format!(
+                "topic {topic} was deleted during the run, or the cluster is starting"
+            )),
             error if error.is_retriable() => Self::TimedOut(error.chain()),
             error => Self::Failed(error.chain()),
         }

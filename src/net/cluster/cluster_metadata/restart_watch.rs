@@ -90,6 +90,10 @@ impl RestartWatch {
         let has_topics = listed.values().any(|it| !it.partitions.is_empty());
         is_short && (!has_topics || live != self.brokers)
     }
+
+    pub(super) fn knows_topics(&self) -> bool {
+        !self.topics.is_empty()
+    }
 }
 
 #[cfg(test)]
