@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
-use crate::tests::connector_checker::history::{History, Step};
+use crate::tests::connector_checker::history::{History, PowerCut, Step};
 use crate::tests::connector_checker::requests::Requests;
 use crate::tests::connector_checker::rules::Ledger;
 use crate::tests::connector_checker::servers::Servers;
@@ -17,7 +17,7 @@ use crate::tests::connector_checker::worker::Worker;
 use crate::tests::group_checker::MEMBERS;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulator::{
-    FOREVER, NetworkFault, Route, network, now, simulate_seed, sleep, wait_for,
+    FOREVER, NetworkFault, Route, StartPhase, network, now, simulate_seed, sleep, wait_for,
 };
 use crate::zk::tests::in_memory::Server;
 
@@ -132,6 +132,7 @@ impl Cluster {
                 self.servers.fail(broker, outage);
             }
             Step::Recover => self.servers.recover(),
+            Step::PowerCut(cut) => self.cut_power(cut),
             Step::Deny(right, name) => self.servers.deny(right, name),
             Step::Forget => self.forget(),
             Step::CloseNext => {
@@ -378,6 +379,26 @@ impl Cluster {
         if !self.history.has_zookeeper {
             self.healed = self.healed.max(now() + time);
         }
+    }
+
+    fn cut_power(&mut self, cut: PowerCut) {
+        // A worker that has not listed its topics yet would fail, or get a partial list.
+        self.wait_until(|it| it.has_started() || it.state.lock().has_ended);
+        self.ledger.lock().on_outage();
+        let (layout, servers) = (self.history.layout, Arc::clone(&self.servers));
+        servers.cluster.cut_power();
+        sleep(layout.time(cut.outage));
+        for phase in StartPhase::ALL {
+            servers.cluster.start_alone(cut.first, phase);
+            if let Some(member) = cut.joins
+                && phase == StartPhase::OwnPartitions
+                && servers.lists_only_gaps(cut.first)
+            {
+                self.join(member);
+            }
+            sleep(layout.time(cut.phase));
+        }
+        servers.cluster.finish_start();
     }
 
     fn forget(&mut self) {

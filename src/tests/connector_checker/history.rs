@@ -107,6 +107,8 @@ pub(super) enum Step {
     /// This broker fails, and the previous one recovers.
     Fail(i32, Outage),
     Recover,
+    /// All brokers fail, and then start as in Kafka 2.8.2, once the workers have started.
+    PowerCut(PowerCut),
     /// The brokers deny a right on this topic, and grant the previous one again.
     Deny(AccessRight, &'static str),
     /// All open connections to brokers are dropped in silence.
@@ -128,6 +130,18 @@ impl Step {
     fn is_lasting_fault(&self) -> bool {
         matches!(self, Self::Fail(..) | Self::Deny(..) | Self::Distance(_))
     }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PowerCut {
+    pub(super) outage: u64,
+    /// The broker that starts first, and its time in each phase of that start.
+    pub(super) first: i32,
+    pub(super) phase: u64,
+    /// This worker joins while the broker lists only its own partitions, if each topic then has a gap.
+    ///
+    /// Without a gap, nothing shows a new worker that the list is partial.
+    pub(super) joins: Option<usize>,
 }
 
 /// What a stream does with its buffer.
@@ -222,6 +236,37 @@ impl History {
     /// Returns a history on a slow network, with faults of connections and brokers.
     pub(super) fn far(random: &mut Random) -> Self {
         Self::random(Layout::far(random), random)
+    }
+
+    /// Returns a history in which the whole cluster starts again, while workers read and rebalance.
+    pub(super) fn restarting(random: &mut Random) -> Self {
+        let mut history = Self {
+            has_zookeeper: random.is_one_in(4),
+            is_job: random.is_one_in(2),
+            streams: pick(random, &[Streams::Names, Streams::Filter]),
+            topics: 1 + random.below(2),
+            auto_commits: !random.is_one_in(4),
+            layout: Layout {
+                round_trip: 2000,
+                // A session of ZooKeeper has its default timeout.
+                pace: 10,
+                ..Layout::near(random)
+            },
+            ..Self::new(pick(random, &[1, 3, 6]), &[Step::Join(0)])
+        };
+        for _ in 0..1 + random.below(2) {
+            history.add_work(random);
+            history.add_wait(random);
+            let member = random.below(MEMBERS);
+            history.steps.push(Step::PowerCut(PowerCut {
+                outage: pick(random, &[300, 2000]),
+                first: pick(random, &[0, 0, 1, 2]),
+                phase: pick(random, &[50, 700]),
+                joins: random.is_one_in(2).then_some(member),
+            }));
+            history.add_wait(random);
+        }
+        history
     }
 
     /// Returns a history of a job whose manual commits meet an outage that ends the lease.

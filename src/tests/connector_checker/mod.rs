@@ -61,6 +61,7 @@
 //! - `random_networks`: three or six brokers up to 200 ms away, which can have several addresses, a limit on
 //!   connections, and connections that are dropped or closed. One broker at a time can be stopped, silent, isolated
 //!   from its cluster, or replaced by one of another cluster.
+//! - `random_power_cuts`: all brokers fail, and the first one then lists no topic, or only its own partitions.
 //! - `random_loads`: one worker with a backlog, which can meet a slow application, live producers, a thin or full link,
 //!   and a fault that lasts. It aims at `share`, `flood` and `pause`. The uneven loads add small backlogs, messages
 //!   above the fetch size, a quota and a quiet topic. A backlog arrives before or after the worker's first fetch, so

@@ -1,4 +1,4 @@
-//! Searches for a wrong result of a `TopicScan`, while brokers restart, leaders move, and logs grow and expire.
+//! Searches for a wrong result of a `TopicScan`, while brokers or the whole cluster restart, leaders move, and logs grow and expire.
 //!
 //! All timers have their defaults, and all outages end within `stop.wait.ms`.
 
@@ -6,13 +6,17 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
+use crossbeam_channel::{Receiver, Sender, TryRecvError};
+
 use crate::embedded::{BrokerVersion, EmbeddedCluster};
 use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::kit::old_logs::{PRESENT, system_time, timed_message};
 use crate::tests::kit::{GROUP, TOPIC};
 use crate::tests::search::search;
-use crate::tests::simulator::{SimulatedCluster, network, now, simulate_seed, sleep, spawn};
+use crate::tests::simulator::{
+    SimulatedCluster, network, now, simulate_seed, sleep, spawn, wait_for,
+};
 use crate::{ConsumerConfigBuilder, Error, IncompleteReason, StreamError, TopicScan};
 
 /// Also the brokers.
@@ -20,6 +24,9 @@ const PARTITIONS: [i32; 3] = [0, 1, 2];
 
 /// The length of each log at the start. A timestamp is [`PRESENT`] plus the offset of its message.
 const MESSAGES: i64 = 8;
+
+/// The time of a power cut, and of each phase after it. A topic that is missing for so long counts as deleted.
+const PHASE: Duration = Duration::from_millis(4500);
 
 #[test]
 fn random_scans_keep_the_rules() {
@@ -46,6 +53,8 @@ struct ScanHistory {
 enum ScanStep {
     /// This broker stops, and the previous one restarts.
     Stop(i32),
+    /// Once the scan is open, all brokers fail, and this one starts first.
+    PowerCut(i32),
     MoveLeader {
         partition: i32,
         broker: i32,
@@ -81,7 +90,9 @@ fn failure(history: &ScanHistory, seed: u64) -> Option<String> {
 
 impl ScanHistory {
     fn random(random: &mut Random) -> Self {
-        let step = |_| {
+        // Two power cuts could outlast `stop.wait.ms`.
+        let power_cut = random.below(12);
+        let step = |index| {
             let partition = pick(random, &PARTITIONS);
             let broker = pick(random, &PARTITIONS);
             let start = pick(random, &[1, 2, 5]);
@@ -92,7 +103,12 @@ impl ScanHistory {
                 ScanStep::Expire { partition, start },
             ];
             let longest = pick(random, &[100, 400, 3000]);
-            (pick(random, &steps), random.millis(0, longest))
+            let step = if index == power_cut {
+                ScanStep::PowerCut(broker)
+            } else {
+                pick(random, &steps)
+            };
+            (step, random.millis(0, longest))
         };
         Self {
             steps: (0..6).map(step).collect(),
@@ -117,14 +133,20 @@ impl ScanHistory {
         // With one message in each response, the steps meet unfetched messages.
         let config = cluster.consumer_config(GROUP).set("fetch.max.bytes", "1");
         let history = self.clone();
-        let reader = spawn(move || history.read(config));
-        let expiries = self.apply_steps(&cluster);
+        let (opening, opened) = crossbeam_channel::bounded(0);
+        let reader = spawn(move || history.read(config, opening));
+        let expiries = self.apply_steps(&cluster, &opened);
         let result = reader.join().unwrap().map_err(|it| it.chain())?;
         let mut partitions = PARTITIONS.into_iter();
         partitions.try_for_each(|it| self.check(it, &result, &expiries))
     }
 
-    fn read(&self, config: ConsumerConfigBuilder) -> Result<ScanResult, Error> {
+    /// Drops `opening` when the scan is open.
+    fn read(
+        &self,
+        config: ConsumerConfigBuilder,
+        opening: Sender<()>,
+    ) -> Result<ScanResult, Error> {
         let mut scan = TopicScan::new(TOPIC);
         if let Some(offset) = self.since {
             scan = scan.since(system_time(PRESENT + offset));
@@ -134,6 +156,7 @@ impl ScanHistory {
         }
         sleep(self.delay);
         let stream = scan.open(config)?;
+        drop(opening);
         let mut result = ScanResult {
             opened: now(),
             delivered: Vec::new(),
@@ -149,7 +172,7 @@ impl ScanHistory {
         Ok(result)
     }
 
-    fn apply_steps(&self, cluster: &EmbeddedCluster) -> Vec<LogExpiry> {
+    fn apply_steps(&self, cluster: &SimulatedCluster, opened: &Receiver<()>) -> Vec<LogExpiry> {
         let mut expiries = Vec::new();
         let mut stopped = None;
         for (step, pause) in &self.steps {
@@ -159,6 +182,17 @@ impl ScanHistory {
                         cluster.restart(previous).unwrap();
                     }
                     cluster.stop(broker).unwrap();
+                }
+                ScanStep::PowerCut(first) => {
+                    if let Some(previous) = stopped.take() {
+                        cluster.restart(previous).unwrap();
+                    }
+                    wait_for(None, || {
+                        opened.try_recv() == Err(TryRecvError::Disconnected)
+                    });
+                    cluster.cut_power();
+                    sleep(PHASE);
+                    cluster.start_slowly(first, PHASE);
                 }
                 ScanStep::MoveLeader { partition, broker } => {
                     let _ = cluster.move_leader(TOPIC, partition, broker);
@@ -209,8 +243,12 @@ impl ScanHistory {
             }
             return Err(format!("an error has no cause: {error}"));
         }
-        let changes_leaders =
-            |it: &ScanStep| matches!(it, ScanStep::Stop(_) | ScanStep::MoveLeader { .. });
+        let changes_leaders = |it: &ScanStep| {
+            matches!(
+                it,
+                ScanStep::Stop(_) | ScanStep::PowerCut(_) | ScanStep::MoveLeader { .. }
+            )
+        };
         let first = match self.since {
             Some(since) => since,
             // A job notes the start of a log only when it reaches the leader, which can be after `open`.

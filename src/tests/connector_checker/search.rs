@@ -31,6 +31,11 @@ fn random_networks_keep_the_rules() {
 }
 
 #[test]
+fn random_power_cuts_keep_the_rules() {
+    search(40, History::restarting, |it| &mut it.steps, failure);
+}
+
+#[test]
 fn random_loads_keep_the_rules() {
     let history = |random: &mut _| History::loaded(random).with_excess(random);
     search(40, history, |it| &mut it.steps, failure);

@@ -242,6 +242,21 @@ impl Servers {
         network(|it| it.disturb(self.cluster.route_to(broker), fault, FOREVER));
     }
 
+    /// Returns whether the partitions with a replica on `broker` have a gap in each topic.
+    pub(super) fn lists_only_gaps(&self, broker: i32) -> bool {
+        let (cluster, topics) = (self.cluster.describe(), self.ledger.lock().topics.clone());
+        topics.existing().all(|topic| {
+            let is_listed = |it| {
+                cluster
+                    .partition(topic.name, id(it))
+                    .unwrap()
+                    .replicas
+                    .contains(&broker)
+            };
+            (1..topic.logs.len()).any(|it| is_listed(it) && !is_listed(it - 1))
+        })
+    }
+
     pub(super) fn holds_fetches(&self, broker: i32) -> bool {
         *self.outage.lock() == Some((broker, Outage::Holding))
     }

@@ -10,7 +10,10 @@
 //! - `network`: names, distance and faults
 //! - `shared_link`: the rate and the queue of that network
 //! - `simulated_cluster`: an embedded cluster in that network
+//! - `cluster_start`: its partial metadata after a power cut
 
+#[cfg(feature = "embedded")]
+mod cluster_start;
 mod network;
 mod primitives;
 pub(crate) mod runtime;
@@ -33,6 +36,7 @@ pub(crate) use shuttle::thread::JoinHandle;
 pub(crate) use sockets::{TcpListener, TcpStream};
 #[cfg(feature = "embedded")]
 pub(crate) use {
+    cluster_start::{StartPhase, as_at_start, fault_of_start},
     network::{
         FOREVER, NetworkFault, Route, in_network, look_up, network, simulate_seed, spawn_after,
     },

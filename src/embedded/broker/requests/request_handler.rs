@@ -220,6 +220,8 @@ impl RequestHandler {
             Some(std::ops::ControlFlow::Break(())) => return Reaction::Close,
             tapped => fault.or(tapped.and_then(|it| it.continue_value()?)),
         };
+        #[cfg(test)]
+        let fault = fault.or(crate::tests::simulator::fault_of_start(api));
         let context = RequestContext {
             version,
             client_id,
@@ -231,6 +233,8 @@ impl RequestHandler {
             muted: Cell::default(),
         };
         let response = execute(self, &request, &context);
+        #[cfg(test)]
+        let response = crate::tests::simulator::as_at_start(&request, response);
         #[cfg(test)]
         crate::tests::simulator::tap().inspect(|it| it.after(&request, &response));
         let correlation_id = match fault {

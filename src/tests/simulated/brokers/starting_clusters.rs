@@ -1,0 +1,239 @@
+//! Clusters whose first broker lists no topic, or only some partitions, after a power cut.
+
+use crate::tests::kit::old_logs::system_time;
+use crate::tests::kit::*;
+use crate::tests::logged_warnings::warnings_of;
+use crate::tests::simulator::StartPhase;
+use crate::{AutoOffsetReset, Error, IncompleteReason, TopicFilter, TopicScan};
+
+use BrokerVersion::{V2_3, V4_4};
+
+/// Longer than `rebalance.backoff.ms`, after which a missing topic counts as deleted.
+const PHASE: Duration = seconds(7);
+
+/// The replicas of a topic of which broker 0 lists the partitions 0 and 3.
+const WITH_GAP: &[&[i32]] = &[&[0], &[1], &[2], &[0], &[1], &[2]];
+
+/// Broker 0 lists the partitions 0 and 1, but does not lead partition 1.
+const WITHOUT_GAP: &[&[i32]] = &[&[0, 1], &[2, 0], &[1, 2]];
+
+#[test]
+fn a_running_job_waits_for_its_topic() {
+    for has_filter in [false, true] {
+        println!("with a filter: {has_filter}");
+        simulate(move || {
+            let cluster = cluster(V4_4, WITH_GAP);
+            let connector = connect(without_zookeeper(&cluster).stop_at_end(true));
+            let mut stream = if has_filter {
+                let filter = TopicFilter::whitelist("ord.*").unwrap();
+                let streams = connector.create_message_streams_by_filter(&filter, 1);
+                streams.unwrap().remove(0)
+            } else {
+                connector.create_message_stream(TOPIC).unwrap()
+            };
+            take(&mut stream, 1);
+            restart(&cluster);
+            assert_eq!(count(stream), 11);
+        });
+    }
+}
+
+#[test]
+fn a_running_scan_waits_for_its_topic() {
+    for version in [V2_3, V4_4] {
+        for replicas in [WITH_GAP, WITHOUT_GAP] {
+            println!("{version:?}, {replicas:?}");
+            simulate(move || {
+                let cluster = cluster(version, replicas);
+                let scan = TopicScan::new(TOPIC).open(without_zookeeper(&cluster));
+                restart(&cluster);
+                assert_eq!(count(scan.unwrap()), 2 * replicas.len());
+            });
+        }
+    }
+}
+
+#[test]
+fn a_service_without_commits_continues_at_its_position() {
+    simulate(|| {
+        let cluster = cluster(V4_4, &[&[0]]);
+        let config = without_zookeeper(&cluster)
+            .auto_commit_enable(false)
+            .auto_offset_reset(AutoOffsetReset::Largest);
+        let (_connector, mut stream) = join(config);
+        sleep(seconds(5));
+        cluster.produce(TOPIC, 0, ["before"]).unwrap();
+        assert_eq!(take(&mut stream, 1), ["before"]);
+        cluster.cut_power();
+        cluster.produce(TOPIC, 0, ["during"]).unwrap();
+        sleep(seconds(3));
+        cluster.start_slowly(0, PHASE);
+        sleep(seconds(20));
+        cluster.produce(TOPIC, 0, ["after"]).unwrap();
+        assert_eq!(take(&mut stream, 2), ["during", "after"]);
+    });
+}
+
+#[test]
+fn a_leader_that_joins_again_keeps_all_partitions() {
+    simulate(|| {
+        let cluster = cluster(V4_4, WITHOUT_GAP);
+        let (connector, _stream) = join(without_zookeeper(&cluster));
+        cluster.cut_power();
+        // The lease ends, so the member joins as soon as it has a coordinator.
+        sleep(seconds(60));
+        cluster.start_alone(0, StartPhase::OwnPartitions);
+        sleep(seconds(30));
+        cluster.finish_start();
+        sleep(seconds(15));
+        assert_eq!(connector.owned_partitions().len(), 3);
+    });
+}
+
+#[test]
+fn a_leader_finds_the_partitions_of_a_gap_within_seconds() {
+    simulate(|| {
+        let cluster = starting(WITH_GAP, StartPhase::OwnPartitions);
+        let (connector, mut stream) = join(without_zookeeper(&cluster));
+        take(&mut stream, 4);
+        stream.commit().unwrap();
+        sleep(PHASE);
+        assert_eq!(connector.owned_partitions(), [orders(0), orders(3)]);
+        cluster.finish_start();
+        let (_, took) = timed(|| take(&mut stream, 8));
+        assert!(took < seconds(10), "{took:?}");
+    });
+}
+
+#[test]
+fn a_gap_fails_the_start_of_a_job_at_once() {
+    simulate(|| {
+        let cluster = starting(WITH_GAP, StartPhase::OwnPartitions);
+        let connector = connect(without_zookeeper(&cluster).stop_at_end(true));
+        let (errors, took) = timed(|| {
+            let lookup = connector.describe_topics(TOPIC).unwrap_err();
+            [lookup, connector.create_message_stream(TOPIC).unwrap_err()]
+        });
+        for error in errors {
+            assert!(error.is_retriable(), "{error}");
+            assert!(error.to_string().contains("may be starting"), "{error}");
+        }
+        assert!(took < seconds(1), "{took:?}");
+    });
+}
+
+#[test]
+fn a_scan_that_begins_during_the_start_reads_all() {
+    for replicas in [WITH_GAP, WITHOUT_GAP] {
+        println!("{replicas:?}");
+        let log = warnings_of(|| {
+            simulate(move || {
+                let cluster = starting(replicas, StartPhase::OwnPartitions);
+                let config = without_zookeeper(&cluster);
+                let scan = TopicScan::new(TOPIC).since(system_time(0));
+                let reader = spawn(move || count(scan.open(config).unwrap()));
+                sleep(PHASE);
+                cluster.finish_start();
+                assert_eq!(reader.join().unwrap(), 2 * replicas.len());
+            });
+        });
+        assert!(log.lines().all(|it| !it.contains("shut")), "{log}");
+    }
+}
+
+#[test]
+fn only_a_cluster_without_topics_may_be_starting() {
+    for (is_starting, has_filter) in [(true, false), (true, true), (false, false), (false, true)] {
+        let log = warnings_of(|| {
+            simulate(move || {
+                let cluster = starting(WITH_GAP, StartPhase::NoTopics);
+                if !is_starting {
+                    cluster.finish_start();
+                }
+                let scan = if has_filter {
+                    TopicScan::new(&TopicFilter::whitelist("ordres.*").unwrap())
+                } else {
+                    TopicScan::new("ordres")
+                };
+                let (error, took) = timed(|| scan.open(without_zookeeper(&cluster)).unwrap_err());
+                assert!(matches!(error, Error::UnknownTopic { .. }), "{error}");
+                assert!(took < seconds(1), "{took:?}");
+            });
+        });
+        assert_eq!(log.contains("starting"), is_starting, "{log}");
+    }
+}
+
+#[test]
+fn only_an_unfinished_start_delays_a_deletion() {
+    let (at_once, after_doubt) = (seconds(0)..seconds(6), seconds(60)..seconds(66));
+    let rows: [(&str, fn(&SimulatedCluster), _); 4] = [
+        ("healthy", |_| {}, at_once.clone()),
+        ("a dead broker", |it| it.stop(1).unwrap(), at_once.clone()),
+        ("a finished start", restart, at_once),
+        ("an outage", SimulatedCluster::cut_power, after_doubt),
+    ];
+    for (label, before, right) in rows {
+        println!("{label}");
+        simulate(move || {
+            let cluster = cluster(V4_4, &[&[0]]);
+            // The job cannot fetch, so it keeps checking its topic.
+            let connector = connect(
+                without_zookeeper(&cluster)
+                    .stop_at_end(true)
+                    .stop_wait(seconds(300))
+                    .consumer_timeout(None),
+            );
+            cluster.set_emptied_fetches(0, &[Some(millis(100))]);
+            let mut stream = connector.create_message_stream(TOPIC).unwrap();
+            before(&cluster);
+            sleep(seconds(5));
+            cluster.delete_topic(TOPIC).unwrap();
+            cluster.heal(0).unwrap();
+            let (error, took) = timed(|| stream.next().unwrap().unwrap_err());
+            let reason = error.incomplete_reason();
+            assert_eq!(reason, Some(IncompleteReason::TopicDeleted), "{error}");
+            assert!(right.contains(&took), "{took:?}");
+        });
+    }
+}
+
+/// Starts three brokers, with two messages in each partition. Broker 0 coordinates the group.
+fn cluster(version: BrokerVersion, replicas: &[&[i32]]) -> SimulatedCluster {
+    let builder = modern().version(version).brokers(3);
+    let cluster = SimulatedCluster::start(builder.topic("__consumer_offsets", 1, 1));
+    let replicas = Vec::from_iter(replicas.iter().map(|it| it.to_vec()));
+    cluster.create_assigned_topic(TOPIC, &replicas).unwrap();
+    for partition in (0..).take(replicas.len()) {
+        cluster.produce(TOPIC, partition, ["0", "1"]).unwrap();
+    }
+    cluster
+}
+
+/// Returns a cluster of which only broker 0 runs.
+fn starting(replicas: &[&[i32]], phase: StartPhase) -> SimulatedCluster {
+    let cluster = cluster(V4_4, replicas);
+    cluster.cut_power();
+    cluster.start_alone(0, phase);
+    cluster
+}
+
+fn without_zookeeper(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    let servers = cluster.bootstrap()[0].to_string();
+    ConsumerConfigBuilder::default()
+        .group_id(GROUP)
+        .set("bootstrap.servers", servers)
+        .auto_offset_reset(AutoOffsetReset::Smallest)
+        .consumer_timeout(Some(seconds(60)))
+}
+
+fn restart(cluster: &SimulatedCluster) {
+    cluster.cut_power();
+    sleep(seconds(3));
+    cluster.start_slowly(0, PHASE);
+}
+
+/// Counts the messages of a job that must succeed.
+fn count(stream: MessageStream) -> usize {
+    stream.map(Result::unwrap).count()
+}
