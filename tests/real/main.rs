@@ -33,6 +33,7 @@ mod jvm_members;
 mod kraft_migration;
 mod manual_queries;
 mod moved_topics;
+mod power_cuts;
 mod python_clients;
 mod rolling_restarts;
 mod security;
