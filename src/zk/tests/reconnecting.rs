@@ -87,6 +87,42 @@ fn the_pauses_grow_to_a_second_after_the_lease() {
     });
 }
 
+/// With those pauses, two silent servers of five would keep the client from the others for longer than its session.
+#[test]
+fn no_pause_follows_a_lengthened_attempt_that_has_waited() {
+    // Of five hosts and a session of 3 s, each usually gets 500 ms. The pause is a second.
+    let attempts = [
+        ("cut off at the usual time", Silence, 1_400..3_000),
+        ("cut off at twice that time", Silence, 900..1_900),
+        (
+            "ended by zookeeper-client after 1.2 s",
+            Silence,
+            1_100..2_100,
+        ),
+        ("the usual time again", Silence, 1_400..3_000),
+        ("lengthened, but refused", Close, 1_000..3_000),
+    ];
+    // During these refusals, the pause grows to its limit, and the session timeout passes.
+    let refusals = 8;
+    repeat_after_stall(|| {
+        let servers = ScriptedServers::start(1);
+        let hosts = [(); 5].map(|()| servers.connect_string());
+        let (client, events) = connect_to(&hosts.join(","), 3_000);
+        let mut steps = vec![(NewSession, Close); refusals];
+        steps.extend(attempts.iter().map(|it| (NewSession, it.1)));
+        servers.in_order(&steps);
+        servers
+            .zookeeper
+            .expire_session(client.session_id().unwrap());
+        await_new_session(&events);
+        let pauses = servers.pauses(NewSession);
+        for (index, (label, _, expected)) in attempts.iter().enumerate() {
+            let until_next = pauses[refusals + index].as_millis();
+            assert!(expected.contains(&until_next), "{label}: {pauses:?}");
+        }
+    });
+}
+
 /// A server that has lost its leader can still accept connections.
 #[test]
 fn the_server_of_a_broken_link_is_tried_last() {
