@@ -40,9 +40,9 @@ pub(crate) enum WarningKind {
     RestartedTopic,
     /// An archive starts at an offset that may belong to an earlier topic.
     OutdatedOffset,
-    /// An archive starts at a time before the log.
+    /// An archive starts at a time before the log, or at the offset in a storage that its group does not use.
     LateStart,
-    /// A window ends at its start, so the run reads nothing.
+    /// A window ends at its start, or a job without a named group starts at its end. The run reads nothing.
     EmptyWindow,
     /// The run has reached no leader.
     Outage,

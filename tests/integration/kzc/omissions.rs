@@ -155,6 +155,40 @@ fn a_window_that_ends_at_its_start_is_reported() {
 }
 
 #[test]
+fn a_job_without_a_group_reports_its_start_at_the_end() {
+    let cluster = empty_cluster(BrokerVersion::V2_3);
+    cluster.produce(TOPIC, 0, ["old"]).unwrap();
+    let kzc = Operator::of(&cluster);
+    let note = "kzc: the run began after the newest message; --from-beginning reads the old ones; \
+                add --group too, so that the next run continues";
+    assert_eq!(job(&kzc, STRICT), (0, vec![note.to_owned()]));
+    assert_eq!(job(&kzc, ""), (0, vec![]));
+    for (options, messages) in [
+        ("--group new", 0),
+        ("--partition 0", 0),
+        ("--partition 0 --offset latest", 0),
+        ("--from-beginning", 1),
+        ("--group advised --from-beginning", 1),
+        ("--group advised --from-beginning", 0),
+    ] {
+        println!("{options}");
+        assert_eq!(
+            job(&kzc, &format!("{options} {STRICT}")),
+            (messages, vec![])
+        );
+    }
+}
+
+#[test]
+fn a_run_of_one_partition_gets_no_advice_of_a_group() {
+    let cluster = empty_cluster(BrokerVersion::V2_3);
+    let words = "consume --topic orders --partition 0 --exit-at-end";
+    let (_, stderr) = Operator::of(&cluster).run(words, "", 0);
+    let end = "--from-beginning reads the old ones\nProcessed a total of 0 messages\n";
+    assert!(stderr.ends_with(end), "{stderr}");
+}
+
+#[test]
 fn an_old_transaction_is_reported_once_the_group_reaches_it() {
     for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
         let cluster = empty_cluster(version);
