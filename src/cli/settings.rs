@@ -133,6 +133,10 @@ impl Settings {
                 builder = builder.set(key, value);
             }
         }
+        if builder.get("offsets.storage").is_none() {
+            // The group may use either storage, so `storage_note` must not assume the default.
+            builder = builder.dual_commit_enabled(true);
+        }
         if arguments.zookeeper.is_some() {
             // The file must not redirect a deletion to the brokers' group of the same name.
             builder = builder.group_coordination(GroupCoordination::ZooKeeper);

@@ -5,4 +5,5 @@ mod dead_replicas;
 mod former_offsets;
 mod groups;
 mod metrics;
+mod unused_storage;
 mod watching;

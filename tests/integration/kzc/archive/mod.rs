@@ -8,5 +8,6 @@ mod print;
 mod recovery;
 mod runs;
 mod summary;
+mod unused_storage;
 mod verify;
 mod workers;
