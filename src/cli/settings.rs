@@ -294,11 +294,15 @@ fn with_address(
         Some(path) => format!("in {}", printable(&path.to_string_lossy())),
         None => String::from("by --config or --property"),
     };
-    let hint = printable(
+    let mut hint = printable(
         &[ZOOKEEPER, BOOTSTRAP]
             .map(|it| builder.typo_hint(it))
             .concat(),
     );
+    // If a web page has turned `--` into a long dash, clap takes the option for the name of a group or a topic.
+    if env::args_os().any(|it| it.to_string_lossy().starts_with(['\u{2013}', '\u{2014}'])) {
+        hint += "; an argument begins with an en dash or an em dash, but an option needs --";
+    }
     Err(ExitError::Usage(format!(
         "no address: pass --zookeeper or --bootstrap-server, or set $ZOOKEEPER, or {ZOOKEEPER} or \
          {BOOTSTRAP} {place}{hint}"

@@ -30,6 +30,57 @@ fn a_rejected_option_gets_only_the_tip_that_fits() {
 }
 
 #[test]
+fn a_missing_address_names_a_pasted_dash() {
+    let hint = "an en dash or an em dash, but an option needs --";
+    for (line, end) in [
+        ("groups list \u{2013}zookeeper Z", hint),
+        ("topics \u{2013}bootstrap-server B", hint),
+        ("top g \u{2014}zookeeper=Z", hint),
+        ("groups describe a\u{2013}b", "by --config or --property"),
+    ] {
+        println!("{line}");
+        let (status, _, stderr) = kzc(&Vec::from_iter(line.split(' ')), "");
+        assert_eq!(status, 2, "{stderr}");
+        assert!(stderr.trim_end().ends_with(end), "{stderr}");
+    }
+}
+
+#[test]
+fn a_group_can_begin_with_an_en_dash() {
+    let cluster = cluster(1);
+    let operator = Operator::of(&cluster);
+    operator.import("\u{2013}zookeeper", "orders,0,0");
+    assert_eq!(operator.offsets("\u{2013}zookeeper"), ["0"]);
+}
+
+#[test]
+fn a_supported_formatter_names_its_stray_character() {
+    for (class, part) in [
+        (
+            r"kafka.server.OffsetManager\$OffsetsMessageFormatter",
+            "remove the backslash",
+        ),
+        (
+            r"kafka.tools.DefaultMessageFormatter\",
+            "remove the backslash",
+        ),
+        (
+            "kafka.server.OffsetManager $OffsetsMessageFormatter",
+            "remove the blank",
+        ),
+        ("kafka.tools.\u{a0}NoOpMessageFormatter", "remove the blank"),
+        (r"com.example.Outer\$Formatter", "cannot load Java classes"),
+        // The class is accepted, so the run fails at its next check.
+        (" kafka.tools.DefaultMessageFormatter ", "no address"),
+    ] {
+        println!("{class}");
+        let (status, _, stderr) = kzc(&["consume", "--topic", "t", "--formatter", class], "");
+        assert_eq!(status, 2, "{stderr}");
+        assert!(stderr.contains(part), "{stderr}");
+    }
+}
+
+#[test]
 fn a_list_of_topics_gets_the_tip_to_repeat_the_option() {
     let cluster = cluster(1);
     let (_, stderr) = Operator::of(&cluster).run("topics --topic orders,b", "", 1);

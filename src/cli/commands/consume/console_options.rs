@@ -261,9 +261,13 @@ fn formatter(class: &str) -> Result<FormatterClass, &'static str> {
     if let Some(format) = OffsetsFormat::of_class(class) {
         return Ok(FormatterClass::Offsets(format));
     }
+    let cleaned = class.replace(|it: char| it == '\\' || it.is_whitespace(), "");
+    let is_mistyped = cleaned != class && formatter(&cleaned).is_ok();
     match class_name(class) {
         Some("DefaultMessageFormatter") => Ok(FormatterClass::Default),
         Some("NoOpMessageFormatter") => Ok(FormatterClass::NoOp),
+        _ if is_mistyped && class.contains('\\') => Err("remove the backslash from the class name"),
+        _ if is_mistyped => Err("remove the blank from the class name"),
         // The shell has taken `$OffsetsMessageFormatter` for an empty variable.
         Some("OffsetManager" | "GroupMetadataManager") => {
             Err("the shell has removed a part of the class name; use single quotes")
