@@ -63,7 +63,12 @@ impl PortHints {
     }
 
     /// Warns once if a commit has failed only because the program has dropped its streams.
-    pub(crate) fn report_late_commit(&self, offsets: CommitOf, consumed_on: ConsumedOn) {
+    pub(crate) fn report_late_commit(
+        &self,
+        offsets: CommitOf,
+        consumed_on: ConsumedOn,
+        shutdown_commits: bool,
+    ) {
         {
             let mut state = self.0.lock();
             if !state.is_closed_by_drop || state.expects_closed {
@@ -71,6 +76,11 @@ impl PortHints {
             }
             state.expects_closed = true;
         }
+        let effect = if shutdown_commits {
+            "; that shutdown commits the consumed messages, so they may not come again"
+        } else {
+            ""
+        };
         let can_cover_unfinished =
             offsets == CommitOf::Explicit || consumed_on == ConsumedOn::Return;
         let cure = if can_cover_unfinished {
@@ -81,7 +91,7 @@ impl PortHints {
         // The caller must get `Error::Closed` even if the logger panics.
         ignore_panic(|| {
             log::warn!(
-                "cannot commit, because dropping the last stream has shut the member down{cure}"
+                "cannot commit, because dropping the last stream has shut the member down{effect}{cure}"
             );
         });
     }

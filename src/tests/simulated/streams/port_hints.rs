@@ -16,6 +16,7 @@ const ON_ACK: Key = ("consumed.on", "ack");
 const JOB: Key = ("stop.at.end", "true");
 
 const LAST_STREAM: &str = "dropping the last stream";
+const COMMITTED: &str = "that shutdown commits the consumed messages, so they may not come again";
 const REPEAT: &str = "will come again: orders/0 from offset 4; ";
 const DROPPED: &str = "stream dropped; until the shutdown, nothing reads orders/0";
 
@@ -32,6 +33,49 @@ fn a_late_commit_names_its_cause_and_cure_once() {
             assert_closed(connector);
         });
         assert_one_line(&log, &[LAST_STREAM, "&mut stream", "thread::scope"]);
+    }
+}
+
+#[test]
+fn a_late_commit_reports_the_commit_of_the_shutdown() {
+    for (keys, is_committed) in [
+        (&[][..], true),
+        (&[JOB], true),
+        (&[ON_RETURN], true),
+        (&[MANUAL], false),
+    ] {
+        println!("{keys:?}");
+        let log = run(Warn, keys, |connector| {
+            let mut stream = only_stream(connector, TOPIC);
+            in_thread(move || read(&mut stream, |_| {}));
+            assert_closed(connector);
+        });
+        assert_one_line(&log, &[LAST_STREAM]);
+        assert_eq!(log.contains(COMMITTED), is_committed, "{log}");
+    }
+}
+
+#[test]
+fn a_late_commit_reports_none_for_ranges_or_no_group() {
+    // Both have `auto.commit.enable=true`, but store no offsets at their shutdown.
+    let ranges = run(Warn, &[], |connector| {
+        let streams = connector.create_message_streams_for_ranges([(orders(0), 0..10)], 1);
+        read(&mut streams.unwrap()[0], |_| {});
+        assert_closed(connector);
+    });
+    let no_group = log_of(Warn, || {
+        simulate(|| {
+            let cluster = cluster_with_orders(1, 10);
+            let config = config(&cluster).build().unwrap();
+            let connector = ConsumerConnector::connect_without_group(config).unwrap();
+            let streams = connector.create_message_streams_for([orders(0)], 1);
+            take(&mut streams.unwrap()[0], 5);
+            assert_closed(&connector);
+        });
+    });
+    for log in [ranges, no_group] {
+        assert!(log.contains(LAST_STREAM), "{log}");
+        assert!(!log.contains(COMMITTED), "{log}");
     }
 }
 
