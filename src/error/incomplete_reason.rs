@@ -189,7 +189,8 @@ impl fmt::Display for Shortfall {
             ),
             Self::LateStart(start) => write!(
                 f,
-                "{LOST} the offsets before {start}, and begins after the start time; choose a later one"
+                "{LOST} the offsets before {start}, and begins after the start time, so messages may be lost; \
+                 if the retention covers your window, see docs/reference/times.md#deleted-messages"
             ),
             Self::Truncated => write!(f, "{LOST} its last messages"),
             Self::TruncatedDuringJob => write!(

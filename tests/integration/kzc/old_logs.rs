@@ -175,7 +175,11 @@ fn any_other_late_log_fails_a_window() {
             it.to_string()
         });
         let (status, _, stderr) = read(&cluster, from, Some(PRESENT), &format!("{STRICT} {more}"));
-        let is_named = stderr.contains("begins after the start time");
+        // It must not advise omitting the flag, because a window that has really expired gets this error too.
+        let is_named = stderr.contains(
+            "begins after the start time, so messages may be lost; \
+             if the retention covers your window, see docs/reference/times.md#deleted-messages\n",
+        );
         assert_eq!((status, is_named), (1, true), "{pasts:?}: {stderr}");
     }
 }
