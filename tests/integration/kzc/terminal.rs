@@ -217,6 +217,8 @@ fn consume_reports_that_other_members_own_all_partitions() {
     let shown = consume(&cluster, &format!("--timeout-ms 1000 {id}"));
     let reason = "other members or streams own all partitions of orders";
     assert!(shown.contains(reason), "{shown}");
+    let after_kill = "is idle; a killed member remains in the group until its session expires";
+    assert!(shown.contains(after_kill), "{shown}");
 }
 
 #[test]
