@@ -43,6 +43,8 @@ impl ConsumerConfig {
 
     /// Reads the configuration from a Java `.properties` file.
     ///
+    /// For properties in memory, use [`ConsumerConfigBuilder::properties`].
+    ///
     /// # Errors
     ///
     /// [`Error::PropertyFile`] if the file cannot be read or parsed,

@@ -126,7 +126,7 @@ impl TopicCount {
                 regex,
                 streams,
             } => {
-                let filter = TopicFilter::new(*pattern, regex).map_err(invalid_filter)?;
+                let filter = TopicFilter::compile(*pattern, regex).map_err(invalid_filter)?;
                 let mut counts = BTreeMap::new();
                 for topic in topics {
                     if is_over() {

@@ -61,7 +61,7 @@ impl TopicFilter {
     /// # Errors
     /// [`Error::InvalidArgument`] if the expression is invalid in Java or [not supported](Self#unsupported-syntax).
     pub fn whitelist(regex: &str) -> Result<Self, Error> {
-        Self::new(WildcardPattern::WhiteList, regex).map_err(invalid_filter)
+        Self::compile(WildcardPattern::WhiteList, regex).map_err(invalid_filter)
     }
 
     /// Selects the topics that do not match.
@@ -69,7 +69,7 @@ impl TopicFilter {
     /// # Errors
     /// As [`whitelist`](Self::whitelist).
     pub fn blacklist(regex: &str) -> Result<Self, Error> {
-        Self::new(WildcardPattern::BlackList, regex).map_err(invalid_filter)
+        Self::compile(WildcardPattern::BlackList, regex).map_err(invalid_filter)
     }
 
     /// Returns the expression as it is registered and evaluated.
@@ -95,7 +95,7 @@ impl TopicFilter {
     }
 
     /// Creates a filter from a user's expression or a registered one.
-    pub(crate) fn new(pattern: WildcardPattern, regex: &str) -> Result<Self, String> {
+    pub(crate) fn compile(pattern: WildcardPattern, regex: &str) -> Result<Self, String> {
         let text = translated(regex);
         Ok(Self {
             pattern,
@@ -138,11 +138,11 @@ mod tests {
     use super::*;
 
     fn whitelist(regex: &str) -> TopicFilter {
-        TopicFilter::new(WildcardPattern::WhiteList, regex).unwrap()
+        TopicFilter::compile(WildcardPattern::WhiteList, regex).unwrap()
     }
 
     fn blacklist(regex: &str) -> TopicFilter {
-        TopicFilter::new(WildcardPattern::BlackList, regex).unwrap()
+        TopicFilter::compile(WildcardPattern::BlackList, regex).unwrap()
     }
 
     #[test]
@@ -168,7 +168,7 @@ mod tests {
             ("a**", "a**"),
             ("(", "("),
         ] {
-            let reason = TopicFilter::new(WildcardPattern::BlackList, list).unwrap_err();
+            let reason = TopicFilter::compile(WildcardPattern::BlackList, list).unwrap_err();
             assert!(reason.contains(&format!("`{regex}`")), "{reason}");
         }
     }

@@ -16,7 +16,7 @@ pub type MessageRef<'a> = &'a Message;
 
 #[doc(hidden)]
 impl Message {
-    #[deprecated = "use `clone`"]
+    #[deprecated = "use `clone`, or `value` for Java's `message()`"]
     pub fn to_message(&self) -> Self {
         self.clone()
     }
