@@ -54,6 +54,7 @@ impl Rebalancer for BrokerRebalancer {
         result
     }
 
+    /// In Kafka 4.4: `ClassicKafkaConsumer.updateAssignmentMetadataIfNeeded`, which runs within `poll`.
     fn run(mut self: Box<Self>) {
         while let Some(trigger) = self.await_trigger() {
             if self.delivery.release_after_job() {
