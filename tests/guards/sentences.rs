@@ -10,7 +10,7 @@ fn markdown_has_one_sentence_per_line() {
     let mut violations = Vec::new();
     for file in markdown() {
         let text = fs::read_to_string(&file).unwrap();
-        // A merge once removed the beginning of a page.
+        // A page that lacks either has probably lost its beginning or its end.
         if !text.starts_with("# ") || !text.ends_with('\n') {
             violations.push(format!(
                 "{} must start with a heading and end with a newline",
