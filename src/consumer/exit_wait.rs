@@ -6,14 +6,13 @@
 //! A thread can wait in two places, for at most [`EXIT_GRACE`] more than the wait for messages in flight:
 //!
 //! - **At its end**, in a thread-local destructor ([`ExitWait`]). The program has sent its acknowledgements by then.
-//!   A thread waits if it has dropped the last stream, or was still joining the group. Then `main` waits too, if it has
-//!   called `connect`. With unacknowledged messages, only `main` waits. Windows and musl lack this wait in `main`, so a
-//!   program that has begun the shutdown calls `shutdown` again there.
+//!   A thread waits if it has dropped the last stream, or was still joining the group. Then `main` waits too, if it
+//!   has called `connect`. With unacknowledged messages, only `main` waits. Windows lacks this wait, and musl lacks it
+//!   in `main`, so a program that has begun the shutdown calls `shutdown` again there.
 //! - **Within a drop** of a stream or handle ([`DropWait`]), but only after a signal or the time limit. A program that
 //!   relies on those has no call of `shutdown` in which it could wait. A stream does not wait with unfinished messages.
 //!
-//! With a listener or a commit hook, only `main` waits in either place, and only after its own drop or join.
-//!
+//! There are two exceptions. With a listener or a commit hook, only `main` waits, and only after its own drop or join.
 //! An async stream waits only at the end of the thread that has dropped it. That suffices if the exiting thread is that
 //! thread or joins it, as `#[tokio::main]` does, but not with `process::exit` or the global executor of smol.
 
