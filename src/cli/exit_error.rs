@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::error::Error;
+use std::iter;
 
 use kafka_zk_consumer::{ArgumentFault, ErrorCode, StreamError};
 
@@ -150,14 +151,8 @@ impl From<kafka_zk_consumer::Error> for ExitError {
 
 /// Returns the error and all its sources in one line.
 fn chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        source = error.source();
-    }
-    printable(&text)
+    let errors = iter::successors(Some(error), |&error| error.source());
+    printable(&Vec::from_iter(errors.map(ToString::to_string)).join(": "))
 }
 
 #[cfg(test)]
