@@ -194,12 +194,7 @@ fn whole_entries(bytes: &Bytes, base: i64, is_last: bool) -> Vec<StoredEntry> {
 /// Returns whether an entry has the right checksum and valid fields.
 fn is_sound(entry: &[u8]) -> bool {
     let mut cursor = EntryCursor::outer();
-    while let Some(found) = cursor.next(entry) {
-        if found.is_err() {
-            return false;
-        }
-    }
-    true
+    std::iter::from_fn(|| cursor.next(entry)).all(|found| found.is_ok())
 }
 
 fn joined(entries: &[StoredEntry]) -> Vec<u8> {
