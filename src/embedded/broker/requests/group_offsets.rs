@@ -444,11 +444,7 @@ fn concerns_group(code: ErrorCode) -> bool {
 }
 
 fn node(group: &str, tp: &TopicPartition) -> String {
-    format!(
-        "/consumers/{group}/offsets/{}/{}",
-        tp.topic(),
-        tp.partition()
-    )
+    format!("/consumers/{group}/offsets/{tp}")
 }
 
 #[cfg(test)]
