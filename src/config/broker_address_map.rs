@@ -38,9 +38,6 @@ impl BrokerAddressMap {
 
     /// Returns the address to use instead of `advertised`, or `None` to use that one.
     pub(crate) fn reachable(&self, advertised: &BrokerAddress) -> Option<&BrokerAddress> {
-        if self.is_empty() {
-            return None;
-        }
         self.reachable.get(&comparable(advertised))
     }
 }
