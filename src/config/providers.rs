@@ -52,12 +52,9 @@ impl ConfigProviders {
         let list = properties.remove(KEY).unwrap_or_default();
         let mut providers = BTreeMap::new();
         for name in list.split(',').map(trimmed).filter(|it| !it.is_empty()) {
-            if !providers.contains_key(name) {
-                providers.insert(
-                    name.to_owned(),
-                    ConfigProvider::take(name, properties, pipes),
-                );
-            }
+            providers
+                .entry(name.to_owned())
+                .or_insert_with(|| ConfigProvider::take(name, properties, pipes));
         }
         Self(providers)
     }
