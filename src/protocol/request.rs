@@ -51,7 +51,10 @@ pub(super) fn begin_reading<Q: Request>(
     version: i16,
     body: &mut Reader<'_>,
 ) -> Result<(), DecodeError> {
-    check_decoded::<Q>(version)?;
+    if !is_known::<Q>(version) {
+        let api = Q::API;
+        return Err(DecodeError::Version { api, version });
+    }
     (body.version, body.is_flexible) = (version, version >= Q::FIRST_FLEXIBLE);
     body.tags()
 }
@@ -69,16 +72,6 @@ fn begin_writing<Q: Request>(version: i16, frame: &mut Writer) -> Result<(), Enc
 
 fn is_known<Q: Request>(version: i16) -> bool {
     (Q::FIRST_KNOWN..=*Q::VERSIONS.end()).contains(&version)
-}
-
-/// Fails for an unsupported version.
-fn check_decoded<Q: Request>(version: i16) -> Result<(), DecodeError> {
-    let api = Q::API;
-    if is_known::<Q>(version) {
-        Ok(())
-    } else {
-        Err(DecodeError::Version { api, version })
-    }
 }
 
 /// Encodes the whole frame of a request. Reuses the memory of `buffer`.
