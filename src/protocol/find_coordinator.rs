@@ -47,17 +47,14 @@ impl Field for FindCoordinatorRequest {
     }
 
     fn read(_: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let (field, group) = ("key_type", body.string("group")?);
-        match if body.version >= 1 {
-            body.i8(field)?
-        } else {
-            OF_GROUP
-        } {
-            OF_GROUP => Ok(Self { group }),
-            value => Err(DecodeError::Value {
-                field,
-                value: value.into(),
-            }),
+        let group = body.string("group")?;
+        if body.version >= 1 {
+            let field = "key_type";
+            let value = i64::from(body.i8(field)?);
+            if value != i64::from(OF_GROUP) {
+                return Err(DecodeError::Value { field, value });
+            }
         }
+        Ok(Self { group })
     }
 }
