@@ -51,18 +51,14 @@ fields! {
 impl Field for OffsetFetchRequest {
     fn write(&self, _: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
         body.string("group", &self.group)?;
-        match &self.partitions {
-            Some(partitions) => partitions.write("partitions", body),
-            None if body.version >= 2 => {
-                body.null_array();
-                Ok(())
-            }
-            None => Err(EncodeError::Inexpressible {
+        if self.partitions.is_none() && body.version < 2 {
+            return Err(EncodeError::Inexpressible {
                 api: Self::API,
                 version: body.version,
                 field: "all partitions",
-            }),
+            });
         }
+        self.partitions.write("partitions", body)
     }
 
     fn read(_: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
