@@ -113,15 +113,13 @@ impl Listeners {
 
     /// Selects the listener named like the protocol, as Kafka 1.1.1 does, or else the first that uses it.
     fn with_protocol(&self, wanted: &str) -> Result<BrokerAddress, String> {
-        let mut usable: Vec<&Endpoint> = self
+        let usable = self
             .endpoints
             .iter()
             .filter(|(_, protocol)| protocol == wanted)
             .map(|(endpoint, _)| endpoint)
-            .filter(|endpoint| endpoint.address().is_ok())
-            .collect();
-        usable.sort_by_key(|endpoint| endpoint.listener != wanted);
-        match usable.first() {
+            .filter(|endpoint| endpoint.address().is_ok());
+        match usable.min_by_key(|endpoint| endpoint.listener != wanted) {
             Some(endpoint) => endpoint.address(),
             None => Err(format!(
                 "no {wanted} listener among [{self}]; check security.protocol"
