@@ -146,11 +146,8 @@ impl<'a> RunWatcher<'a> {
     /// Returns the number of offsets left in the job, or without one up to the ends of the logs.
     fn unread(&self) -> u64 {
         let stats = self.connector.stats();
-        let of_partition = |it: &PartitionStats| {
-            let left = it.high_watermark?.saturating_sub(it.consumed?);
-            u64::try_from(left).ok()
-        };
-        let lag = || stats.partitions.iter().filter_map(of_partition).sum();
-        stats.remaining.unwrap_or_else(lag)
+        let partitions = stats.partitions.iter();
+        let lags = partitions.filter_map(PartitionStats::consumed_lag);
+        stats.remaining.unwrap_or_else(|| lags.sum())
     }
 }
