@@ -57,9 +57,7 @@ impl Ending {
 
     /// Ends the run with a failure. Only the first failure is kept.
     pub(crate) fn fail(&self, failure: ExitError) {
-        let mut first = self.failure.lock();
-        first.get_or_insert(failure);
-        drop(first);
+        self.failure.lock().get_or_insert(failure);
         self.end();
     }
 
