@@ -55,7 +55,7 @@ impl MessageLimit {
     }
 }
 
-fn bounded(batch: usize, remaining: u64) -> usize {
+pub(crate) fn bounded(batch: usize, remaining: u64) -> usize {
     usize::try_from(remaining).map_or(batch, |remaining| remaining.min(batch))
 }
 

@@ -17,7 +17,7 @@ use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::group_mode::GROUP;
 use crate::cli::left_out::LeftOut;
-use crate::cli::limits::IdleTimeout;
+use crate::cli::limits::{IdleTimeout, bounded};
 use crate::cli::message_progress::{MessageProgress, suspend_bar};
 use crate::cli::settings::Settings;
 use crate::cli::subscription::Subscription;
@@ -185,10 +185,7 @@ impl Measurement<'_> {
         }
         // The CPU clock starts after the first batch, so that batch has a single message.
         let max_messages = if counts.total.messages == 0 { 1 } else { BATCH };
-        Some(
-            usize::try_from(remaining)
-                .map_or(max_messages, |remaining| remaining.min(max_messages)),
-        )
+        Some(bounded(max_messages, remaining))
     }
 
     fn print_row(&self, counts: &mut StreamCounts) {
