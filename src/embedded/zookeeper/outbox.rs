@@ -185,11 +185,7 @@ impl Outbox {
         {
             queue.bytes = queue.bytes.saturating_sub(frame.len());
             self.sent.fetch_add(1, Ordering::Relaxed);
-            if batch.is_empty() {
-                batch = frame
-            } else {
-                batch.extend_from_slice(&frame)
-            }
+            batch.extend_from_slice(&frame);
         }
         batch
     }
