@@ -69,10 +69,10 @@ fn run_live(
     // More partitions than streams, so that an added member gets some.
     let mut cluster = DemoCluster::start(arguments, view_cluster(), 3, ledger, transcript)?;
     ending.defer_signals();
-    let mut writer = MessageWriter::start(TOPIC, cluster.cluster.bootstrap(), VIEW_PACE, ledger)?;
+    let writer = MessageWriter::start(TOPIC, cluster.cluster.bootstrap(), VIEW_PACE, ledger)?;
     play(screen, arguments, ending, &mut cluster, ledger)?;
     transcript.print("the writer stops, a fast member reads the rest from the last commits");
-    writer.finish();
+    drop(writer);
     cluster.add_member()?;
     await_rest(ledger, || ());
     cluster.remove_all_members()
@@ -88,7 +88,7 @@ fn run_steps(
         DemoCluster::start(arguments, EmbeddedCluster::builder(), 2, ledger, transcript)?;
     ending.defer_signals();
     let brokers = cluster.cluster.bootstrap();
-    let mut writer = MessageWriter::start(TOPIC, brokers, Pace::default(), ledger)?;
+    let writer = MessageWriter::start(TOPIC, brokers, Pace::default(), ledger)?;
     let mut status = Status::default();
     for _ in 0..arguments.members {
         if !ending.is_due() {
@@ -108,7 +108,7 @@ fn run_steps(
     // A signal skips the remaining steps. Without a broker or a member, the unread messages would count as lost.
     cluster.end_outages()?;
     transcript.print("the writer stops, the members read the rest");
-    writer.finish();
+    drop(writer);
     await_rest(ledger, || {
         transcript.show(&status.table(&cluster, ledger.counts()))
     });
@@ -162,9 +162,9 @@ mod tests {
         )
         .unwrap();
         let brokers = cluster.cluster.bootstrap();
-        let mut writer = MessageWriter::start(TOPIC, brokers, Pace::default(), &ledger).unwrap();
+        let writer = MessageWriter::start(TOPIC, brokers, Pace::default(), &ledger).unwrap();
         wait_until("messages", &ledger, |counts| counts.written >= 100);
-        writer.finish();
+        drop(writer);
         let written = cluster.cluster.describe();
         let lost = written.partition(TOPIC, 0).unwrap().log_end - 1;
         cluster.cluster.truncate(TOPIC, 0, 1).unwrap();

@@ -75,21 +75,17 @@ impl MessageWriter {
             thread: Some(thread),
         })
     }
+}
 
+impl Drop for MessageWriter {
     /// Stops the writer after the last retries.
-    pub(super) fn finish(&mut self) {
+    fn drop(&mut self) {
         self.is_over.store(true, Ordering::SeqCst);
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
             log::error!("the writer panicked");
         }
-    }
-}
-
-impl Drop for MessageWriter {
-    fn drop(&mut self) {
-        self.finish();
     }
 }
 
