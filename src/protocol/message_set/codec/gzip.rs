@@ -69,12 +69,8 @@ fn member<'a>(
     let start = out.len();
     let deflated = after_header(bytes)?;
     let after = inflated(deflated, inflate, limit, out)?;
-    let Some((checksum, after)) = after.split_first_chunk() else {
-        return Err(cut());
-    };
-    let Some((_size, after)) = after.split_first_chunk::<4>() else {
-        return Err(cut());
-    };
+    let (checksum, after) = after.split_first_chunk().ok_or_else(cut)?;
+    let (_size, after) = after.split_first_chunk::<4>().ok_or_else(cut)?;
     let content = out.get(start..).unwrap_or_default();
     if u32::from_le_bytes(*checksum) != crc32fast::hash(content) {
         return Err(CodecError::malformed(
@@ -120,9 +116,7 @@ fn inflated<'a>(
 
 /// Returns the bytes after the header of a member.
 fn after_header(bytes: &[u8]) -> Result<&[u8], CodecError> {
-    let Some((header, mut rest)) = bytes.split_first_chunk::<10>() else {
-        return Err(cut());
-    };
+    let (header, mut rest) = bytes.split_first_chunk::<10>().ok_or_else(cut)?;
     let [0x1f, 0x8b, 8, flags, ..] = *header else {
         return Err(CodecError::malformed("not a gzip member"));
     };
