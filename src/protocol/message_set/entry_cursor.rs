@@ -417,10 +417,7 @@ impl Parent {
 /// Returns the base of the relative offsets in `content`. The last one corresponds to the wrapper's offset.
 fn base_of_relative(wrapper_offset: i64, content: &[u8]) -> Result<i64, CorruptReason> {
     let mut entries = OuterEntries::new(content);
-    let mut last = 0;
-    for entry in &mut entries {
-        last = entry.offset;
-    }
+    let last = entries.by_ref().last().map_or(0, |entry| entry.offset);
     // With a cut message at the end, the last offset is unknown.
     let bytes = entries.rest().len();
     if bytes > 0 {
