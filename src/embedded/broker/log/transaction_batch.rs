@@ -1,7 +1,7 @@
 //! The record batches of transactions (KIP-98).
 
 use crate::error::Error;
-use crate::protocol::{MessageFormat, MessageSet, MessageSetBuilder, NewMessage};
+use crate::protocol::{MessageFormat, MessageSet, MessageSetBuilder, NewMessage, put};
 
 /// The lowest producer id of a transaction.
 ///
@@ -88,9 +88,4 @@ impl TransactionMarker {
 pub(crate) fn transactional(producer_id: i64) -> MessageSetBuilder {
     let builder = MessageSetBuilder::new().in_format(MessageFormat::V2);
     builder.transaction_of(producer_id)
-}
-
-fn put(batch: &mut [u8], at: usize, bytes: &[u8]) {
-    let place = batch.iter_mut().skip(at);
-    place.zip(bytes).for_each(|(to, from)| *to = *from);
 }

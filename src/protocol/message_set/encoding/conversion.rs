@@ -58,7 +58,8 @@ pub(crate) fn set_log_append_time(entry: &mut [u8], format: MessageFormat, time:
     put(entry, checksum_at, &checksum.to_be_bytes());
 }
 
-fn put(entry: &mut [u8], at: usize, bytes: &[u8]) {
+/// Overwrites the field at position `at`, if `entry` contains it.
+pub(crate) fn put(entry: &mut [u8], at: usize, bytes: &[u8]) {
     let place = entry.get_mut(at..at.saturating_add(bytes.len()));
     if let Some(place) = place {
         place.copy_from_slice(bytes);
