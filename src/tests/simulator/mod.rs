@@ -11,6 +11,7 @@
 //! - `shared_link`: the rate and the queue of that network
 //! - `simulated_cluster`: an embedded cluster in that network
 //! - `cluster_start`: its partial metadata after a power cut
+//! - `taps`: brokers that fail chosen requests, or change their responses
 
 #[cfg(feature = "embedded")]
 mod cluster_start;
@@ -22,6 +23,8 @@ mod shared_link;
 #[cfg(feature = "embedded")]
 mod simulated_cluster;
 mod sockets;
+#[cfg(feature = "embedded")]
+mod taps;
 mod wire;
 
 pub(crate) use network::simulate;
@@ -43,4 +46,5 @@ pub(crate) use {
     scheduler::{host, set_host, sleep_until},
     shared_link::SharedLink,
     simulated_cluster::{RequestTap, SimulatedCluster, set_tap, tap},
+    taps::{edit_responses, edited, fail_requests},
 };

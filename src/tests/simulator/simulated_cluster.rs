@@ -27,12 +27,17 @@ pub(crate) trait RequestTap {
     /// Returns the fault of the response. A break closes the connection before the request has an effect.
     fn before(
         &self,
-        broker: i32,
-        api: Api,
-        request: &dyn Any,
-    ) -> ControlFlow<(), Option<ResponseFault>>;
+        _broker: i32,
+        _api: Api,
+        _request: &dyn Any,
+    ) -> ControlFlow<(), Option<ResponseFault>> {
+        ControlFlow::Continue(None)
+    }
 
-    fn after(&self, request: &dyn Any, response: &dyn Any);
+    fn after(&self, _request: &dyn Any, _response: &dyn Any) {}
+
+    /// Changes a response before it is encoded.
+    fn edit(&self, _response: &mut dyn Any) {}
 }
 
 impl SimulatedCluster {

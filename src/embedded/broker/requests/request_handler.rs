@@ -237,6 +237,8 @@ impl RequestHandler {
         let response = crate::tests::simulator::as_at_start(&request, response);
         #[cfg(test)]
         crate::tests::simulator::tap().inspect(|it| it.after(&request, &response));
+        #[cfg(test)]
+        let response = crate::tests::simulator::edited(response);
         let correlation_id = match fault {
             Some(ResponseFault::WrongCorrelationId) => header.correlation_id.wrapping_sub(1),
             _ => header.correlation_id,
