@@ -8,7 +8,9 @@ pub(super) use crate::error::{Error, ErrorCode};
 pub(super) use crate::net::{OutgoingMessage, Partitioner, TopicProducer};
 use crate::net::{SimpleConsumer, SimpleConsumerOptions};
 use crate::protocol::FetchRequest;
+pub(super) use crate::protocol::{ProduceRequest, ProduceResponse};
 pub(super) use crate::tests::kit::*;
+pub(super) use crate::tests::simulator::{edit_responses, fail_requests};
 
 pub(super) fn empty(builder: ClusterBuilder, partitions: i32) -> SimulatedCluster {
     SimulatedCluster::start(builder.topic(TOPIC, partitions, 1))

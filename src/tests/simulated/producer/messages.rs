@@ -1,15 +1,10 @@
 //! The content of the topic, and messages that it cannot store.
 
-use std::any::Any;
-use std::ops::ControlFlow;
-use std::sync::Arc;
-
 use crate::embedded::AccessRight;
-use crate::protocol::{Codec, ProduceRequest};
+use crate::protocol::Codec;
 use crate::runtime::spawn;
 use crate::tests::kit::old_logs::OldCluster;
 use crate::tests::simulated::producer::harness::*;
-use crate::tests::simulator::{RequestTap, set_tap};
 
 #[test]
 fn messages_without_keys_rotate_across_calls() {
@@ -49,7 +44,10 @@ fn a_wrong_password_is_a_final_error() {
         simulate(move || {
             let cluster = empty(over(SecurityProtocol::SaslPlaintext).version(version), 1);
             let config = config(&cluster);
+            let mut connected = producer(&cluster);
             cluster.set_password("alice", "another");
+            cluster.cut_connections(0).unwrap();
+            assert!(!connected.send(numbered(0..1)).unwrap_err().is_retriable());
             let error = try_producer(config).unwrap_err();
             assert!(matches!(error, Error::Authentication { .. }), "{error}");
         });
@@ -208,8 +206,12 @@ fn finds_the_message_that_makes_a_set_invalid() {
     ] {
         simulate(move || {
             let cluster = empty(modern(), 1);
-            let tap: Arc<dyn RequestTap> = Arc::new(NeedsKeys(code));
-            set_tap(Arc::downgrade(&tap));
+            // Like a compacted topic.
+            let _tap = fail_requests(move |request: &ProduceRequest| {
+                let mut messages = request.partitions[0].message_set.messages();
+                let lacks_key = messages.any(|it| it.unwrap().key.is_none());
+                lacks_key.then_some(ResponseFault::Error(code))
+            });
             let (mut producer, mut messages) = (producer(&cluster), numbered(0..99));
             messages.insert(index, OutgoingMessage::new(None, None));
             assert_eq!(rejected(producer.send(&messages)), index);
@@ -220,6 +222,28 @@ fn finds_the_message_that_makes_a_set_invalid() {
     }
 }
 
+#[test]
+fn debug_output_omits_the_data_of_a_message() {
+    let message = OutgoingMessage::new(Some(b"alice"), None).with_header("card", Some(b"1234"));
+    assert_eq!(
+        format!("{message:?}"),
+        "OutgoingMessage { key_bytes: Some(5), value_bytes: None, headers: 1, timestamp: Now }"
+    );
+}
+
+#[test]
+fn sends_and_follows_a_leader_without_further_threads() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(modern().brokers(2));
+        cluster.create_assigned_topic(TOPIC, &[vec![0, 1]]).unwrap();
+        let mut producer = producer(&cluster);
+        network(|it| it.refused_threads = Some("producer"));
+        cluster.move_leader(TOPIC, 0, 1).unwrap();
+        producer.send(numbered(0..2)).unwrap();
+        assert_eq!(log_of(&cluster, 0), [0, 1]);
+    });
+}
+
 /// Returns the index of the rejected message.
 #[track_caller]
 fn rejected(result: Result<(), Error>) -> usize {
@@ -227,19 +251,4 @@ fn rejected(result: Result<(), Error>) -> usize {
         Err(ref error @ Error::MessageRejected { index, .. }) if !error.is_retriable() => index,
         other => panic!("{other:?}"),
     }
-}
-
-/// Responds with this code to a message without a key, like a compacted topic.
-struct NeedsKeys(ErrorCode);
-
-impl RequestTap for NeedsKeys {
-    fn before(&self, _: i32, _: Api, request: &dyn Any) -> ControlFlow<(), Option<ResponseFault>> {
-        let request = request.downcast_ref::<ProduceRequest>();
-        let sets = request.into_iter().flat_map(|it| &it.partitions);
-        let mut messages = sets.flat_map(|it| it.message_set.messages());
-        let lacks_key = messages.any(|it| it.unwrap().key.is_none());
-        ControlFlow::Continue(lacks_key.then_some(ResponseFault::Error(self.0)))
-    }
-
-    fn after(&self, _: &dyn Any, _: &dyn Any) {}
 }

@@ -2,11 +2,15 @@
 //!
 //! - `messages`: the content of the topic, and messages that it cannot store
 //! - `leaderless`: partitions without a leader
+//! - `faulty_brokers`: error codes, and responses that lack a part
+//! - `batch_sender`: the retries and the progress that `kzc produce` relies on
 //! - `timeouts`: outages, quotas and idle connections
 //! - `recipe`: the guide's program for results
 //! - `random_faults`: a seeded search for lost or reordered messages
 //! - `harness`: producers, and the logs that they have written
 
+mod batch_sender;
+mod faulty_brokers;
 mod harness;
 mod leaderless;
 mod messages;
