@@ -179,6 +179,17 @@ fn reconnecting_starts_a_new_session() {
 }
 
 #[test]
+fn requests_a_partition_that_only_an_earlier_session_had() {
+    let mut harness = SessionHarness::new(11);
+    harness.fetch(&[(0, 10), (1, 20)]).unwrap();
+    harness.session.restart();
+    harness.fetch(&[(0, 10)]).unwrap();
+    harness.fetch(&[(0, 10), (1, 20)]).unwrap();
+    let expected = (incremental(1), vec![(1, 20)], vec![]);
+    assert_eq!(harness.take_requests().pop(), Some(expected));
+}
+
+#[test]
 fn sends_full_requests_without_a_session() {
     let mut harness = SessionHarness::new(11);
     harness.add_responses([of_session(None), of_session(None)]);
