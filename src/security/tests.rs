@@ -564,6 +564,21 @@ fn scram_matches_the_test_vectors() {
 }
 
 #[test]
+fn a_scram_login_fails_without_the_signature_of_the_broker() {
+    for last in ["", "v=", "e=other-error"] {
+        println!("last message {last:?}");
+        let login = pencil();
+        let mut exchange = login.start().unwrap();
+        let first = exchange.step(b"").unwrap().unwrap();
+        let (_, nonce) = str::from_utf8(&first).unwrap().split_once(",r=").unwrap();
+        exchange
+            .step(CHALLENGE.replace(NONCE, nonce).as_bytes())
+            .unwrap();
+        exchange.step(last.as_bytes()).unwrap_err();
+    }
+}
+
+#[test]
 fn scram_rejects_a_hostile_challenge() {
     for (part, replacement, expected) in [
         ("rOpr", "xOpr", "nonce"),
