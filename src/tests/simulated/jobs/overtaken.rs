@@ -3,8 +3,10 @@
 use std::ops::Range;
 
 use crate::IncompleteReason::{MissingMessages, ShutDown};
+use crate::offsets::GroupSession;
 use crate::tests::kit::job_cluster::*;
 use crate::tests::kit::*;
+use crate::thread::Stopper;
 use crate::{ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Event, Message, MessageStream};
 
 #[test]
@@ -137,6 +139,41 @@ fn a_gap_before_the_first_seek_is_no_loss() {
             assert_eq!(read_all([stream]).all_values(), values(0, 25..30));
             assert_eq!(gaps(&connector), []);
         });
+    });
+}
+
+#[test]
+fn a_seek_while_the_worker_checks_the_gap_is_no_loss() {
+    simulate(|| {
+        in_both_modes(1, 30, |cluster| {
+            let (connector, stream) = worker(small_queue(cluster));
+            meet_gap(cluster, &connector);
+            network(|it| it.round_trip = millis(200));
+            cluster
+                .servers
+                .sessions
+                .with(|it| it.round_trip = millis(200));
+            let reading = spawn(move || read_all([stream]).all_values());
+            sleep(millis(100));
+            connector.seek(&orders(0), 25).unwrap();
+            assert_eq!(reading.join().unwrap(), values(0, 25..30));
+            assert_eq!(gaps(&connector), []);
+        });
+    });
+}
+
+#[test]
+fn a_worker_is_not_alone_once_another_one_has_registered() {
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V0_8_2), 1);
+        let (zk, _events) = cluster.sessions.connect();
+        for (member, is_alone) in [("a", true), ("b", false)] {
+            cluster
+                .sessions
+                .with(|it| it.put(&format!("/consumers/g/ids/{member}"), ""));
+            let result = zk.confirm_alone(GROUP, &Stopper::new().signal());
+            assert_eq!(result.is_ok(), is_alone, "{result:?}");
+        }
     });
 }
 

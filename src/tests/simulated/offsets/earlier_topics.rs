@@ -2,8 +2,10 @@
 
 use crate::config::{AutoOffsetReset, GroupCoordination, OffsetsStorage};
 use crate::embedded::CreateMode;
+use crate::tests::kit::job_cluster::incomplete;
+use crate::tests::kit::old_logs::OldCluster;
 use crate::tests::kit::*;
-use crate::{GroupAdmin, ResetTarget};
+use crate::{GroupAdmin, IncompleteReason, ResetTarget};
 
 #[test]
 fn one_old_offset_starts_all_partitions_at_their_beginning() {
@@ -53,6 +55,26 @@ fn a_job_keeps_its_uncommitted_position_in_the_new_topic() {
             assert!(stream.next().is_none());
         });
     }
+}
+
+#[test]
+fn a_strict_job_fails_for_expired_messages_of_the_new_topic() {
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V0_8_2), 1);
+        let config = config(&cluster).stop_at_end(true).fail_on_data_loss(true);
+        connect(config.clone())
+            .commit_offsets_for([(orders(0), 2)])
+            .unwrap();
+        cluster.replace(TOPIC, 1);
+        cluster.produce(TOPIC, 0, ["a", "b", "c"]).unwrap();
+        cluster.set_log_start(TOPIC, 0, 1).unwrap();
+        let reader = Reader::read_to_the_end([join(config).1]);
+        assert_eq!(reader.all_values(), ["b", "c"]);
+        assert_eq!(
+            incomplete(&reader),
+            [(0, IncompleteReason::MissingMessages)]
+        );
+    });
 }
 
 #[test]

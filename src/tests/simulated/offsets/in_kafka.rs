@@ -4,6 +4,7 @@ use crate::ErrorCode;
 use crate::embedded::ResponseFault;
 use crate::tests::kit::kafka_offsets::*;
 use crate::tests::kit::*;
+use crate::thread::Stopper;
 
 #[test]
 fn damaged_offset_responses_are_not_used() {
@@ -36,4 +37,20 @@ fn damaged_offset_responses_are_not_used() {
             assert_eq!(cluster.responses_to_spoil(0).unwrap(), 0);
         });
     }
+}
+
+#[test]
+fn offsets_that_are_still_loading_do_not_count_as_missing() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(cluster(1).version(BrokerVersion::V0_8_2));
+        let connector = connect(in_kafka(&cluster));
+        connector.commit_offsets_for([(orders(0), 4)]).unwrap();
+        let fault = ResponseFault::Error(ErrorCode::CoordinatorLoadInProgress);
+        cluster.spoil_response(0, Api::OffsetFetch, fault).unwrap();
+        // A job reads offsets in this way, to find the messages that have expired unread.
+        let committer = &connector.core.delivery.committer;
+        let peek = || committer.peek(&[orders(0)], &Stopper::new().signal());
+        assert!(peek().is_err_and(|it| it.is_retriable()));
+        assert_eq!(peek().unwrap().offsets[&orders(0)].number(), Some(4));
+    });
 }

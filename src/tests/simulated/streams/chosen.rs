@@ -29,3 +29,27 @@ fn chosen_partitions_start_at_stored_offsets_or_a_seek() {
         assert_silent(&mut streams[2]);
     });
 }
+
+#[test]
+fn ranges_are_checked_although_a_leader_stays_away() {
+    for (end, is_valid) in [(2, true), (3, false)] {
+        println!("end {end}");
+        simulate(move || {
+            let cluster = SimulatedCluster::start(modern().brokers(2));
+            cluster
+                .create_assigned_topic(TOPIC, &[vec![0], vec![1]])
+                .unwrap();
+            produce_numbers(&cluster, TOPIC, 2, 0..2);
+            cluster.stop(1).unwrap();
+            let connector = connect(config(&cluster).stop_wait(seconds(5)));
+            let ranges = [(orders(0), 0..end), (orders(1), 0..2)];
+            let streams = connector.create_message_streams_for_ranges(ranges, 1);
+            assert_eq!(streams.is_ok(), is_valid);
+            if let Ok(streams) = streams {
+                let reader = Reader::read_to_the_end(streams);
+                assert_eq!(reader.all_values(), values(0, 0..2));
+                assert!(matches!(job_cluster::incomplete(&reader)[..], [(1, _)]));
+            }
+        });
+    }
+}
