@@ -1,10 +1,11 @@
 //! Empty responses before the end of a log: gaps, tiered storage and high watermarks that lag.
 
-use crate::embedded::{Api, BrokerVersion, EmbeddedCluster};
+use crate::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use crate::protocol::{ListOffsetsRequest, OffsetTime};
 use crate::sync::random;
 use crate::tests::kit::*;
-use crate::tests::simulator::sleep;
-use crate::{ConsumerConfigBuilder, ConsumerConnector, Event};
+use crate::tests::simulator::{fail_requests, sleep};
+use crate::{ConsumerConfigBuilder, ConsumerConnector, ErrorCode, Event};
 
 /// A remote read that no fetch waits for.
 const ENDLESS: Duration = seconds(3600);
@@ -62,23 +63,32 @@ fn job_waits_for_tiered_storage_and_skips_nothing() {
 
 #[test]
 fn job_without_evidence_is_incomplete_and_keeps_its_offset() {
-    simulate(|| {
-        let cluster = cluster_of(BrokerVersion::V4_4, 1);
-        cluster.slow_remote_reads("orders", 0, 6, ENDLESS).unwrap();
-        let settings = config(&cluster, BrokerVersion::V4_4).stop_at_end(true);
-        let connector = connect(settings.stop_wait(seconds(3)));
-        let errors = Reader::read_to_the_end(streams(&connector, "orders", 1)).errors();
-        let texts: Vec<String> = errors.iter().map(ToString::to_string).collect();
-        assert!(
-            matches!(&texts[..], [text] if text.contains("tiered storage")),
-            "{texts:?}"
-        );
-        connector.shutdown();
-        assert_eq!(
-            coordinated_offsets(&cluster.servers(), "g", "orders", 1),
-            [Some(0)]
-        );
-    });
+    let refusal = ResponseFault::Error(ErrorCode::UnknownServerError);
+    for (local_start, fault) in [(6, None), (10, Some(refusal))] {
+        println!("local start {local_start}, fault of its lookup {fault:?}");
+        simulate(move || {
+            let cluster = cluster_of(BrokerVersion::V4_4, 1);
+            cluster
+                .slow_remote_reads(TOPIC, 0, local_start, ENDLESS)
+                .unwrap();
+            let _tap = fail_requests(move |request: &ListOffsetsRequest| {
+                fault.filter(|_| request.partitions[0].time == OffsetTime::EARLIEST_LOCAL)
+            });
+            let settings = config(&cluster, BrokerVersion::V4_4).stop_at_end(true);
+            let connector = connect(settings.stop_wait(seconds(3)));
+            let errors = Reader::read_to_the_end(streams(&connector, "orders", 1)).errors();
+            let texts: Vec<String> = errors.iter().map(ToString::to_string).collect();
+            assert!(
+                matches!(&texts[..], [text] if text.contains("tiered storage")),
+                "{texts:?}"
+            );
+            connector.shutdown();
+            assert_eq!(
+                coordinated_offsets(&cluster.servers(), "g", "orders", 1),
+                [Some(0)]
+            );
+        });
+    }
 }
 
 #[test]

@@ -1,7 +1,12 @@
 //! Logs that are replaced or added while a member gets no error.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::cluster::TopicId;
+use crate::protocol::{ApiVersionsResponse, FullMetadata};
 use crate::tests::kit::two_brokers::*;
 use crate::tests::kit::*;
+use crate::tests::simulator::edit_responses;
 use crate::{AutoOffsetReset, TopicFilter};
 
 #[test]
@@ -18,6 +23,43 @@ fn a_partition_that_was_not_fetched_notices_a_new_topic() {
         connector.resume(&[orders(0)]).unwrap();
         assert_eq!(take(&mut stream, 8), values(0, 100..108));
     });
+}
+
+#[test]
+fn a_failed_check_of_the_topic_id_skips_and_repeats_nothing() {
+    let omit: fn(&mut FullMetadata) = |it| it.basic.topics.clear();
+    let outdate =
+        |it: &mut FullMetadata| it.topic_ids = [(TOPIC.into(), TopicId::new(7).unwrap())].into();
+    for (label, edit, is_new) in [("no topic", omit, true), ("an old id", outdate, false)] {
+        println!("{label}");
+        simulate(move || {
+            let cluster = cluster_on(&[0]);
+            write(&cluster, 0..5);
+            // As with Kafka 2.8 and 3.0, topics have ids, and a fetch has only their names.
+            let _tap = edit_responses(|response: &mut ApiVersionsResponse| {
+                for api in &mut response.api_versions {
+                    api.max_version = api.max_version.min(12);
+                }
+            });
+            let (connector, mut stream) = join(settings(&cluster));
+            take(&mut stream, 5);
+            connector.pause(&[orders(0)]).unwrap();
+            sleep(millis(1500));
+            if is_new {
+                recreate(&cluster, 100..108);
+            } else {
+                write(&cluster, 100..108);
+            }
+            let is_first = AtomicBool::new(true);
+            let _tap = edit_responses(move |response: &mut FullMetadata| {
+                if is_first.swap(false, Ordering::SeqCst) {
+                    edit(response);
+                }
+            });
+            connector.resume(&[orders(0)]).unwrap();
+            assert_eq!(take(&mut stream, 8), values(0, 100..108));
+        });
+    }
 }
 
 #[test]
