@@ -16,12 +16,13 @@ pub(crate) fn blocking_in(
 ) -> (ConsumerConnector, Receiver<&'static str>, Sender<()>) {
     let ((report, calls), (release, released)) = (unbounded(), unbounded());
     let connector = connect(config);
+    // The box tests that such a listener gets each call too.
     connector
-        .set_rebalance_listener(Blocking {
+        .set_rebalance_listener(Box::new(Blocking {
             method,
             report,
             released,
-        })
+        }))
         .unwrap();
     (connector, calls, release)
 }
