@@ -1,14 +1,20 @@
 //! What do the tools for operators show?
 //!
 //! - `alerts`: the rules for Prometheus, on the samples of a `scraped_group`
+//! - `changes`: resets and deletions that meet a member or a fault
+//! - `descriptions`: what is unknown after a failure
 //! - `group_admins`: denied, missing and unreachable groups, seen from outside
+//! - `harness`: an admin, and actions between its requests
 //! - `lags`: the lag of members that do not fetch
 //! - `probes`: the guide's probes for readiness and liveness
 //! - `total_lag`: the guide's sum of the lags
 
 #[cfg(feature = "real-brokers")]
 mod alerts;
+mod changes;
+mod descriptions;
 mod group_admins;
+mod harness;
 mod lags;
 mod probes;
 #[cfg(feature = "real-brokers")]
