@@ -16,6 +16,7 @@ mod jobs;
 mod live_view;
 mod local_times;
 mod log_levels;
+mod lost_groups;
 mod offsets_formatter;
 mod old_logs;
 mod omissions;

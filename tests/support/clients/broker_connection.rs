@@ -11,6 +11,7 @@ const PRODUCE: i16 = 0;
 const LIST_OFFSETS: i16 = 2;
 const METADATA: i16 = 3;
 const OFFSET_FETCH: i16 = 9;
+const JOIN_GROUP: i16 = 11;
 const CREATE_TOPICS: i16 = 19;
 const CREATE_ACLS: i16 = 30;
 const DELETE_TOPICS: i16 = 20;
@@ -301,6 +302,19 @@ impl BrokerConnection {
         reply.i32()?;
         reply.string()?;
         check(reply.i16()?)
+    }
+
+    /// Adds a member of any protocol type to a group, for ten minutes.
+    pub fn join_group(&mut self, group: &str, protocol_type: &str) -> io::Result<()> {
+        let mut body = Vec::new();
+        put_string(&mut body, group);
+        body.extend_from_slice(&600_000_i32.to_be_bytes());
+        put_string(&mut body, "");
+        put_string(&mut body, protocol_type);
+        body.extend_from_slice(&1_i32.to_be_bytes());
+        put_string(&mut body, "default");
+        put_bytes(&mut body, Some(&[]));
+        check(self.exchange(JOIN_GROUP, 0, &body)?.i16()?)
     }
 
     pub(super) fn exchange(

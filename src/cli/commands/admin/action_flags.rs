@@ -202,6 +202,7 @@ mod tests {
             let converted = convert(&format!("kzc -v groups {line}"));
             assert_eq!(converted, Ok(format!("kzc -v groups {expected}")));
         }
+        assert_eq!(convert("kzc -v").unwrap(), "kzc -v");
     }
 
     #[test]

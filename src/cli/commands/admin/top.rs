@@ -304,3 +304,25 @@ fn summary(
 fn rate(rate: Option<f64>) -> Option<String> {
     rate.map(|it| format!("{it:.0}"))
 }
+
+#[cfg(test)]
+mod tests {
+    use kafka_zk_consumer::TopicPartition;
+
+    use super::*;
+
+    #[test]
+    fn an_event_names_at_most_four_partitions() {
+        for (count, expected) in [
+            (4, "t/0, t/1, t/2, t/3: unowned -> a-0"),
+            (5, "t/0, t/1, t/2, 2 more: unowned -> a-0"),
+        ] {
+            let mut after = GroupDescription::default();
+            for number in 0..count {
+                let partition = after.partitions.entry(TopicPartition::new("t", number));
+                partition.or_default().owner = Some("a-0".into());
+            }
+            assert_eq!(changes(&GroupDescription::default(), &after), [expected]);
+        }
+    }
+}
