@@ -94,6 +94,59 @@ fn a_property_that_cannot_work_only_warns() {
 }
 
 #[test]
+fn an_option_without_effect_warns_and_changes_no_message() {
+    let (_cluster, produce, consume) = cluster();
+    let (status, _, stderr) = run(&format!("{produce} --property key.separator=:"), "k:v\n");
+    assert_eq!(status, 0, "{stderr}");
+    assert!(stderr.contains("without parse.key=true"), "{stderr}");
+    for (options, printed, warnings) in [
+        ("--enable-systest-events", "k:v\n", 1),
+        ("--print offset --property print.key=true", "0\n", 1),
+        (
+            "--print key,offset --property key.separator=,",
+            "null,0\n",
+            0,
+        ),
+        (
+            "--property print.delivery=true",
+            "Delivery:NOT_PRESENT\tk:v\n",
+            0,
+        ),
+    ] {
+        let (status, stdout, stderr) = run(&format!("{consume} {options}"), "");
+        let found = (status, &*stdout, stderr.matches("has no effect").count());
+        assert_eq!(found, (0, printed, warnings), "{options}: {stderr}");
+    }
+}
+
+#[test]
+fn an_invalid_property_of_the_producer_sends_nothing() {
+    let (cluster, _, consume) = cluster();
+    let produce = format!("produce --broker {} --topic t", cluster.bootstrap()[0]);
+    let headers = "--property parse.headers=true --property headers.separator";
+    for (options, part) in [
+        ("--json --property parse.key=true", "used with --json"),
+        (&format!("{headers}=|"), "regular expression"),
+        (&format!("{headers}=("), "regular expression"),
+        (&format!("{headers}="), "is empty"),
+        (
+            "--property ssl.key.password=a",
+            "visible in the process list",
+        ),
+        ("--producer-property retries=-1", "invalid value `-1`"),
+        ("--producer-property compression.type=zip", "value `zip`"),
+        (
+            "--producer-property partitioner.ignore.keys=TRUE",
+            "not supported",
+        ),
+    ] {
+        let (status, _, stderr) = run(&format!("{produce} {options}"), "a:1\tv\n");
+        assert!(status == 2 && stderr.contains(part), "{options}: {stderr}");
+    }
+    assert_eq!(run(&consume, "").1, "");
+}
+
+#[test]
 fn a_bare_print_key_is_false_with_a_warning() {
     let (_cluster, produce, consume) = cluster();
     assert_eq!(run(&produce, "one\n").0, 0);
@@ -175,6 +228,10 @@ fn an_unusable_option_names_its_replacement() {
         (
             "consume --formatter kafka.coordinator.GroupMetadataManager$GroupMetadataMessageFormatter",
             "kzc groups describe",
+        ),
+        (
+            "consume --formatter com.example.OffsetsMessageFormatter",
+            "--print or --json",
         ),
         (
             "consume --formatter kafka.server.OffsetManager",

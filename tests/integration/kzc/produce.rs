@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::ErrorCode;
 use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use rustix::process::Signal;
 
 use super::running::{Running, cluster, consume, produce, run};
 use crate::support::{LIMIT, free_port, wait_until};
@@ -174,6 +175,42 @@ fn produce_over_a_quota_writes_each_line_once() {
     cluster.set_quota(0, None).unwrap();
     let all = ["--from-beginning", "--exit-at-end", "--print", "offset"];
     assert_eq!(consume(&cluster, &all).0, ["0", "1"]);
+}
+
+#[test]
+fn a_signal_during_a_quota_wait_reports_the_unsent_line() {
+    // The first line fills a batch, and its throttle time outlasts the test.
+    let cluster = cluster_of(BrokerVersion::V2_3, 1);
+    cluster.set_quota(0, NonZeroU32::new(1_000)).unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "x".repeat(995_000) + "\nlast\n").unwrap();
+    let words = [
+        "produce",
+        "--topic",
+        "orders",
+        "--broker",
+        &broker(&cluster),
+    ];
+    let mut running = Running::start_with_input(&["env"], &words, file.reopen().unwrap().into());
+    wait_until(LIMIT, "the first line", || log_ends(&cluster, 1) == [1]);
+    let (status, stderr) = (running.signal(Signal::TERM), running.stderr());
+    let error = "1 message not appended: interrupted during the wait for a quota";
+    assert!(status == 1 && stderr.contains(error), "{stderr}");
+    assert!(stderr.contains("total of 1 messages"), "{stderr}");
+    assert_eq!(log_ends(&cluster, 1), [1]);
+}
+
+#[test]
+fn a_lasting_error_of_the_topic_fails_before_the_input() {
+    let cluster = cluster(1);
+    for _ in 0..10 {
+        let invalid = ResponseFault::Error(ErrorCode::InvalidTopic);
+        cluster.spoil_response(0, Api::Metadata, invalid).unwrap();
+    }
+    let (status, stderr) = produce(["--broker", &broker(&cluster)], "orders", &[], "a\n");
+    assert_eq!(status, 1, "{stderr}");
+    assert!(stderr.contains("topic orders: InvalidTopic"), "{stderr}");
+    assert_eq!(log_ends(&cluster, 1), [0]);
 }
 
 #[test]

@@ -409,6 +409,7 @@ mod tests {
             (r#"{"value":"","tombstone":"no"}"#, "not true or false"),
             (r#"{"value_base64":"!"}"#, "not base64"),
             (r#"{"value":"","headers":{"a":"1"}}"#, "not an array"),
+            (r#"{"value":"","headers":["a"]}"#, "not an object"),
             (r#"{"value":"","headers":[{"key":"a"}]}"#, "no `name`"),
             (r#"{"value":"","timestamp":"now"}"#, "`timestamp`"),
             (r#"{"value":"","timestamp":-2}"#, "negative"),

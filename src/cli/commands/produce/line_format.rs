@@ -181,6 +181,32 @@ mod tests {
     }
 
     #[test]
+    fn rejects_headers_that_a_message_cannot_have() {
+        let format = TextFormat {
+            headers: Some(HeaderFormat {
+                delimiter: " ".into(),
+                separator: Regex::new(",").unwrap(),
+                key_separator: ":".into(),
+            }),
+            null_marker: Some("-".into()),
+            ..TextFormat::default()
+        };
+        let with_headers = |count| (vec!["a:1"; count].join(",") + " v").into_bytes();
+        let most = with_headers(MAX_HEADERS);
+        assert_eq!(format.parse(&most).unwrap().headers.len(), MAX_HEADERS);
+        for (line, part) in [
+            (&with_headers(MAX_HEADERS + 1)[..], "the limit of"),
+            (b"-:1 v", "is the null marker"),
+            (b"\xff:1 v", "not UTF-8"),
+            (b"a:1,b v", "no header key separator"),
+            (b"a:1", "no headers delimiter"),
+        ] {
+            let error = format.parse(line).unwrap_err();
+            assert!(error.contains(part), "{part}: {error}");
+        }
+    }
+
+    #[test]
     fn the_limit_of_a_message_covers_all_its_parts() {
         let bytes = vec![0; (MAX_MESSAGE_MIB << 20) - 2];
         let message = |key: &'static [u8]| InputMessage {

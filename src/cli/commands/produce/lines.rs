@@ -370,6 +370,20 @@ mod tests {
     }
 
     #[test]
+    fn a_read_error_fails_the_run_without_the_begun_line() {
+        // Each read of a folder fails.
+        let input = io::Read::chain(
+            &b"first\nsecond\npart"[..],
+            std::fs::File::open(".").unwrap(),
+        );
+        let (sender, receiver) = sync_channel(2);
+        read_pieces(input, &sender, &AtomicBool::new(false));
+        let mut lines = LineReader::new(receiver, LineFormat::Text(TextFormat::default()));
+        assert_eq!(values(&mut lines), ["first", "second"]);
+        assert!(failure(&mut lines).starts_with("line 3: cannot read standard input: "));
+    }
+
+    #[test]
     fn a_large_line_has_its_own_batch() {
         let texts = [1, 300_000, 1].map(|size| "x".repeat(size));
         let mut lines = lines_of(texts.join("\n").as_bytes(), PIECE, None);
