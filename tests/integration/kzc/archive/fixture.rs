@@ -28,7 +28,7 @@ impl Archive {
         produce_numbers(&cluster, TOPIC, partitions, 0..end);
         Self {
             cluster,
-            root: folder.path().join("the archive"),
+            root: folder.path().canonicalize().unwrap().join("the archive"),
             version,
             _folder: folder,
         }
@@ -136,7 +136,30 @@ impl Archive {
             .join(format!("_kzc/orders/0/{number:010}.receipt"))
     }
 
-    fn contents(&self) -> BTreeMap<PathBuf, Vec<u8>> {
+    /// Checks that `--verify` succeeds, and that the visible files have exactly these offsets of partition 0.
+    #[track_caller]
+    pub(super) fn assert_holds(&self, offsets: impl IntoIterator<Item = i64>) {
+        assert_eq!(self.offsets(0), Vec::from_iter(offsets));
+        let (status, text) = self.verify(&[]);
+        assert_eq!(status, 0, "{text}");
+    }
+
+    /// Replaces a part of a receipt or a start, and renews its checksum.
+    pub(super) fn rewrite(&self, name: &str, from: &str, to: &str) {
+        let path = self.root.join(name);
+        let text = fs::read_to_string(&path).unwrap();
+        assert!(text.contains(from), "{text}");
+        let text = text
+            .rsplit_once(",\"checksum\":")
+            .unwrap()
+            .0
+            .replacen(from, to, 1);
+        let checksum = crc32fast::hash(text.as_bytes());
+        fs::write(path, format!("{text},\"checksum\":{checksum}}}\n")).unwrap();
+    }
+
+    /// Returns all files except the locks.
+    pub(super) fn contents(&self) -> BTreeMap<PathBuf, Vec<u8>> {
         let mut files = BTreeMap::new();
         add_files(&self.root, &mut files);
         files

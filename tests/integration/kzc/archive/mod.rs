@@ -7,6 +7,8 @@ mod fixture;
 mod print;
 mod recovery;
 mod runs;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod stepped;
 mod summary;
 mod unused_storage;
 mod verify;
