@@ -3,10 +3,11 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 
-use kafka_zk_consumer::embedded::BrokerVersion::V0_8_2;
+use kafka_zk_consumer::embedded::AccessRight;
+use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V2_3};
 
 use super::fixture::Archive;
-use crate::kit::kzc_command;
+use crate::kit::{connect, kzc_command, orders};
 use crate::kzc::running::Running;
 
 #[test]
@@ -151,4 +152,36 @@ fn a_folder_that_is_a_file_or_read_only() {
         assert!(!archive.root.join("_kzc").exists());
         fs::set_permissions(folder, Permissions::from_mode(0o755)).unwrap();
     }
+}
+
+#[test]
+fn a_group_without_certain_offsets_starts_no_archive() {
+    let archive = Archive::new(V2_3, 1, 3);
+    let cluster = &archive.cluster;
+    cluster.create_topic("others", 1, 1).unwrap();
+    cluster.create_topic("__consumer_offsets", 1, 1).unwrap();
+    let member = connect(cluster.consumer_config("nightly"));
+    member.commit_offsets_for([(orders(0), 2)]).unwrap();
+    let group = ["--from-group", "nightly"];
+    let others = [group, ["--topic", "others"]].concat();
+    archive.refuse(&others, 1, "it has none for others");
+    // Kafka may have a newer offset than ZooKeeper.
+    cluster.set_denied(AccessRight::DescribeGroup, "nightly", true);
+    archive.refuse(&group, 1, "cannot start at the offsets of group nightly");
+    assert!(!archive.root.exists());
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_topic_folder_on_another_mount_is_refused() {
+    use std::os::unix::fs::MetadataExt;
+
+    let archive = Archive::new(V0_8_2, 1, 3);
+    fs::create_dir(&archive.root).unwrap();
+    let device = |path: &str| fs::metadata(path).unwrap().dev();
+    let own = device(archive.root.to_str().unwrap());
+    let mut mounts = ["/dev/shm", env!("CARGO_TARGET_TMPDIR")].into_iter();
+    let other = tempfile::tempdir_in(mounts.find(|it| device(it) != own).unwrap()).unwrap();
+    symlink(other.path(), archive.root.join("orders")).unwrap();
+    archive.refuse(&[], 1, "is on another mount");
 }

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::num::NonZeroU32;
+use std::time::Duration;
 
 use kafka_zk_consumer::embedded::AccessRight;
 use kafka_zk_consumer::embedded::BrokerVersion::{V2_3, V4_4};
@@ -163,6 +164,56 @@ fn a_partition_that_stalls_halfway_commits_and_continues() {
     archive.cluster.set_quota(0, None).unwrap();
     assert_eq!((run.end(), archive.offsets(0)), (0, vec![0, 1]));
     assert_eq!(archive.files().len(), 2);
+}
+
+/// Without a new message, the run still needs the last archived one for its comparison.
+#[test]
+fn a_log_that_stays_silent_fails_the_run() {
+    for end in [3, 5] {
+        println!("end {end}");
+        let archive = Archive::new(V4_4, 1, 3);
+        archive.succeed(&[]);
+        produce_numbers(&archive.cluster, TOPIC, 1, 3..end);
+        let slow = |time| {
+            archive
+                .cluster
+                .slow_remote_reads(TOPIC, 0, 5, time)
+                .unwrap()
+        };
+        slow(LIMIT);
+        archive.refuse(&["--property", "stop.wait.ms=200"], 1, "orders/0: ");
+        slow(Duration::ZERO);
+        archive.succeed(&[]);
+        archive.assert_holds(0..end.into());
+    }
+}
+
+#[test]
+fn a_groups_offset_is_kept_for_a_log_without_a_leader() {
+    let mut archive = Archive::new(V2_3, 1, 0);
+    archive.cluster = quick_cluster().brokers(2).start().unwrap();
+    let cluster = &archive.cluster;
+    cluster
+        .create_assigned_topic(TOPIC, &[vec![1], vec![0]])
+        .unwrap();
+    produce_numbers(cluster, TOPIC, 2, 0..3);
+    let member = connect(cluster.consumer_config("nightly"));
+    member
+        .commit_offsets_for([(orders(0), 2), (orders(1), 1)])
+        .unwrap();
+    cluster.stop(1).unwrap();
+    let more = ["--from-group", "nightly", "--property", "stop.wait.ms=200"];
+    let (status, _, stderr) = archive.run(&more);
+    assert!(
+        status == 1 && stderr.contains("orders/0: no leader"),
+        "{stderr}"
+    );
+    cluster.restart(1).unwrap();
+    assert_eq!(archive.run(&[]).0, 0);
+    assert_eq!(
+        [archive.offsets(0), archive.offsets(1)],
+        [vec![2], vec![1, 2]]
+    );
 }
 
 /// Adds topics with one message each to an empty `orders`.

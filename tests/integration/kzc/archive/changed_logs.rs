@@ -262,3 +262,42 @@ fn a_cluster_that_restarts_from_its_folder_is_the_same() {
         }
     }
 }
+
+#[test]
+fn a_skipped_message_at_any_place_is_recorded_as_lost() {
+    for (damaged, lost) in [
+        (&[3][..], json!([{"start": 3, "end": 4}])),
+        (&[0, 1, 2, 3], json!([{"start": 0, "end": 4}])),
+        (
+            &[0, 2],
+            json!([{"start": 0, "end": 1}, {"start": 2, "end": 3}]),
+        ),
+    ] {
+        println!("damaged {damaged:?}");
+        let archive = Archive::new(V0_8_2, 1, 4);
+        for &offset in damaged {
+            archive.cluster.corrupt(TOPIC, 0, offset).unwrap();
+        }
+        let (status, _, stderr) = archive.run(&["--property", "on.bad.message=skip"]);
+        assert!(status == 1 && stderr.contains("lost: offsets"), "{stderr}");
+        let receipt = std::fs::read_to_string(archive.receipt(0)).unwrap();
+        assert_eq!(receipt.parse::<Value>().unwrap()["lost"], lost);
+        archive.add(0, 4..5);
+        assert_eq!(archive.succeed(&[]), 1);
+        archive.assert_holds((0..5).filter(|it| !damaged.contains(it)));
+    }
+}
+
+#[test]
+fn a_message_that_is_damaged_after_its_run_is_no_loss() {
+    let archive = Archive::new(V0_8_2, 1, 3);
+    archive.succeed(&[]);
+    archive.cluster.corrupt(TOPIC, 0, 2).unwrap();
+    assert_eq!(archive.run(&[]).0, 0);
+    // The gap of the compaction is no loss either, although it follows a skipped message.
+    archive.add(0, 3..6);
+    archive.cluster.compact(TOPIC, 0, 4..5).unwrap();
+    let (status, _, stderr) = archive.run(&["--property", "on.bad.message=skip"]);
+    assert_eq!(status, 0, "{stderr}");
+    archive.assert_holds([0, 1, 2, 3, 5]);
+}

@@ -3,6 +3,7 @@
 use std::fs;
 
 use kafka_zk_consumer::embedded::BrokerVersion::{V2_3, V4_4};
+use kafka_zk_consumer::protocol::NewMessage;
 use serde_json::Value;
 
 use super::fixture::Archive;
@@ -110,4 +111,55 @@ fn lost_ranges_pass_quiet_as_a_few_lines_and_a_count() {
         "{stderr}"
     );
     assert!(stderr.ends_with("omits 8 lost ranges\n"), "{stderr}");
+}
+
+/// The first 32 days are merged from open files, and the others pass through a window of 48 MiB.
+#[test]
+fn days_that_exceed_the_memory_are_printed_in_order() {
+    let archive = Archive::new(V4_4, 1, 0);
+    archive.add_days(0, 32, 32);
+    // Each of these bytes takes six in a line, whose buffer so grows to 1 MiB.
+    let value = vec![1; 90_000];
+    for number in 0..52 {
+        let message = NewMessage {
+            value: Some(&value),
+            timestamp: Some((40 + number * 7 % 52) * 86_400_000),
+            ..NewMessage::default()
+        };
+        archive
+            .cluster
+            .produce_messages(TOPIC, 0, [message])
+            .unwrap();
+    }
+    archive.add_days(0, 2, 2);
+    archive.add(0, 86..87);
+    archive.succeed(&["--by-day", "--streams", "1"]);
+    fs::remove_file(archive.root.join(archive.files().pop().unwrap())).unwrap();
+    let (status, stdout, stderr) = archive.print(TOPIC, &["--allow-moved"]);
+    assert!(
+        status == 0 && stderr.contains("omits 1 moved file"),
+        "{stderr}"
+    );
+    let offsets = stdout.lines().map(|it| it.split(',').nth(2).unwrap());
+    let expected = (0..86).map(|it| format!("\"offset\":{it}"));
+    assert_eq!(Vec::from_iter(offsets), Vec::from_iter(expected));
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_full_output_is_an_error_and_a_closed_pipe_is_not() {
+    use std::process::{Command, Stdio};
+
+    let archive = Archive::new(V4_4, 1, 3);
+    archive.succeed(&[]);
+    let full = fs::File::options().write(true).open("/dev/full").unwrap();
+    let (_, closed) = std::io::pipe().unwrap();
+    for (output, status) in [(Stdio::from(full), 1), (closed.into(), 0)] {
+        let mut print = Command::new(KZC);
+        print
+            .args(["archive", "--print", "--topic", TOPIC])
+            .arg(&archive.root);
+        let ended = print.stdout(output).output().unwrap();
+        assert_eq!(ended.status.code(), Some(status), "{ended:?}");
+    }
 }

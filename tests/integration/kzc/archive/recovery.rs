@@ -93,6 +93,48 @@ fn the_commands_of_the_error_start_a_topic_again() {
     }
 }
 
+/// Version 0.3.0 wrote no topic file, and no folder for an idle topic. So only the log shows whether it was moved.
+#[test]
+fn a_start_of_0_3_0_holds_unless_its_log_was_replaced() {
+    for (change, first, restarts) in [
+        ("none", 3, false),
+        ("a receipt", 3, false),
+        ("created again", 0, true),
+        ("truncated", 0, true),
+    ] {
+        println!("{change}");
+        let archive = Archive::new(V4_4, 1, 0);
+        let cluster = &archive.cluster;
+        archive.add_days(0, 3, 1);
+        let level = "isolation.level=read_uncommitted";
+        archive.succeed(&["--from-time", "1970-01-05", "--property", level]);
+        match change {
+            "a receipt" => {
+                archive.add(0, 3..4);
+                archive.succeed(&[]);
+            }
+            "created again" => {
+                cluster.delete_topic(TOPIC).unwrap();
+                cluster.create_topic(TOPIC, 1, 1).unwrap();
+                archive.add(0, 0..4);
+            }
+            "truncated" => cluster.truncate(TOPIC, 0, 0).unwrap(),
+            _ => {}
+        }
+        archive.rewrite("_kzc/+0.start", r#","has_own_files":true"#, "");
+        fs::remove_file(archive.root.join("_kzc/orders/start")).unwrap();
+        let (status, _, stderr) = archive.run(&[]);
+        assert_eq!(
+            (status, stderr.contains("starts again")),
+            (0, restarts),
+            "{stderr}"
+        );
+        let last = cluster.produce(TOPIC, 0, ["last"]).unwrap();
+        assert_eq!(archive.succeed(&["--property", level]), 1);
+        archive.assert_holds(first..=last);
+    }
+}
+
 /// Runs commands in the folder of the archive.
 fn shell(archive: &Archive, script: &str) {
     let mut shell = assert_cmd::Command::new("sh");

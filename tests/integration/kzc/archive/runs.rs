@@ -247,3 +247,14 @@ fn a_new_folder_reads_committed_and_keeps_another_level() {
         }
     }
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn an_ignored_start_option_causes_a_warning_on_a_terminal() {
+    let archive = Archive::new(V4_4, 1, 3);
+    let words = archive.words(&["--from-time", "2020-01-01"]).join("' '");
+    for warns in [false, true] {
+        let shown = crate::kzc::terminal::on_terminal("dumb", &format!("kzc '{words}'"));
+        assert_eq!(shown.contains("ignores its start option"), warns, "{shown}");
+    }
+}

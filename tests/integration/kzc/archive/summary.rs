@@ -88,6 +88,19 @@ fn an_early_failure_replaces_the_summary() {
     assert!(output.contains(summary["error"].as_str().unwrap()));
 }
 
+#[test]
+fn each_deletion_of_a_topic_is_in_one_summary() {
+    let (archive, filter) = (Archive::new(V4_4, 1, 0), ["--whitelist", "o.*"]);
+    assert_eq!(run(&archive, &filter).0["new_topics"], json!([TOPIC]));
+    let deleted = || run(&archive, &filter).0["deleted_topics"].take();
+    for _ in 0..2 {
+        archive.cluster.create_topic("others", 1, 1).unwrap();
+        assert_eq!(deleted(), json!([]));
+        archive.cluster.delete_topic("others").unwrap();
+        assert_eq!([deleted(), deleted()], [json!(["others"]), json!([])]);
+    }
+}
+
 /// Returns the summary, which must have the status of the run, and all output.
 fn run(archive: &Archive, more: &[&str]) -> (Value, String) {
     let path = archive.root.with_file_name("summary.json");

@@ -121,3 +121,63 @@ fn names_each_start_that_would_stop_a_run() {
         assert!(status == 3 && text.contains(part), "{text}");
     }
 }
+
+#[test]
+fn a_receipt_that_does_not_continue_fails_check_and_restore() {
+    for (label, number, from, to) in [
+        ("a gap", 1, r#""start":1"#, r#""start":2"#),
+        ("an overlap", 0, r#""end":1"#, r#""end":2"#),
+        ("other options", 1, r#""by_day":false"#, r#""by_day":true"#),
+    ] {
+        println!("{label}");
+        let archive = Archive::new(V4_4, 1, 1);
+        archive.succeed(&[]);
+        // Offset 1 is in no file, so each file still matches its receipt.
+        archive.add(0, 1..2);
+        archive.add(0, 2..3);
+        archive.cluster.compact("orders", 0, 1..2).unwrap();
+        archive.succeed(&[]);
+        archive.rewrite(&format!("_kzc/orders/0/{number:010}.receipt"), from, to);
+        let error = "receipt 1 of orders/0 does not continue";
+        let (status, text) = archive.verify(&[]);
+        assert!(status == 3 && text.contains(error), "{text}");
+        let (status, stdout, stderr) = archive.print("orders", &[]);
+        assert!(
+            status == 1 && stdout.is_empty() && stderr.contains(error),
+            "{stderr}"
+        );
+    }
+}
+
+/// The size and the checksum of the file are right, so only its lines reveal the difference.
+#[test]
+fn lines_that_differ_from_their_receipt_are_a_change() {
+    for (from, to) in [
+        (r#""count":3"#, r#""count":2"#),
+        (r#""count":3"#, r#""count":4"#),
+        (r#""start":0"#, r#""start":1"#),
+        (r#""end":3"#, r#""end":2"#),
+    ] {
+        let archive = Archive::new(V4_4, 1, 3);
+        archive.succeed(&[]);
+        archive.rewrite("_kzc/orders/0/0000000000.receipt", from, to);
+        let (status, text) = archive.verify(&[]);
+        assert!(status == 3 && text.starts_with("changed: "), "{to}: {text}");
+        assert_eq!(archive.print("orders", &[]).0, 1, "{to}");
+    }
+}
+
+#[test]
+fn an_unreadable_file_and_a_damaged_run_file_are_problems() {
+    let archive = Archive::new(V4_4, 1, 1);
+    archive.succeed(&[]);
+    let file = archive.root.join(&archive.files()[0]);
+    fs::remove_file(&file).unwrap();
+    fs::create_dir(&file).unwrap();
+    fs::write(archive.root.join("_kzc/+0.start"), "").unwrap();
+    let (status, text) = archive.verify(&["--allow-moved"]);
+    for part in ["Is a directory", "+0.start is damaged", "found 2 problems"] {
+        assert!(status == 3 && text.contains(part), "{text}");
+    }
+    archive.refuse(&[], 1, "+0.start is damaged");
+}

@@ -110,6 +110,7 @@ fn staged_files_of_killed_runs_are_freed_or_named() {
     let archive = Archive::new(V0_8_2, 1, 3);
     archive.succeed(&[]);
     let staging = archive.root.join("_kzc/orders/0/tmp");
+    fs::write(staging.join("notes.part"), "").unwrap();
     let paths = ["a-0.part", "a-1.part", "b-0.part", "b.draft"]
         .map(|it| staging.join(format!("0000000001-{it}")));
     paths.iter().for_each(|it| fs::write(it, "lines").unwrap());
@@ -119,6 +120,7 @@ fn staged_files_of_killed_runs_are_freed_or_named() {
     let (status, _, stderr) = archive.run(&[]);
     assert!(status == 0 && stderr.contains("b-0.part stays"), "{stderr}");
     assert_eq!(paths.map(|it| it.exists()), [false, false, true, true]);
+    assert!(staging.join("notes.part").exists());
 }
 
 #[test]
