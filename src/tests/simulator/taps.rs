@@ -12,7 +12,15 @@ use crate::tests::simulator::{RequestTap, set_tap, tap};
 pub(crate) fn fail_requests<Q: 'static>(
     choose: impl Fn(&Q) -> Option<ResponseFault> + Send + Sync + 'static,
 ) -> Arc<dyn RequestTap> {
-    install(FaultTap(move |it: &dyn Any| choose(it.downcast_ref()?)))
+    before_requests(move |_, request| choose(request.downcast_ref()?))
+}
+
+/// Runs `action` before each request. It returns the fault of the response.
+#[must_use]
+pub(crate) fn before_requests(
+    action: impl Fn(Api, &dyn Any) -> Option<ResponseFault> + Send + Sync + 'static,
+) -> Arc<dyn RequestTap> {
+    install(FaultTap(action))
 }
 
 /// Changes each response of the type `R`. Its request has had the usual effect.
@@ -39,9 +47,14 @@ fn install(tap: impl RequestTap + 'static) -> Arc<dyn RequestTap> {
 
 struct FaultTap<F>(F);
 
-impl<F: Fn(&dyn Any) -> Option<ResponseFault>> RequestTap for FaultTap<F> {
-    fn before(&self, _: i32, _: Api, request: &dyn Any) -> ControlFlow<(), Option<ResponseFault>> {
-        ControlFlow::Continue(self.0(request))
+impl<F: Fn(Api, &dyn Any) -> Option<ResponseFault>> RequestTap for FaultTap<F> {
+    fn before(
+        &self,
+        _: i32,
+        api: Api,
+        request: &dyn Any,
+    ) -> ControlFlow<(), Option<ResponseFault>> {
+        ControlFlow::Continue(self.0(api, request))
     }
 }
 

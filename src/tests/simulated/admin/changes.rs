@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use super::harness::{admin_of, before_requests, import, reset};
+use super::harness::{admin_of, import, reset};
 use crate::config::GroupCoordination::{Kafka, ZooKeeper};
 use crate::embedded::ResponseFault;
 use crate::protocol::FullCommitRequest;
 use crate::tests::kit::*;
+use crate::tests::simulator::before_requests;
 use crate::{Error, ErrorCode, GroupAdmin, OffsetsStorage, ResetTarget};
 
 #[test]

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::harness::{admin_of, before_requests, import, reset};
+use super::harness::{admin_of, import, reset};
 use crate::config::GroupCoordination::{Kafka, ZooKeeper};
 use crate::embedded::{AccessRight, ResponseFault};
 use crate::tests::kit::*;
+use crate::tests::simulator::before_requests;
 use crate::{Error, ErrorCode, ResetTarget};
 
 #[test]

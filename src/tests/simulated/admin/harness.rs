@@ -1,13 +1,7 @@
-//! An admin for either kind of group, and actions between its requests.
-
-use std::any::Any;
-use std::ops::ControlFlow;
-use std::sync::Arc;
+//! An admin for either kind of group.
 
 use crate::config::GroupCoordination;
-use crate::embedded::ResponseFault;
 use crate::tests::kit::*;
-use crate::tests::simulator::{RequestTap, set_tap};
 use crate::{Error, GroupAdmin, ResetTarget};
 
 /// Connects an admin that knows ZooKeeper, and writes offsets to Kafka too.
@@ -27,23 +21,4 @@ pub(super) fn import(admin: &GroupAdmin, group: &str, partitions: &[i32], offset
 
 pub(super) fn reset(admin: &GroupAdmin, group: &str, target: &ResetTarget) -> Result<(), Error> {
     admin.reset(&admin.plan_reset(group, &[], target, false)?)
-}
-
-/// Runs `action` before each request of a broker, until the result is dropped. It returns the response's fault.
-pub(super) fn before_requests(
-    action: impl Fn(Api, &dyn Any) -> Option<ResponseFault> + Send + Sync + 'static,
-) -> Arc<dyn RequestTap> {
-    let tap: Arc<dyn RequestTap> = Arc::new(Before(action));
-    set_tap(Arc::downgrade(&tap));
-    tap
-}
-
-struct Before<F>(F);
-
-impl<F: Fn(Api, &dyn Any) -> Option<ResponseFault>> RequestTap for Before<F> {
-    fn before(&self, _: i32, api: Api, body: &dyn Any) -> ControlFlow<(), Option<ResponseFault>> {
-        ControlFlow::Continue(self.0(api, body))
-    }
-
-    fn after(&self, _: &dyn Any, _: &dyn Any) {}
 }

@@ -4,7 +4,7 @@
 //! - `changes`: resets and deletions that meet a member or a fault
 //! - `descriptions`: what is unknown after a failure
 //! - `group_admins`: denied, missing and unreachable groups, seen from outside
-//! - `harness`: an admin, and actions between its requests
+//! - `harness`: an admin for either kind of group
 //! - `lags`: the lag of members that do not fetch
 //! - `probes`: the guide's probes for readiness and liveness
 //! - `total_lag`: the guide's sum of the lags
