@@ -11,8 +11,8 @@
 //! is a lower *leader epoch*, the number that rises with each election of a partition's leader.
 //!
 //! The classic path is `view_of`, `refresh`, `confirm` (which every refresh passes through), `run`, `request`. At a
-//! first reading, skip `check_security` and the methods from `is_confirmed_since` to `or_denied`, which serve batch
-//! jobs, the search for topics, the producer and error messages.
+//! first reading, skip `check_security`, `watch`, and the methods from `is_confirmed_since` to `explain_if_starting`,
+//! which serve batch jobs, the search for topics, the producer and error messages.
 
 mod elected_leaders;
 mod refresh_cause;
@@ -764,7 +764,7 @@ impl ClusterMetadata {
         }
     }
 
-    /// Passes a response to the [`RestartWatch`], unless ZooKeeper lists the topics. Returns whether it is doubted.
+    /// Passes a response to the [`RestartWatch`], unless ZooKeeper lists the topics. Returns whether it may be partial.
     fn watch(&self, response: &FullMetadata, query: MetadataQuery<'_>, began: Instant) -> bool {
         if self.directory.is_authoritative() || response.basic.brokers.is_empty() {
             return false;
