@@ -11,8 +11,8 @@
 //! is a lower *leader epoch*, the number that rises with each election of a partition's leader.
 //!
 //! The classic path is `view_of`, `refresh`, `confirm` (which every refresh passes through), `run`, `request`. At a
-//! first reading, skip `check_security`, `watch`, and the methods from `is_confirmed_since` to `explain_if_starting`,
-//! which serve batch jobs, the search for topics, the producer and error messages.
+//! first reading, skip `check_security` and the methods from `is_confirmed_since` to `explain_if_starting`, which
+//! serve batch jobs, the search for topics, the producer and error messages.
 
 mod elected_leaders;
 mod refresh_cause;
@@ -432,9 +432,6 @@ impl ClusterMetadata {
         let mut codes = response.topics.iter().filter_map(|topic| topic.error);
         let is_temporary =
             |code: ErrorCode| code.is_retriable() && code != ErrorCode::UnknownTopicOrPartition;
-        if response.brokers.is_empty() {
-            self.restart.lock().on_outage();
-        }
         if response.brokers.is_empty() || codes.any(is_temporary) {
             return Err(Error::partial_metadata(names));
         }
@@ -739,7 +736,12 @@ impl ClusterMetadata {
                     if !self.is_background {
                         self.directory.update(&response.basic.brokers);
                     }
-                    let is_partial = self.watch(&response, query, began);
+                    let (cluster, time) = (self.identity().id(), began..sync::now());
+                    let is_partial = !self.directory.is_authoritative()
+                        && self
+                            .restart
+                            .lock()
+                            .on_response(cluster, query, &response, time);
                     if is_partial && query.finds_deletions {
                         return Err(Error::partial_metadata(query.topics));
                     }
@@ -762,16 +764,6 @@ impl ClusterMetadata {
                 }
             }
         }
-    }
-
-    /// Passes a response to the [`RestartWatch`], unless ZooKeeper lists the topics. Returns whether it may be partial.
-    fn watch(&self, response: &FullMetadata, query: MetadataQuery<'_>, began: Instant) -> bool {
-        if self.directory.is_authoritative() || response.basic.brokers.is_empty() {
-            return false;
-        }
-        let (cluster, time) = (self.identity().id(), began..sync::now());
-        let mut restart = self.restart.lock();
-        restart.on_response(cluster, query, response, time)
     }
 }
 

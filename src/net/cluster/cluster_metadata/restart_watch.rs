@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use crate::error::ErrorCode;
-use crate::net::cluster::metadata_round::MetadataQuery;
+use crate::net::cluster::metadata_round::{Confirmation, MetadataQuery};
 use crate::protocol::FullMetadata;
 use crate::topics::TopicStamp;
 
@@ -49,6 +49,13 @@ impl RestartWatch {
         full: &FullMetadata,
         time: Range<Instant>,
     ) -> bool {
+        if full.basic.brokers.is_empty() {
+            // Each broker starts like this, also in a rolling restart. So it is an outage only if no other has more.
+            if query.confirmation != Confirmation::IfDoubtful || self.brokers.len() == 1 {
+                self.on_outage();
+            }
+            return true;
+        }
         if cluster != self.cluster {
             *self = Self::default();
             self.cluster = cluster;

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::cluster::{Broker, BrokerAddress, TopicId};
-use crate::net::Confirmation;
 use crate::protocol::{MetadataResponse, PartitionMetadata, TopicMetadata};
 
 const BOTH: &[i32] = &[0, 1];
@@ -29,6 +28,24 @@ fn only_a_short_list_of_a_starting_cluster_is_partial() {
         let response = response(brokers, topics);
         assert_eq!(Trial::after_outage().at(1, &response), right, "{label}");
         assert!(!Trial::new().at(1, &response), "{label}, without an outage");
+    }
+}
+
+#[test]
+fn a_response_without_brokers_is_an_outage_only_of_all() {
+    use Confirmation::{IfDoubtful, IfReachable};
+    for (label, brokers, confirmation, is_outage) in [
+        ("the others have no more", BOTH, IfReachable, true),
+        ("the only broker", FIRST, IfDoubtful, true),
+        ("a rolling restart", BOTH, IfDoubtful, false),
+    ] {
+        let mut trial = Trial::new();
+        trial.watch = RestartWatch::default();
+        trial.confirmation = confirmation;
+        trial.at(0, &response(brokers, WHOLE));
+        assert!(trial.at(1, &response(&[], &[("a", 0)])), "{label}");
+        let is_partial = trial.at(2, &response(FIRST, &[("a", 0)]));
+        assert_eq!(is_partial, is_outage, "{label}");
     }
 }
 
@@ -112,6 +129,7 @@ struct Trial {
     watch: RestartWatch,
     start: Instant,
     finds_all: bool,
+    confirmation: Confirmation,
 }
 
 impl Trial {
@@ -120,6 +138,7 @@ impl Trial {
             watch: RestartWatch::default(),
             start: Instant::now(),
             finds_all: false,
+            confirmation: Confirmation::IfReachable,
         };
         assert!(!trial.at(0, &response(BOTH, WHOLE)));
         trial
@@ -142,7 +161,7 @@ impl Trial {
         let cluster = response.basic.cluster_id.clone();
         let query = MetadataQuery {
             finds_all: self.finds_all,
-            ..MetadataQuery::new(&[], Confirmation::IfReachable)
+            ..MetadataQuery::new(&[], self.confirmation)
         };
         self.watch.on_response(cluster, query, response, time)
     }
