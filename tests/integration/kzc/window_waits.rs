@@ -53,6 +53,40 @@ fn a_window_lists_its_partitions_again_after_a_wait() {
 }
 
 #[test]
+fn a_window_that_omits_a_partition_reads_an_added_one() {
+    let cluster = with_dead_partition();
+    let words = "--topic orders --from-time 1h --property stop.wait.ms=5000";
+    let mut run = start(&cluster, words);
+    run.wait_for_error(RETRY);
+    cluster.add_partitions(TOPIC, 3).unwrap();
+    cluster.produce(TOPIC, 2, ["2"]).unwrap();
+    let mut lines = Vec::from_iter(run.lines().map(Result::unwrap));
+    lines.sort();
+    assert_eq!(lines, ["0", "2"]);
+    assert_eq!(run.end(), 1);
+}
+
+#[test]
+fn a_window_of_one_partition_fails_if_its_wait_adds_more() {
+    for (partitions, status) in [(1, 0), (2, 1)] {
+        println!("{partitions} partitions");
+        let cluster = cluster();
+        cluster.create_assigned_topic("one", &[vec![1]]).unwrap();
+        cluster.stop(1).unwrap();
+        let mut run = start(&cluster, &format!("--topic one --from-time 1h {LONG_WAIT}"));
+        run.wait_for_error(RETRY);
+        if partitions > 1 {
+            cluster.add_partitions("one", partitions).unwrap();
+        }
+        cluster.restart(1).unwrap();
+        if partitions > 1 {
+            run.wait_for_error("listed only one/0");
+        }
+        assert_eq!(run.end(), status);
+    }
+}
+
+#[test]
 fn a_window_waits_for_a_topic_that_zookeeper_lists() {
     let builder = quick_cluster().version(BrokerVersion::V2_3);
     let cluster = builder.topic(TOPIC, 2, 1).start().unwrap();
