@@ -11,6 +11,7 @@ use std::env;
 use jiff::Timestamp;
 use kafka_zk_consumer::{
     AutoOffsetReset, ConsumedOn, ConsumerConfig, ConsumerConfigBuilder, GroupCoordination,
+    OffsetsStorage,
 };
 
 use crate::cli::broker_wait::BrokerWait;
@@ -46,6 +47,8 @@ pub(crate) struct Settings {
     pub(crate) has_filter: bool,
     /// `max.poll.records` of `consume`, if the key is set.
     pub(crate) max_poll_records: Option<usize>,
+    /// An explicit `offsets.storage`, unless dual commits use the other storage too.
+    pub(crate) only_storage: Option<OffsetsStorage>,
     pub(crate) broker_wait: BrokerWait,
 }
 
@@ -89,6 +92,7 @@ impl Settings {
             may_ignore_start: arguments.from_beginning && group == GroupMode::Named,
             has_filter: arguments.topics.whitelist.is_some()
                 || arguments.topics.blacklist.is_some(),
+            only_storage: None,
             broker_wait,
         })
     }
@@ -133,10 +137,6 @@ impl Settings {
                 builder = builder.set(key, value);
             }
         }
-        if builder.get("offsets.storage").is_none() {
-            // The group may use either storage, so `storage_note` must not assume the default.
-            builder = builder.dual_commit_enabled(true);
-        }
         if arguments.zookeeper.is_some() {
             // The file must not redirect a deletion to the brokers' group of the same name.
             builder = builder.group_coordination(GroupCoordination::ZooKeeper);
@@ -150,8 +150,12 @@ impl Settings {
         arguments: &CommonArguments,
         group: GroupMode,
     ) -> Result<Self, ExitError> {
+        let names_storage = builder.get("offsets.storage").is_some();
         let (config, broker_wait) = build_config(builder, arguments, group)?;
+        let storage = config.offsets_storage();
+        let is_dual = storage == OffsetsStorage::Kafka && config.dual_commit_enabled();
         Ok(Self {
+            only_storage: (names_storage && !is_dual).then_some(storage),
             config,
             group,
             may_ignore_start: false,

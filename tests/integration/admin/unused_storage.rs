@@ -8,6 +8,8 @@ use crate::kit::*;
 const KAFKA: &str = "--property offsets.storage=kafka";
 const ONLY_KAFKA: &str = "--property offsets.storage=kafka --property dual.commit.enabled=false";
 const ZOOKEEPER: &str = "--property offsets.storage=zookeeper";
+const IGNORED_DUAL: &str =
+    "--property offsets.storage=zookeeper --property dual.commit.enabled=true";
 const NOT_DUAL: &str = "--property dual.commit.enabled=false";
 
 #[test]
@@ -15,10 +17,13 @@ fn a_reset_notes_a_larger_offset_in_the_unused_storage() {
     for (storage, properties, in_kafka, in_zookeeper) in [
         ("kafka", ONLY_KAFKA, 20, 90),
         ("zookeeper", ZOOKEEPER, 90, 20),
+        ("zookeeper", IGNORED_DUAL, 90, 20),
     ] {
         let cluster = with_offsets(Some(in_kafka), in_zookeeper);
-        let note =
-            format!("g: orders/0: starting from offset 90 in the unused storage; {storage} has 20");
+        let note = format!(
+            "g: orders/0: starting from offset 90 in the unused storage; {storage} has 20, \
+             which reset-offsets --from-storage {storage} copies"
+        );
         for (target, expected) in [("--to-current", "90"), ("--shift-by -5 --execute", "85")] {
             println!("{storage} {target}");
             let (offset, notes) = reset(&cluster, &format!("{target} {properties}"));
