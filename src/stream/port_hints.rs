@@ -76,11 +76,8 @@ impl PortHints {
             }
             state.expects_closed = true;
         }
-        let effect = if shutdown_commits {
-            "; that shutdown commits the consumed messages, so they may not come again"
-        } else {
-            ""
-        };
+        let commit = "; that shutdown commits the consumed messages, so they may not come again";
+        let effect = if shutdown_commits { commit } else { "" };
         let can_cover_unfinished =
             offsets == CommitOf::Explicit || consumed_on == ConsumedOn::Return;
         let cure = if can_cover_unfinished {

@@ -44,11 +44,10 @@ impl Sighting {
         matches!(self, Self::Present { partitions, .. } if partitions.binary_search(&partition).is_err())
     }
 
-    /// Whether it skips a partition number. Only a starting cluster, or a partition that never had a leader, causes that.
+    /// Whether it skips a number, as in a starting cluster, or for a partition that has never had a leader.
     pub(crate) fn has_gap(&self) -> bool {
-        (0..)
-            .zip(self.partitions())
-            .any(|(number, it)| number != *it)
+        let mut numbered = (0..).zip(self.partitions());
+        numbered.any(|(number, it)| number != *it)
     }
 
     pub(crate) fn partitions(&self) -> &[i32] {
