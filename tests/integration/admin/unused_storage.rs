@@ -22,7 +22,7 @@ fn a_reset_notes_a_larger_offset_in_the_unused_storage() {
         let cluster = with_offsets(Some(in_kafka), in_zookeeper);
         let note = format!(
             "g: orders/0: starting from offset 90 in the unused storage; {storage} has 20, \
-             which reset-offsets --from-storage {storage} copies"
+             which --from-storage {storage} copies"
         );
         for (target, expected) in [("--to-current", "90"), ("--shift-by -5 --execute", "85")] {
             println!("{storage} {target}");
@@ -48,6 +48,17 @@ fn a_reset_has_no_note_unless_that_offset_is_unused() {
         let (offset, notes) = reset(&cluster, &format!("--shift-by -5 {properties}"));
         assert_eq!((&*offset, notes), ("85", vec![]));
     }
+}
+
+#[test]
+fn the_note_needs_no_request() {
+    let cluster = with_offsets(Some(90), 20);
+    let lookups = ["", ZOOKEEPER].map(|properties| {
+        cluster.take_requests();
+        reset(&cluster, &format!("--shift-by -5 {properties}"));
+        requests(&cluster, Api::ListOffsets)
+    });
+    assert_eq!(lookups[0], lookups[1]);
 }
 
 #[test]

@@ -21,7 +21,6 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::files::offsets_export::{format_csv, format_znodes};
 use crate::cli::missing_topics::find_topics;
 use crate::cli::printable::printable;
-use crate::cli::settings::Settings;
 use crate::cli::standard_output::write;
 
 const LIST: &str = "group members partitions unowned lag last_commit";
@@ -43,7 +42,7 @@ pub(crate) fn groups(command: &GroupsCommand, ending: &Ending) -> Result<(), Exi
             members,
             format,
         } => {
-            let (Settings { config, .. }, names) = groups.resolve()?;
+            let (config, names) = groups.resolve()?;
             describe(&config, &names, topic, |groups| {
                 if *offset_checker {
                     return print_lines(as_offset_checker(groups));
@@ -98,7 +97,7 @@ pub(super) fn check_visible(admin: &GroupAdmin, topics: Vec<String>) -> Result<(
 }
 
 fn list(arguments: &GroupArguments, only_names: bool, format: Format) -> Result<(), ExitError> {
-    let (Settings { config, .. }, names) = arguments.resolve()?;
+    let (config, names) = arguments.resolve()?;
     let is_limited_by_file = !names.is_empty() && !arguments.is_explicit();
     // A person, or a script that requests names, expects all groups. A monitor wants the lag of the file's group,
     // and cron would mail it the note after each run.
@@ -273,7 +272,7 @@ fn as_offset_checker(groups: &[GroupDescription]) -> Vec<String> {
 }
 
 fn export(arguments: &GroupArguments, csv: bool) -> Result<(), ExitError> {
-    let (Settings { config, .. }, names) = arguments.resolve()?;
+    let (config, names) = arguments.resolve()?;
     let mut skipped = SkippedGroups::default();
     let groups = skipped.describe(&GroupAdmin::connect(&config)?, &names)?;
     for group in &groups {
@@ -323,7 +322,7 @@ fn delete(
     format: Format,
 ) -> Result<(), ExitError> {
     let mut skipped = SkippedGroups::new(GroupAccess::Delete);
-    let (Settings { config, .. }, names) = arguments.require(&mut skipped)?;
+    let (config, names) = arguments.require(&mut skipped)?;
     let admin = GroupAdmin::connect(&config)?;
     let mut topics = BTreeSet::from_iter(topics.iter().map(|it| Some(it.as_str())));
     if topics.is_empty() {

@@ -22,6 +22,5 @@ mod topics;
 
 pub(crate) use action_flags::translate_kafka_flags;
 pub(crate) use groups::groups;
-pub(crate) use reset_offsets::storage_note;
 pub(crate) use top::top;
 pub(crate) use topics::topics;

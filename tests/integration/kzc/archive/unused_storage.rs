@@ -8,9 +8,8 @@ use crate::kit::*;
 
 #[test]
 fn a_start_in_the_unused_storage_passes_quiet() {
-    let warning = "warning: group g in orders/0: starting from offset 9 in the unused storage; \
-                   kafka has 2, which reset-offsets --from-storage kafka copies; \
-                   -v lists any other such partitions of the topic\n";
+    let warning = "warning: group g in orders/0: starting from offset 9 in the unused storage, \
+                   not from 2; -v lists any other such partitions of the topic\n";
     let only_kafka = ["offsets.storage=kafka", "dual.commit.enabled=false"];
     for (label, properties, kafka_offset, zookeeper_offset, expected) in [
         ("the znode is ahead", &only_kafka[..], 2, 9, warning),
