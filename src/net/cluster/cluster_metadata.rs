@@ -583,8 +583,8 @@ impl ClusterMetadata {
     /// Warns once if the brokers have listed no topic at all, because [`Error::UnknownTopic`] has no field for that.
     pub(crate) fn explain_if_starting(&self, error: Error) -> Error {
         let warning = "the brokers list no topic; if the cluster is starting, try again later";
-        let is_empty = !self.directory.is_authoritative() && !self.restart.lock().knows_topics();
         let is_unknown = matches!(error, Error::UnknownTopic { .. });
+        let is_empty = self.restart.lock().lists_no_topic;
         if is_unknown && is_empty && self.reported.lock().is_new(warning) {
             log::warn!("{warning}");
         }

@@ -25,6 +25,8 @@ pub(super) struct RestartWatch {
     /// Includes dead replicas, because a starting cluster omits their partitions too.
     brokers: BTreeSet<i32>,
     topics: BTreeMap<String, KnownTopic>,
+    /// Whether the last list of all topics was empty, and no response has shown one since.
+    pub(super) lists_no_topic: bool,
 }
 
 #[derive(Default)]
@@ -66,13 +68,21 @@ impl RestartWatch {
             }
         }
         let listed = BTreeMap::from_iter(full.basic.topics.iter().map(|it| (&it.topic, it)));
-        for (&name, topic) in &listed {
-            let replicas = topic.partitions.iter().flat_map(|it| &it.replicas);
-            self.brokers.extend(replicas);
+        let live = BTreeSet::from_iter(full.basic.brokers.iter().map(|it| it.id));
+        let partitions = Vec::from_iter(listed.values().flat_map(|it| &it.partitions));
+        self.brokers
+            .extend(partitions.iter().flat_map(|it| &it.replicas));
+        self.brokers.extend(&live);
+        // A cluster with all its brokers and some topics has started, so a deletion need not wait.
+        let has_started = !partitions.is_empty() && live == self.brokers;
+        self.lists_no_topic = partitions.is_empty() && (query.finds_all || self.lists_no_topic);
+
+        // We know only topics that were requested by name, so that the deletion of another one delays nothing.
+        let requested = BTreeSet::from_iter(query.topics);
+        for &name in &requested {
             self.topics.entry(name.clone()).or_default();
         }
-        let requested = BTreeSet::from_iter(query.topics);
-        let mut is_short = false;
+        let mut is_partial = false;
         for (name, known) in &mut self.topics {
             let partitions = match listed.get(name) {
                 Some(it) if it.error == Some(ErrorCode::TopicAuthorizationFailed) => continue,
@@ -81,25 +91,17 @@ impl RestartWatch {
                 None => continue,
             };
             let stamp = TopicStamp::from(full.topic_ids.get(name).copied());
-            if partitions >= known.partitions || TopicStamp::differ(stamp, known.stamp) {
+            let is_whole = partitions >= known.partitions || TopicStamp::differ(stamp, known.stamp);
+            if is_whole || has_started {
                 known.doubt_ends = known.doubt_ends.map(|it| it.min(time.end));
             } else if known.doubt_ends.is_some_and(|it| time.start < it) {
-                is_short = true;
+                is_partial = true;
                 continue;
             }
             (known.stamp, known.partitions) = (stamp, partitions);
         }
         self.topics.retain(|_, it| it.partitions > 0);
-
-        // A cluster with all its brokers and some topics has started, so a deletion need not wait.
-        let live = BTreeSet::from_iter(full.basic.brokers.iter().map(|it| it.id));
-        self.brokers.extend(&live);
-        let has_topics = listed.values().any(|it| !it.partitions.is_empty());
-        is_short && (!has_topics || live != self.brokers)
-    }
-
-    pub(super) fn knows_topics(&self) -> bool {
-        !self.topics.is_empty()
+        is_partial
     }
 }
 

@@ -59,6 +59,15 @@ fn a_list_of_all_topics_is_partial_without_a_known_one() {
 }
 
 #[test]
+fn a_topic_that_was_never_requested_is_not_missed() {
+    let mut trial = Trial::new();
+    trial.finds_all = true;
+    trial.at(1, &response(BOTH, &[("a", 3), ("b", 3), ("other", 3)]));
+    trial.watch.on_outage();
+    assert!(!trial.at(2, &response(FIRST, WHOLE)));
+}
+
+#[test]
 fn the_doubt_counts_from_the_first_response() {
     let (mut trial, missing) = (Trial::after_outage(), response(FIRST, &[("a", 0)]));
     let end = 1000 + START_TIME.as_secs();
@@ -159,9 +168,11 @@ impl Trial {
         let time = |second| self.start + Duration::from_secs(second);
         let time = time(seconds.start)..time(seconds.end);
         let cluster = response.basic.cluster_id.clone();
+        let mut names = Vec::from_iter(response.basic.topics.iter().map(|it| it.topic.clone()));
+        names.retain(|_| !self.finds_all);
         let query = MetadataQuery {
             finds_all: self.finds_all,
-            ..MetadataQuery::new(&[], self.confirmation)
+            ..MetadataQuery::new(&names, self.confirmation)
         };
         self.watch.on_response(cluster, query, response, time)
     }
