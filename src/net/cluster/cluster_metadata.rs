@@ -743,6 +743,10 @@ impl ClusterMetadata {
                             .lock()
                             .on_response(cluster, query, &response, time);
                     if is_partial && query.finds_deletions {
+                        if !query.finds_all && !response.basic.brokers.is_empty() {
+                            // Other topics can show that the cluster has started, so that the next request succeeds.
+                            let _ = self.sightings(None, query.confirmation, end);
+                        }
                         return Err(Error::partial_metadata(query.topics));
                     }
                     return Ok((registered, response, is_confirmed));

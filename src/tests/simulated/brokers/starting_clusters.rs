@@ -166,14 +166,19 @@ fn only_a_cluster_without_topics_may_be_starting() {
 
 #[test]
 fn only_an_unfinished_start_delays_a_deletion() {
-    let (at_once, after_doubt) = (seconds(0)..seconds(6), seconds(60)..seconds(66));
-    let rows: [(&str, fn(&SimulatedCluster), _); 4] = [
-        ("healthy", |_| {}, at_once.clone()),
-        ("a dead broker", |it| it.stop(1).unwrap(), at_once.clone()),
-        ("a finished start", restart, at_once),
-        ("an outage", SimulatedCluster::cut_power, after_doubt),
+    type Fault = fn(&SimulatedCluster);
+    let at_once = seconds(0)..seconds(8);
+    let after_doubt = seconds(60)..seconds(68);
+    let cut_power: Fault = SimulatedCluster::cut_power;
+    let rows: [(&str, Fault, &'static [i32], _); 5] = [
+        ("healthy", |_| {}, &[], &at_once),
+        ("a dead broker", |it| it.stop(1).unwrap(), &[], &at_once),
+        ("a finished start", restart, &[], &at_once),
+        ("all brokers return", cut_power, &[0, 1, 2], &at_once),
+        ("one broker returns", cut_power, &[0], &after_doubt),
     ];
-    for (label, before, right) in rows {
+    for (label, before, returning, right) in rows {
+        let right = right.clone();
         println!("{label}");
         simulate(move || {
             let cluster = cluster(V4_4, &[&[0]]);
@@ -189,7 +194,7 @@ fn only_an_unfinished_start_delays_a_deletion() {
             before(&cluster);
             sleep(seconds(5));
             cluster.delete_topic(TOPIC).unwrap();
-            cluster.heal(0).unwrap();
+            returning.iter().for_each(|it| cluster.heal(*it).unwrap());
             let (error, took) = timed(|| stream.next().unwrap().unwrap_err());
             let reason = error.incomplete_reason();
             assert_eq!(reason, Some(IncompleteReason::TopicDeleted), "{error}");
