@@ -44,10 +44,10 @@ impl Sighting {
         matches!(self, Self::Present { partitions, .. } if partitions.binary_search(&partition).is_err())
     }
 
-    /// Whether it skips a number, as in a starting cluster, or for a partition that has never had a leader.
-    pub(crate) fn has_gap(&self) -> bool {
-        let mut numbered = (0..).zip(self.partitions());
-        numbered.any(|(number, it)| number != *it)
+    /// Returns the first number that it skips, as in a starting cluster, or for a partition that has never had a leader.
+    pub(crate) fn first_gap(&self) -> Option<i32> {
+        let mut numbers = (0..).take(self.partitions().len());
+        numbers.find(|it| self.lacks(*it))
     }
 
     pub(crate) fn partitions(&self) -> &[i32] {

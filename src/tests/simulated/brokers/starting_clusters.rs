@@ -116,7 +116,7 @@ fn a_gap_fails_the_start_of_a_job_at_once() {
         });
         for error in errors {
             assert!(error.is_retriable(), "{error}");
-            assert!(error.to_string().contains("may be starting"), "{error}");
+            assert_eq!(error.to_string(), "no leader of orders/1 is known");
         }
         assert!(took < seconds(1), "{took:?}");
     });
