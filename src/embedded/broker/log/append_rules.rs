@@ -13,7 +13,7 @@ use crate::embedded::broker::log::replica_log::StoredEntry;
 use crate::error::ErrorCode;
 use crate::protocol::{
     Codec, ConversionError, Entry, EntryCursor, MessageFormat, MessageSet, OuterEntries, SetEnd,
-    rebuild, set_log_append_time,
+    put, rebuild, set_log_append_time,
 };
 
 /// The settings by which one broker stores a produced set.
@@ -195,9 +195,7 @@ impl AppendRules {
             MessageFormat::V0 | MessageFormat::V1 => last_offset,
             MessageFormat::V2 => first,
         };
-        if let Some(offset_field) = bytes.first_chunk_mut() {
-            *offset_field = offset.to_be_bytes();
-        }
+        put(&mut bytes, 0, &offset.to_be_bytes());
         if let Some(time) = self.log_append_time {
             set_log_append_time(&mut bytes, format, time);
         }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::embedded::broker::log::transaction_batch::TransactionBatch;
 use crate::embedded::broker::log::transaction_index::TransactionIndex;
-use crate::protocol::{MessageFormat, OffsetTime, OuterEntries};
+use crate::protocol::{MessageFormat, OffsetTime, OuterEntries, put};
 
 /// A log of message set entries, divided into segments.
 ///
@@ -39,9 +39,7 @@ impl StoredEntry {
         let entry = OuterEntries::new(&self.bytes).next();
         if entry.is_some_and(|entry| entry.magic() == MessageFormat::V2.magic()) {
             let mut bytes = Vec::from(std::mem::take(&mut self.bytes));
-            if let Some(epoch) = bytes.get_mut(12..16) {
-                epoch.copy_from_slice(&leader_epoch.to_be_bytes());
-            }
+            put(&mut bytes, 12, &leader_epoch.to_be_bytes());
             self.bytes = Bytes::from(bytes);
         }
     }

@@ -21,7 +21,7 @@ use crate::error::ErrorCode;
 use crate::protocol::sasl::{SaslHandshakeRequest, SaslHandshakeResponse};
 use crate::protocol::{
     ApiVersionsRequest, ApiVersionsResponse, DecodeError, ProduceRequest, Reader, Request,
-    RequestHeader, response_frame,
+    RequestHeader, put, response_frame,
 };
 use crate::thread::StopSignal;
 
@@ -280,9 +280,7 @@ fn with_fault(mut frame: Vec<u8>, fault: Option<ResponseFault>) -> Reaction {
             Reaction::RespondAndClose(frame)
         }
         Some(ResponseFault::WrongLength(length)) => {
-            if let Some(size) = frame.first_chunk_mut() {
-                *size = length.to_be_bytes();
-            }
+            put(&mut frame, 0, &length.to_be_bytes());
             Reaction::Respond(frame)
         }
         Some(ResponseFault::NoResponse) => Reaction::Close,
