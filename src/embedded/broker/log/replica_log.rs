@@ -270,11 +270,8 @@ impl ReplicaLog {
             return;
         }
         self.log_start = offset.max(self.log_start);
-        while self.segments.len() > 1
-            && self
-                .segments
-                .get(1)
-                .is_some_and(|next| next.base_offset <= self.log_start)
+        while let Some(next) = self.segments.get(1)
+            && next.base_offset <= self.log_start
         {
             self.segments.pop_front();
         }
