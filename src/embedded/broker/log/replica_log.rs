@@ -332,12 +332,11 @@ impl ReplicaLog {
 
     /// Changes the last byte of the entry that contains `offset`. Returns `false` if there is none.
     pub(crate) fn corrupt(&mut self, offset: i64) -> bool {
-        let entries = self
+        let mut entries = self
             .segments
             .iter_mut()
             .flat_map(|segment| &mut segment.entries);
-        let mut found = entries.filter(|entry| entry.last_offset >= offset);
-        let Some(entry) = found.next() else {
+        let Some(entry) = entries.find(|entry| entry.last_offset >= offset) else {
             return false;
         };
         let mut bytes = entry.bytes.to_vec();
