@@ -189,13 +189,9 @@ impl Registry {
 
     /// Writes an ephemeral node of a broker. Replaces a node of another session.
     fn write_ephemeral(&mut self, id: i32, path: &str, data: &[u8]) -> Result<(), NodeError> {
-        let is_open = self.brokers.get(&id).is_some_and(is_open);
-        if !is_open {
-            self.brokers.insert(id, self.zookeeper.local_session());
-        }
-        let Some(session) = self.brokers.get(&id) else {
-            return Err(NodeError::SessionExpired);
-        };
+        let open = self.brokers.remove(&id).filter(is_open);
+        let session = open.unwrap_or_else(|| self.zookeeper.local_session());
+        let session = self.brokers.entry(id).or_insert(session);
         if let Some(stat) = session.exists(path)? {
             if stat.ephemeral_owner == Some(session.id()) {
                 return session.set(path, data, None).map(drop);
