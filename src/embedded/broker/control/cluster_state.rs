@@ -186,10 +186,9 @@ impl ClusterState {
         tp: &TopicPartition,
         change: impl FnOnce(&mut Partition, &dyn Fn(i32) -> bool) -> T,
     ) -> Option<T> {
-        let brokers = &self.brokers;
         let number = usize::try_from(tp.partition()).ok()?;
         let partition = self.topics.get_mut(tp.topic())?.get_mut(number)?;
-        let changed = change(partition, &|id| keeps_up(brokers, id));
+        let changed = change(partition, &|id| keeps_up(&self.brokers, id));
         save(partition, tp);
         Some(changed)
     }
@@ -199,12 +198,11 @@ impl ClusterState {
         &mut self,
         mut change: impl FnMut(&mut Partition, &dyn Fn(i32) -> bool) -> bool,
     ) -> Vec<TopicPartition> {
-        let brokers = &self.brokers;
         let mut changed = Vec::new();
         for (topic, partitions) in &mut self.topics {
             for (partition, number) in partitions.iter_mut().zip(0..) {
                 let tp = TopicPartition::new(topic.as_str(), number);
-                let has_changed = change(partition, &|id| keeps_up(brokers, id));
+                let has_changed = change(partition, &|id| keeps_up(&self.brokers, id));
                 save(partition, &tp);
                 if has_changed {
                     changed.push(tp);

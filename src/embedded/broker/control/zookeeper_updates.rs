@@ -82,7 +82,6 @@ impl ZooKeeperUpdates {
     }
 
     fn write_part(&mut self, shared: &SharedState, part: &Unwritten) -> Result<(), NodeError> {
-        let epoch = self.epoch;
         let registry = &mut self.registry;
         match part {
             Unwritten::Layout => registry.write_layout(),
@@ -112,7 +111,7 @@ impl ZooKeeperUpdates {
             }
             Unwritten::Partition(tp) => {
                 let partition = shared.read(|state| state.partition(tp).cloned());
-                let written = |partition| registry.write_partition(tp, &partition, epoch);
+                let written = |partition| registry.write_partition(tp, &partition, self.epoch);
                 partition.map_or(Ok(()), written)
             }
             Unwritten::Controller => self.write_controller(shared),

@@ -337,10 +337,9 @@ impl Partition {
             self.high_watermark = within.max(log.log_start());
         }
         // As in Kafka, followers truncate to the high watermark, and copy the rest from the new leader.
-        let high_watermark = self.high_watermark;
         for (id, log) in &mut self.logs {
             if *id != broker && self.isr.contains(id) {
-                log.truncate(high_watermark);
+                log.truncate(self.high_watermark);
             }
         }
         self.raise_high_watermark();

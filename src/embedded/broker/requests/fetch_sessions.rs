@@ -123,12 +123,11 @@ impl FetchSessions {
             return None;
         }
         let partitions = wanted.iter().cloned().map(SessionPartition::new);
-        let partitions = partitions.collect();
         self.last_id = self.last_id.checked_add(1).unwrap_or(1);
         let session = IncrementalSession {
             epoch: 1,
             is_by_id,
-            partitions,
+            partitions: partitions.collect(),
         };
         self.open.insert(self.last_id, session);
         Some(self.last_id)
