@@ -179,22 +179,21 @@ impl RequestHandler {
         oversize: Oversize,
     ) -> Result<LogRead, ErrorCode> {
         let topic = wanted.topic_partition.topic();
-        let hides_topics = state.version(self.id).behaviour().hides_topics;
+        let behaviour = state.behaviour(self.id);
         state
             .denied
-            .check(AccessRight::ReadTopic, topic, hides_topics)?;
+            .check(AccessRight::ReadTopic, topic, behaviour.hides_topics)?;
         let partition = state.known(&wanted.topic_partition)?;
-        let high_watermark = partition.high_watermark;
         partition.check_epoch(wanted.current_leader_epoch)?;
         // As in Kafka 2.4 and later: a follower serves consumers from version 11 on (KIP-392).
         let serves_as_follower = version >= 11 && state.version(self.id) >= BrokerVersion::V4_4;
         let (log, high_watermark) = match partition.log(self.id) {
             Some(log) if serves_as_follower && partition.leader != Some(self.id) => {
-                (log, high_watermark.min(log.log_end()))
+                (log, partition.high_watermark.min(log.log_end()))
             }
             _ => (
                 log_for_replica(partition, self.id, request.replica)?,
-                high_watermark,
+                partition.high_watermark,
             ),
         };
         let is_too_slow = partition.remote_read_time(wanted.fetch_offset) > Some(request.max_wait);
@@ -206,12 +205,11 @@ impl RequestHandler {
             _ if is_read_committed => Some(last_stable_offset),
             Replica::Consumer | Replica::Debugging => Some(high_watermark),
         };
-        let fails_above = state.behaviour(self.id).fails_above_high_watermark;
         let set = match log.read(wanted.fetch_offset, max_bytes, limit, oversize) {
             Ok(_) if is_too_slow => Vec::new(),
             Ok(set) => set,
             Err(ReadError::OutOfRange) => return Err(ErrorCode::OffsetOutOfRange),
-            Err(ReadError::AboveLimit) if !fails_above => Vec::new(),
+            Err(ReadError::AboveLimit) if !behaviour.fails_above_high_watermark => Vec::new(),
             // As in Kafka 0.8.2.2, which has no code for it.
             Err(ReadError::AboveLimit | ReadError::Failed) => {
                 return Err(ErrorCode::UnknownServerError);
