@@ -165,8 +165,7 @@ fn per_second(amount: f64, time: Duration) -> f64 {
 /// Returns the user and system CPU time of all threads. `None` if the system reports a negative time.
 fn cpu_time() -> Option<Duration> {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
-    let seconds = u64::try_from(time.tv_sec).ok()?;
-    Some(Duration::new(seconds, u32::try_from(time.tv_nsec).ok()?))
+    Duration::try_from(time).ok()
 }
 
 /// Returns the peak resident set size. `None` without `/proc`.
