@@ -147,10 +147,8 @@ impl DrillCluster {
 
     /// Returns the notes for a client that may not fit the brokers. A mute one has printed no message.
     pub(super) fn version_notes(&self, is_mute: bool) -> Vec<String> {
-        let (version, requests) = (
-            self.version,
-            self.embedded.unsupported_requests().join(", "),
-        );
+        let version = self.version;
+        let requests = self.embedded.unsupported_requests().join(", ");
         let mut notes = Vec::new();
         if !requests.is_empty() {
             notes.push(format!(
