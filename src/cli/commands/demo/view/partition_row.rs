@@ -113,9 +113,8 @@ impl PartitionRow {
 fn bar(sizes: [i64; 3], width: usize) -> String {
     let sizes = sizes.map(|it| usize::try_from(it).unwrap_or(0));
     let full = sizes.iter().sum::<usize>().max(width).max(MIN_MESSAGES);
-    let [done, queued, _] = sizes.map(|it| it.saturating_mul(width).div_ceil(full));
-    let rest = width.saturating_sub(done + queued);
-    let [.., waiting] = sizes.map(|it| it.saturating_mul(width).div_ceil(full).min(rest));
+    let [done, queued, waiting] = sizes.map(|it| it.saturating_mul(width).div_ceil(full));
+    let waiting = waiting.min(width.saturating_sub(done + queued));
     format!(
         "{}{}{}",
         style("=".repeat(done)).green(),
