@@ -151,7 +151,7 @@ fn only_a_cluster_without_topics_may_be_starting() {
                     cluster.finish_start();
                 }
                 let scan = if has_filter {
-                    TopicScan::new(&TopicFilter::whitelist("ordres.*").unwrap())
+                    TopicScan::new(TopicFilter::whitelist("ordres.*").unwrap())
                 } else {
                     TopicScan::new("ordres")
                 };
