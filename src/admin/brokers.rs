@@ -294,9 +294,7 @@ impl Brokers {
 
 impl Topology {
     pub(super) fn topics(&self) -> Vec<String> {
-        let mut topics: Vec<&str> = self.logs.keys().map(TopicPartition::topic).collect();
-        topics.dedup();
-        topics.into_iter().map(str::to_owned).collect()
+        topic_names(self.logs.keys())
     }
 
     pub(super) fn partitions(&self, topic: &str) -> Vec<TopicPartition> {
