@@ -53,10 +53,8 @@ impl<'a> RecordReader<'a> {
             return Ok(None);
         }
         let length = usize::try_from(length).map_err(|_| MalformedRecord { field })?;
-        let split = self.rest.split_at_checked(length);
-        let (buffer, rest) = split.ok_or(MalformedRecord { field })?;
-        self.rest = rest;
-        Ok(Some(buffer))
+        let buffer = self.rest.split_off(..length);
+        buffer.map(Some).ok_or(MalformedRecord { field })
     }
 
     /// Reads a string. As in Java, invalid UTF-8 is replaced.
