@@ -78,9 +78,7 @@ pub(crate) fn password_of(session: i64) -> [u8; 16] {
     for part in password.chunks_exact_mut(4) {
         state = state.wrapping_mul(MULTIPLIER).wrapping_add(0xb) & MASK;
         // Bits 16 to 47, the lowest byte first.
-        for (byte, drawn) in part.iter_mut().zip((state >> 16).to_le_bytes()) {
-            *byte = drawn;
-        }
+        part.copy_from_slice(&(state >> 16).to_le_bytes()[..4]);
     }
     password
 }
