@@ -77,10 +77,8 @@ impl Journal {
             return Ok(());
         }
         if self.bytes > self.limit {
-            let (file, bytes) = rewrite(&self.path, tree, zxid)?;
-            self.file = file;
-            self.bytes = bytes;
-            self.limit = limit(bytes);
+            (self.file, self.bytes) = rewrite(&self.path, tree, zxid)?;
+            self.limit = limit(self.bytes);
             return Ok(());
         }
         let frame = frame(record);
