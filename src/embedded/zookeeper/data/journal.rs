@@ -139,12 +139,11 @@ fn load(bytes: &[u8], tree: &mut DataTree) -> io::Result<i64> {
     };
     let mut last = 0;
     while let Some((record, checksum, after)) = split_frame(rest) {
-        let is_sound = crc32fast::hash(record) == checksum;
-        if !is_sound && !after.is_empty() {
+        if crc32fast::hash(record) != checksum {
+            if after.is_empty() {
+                break;
+            }
             return Err(damaged(rest));
-        }
-        if !is_sound {
-            break;
         }
         let zxid = replay(record, tree).ok_or_else(|| damaged(rest))?;
         last = zxid.max(last);
