@@ -40,9 +40,7 @@ impl BrokerRegistration {
     pub(crate) fn parse(registration: &[u8], listener: ListenerChoice<'_>) -> Result<Self, String> {
         let json: Value =
             serde_json::from_slice(registration).map_err(|error| format!("not JSON: {error}"))?;
-        let version = json
-            .get("version")
-            .ok_or_else(|| String::from("lacks `version`"))?;
+        let version = json.get("version").ok_or("lacks `version`")?;
         let version = version
             .as_i64()
             .filter(|version| *version >= 1)
