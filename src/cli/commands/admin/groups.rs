@@ -253,10 +253,8 @@ fn as_offset_checker(groups: &[GroupDescription]) -> Vec<String> {
         for (name, it) in &group.partitions {
             let [offset, end, lag] = [it.offset(), it.log_end, it.lag()]
                 .map(|it| it.map_or("unknown".into(), |it| it.to_string()));
-            let (number, owner) = (
-                name.partition().to_string(),
-                it.owner.as_deref().unwrap_or("none"),
-            );
+            let number = name.partition().to_string();
+            let owner = it.owner.as_deref().unwrap_or("none");
             lines.push(line([
                 &encode_name(&group.name),
                 &encode_name(name.topic()),
