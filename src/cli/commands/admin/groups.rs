@@ -141,12 +141,8 @@ fn list_names(config: &ConsumerConfig, names: &[String]) -> Result<(), ExitError
     let found = if names.is_empty() {
         skipped.list(&admin)?
     } else {
-        Vec::from_iter(
-            skipped
-                .describe(&admin, names)?
-                .into_iter()
-                .map(|it| it.name),
-        )
+        let groups = skipped.describe(&admin, names)?;
+        groups.into_iter().map(|it| it.name).collect()
     };
     skipped.run_then_report(found.len(), || {
         print_lines(found.iter().map(|it| encode_name(it)))
