@@ -66,12 +66,8 @@ fn cell(key: &str, value: &Value) -> String {
 }
 
 fn age(millis: i64) -> String {
-    match Timestamp::now()
-        .as_millisecond()
-        .saturating_sub(millis)
-        .max(0)
-        / 1000
-    {
+    let elapsed = Timestamp::now().as_millisecond().saturating_sub(millis);
+    match elapsed.max(0) / 1000 {
         seconds @ ..120 => format!("{seconds}s"),
         seconds @ ..7200 => format!("{}m", seconds / 60),
         seconds @ ..172_800 => format!("{}h", seconds / 3600),
