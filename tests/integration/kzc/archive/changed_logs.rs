@@ -50,6 +50,22 @@ fn expired_messages_fail_one_run_after_the_rest_is_stored() {
 }
 
 #[test]
+fn a_later_topic_of_a_filter_reports_its_expired_messages() {
+    let (archive, filter) = (Archive::new(V4_4, 1, 0), ["--whitelist", "o.*"]);
+    archive.succeed(&filter);
+    archive.cluster.create_topic("others", 1, 1).unwrap();
+    produce_numbers(&archive.cluster, "others", 1, 0..4);
+    archive.cluster.set_log_start("others", 0, 2).unwrap();
+    let (status, _, stderr) = archive.run(&filter);
+    assert!(
+        status == 1 && stderr.contains("lost: offsets 0 to 1 of others/0"),
+        "{stderr}"
+    );
+    assert_eq!(archive.succeed(&filter), 0);
+    archive.assert_holds([2, 3]);
+}
+
+#[test]
 fn an_overtaken_run_records_its_loss_and_stores_the_rest() {
     let archive = Archive::new(V4_4, 1, 0);
     archive.succeed(&[]);
@@ -173,6 +189,16 @@ fn another_log_of_any_length_is_refused() {
 }
 
 #[test]
+fn another_timestamp_alone_shows_a_truncation() {
+    let archive = Archive::new(V4_4, 1, 0);
+    archive.add_days(0, 2, 1);
+    archive.succeed(&[]);
+    archive.cluster.truncate(TOPIC, 0, 0).unwrap();
+    archive.add_days(0, 3, 100);
+    archive.refuse(&[], 1, "another message at offset 1");
+}
+
+#[test]
 fn a_message_in_the_place_of_a_gap_shows_a_truncation() {
     let archive = Archive::new(V4_4, 1, 5);
     archive.cluster.compact(TOPIC, 0, 4..5).unwrap();
@@ -286,6 +312,20 @@ fn a_skipped_message_at_any_place_is_recorded_as_lost() {
         assert_eq!(archive.succeed(&[]), 1);
         archive.assert_holds((0..5).filter(|it| !damaged.contains(it)));
     }
+}
+
+#[test]
+fn a_skipped_message_that_is_too_large_is_recorded_as_lost() {
+    let archive = Archive::new(V0_8_2, 1, 1);
+    let large = "x".repeat(5_000);
+    archive.cluster.produce(TOPIC, 0, [large]).unwrap();
+    archive.add(0, 2..3);
+    let more = "--property on.bad.message=skip --property fetch.message.max.bytes=1000";
+    let (status, _, stderr) = archive.run(&Vec::from_iter(more.split(' ')));
+    let loss = "lost: offsets 1 to 1 of orders/0";
+    assert!(status == 1 && stderr.contains(loss), "{stderr}");
+    assert!(archive.verify(&[]).1.contains(loss));
+    archive.assert_holds([0, 2]);
 }
 
 #[test]

@@ -105,6 +105,20 @@ fn a_lasting_fault_fails_the_run_and_leaves_no_unused_file() {
     }
 }
 
+/// Each line is large enough for its own write, and the disk is full only for the first.
+#[test]
+fn a_failed_write_in_the_middle_of_a_file_commits_nothing() {
+    let (archive, more) = (Archive::new(V4_4, 1, 0), ["--compression", "none"]);
+    let values = vec!["x".repeat(150_000); 2];
+    archive.cluster.produce(TOPIC, 0, values).unwrap();
+    let mut run = SteppedRun::until(&archive, &more, "write .part");
+    run.fail(Errno::NOSPC);
+    run.ends_with(1, "; free some space");
+    archive.assert_holds([]);
+    assert_eq!(archive.succeed(&more), 2);
+    archive.assert_holds(0..2);
+}
+
 /// NFS repeats a request whose response is lost, and then reports that the name exists.
 #[test]
 fn a_link_that_fails_after_its_effect_counts() {
