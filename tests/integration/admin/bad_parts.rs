@@ -57,11 +57,11 @@ fn changes_skip_only_the_denied_group() {
         1,
         "repeat --shift-by only",
     );
-    kzc.reports(
-        &format!("{reset} typo --to-latest"),
-        1,
-        "typo does not exist",
-    );
+    // An unknown group prevents all changes, whether it precedes or follows the denied one.
+    for names in ["a b typo", "0typo a b"] {
+        let words = format!("reset-offsets {names} --all-topics --to-latest --execute");
+        kzc.reports(&words, 1, "typo does not exist");
+    }
     kzc.reports("delete a c --execute", 1, "DELETE");
     cluster.set_denied(DescribeGroup, "a", false);
     assert_eq!(kzc.offsets(""), ["4", "7"]);
@@ -101,6 +101,7 @@ fn an_export_fails_for_a_topic_that_kafka_0_11_hides() {
     let cluster = quick_cluster().version(BrokerVersion::V0_11_0);
     let cluster = cluster
         .topic(TOPIC, 1, 1)
+        .topic("payments", 1, 1)
         .offsets_topic(1, 1)
         .start()
         .unwrap();
@@ -109,9 +110,37 @@ fn an_export_fails_for_a_topic_that_kafka_0_11_hides() {
     let _stream = only_stream(&member, TOPIC);
     member.commit_offsets_for([(orders(0), 1)]).unwrap();
     member.shutdown();
-    cluster.set_denied(DescribeTopic, TOPIC, true);
     let options = format!("--zookeeper {}", cluster.connect_string());
-    Operator { options }.reports("export-offsets a", 1, "DESCRIBE on the topic");
+    let kzc = Operator { options };
+    // In the response, this offset follows the error of the hidden topic.
+    kzc.import("a", "payments,0,0");
+    cluster.set_denied(DescribeTopic, TOPIC, true);
+    let printed = kzc.reports("export-offsets a", 1, "DESCRIBE on the topic");
+    assert_eq!(printed, "");
+}
+
+/// The brokers omit the offsets of the topic, so only the subscription of the member reveals it.
+#[test]
+fn an_export_fails_for_a_hidden_topic_of_a_running_member() {
+    let (cluster, kzc) = three_groups();
+    let member = connect(broker_config(&cluster.servers(), "b"));
+    let mut stream = only_stream(&member, TOPIC);
+    take(&mut stream, 1);
+    cluster.set_denied(DescribeTopic, TOPIC, true);
+    let printed = kzc.reports("export-offsets b", 1, "cannot export all offsets of b");
+    assert_eq!(printed, "");
+}
+
+#[test]
+fn a_reset_of_all_topics_fails_if_one_is_hidden() {
+    let cluster = quick_cluster().version(BrokerVersion::V2_3);
+    let cluster = with_numbers(cluster.topic("bills", 1, 1), 1, 2);
+    let kzc = Operator::of(&cluster);
+    kzc.import(GROUP, "bills,0,0\norders,0,1");
+    cluster.set_denied(DescribeTopic, "bills", true);
+    let reset = format!("reset-offsets {GROUP} --all-topics --to-latest --execute");
+    kzc.reports(&reset, 1, "deny access to topic bills");
+    assert_eq!(stored(&cluster, 0), Some(1));
 }
 
 #[test]
