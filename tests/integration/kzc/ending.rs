@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::{fs, io, thread};
 
+use kafka_zk_consumer::embedded::EmbeddedCluster;
 use rustix::io::ioctl_fionread;
 use rustix::process::Signal;
 
@@ -222,4 +223,51 @@ fn exit_at_end_succeeds_after_a_limit_or_a_closed_pipe() {
     let mut running = Running::on(&cluster, "consume", &job);
     running.lines().next().unwrap().unwrap();
     assert_eq!(running.end(), 0);
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+fn a_job_fails_if_its_pipe_closes_after_a_signal() {
+    let cluster = cluster(1);
+    let mut running = blocked_job(&cluster, &[]);
+    // The signal must be handled before the pipe closes. The thread `signals` ends soon after that.
+    let threads = format!("/proc/{}/task", running.child().id());
+    let awaits_signal = || {
+        let mut threads = fs::read_dir(&threads).unwrap().flatten();
+        threads.any(|it| fs::read(it.path().join("comm")).is_ok_and(|name| name == b"signals\n"))
+    };
+    wait_until(LIMIT, "the thread for signals", awaits_signal);
+    running.0.signal(Signal::TERM);
+    wait_until(LIMIT, "the handling of the signal", || !awaits_signal());
+    drop(running.lines());
+    assert_eq!(running.end(), 1);
+    assert!(running.stderr().contains("before the end: interrupted"));
+    assert_eq!(stored(&cluster, 0).unwrap_or(0), 0);
+}
+
+#[test]
+fn a_limit_does_not_hide_a_deleted_topic() {
+    let cluster = cluster(1);
+    let more = ["--max-messages", "1", "--property", "drain.timeout.ms=100"];
+    let mut running = blocked_job(&cluster, &more);
+    cluster.delete_topic(TOPIC).unwrap();
+    // The job releases the partition once it has noticed the deletion.
+    let shell = cluster.shell();
+    wait_until(LIMIT, "the release", || !shell.exists(&owner_path(0)));
+    assert_eq!(running.lines().map(Result::unwrap).count(), 1);
+    let (status, stderr) = (running.end(), running.stderr());
+    assert!(
+        status == 1 && stderr.contains("the topic was deleted"),
+        "{status}: {stderr}"
+    );
+}
+
+/// Starts a job, and returns while it writes the first of two lines, which is larger than the pipe.
+fn blocked_job(cluster: &EmbeddedCluster, more: &[&str]) -> Running {
+    let large = "x".repeat(200_000);
+    cluster.produce(TOPIC, 0, [&*large, "last"]).unwrap();
+    let mut running = Running::on(cluster, "consume", &[&JOB, more].concat());
+    let output = running.child().stdout.as_ref().unwrap();
+    wait_until(LIMIT, "the output", || ioctl_fionread(output).unwrap() > 0);
+    running
 }

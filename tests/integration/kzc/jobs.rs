@@ -305,6 +305,22 @@ fn a_failed_job_writes_the_ranges_that_it_has_printed() {
 }
 
 #[test]
+fn the_lines_before_an_unprintable_message_are_committed() {
+    let cluster = cluster(1);
+    // Only the last value is no number of 4 bytes.
+    let values = ["\0\0\0\x01", "\0\0\0\x02", "x"];
+    cluster.produce(TOPIC, 0, values).unwrap();
+    let class = "org.apache.kafka.common.serialization.IntegerDeserializer";
+    let words = [&JOB[..], &["--value-deserializer", class]].concat();
+    for lines in ["1\n2\n", ""] {
+        let (status, stdout, stderr) = run(&cluster, "consume", &words);
+        assert_eq!((status, &*stdout), (1, lines), "{stderr}");
+        assert!(stderr.contains("cannot print offset 2"), "{stderr}");
+        assert_eq!(stored(&cluster, 0), Some(2));
+    }
+}
+
+#[test]
 fn an_interrupted_job_writes_the_ranges_that_it_has_printed() {
     let cluster = cluster(1);
     let values = vec!["x".repeat(200); 20_000];
