@@ -293,7 +293,7 @@ impl LineBuffer {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::AtomicBool;
+    use std::sync::atomic::{AtomicBool, Ordering};
     use std::sync::mpsc::sync_channel;
     use std::{io, thread};
 
@@ -367,6 +367,36 @@ mod tests {
         let mut lines = lines_of(b"\xff\xfea\0\n\0\0\xdc\n\0", PIECE, None);
         assert_eq!(values(&mut lines), ["a"]);
         assert!(failure(&mut lines).starts_with("line 2: the input is invalid UTF-16"));
+    }
+
+    #[test]
+    fn half_a_surrogate_pair_at_the_end_fails_its_line() {
+        let mut lines = lines_of(b"\xff\xfea\0\n\0b\0\x3d\xd8", PIECE, None);
+        assert_eq!(values(&mut lines), ["a"]);
+        let text = failure(&mut lines);
+        assert_eq!(text, "line 2: the input ends within a UTF-16 character");
+    }
+
+    #[test]
+    fn an_end_after_a_signal_leaves_the_begun_line_unsent() {
+        /// Receives the signal during the read that finds the end of the input.
+        struct SignalledEnd<'a>(&'a AtomicBool);
+
+        impl io::Read for SignalledEnd<'_> {
+            fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+                self.0.store(true, Ordering::Relaxed);
+                Ok(0)
+            }
+        }
+
+        let is_interrupted = AtomicBool::new(false);
+        let input = io::Read::chain(&b"first\npart"[..], SignalledEnd(&is_interrupted));
+        let (sender, receiver) = sync_channel(2);
+        read_pieces(input, &sender, &is_interrupted);
+        drop(sender);
+        let mut lines = LineReader::new(receiver, LineFormat::Text(TextFormat::default()));
+        assert_eq!(values(&mut lines), ["first"]);
+        assert_eq!(lines.stopped_at(), Some((2, true)));
     }
 
     #[test]
