@@ -32,6 +32,7 @@
 //! - 1.6.0: 0ff02dd2
 //! - 1.7.0: 68510149
 //! - 1.8.0: fdbe2f6c
+//! - 1.9.0: 24abf9bf
 
 // Clippy does not treat shared helpers as test code.
 #![allow(
