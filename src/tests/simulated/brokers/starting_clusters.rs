@@ -170,12 +170,16 @@ fn only_an_unfinished_start_delays_a_deletion() {
     let at_once = seconds(0)..seconds(8);
     let after_doubt = seconds(60)..seconds(68);
     let cut_power: Fault = SimulatedCluster::cut_power;
+    let lose_two_brokers: Fault = |cluster| {
+        cluster.cut_power();
+        (1..3).for_each(|it| cluster.stop(it).unwrap());
+    };
     let rows: [(&str, Fault, &'static [i32], _); 5] = [
         ("healthy", |_| {}, &[], &at_once),
         ("a dead broker", |it| it.stop(1).unwrap(), &[], &at_once),
         ("a finished start", restart, &[], &at_once),
         ("all brokers return", cut_power, &[0, 1, 2], &at_once),
-        ("one broker returns", cut_power, &[0], &after_doubt),
+        ("one broker returns", lose_two_brokers, &[0], &after_doubt),
     ];
     for (label, before, returning, right) in rows {
         let right = right.clone();
