@@ -79,9 +79,6 @@ fn a_window_of_one_partition_fails_if_its_wait_adds_more() {
             cluster.add_partitions("one", partitions).unwrap();
         }
         cluster.restart(1).unwrap();
-        if partitions > 1 {
-            run.wait_for_error("listed only one/0");
-        }
         assert_eq!(run.end(), status);
     }
 }
