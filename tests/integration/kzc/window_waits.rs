@@ -1,5 +1,8 @@
 //! Runs of `kzc consume` that need a missing leader to find their start.
 
+use std::fs;
+use std::process::Command;
+
 use kafka_zk_consumer::ErrorCode;
 use kafka_zk_consumer::embedded::{
     Api, BrokerVersion, ConnectionFault, EmbeddedCluster, ResponseFault,
@@ -8,7 +11,8 @@ use rustix::process::Signal;
 
 use super::kzc;
 use super::running::Running;
-use crate::kit::{TOPIC, quick_cluster};
+use crate::kit::{KZC, Process, TOPIC, quick_cluster};
+use crate::support::{LIMIT, wait_until};
 
 /// Longer than the limit of a test, so a run that waits for it fails its test.
 const LONG_WAIT: &str = "--property stop.wait.ms=600000";
@@ -67,19 +71,25 @@ fn a_window_that_omits_a_partition_reads_an_added_one() {
 }
 
 #[test]
-fn a_window_of_one_partition_fails_if_its_wait_adds_more() {
-    for (partitions, status) in [(1, 0), (2, 1)] {
-        println!("{partitions} partitions");
+fn a_window_of_one_partition_warns_if_its_wait_adds_more() {
+    for partitions in [1, 2] {
         let cluster = cluster();
         cluster.create_assigned_topic("one", &[vec![1]]).unwrap();
         cluster.stop(1).unwrap();
-        let mut run = start(&cluster, &format!("--topic one --from-time 1h {LONG_WAIT}"));
-        run.wait_for_error(RETRY);
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let stderr = || fs::read_to_string(&log).unwrap();
+        let words = line(&cluster, &format!("--topic one --from-time 1h {LONG_WAIT}"));
+        let mut command = Command::new(KZC);
+        command.args(words.split(' ')).env_remove("RUST_LOG");
+        let mut run = Process::start(command.stderr(log.reopen().unwrap()));
+        wait_until(LIMIT, "the wait", || stderr().contains(RETRY));
         if partitions > 1 {
             cluster.add_partitions("one", partitions).unwrap();
         }
         cluster.restart(1).unwrap();
-        assert_eq!(run.end(), status);
+        run.wait_for_success();
+        let has_warned = stderr().contains("listed only one/0");
+        assert_eq!(has_warned, partitions > 1, "{}", stderr());
     }
 }
 
