@@ -39,8 +39,7 @@ struct KnownTopic {
 
 impl RestartWatch {
     pub(super) fn on_outage(&mut self) {
-        // Without an id, we would also doubt a wiped cluster. Such old brokers list all topics at once.
-        self.is_down = self.cluster.is_some();
+        self.is_down = true;
     }
 
     /// Records the response to a request that ran during `time`. Returns whether it may be a partial list.
@@ -100,7 +99,8 @@ impl RestartWatch {
             }
             (known.stamp, known.partitions) = (stamp, partitions);
         }
-        self.topics.retain(|_, it| it.partitions > 0);
+        // Never doubt a topic without an id: if it were replaced during the doubt, we would skip its first messages.
+        self.topics.retain(|_, it| it.stamp.is_known());
         is_partial
     }
 }

@@ -1,9 +1,10 @@
 //! Clusters whose first broker lists no topic, or only some partitions, after a power cut.
 
+use crate::protocol::FullMetadata;
 use crate::tests::kit::old_logs::system_time;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
-use crate::tests::simulator::StartPhase;
+use crate::tests::simulator::{StartPhase, edit_responses};
 use crate::{AutoOffsetReset, Error, IncompleteReason, TopicFilter, TopicScan};
 
 use BrokerVersion::{V2_3, V4_4};
@@ -40,17 +41,27 @@ fn a_running_job_waits_for_its_topic() {
 
 #[test]
 fn a_running_scan_waits_for_its_topic() {
-    for version in [V2_3, V4_4] {
-        for replicas in [WITH_GAP, WITHOUT_GAP] {
-            println!("{version:?}, {replicas:?}");
-            simulate(move || {
-                let cluster = cluster(version, replicas);
-                let scan = TopicScan::new(TOPIC).open(without_zookeeper(&cluster));
-                restart(&cluster);
-                assert_eq!(count(scan.unwrap()), 2 * replicas.len());
-            });
-        }
+    for replicas in [WITH_GAP, WITHOUT_GAP] {
+        println!("{replicas:?}");
+        simulate(move || {
+            let cluster = cluster(V4_4, replicas);
+            let scan = TopicScan::new(TOPIC).open(without_zookeeper(&cluster));
+            restart(&cluster);
+            assert_eq!(count(scan.unwrap()), 2 * replicas.len());
+        });
     }
+}
+
+#[test]
+fn a_running_scan_without_topic_ids_fails() {
+    simulate(|| {
+        let cluster = cluster(V2_3, WITH_GAP);
+        let scan = TopicScan::new(TOPIC).open(without_zookeeper(&cluster));
+        restart(&cluster);
+        let error = scan.unwrap().find_map(Result::err).unwrap();
+        let reason = error.incomplete_reason();
+        assert_eq!(reason, Some(IncompleteReason::TopicDeleted), "{error}");
+    });
 }
 
 #[test]
@@ -170,10 +181,6 @@ fn only_an_unfinished_start_delays_a_deletion() {
     let at_once = seconds(0)..seconds(8);
     let after_doubt = seconds(60)..seconds(68);
     let cut_power: Fault = SimulatedCluster::cut_power;
-    let lose_two_brokers: Fault = |cluster| {
-        cluster.cut_power();
-        (1..3).for_each(|it| cluster.stop(it).unwrap());
-    };
     let rows: [(&str, Fault, &'static [i32], _); 5] = [
         ("healthy", |_| {}, &[], &at_once),
         ("a dead broker", |it| it.stop(1).unwrap(), &[], &at_once),
@@ -203,6 +210,33 @@ fn only_an_unfinished_start_delays_a_deletion() {
             let reason = error.incomplete_reason();
             assert_eq!(reason, Some(IncompleteReason::TopicDeleted), "{error}");
             assert!(right.contains(&took), "{took:?}");
+        });
+    }
+}
+
+#[test]
+fn a_topic_that_is_replaced_after_an_outage_is_read_whole() {
+    // Two brokers stay down, so the deletion looks like a start. The new log is longer than the member's position.
+    for has_ids in [true, false] {
+        println!("with topic ids: {has_ids}");
+        simulate(move || {
+            let cluster = cluster(V4_4, &[&[0]]);
+            let _tap = edit_responses(move |response: &mut FullMetadata| {
+                if !has_ids {
+                    response.topic_ids.clear();
+                }
+            });
+            let (_connector, mut stream) = join(without_zookeeper(&cluster));
+            // We commit nothing, because the embedded brokers keep the offsets of a deleted topic, unlike real ones.
+            take(&mut stream, 2);
+            lose_two_brokers(&cluster);
+            sleep(seconds(5));
+            cluster.delete_topic(TOPIC).unwrap();
+            cluster.heal(0).unwrap();
+            sleep(seconds(20));
+            cluster.create_assigned_topic(TOPIC, &[vec![0]]).unwrap();
+            cluster.produce(TOPIC, 0, ["a", "b", "c", "d"]).unwrap();
+            assert_eq!(take(&mut stream, 2), ["a", "b"]);
         });
     }
 }
@@ -240,6 +274,12 @@ fn restart(cluster: &SimulatedCluster) {
     cluster.cut_power();
     sleep(seconds(3));
     cluster.start_slowly(0, PHASE);
+}
+
+/// Cuts the power, after which only broker 0 can return.
+fn lose_two_brokers(cluster: &SimulatedCluster) {
+    cluster.cut_power();
+    (1..3).for_each(|it| cluster.stop(it).unwrap());
 }
 
 /// Counts the messages of a job that must succeed.

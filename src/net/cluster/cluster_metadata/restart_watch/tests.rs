@@ -111,16 +111,25 @@ fn a_denial_neither_fails_nor_ends_the_doubt() {
 
 #[test]
 fn a_wiped_cluster_is_not_doubted() {
-    for (before, after) in [(Some("old"), Some("new")), (None, None)] {
-        let in_cluster = |id: Option<&str>, topics| {
+    let mut wiped = response(FIRST, &[("a", 0)]);
+    wiped.basic.cluster_id = Some("new".into());
+    assert!(!Trial::after_outage().at(1, &wiped));
+}
+
+#[test]
+fn a_topic_without_an_id_is_not_doubted() {
+    // Brokers before 0.10.1 lack the id of the cluster too.
+    for cluster in [Some("home"), None] {
+        let without_ids = |topics| {
             let mut response = response(FIRST, topics);
-            response.basic.cluster_id = id.map(String::from);
+            response.basic.cluster_id = cluster.map(String::from);
+            response.topic_ids.clear();
             response
         };
         let mut trial = Trial::new();
-        trial.at(1, &in_cluster(before, WHOLE));
+        trial.at(1, &without_ids(WHOLE));
         trial.watch.on_outage();
-        assert!(!trial.at(2, &in_cluster(after, &[("a", 0)])), "{after:?}");
+        assert!(!trial.at(2, &without_ids(&[("a", 0)])), "{cluster:?}");
     }
 }
 
