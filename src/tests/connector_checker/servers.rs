@@ -244,17 +244,24 @@ impl Servers {
 
     /// Returns whether the partitions with a replica on `broker` have a gap in each topic.
     pub(super) fn lists_only_gaps(&self, broker: i32) -> bool {
+        let has_gap = |listed: &Vec<bool>| listed.windows(2).any(|it| it == [false, true]);
+        self.replicas_on(broker).iter().all(has_gap)
+    }
+
+    pub(super) fn has_replica_of_each_topic(&self, broker: i32) -> bool {
+        self.replicas_on(broker).iter().all(|it| it.contains(&true))
+    }
+
+    /// Returns for each partition of each topic whether it has a replica on `broker`.
+    fn replicas_on(&self, broker: i32) -> Vec<Vec<bool>> {
         let (cluster, topics) = (self.cluster.describe(), self.ledger.lock().topics.clone());
-        topics.existing().all(|topic| {
-            let is_listed = |it| {
-                cluster
-                    .partition(topic.name, id(it))
-                    .unwrap()
-                    .replicas
-                    .contains(&broker)
+        Vec::from_iter(topics.existing().map(|topic| {
+            let has_replica = |it| {
+                let partition = cluster.partition(topic.name, id(it)).unwrap();
+                partition.replicas.contains(&broker)
             };
-            (1..topic.logs.len()).any(|it| is_listed(it) && !is_listed(it - 1))
-        })
+            (0..topic.logs.len()).map(has_replica).collect()
+        }))
     }
 
     pub(super) fn holds_fetches(&self, broker: i32) -> bool {

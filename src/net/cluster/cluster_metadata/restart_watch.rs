@@ -2,7 +2,7 @@
 //!
 //! After a restart of all brokers of Kafka 2.2 to 3.9, the first one lists no topic, and then only the partitions with
 //! a replica on a running broker. It reports no error, so we would take the others for deleted. After an *outage*, in
-//! which no broker has metadata, we therefore *doubt* a response that shows less of a topic than we know.
+//! which no broker has metadata, we therefore *doubt* a response that has no topic at all, or only a part of one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -22,7 +22,7 @@ const START_TIME: Duration = Duration::from_secs(60);
 pub(super) struct RestartWatch {
     cluster: Option<String>,
     is_down: bool,
-    /// Includes dead replicas, because a starting cluster omits their partitions too.
+    /// All brokers that a response has listed, even if they have died since.
     brokers: BTreeSet<i32>,
     topics: BTreeMap<String, KnownTopic>,
     /// Whether the last list of all topics was empty, and no response has shown one since.
@@ -67,14 +67,10 @@ impl RestartWatch {
             }
         }
         let listed = BTreeMap::from_iter(full.basic.topics.iter().map(|it| (&it.topic, it)));
-        let live = BTreeSet::from_iter(full.basic.brokers.iter().map(|it| it.id));
-        let partitions = Vec::from_iter(listed.values().flat_map(|it| &it.partitions));
-        self.brokers
-            .extend(partitions.iter().flat_map(|it| &it.replicas));
-        self.brokers.extend(&live);
-        // A cluster with all its brokers and some topics has started, so a deletion need not wait.
-        let has_started = !partitions.is_empty() && live == self.brokers;
-        self.lists_no_topic = partitions.is_empty() && (query.finds_all || self.lists_no_topic);
+        let live = full.basic.brokers.iter().map(|it| it.id);
+        self.brokers.extend(live);
+        let has_topics = listed.values().any(|it| !it.partitions.is_empty());
+        self.lists_no_topic = !has_topics && (query.finds_all || self.lists_no_topic);
 
         // We know only topics that were requested by name, so that the deletion of another one delays nothing.
         let requested = BTreeSet::from_iter(query.topics);
@@ -91,7 +87,9 @@ impl RestartWatch {
             };
             let stamp = TopicStamp::from(full.topic_ids.get(name).copied());
             let is_whole = partitions >= known.partitions || TopicStamp::differ(stamp, known.stamp);
-            if is_whole || has_started {
+            // A topic that is missing beside others may really be deleted. A doubt would then stall those others.
+            let may_be_deleted = partitions == 0 && has_topics;
+            if is_whole || may_be_deleted {
                 known.doubt_ends = known.doubt_ends.map(|it| it.min(time.end));
             } else if known.doubt_ends.is_some_and(|it| time.start < it) {
                 is_partial = true;

@@ -1,5 +1,6 @@
 //! Clusters whose first broker lists no topic, or only some partitions, after a power cut.
 
+use crate::embedded::AccessRight;
 use crate::protocol::FullMetadata;
 use crate::tests::kit::old_logs::system_time;
 use crate::tests::kit::*;
@@ -176,17 +177,22 @@ fn only_a_cluster_without_topics_may_be_starting() {
 }
 
 #[test]
-fn only_an_unfinished_start_delays_a_deletion() {
+fn only_a_cluster_without_topics_delays_a_deletion() {
     type Fault = fn(&SimulatedCluster);
     let at_once = seconds(0)..seconds(8);
     let after_doubt = seconds(60)..seconds(68);
     let cut_power: Fault = SimulatedCluster::cut_power;
-    let rows: [(&str, Fault, &'static [i32], _); 5] = [
+    let lose_topics: Fault = |cluster| {
+        cluster.cut_power();
+        cluster.set_denied(AccessRight::DescribeTopic, "__consumer_offsets", true);
+    };
+    let rows: [(&str, Fault, &'static [i32], _); 6] = [
         ("healthy", |_| {}, &[], &at_once),
         ("a dead broker", |it| it.stop(1).unwrap(), &[], &at_once),
         ("a finished start", restart, &[], &at_once),
         ("all brokers return", cut_power, &[0, 1, 2], &at_once),
-        ("one broker returns", lose_two_brokers, &[0], &after_doubt),
+        ("one broker returns", lose_two_brokers, &[0], &at_once),
+        ("no topic is left", lose_topics, &[0, 1, 2], &after_doubt),
     ];
     for (label, before, returning, right) in rows {
         let right = right.clone();
@@ -216,11 +222,12 @@ fn only_an_unfinished_start_delays_a_deletion() {
 
 #[test]
 fn a_topic_that_is_replaced_after_an_outage_is_read_whole() {
-    // Two brokers stay down, so the deletion looks like a start. The new log is longer than the member's position.
+    // The member sees no other topic, so the deletion looks like a start. The new log is longer than its position.
     for has_ids in [true, false] {
         println!("with topic ids: {has_ids}");
         simulate(move || {
             let cluster = cluster(V4_4, &[&[0]]);
+            cluster.set_denied(AccessRight::DescribeTopic, "__consumer_offsets", true);
             let _tap = edit_responses(move |response: &mut FullMetadata| {
                 if !has_ids {
                     response.topic_ids.clear();
@@ -239,6 +246,27 @@ fn a_topic_that_is_replaced_after_an_outage_is_read_whole() {
             assert_eq!(take(&mut stream, 2), ["a", "b"]);
         });
     }
+}
+
+#[test]
+fn a_deletion_in_an_outage_does_not_stall_other_topics() {
+    simulate(|| {
+        let cluster = cluster(V4_4, &[&[0]]);
+        cluster.create_assigned_topic("other", &[vec![2]]).unwrap();
+        let connector = connect(without_zookeeper(&cluster));
+        let mut stream = connector.create_message_stream([TOPIC, "other"]).unwrap();
+        take(&mut stream, 2);
+        stream.commit().unwrap();
+        lose_two_brokers(&cluster);
+        // The lease ends, so the member must list both topics to join again.
+        sleep(seconds(50));
+        cluster.delete_topic("other").unwrap();
+        cluster.heal(0).unwrap();
+        cluster.produce(TOPIC, 0, ["after"]).unwrap();
+        let (values, took) = timed(|| take(&mut stream, 1));
+        assert_eq!(values, ["after"]);
+        assert!(took < seconds(10), "{took:?}");
+    });
 }
 
 /// Starts three brokers, with two messages in each partition. Broker 0 coordinates the group.

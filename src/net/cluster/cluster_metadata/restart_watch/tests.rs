@@ -18,7 +18,7 @@ fn only_a_short_list_of_a_starting_cluster_is_partial() {
         ("no topic", FIRST, &[("a", 0), ("b", 0)], true),
         ("no topic, all brokers", BOTH, &[("a", 0), ("b", 0)], true),
         ("some partitions", FIRST, &[("a", 2), ("b", 3)], true),
-        ("some topics", FIRST, &[("a", 0), ("b", 3)], true),
+        ("some topics", FIRST, &[("a", 0), ("b", 3)], false),
         ("a dead broker", FIRST, WHOLE, false),
         ("a deletion", BOTH, &[("a", 0), ("b", 3)], false),
         ("a request for one topic", FIRST, &[("b", 3)], false),
@@ -50,11 +50,11 @@ fn a_response_without_brokers_is_an_outage_only_of_all() {
 }
 
 #[test]
-fn a_list_of_all_topics_is_partial_without_a_known_one() {
+fn a_list_of_all_topics_is_partial_if_empty_or_short() {
     let mut trial = Trial::after_outage();
     trial.finds_all = true;
     assert!(trial.at(1, &response(FIRST, &[])));
-    assert!(trial.at(2, &response(FIRST, &[("b", 3)])));
+    assert!(trial.at(2, &response(FIRST, &[("a", 2), ("b", 3)])));
     assert!(!trial.at(3, &response(FIRST, WHOLE)));
 }
 
@@ -64,7 +64,7 @@ fn a_topic_that_was_never_requested_is_not_missed() {
     trial.finds_all = true;
     trial.at(1, &response(BOTH, &[("a", 3), ("b", 3), ("other", 3)]));
     trial.watch.on_outage();
-    assert!(!trial.at(2, &response(FIRST, WHOLE)));
+    assert!(!trial.at(2, &response(FIRST, &[("a", 3), ("b", 3), ("other", 2)])));
 }
 
 #[test]
@@ -131,16 +131,6 @@ fn a_topic_without_an_id_is_not_doubted() {
         trial.watch.on_outage();
         assert!(!trial.at(2, &without_ids(&[("a", 0)])), "{cluster:?}");
     }
-}
-
-#[test]
-fn a_broker_counts_that_was_dead_before_the_outage() {
-    let mut trial = Trial::new();
-    let mut before = response(BOTH, WHOLE);
-    before.basic.topics[0].partitions[2].replicas = vec![2];
-    trial.at(1, &before);
-    trial.watch.on_outage();
-    assert!(trial.at(2, &response(BOTH, &[("a", 2)])));
 }
 
 struct Trial {
