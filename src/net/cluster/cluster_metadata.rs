@@ -743,9 +743,10 @@ impl ClusterMetadata {
                             .lock()
                             .on_response(cluster, query, &response, time);
                     if is_partial && query.finds_deletions {
-                        if !query.finds_all && !response.basic.brokers.is_empty() {
-                            // Other topics can show that the cluster has started, so that the next request succeeds.
-                            let _ = self.sightings(None, query.confirmation, end);
+                        // A request by name shows no other topics. If the list of all ends the doubt, we repeat it.
+                        let may_have_more = !query.finds_all && !response.basic.brokers.is_empty();
+                        if may_have_more && self.sightings(None, query.confirmation, end).is_ok() {
+                            continue;
                         }
                         return Err(Error::partial_metadata(query.topics));
                     }

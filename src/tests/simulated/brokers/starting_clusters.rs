@@ -269,6 +269,21 @@ fn a_deletion_in_an_outage_does_not_stall_other_topics() {
     });
 }
 
+#[test]
+fn the_first_lookup_after_an_outage_reports_a_deletion() {
+    simulate(|| {
+        let cluster = cluster(V4_4, &[&[0]]);
+        let connector = connect(without_zookeeper(&cluster));
+        connector.describe_topics(TOPIC).unwrap();
+        cluster.cut_power();
+        connector.describe_topics(TOPIC).unwrap_err();
+        cluster.delete_topic(TOPIC).unwrap();
+        cluster.finish_start();
+        let error = connector.describe_topics(TOPIC).unwrap_err();
+        assert!(matches!(error, Error::UnknownTopic { .. }), "{error}");
+    });
+}
+
 /// Starts three brokers, with two messages in each partition. Broker 0 coordinates the group.
 fn cluster(version: BrokerVersion, replicas: &[&[i32]]) -> SimulatedCluster {
     let builder = modern().version(version).brokers(3);
