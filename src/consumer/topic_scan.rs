@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::cluster::TopicPartition;
-use crate::config::{AutoOffsetReset, ConsumerConfig, ConsumerConfigBuilder};
+use crate::config::{AutoOffsetReset, ConsumerConfig, ConsumerConfigBuilder, GroupCoordination};
 use crate::consumer::connector::ConsumerConnector;
 use crate::consumer::topics::Topics;
 use crate::error::Error;
@@ -104,6 +104,7 @@ impl TopicScan {
         }
 
         let mut wait = LookupWait::new(config.stop_wait());
+        let has_zookeeper = config.group_coordination() == GroupCoordination::ZooKeeper;
         loop {
             let connector =
                 wait.retry(|| ConsumerConnector::connect_without_group(config.clone()))?;
@@ -115,8 +116,9 @@ impl TopicScan {
             if let Some(since) = since {
                 wait.retry(|| seek_to_time(&connector, &partitions, since))?;
             }
-            // A starting cluster lists only some partitions, so after a wait there can be more. We then begin again.
-            if !wait.has_paused || wait.retry(|| self.list(&connector))?.len() <= partitions.len() {
+            // A starting broker lists only some partitions, so after a wait there can be more. We then begin again.
+            let is_complete = has_zookeeper || !wait.has_paused;
+            if is_complete || wait.retry(|| self.list(&connector))?.len() <= partitions.len() {
                 return streams.pop().ok_or(Error::Closed);
             }
             connector.shutdown();

@@ -284,6 +284,23 @@ fn the_first_lookup_after_an_outage_reports_a_deletion() {
     });
 }
 
+#[test]
+fn a_scan_with_zookeeper_keeps_its_list_after_a_wait() {
+    simulate(|| {
+        let cluster = cluster(V2_3, &[&[1]]);
+        cluster.stop(1).unwrap();
+        let config = cluster.consumer_config(GROUP);
+        let scan = TopicScan::new(TopicFilter::whitelist("o.*").unwrap()).since(system_time(0));
+        let reader = spawn(move || count(scan.open(config).unwrap()));
+        sleep(PHASE);
+        // This topic has no leader, so it would fail the scan.
+        cluster.create_assigned_topic("other", &[vec![2]]).unwrap();
+        cluster.stop(2).unwrap();
+        cluster.restart(1).unwrap();
+        assert_eq!(reader.join().unwrap(), 2);
+    });
+}
+
 /// Starts three brokers, with two messages in each partition. Broker 0 coordinates the group.
 fn cluster(version: BrokerVersion, replicas: &[&[i32]]) -> SimulatedCluster {
     let builder = modern().version(version).brokers(3);
