@@ -736,12 +736,9 @@ impl ClusterMetadata {
                     if !self.is_background {
                         self.directory.update(&response.basic.brokers);
                     }
-                    let (cluster, time) = (self.identity().id(), began..sync::now());
+                    let time = began..sync::now();
                     let is_partial = !self.directory.is_authoritative()
-                        && self
-                            .restart
-                            .lock()
-                            .on_response(cluster, query, &response, time);
+                        && self.restart.lock().on_response(query, &response, time);
                     if is_partial && query.finds_deletions {
                         // A request by name shows no other topics. If the list of all ends the doubt, we repeat it.
                         let may_have_more = !query.finds_all && !response.basic.brokers.is_empty();

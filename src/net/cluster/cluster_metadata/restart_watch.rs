@@ -45,7 +45,6 @@ impl RestartWatch {
     /// Records the response to a request that ran during `time`. Returns whether it may be a partial list.
     pub(super) fn on_response(
         &mut self,
-        cluster: Option<String>,
         query: MetadataQuery<'_>,
         full: &FullMetadata,
         time: Range<Instant>,
@@ -57,9 +56,9 @@ impl RestartWatch {
             }
             return true;
         }
-        if cluster != self.cluster {
+        if full.basic.cluster_id != self.cluster {
             *self = Self::default();
-            self.cluster = cluster;
+            self.cluster.clone_from(&full.basic.cluster_id);
         }
         if mem::take(&mut self.is_down) {
             for known in self.topics.values_mut() {

@@ -166,14 +166,13 @@ impl Trial {
     fn during(&mut self, seconds: Range<u64>, response: &FullMetadata) -> bool {
         let time = |second| self.start + Duration::from_secs(second);
         let time = time(seconds.start)..time(seconds.end);
-        let cluster = response.basic.cluster_id.clone();
         let mut names = Vec::from_iter(response.basic.topics.iter().map(|it| it.topic.clone()));
         names.retain(|_| !self.finds_all);
         let query = MetadataQuery {
             finds_all: self.finds_all,
             ..MetadataQuery::new(&names, self.confirmation)
         };
-        self.watch.on_response(cluster, query, response, time)
+        self.watch.on_response(query, response, time)
     }
 }
 
