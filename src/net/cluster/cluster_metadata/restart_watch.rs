@@ -3,6 +3,7 @@
 //! After a restart of all brokers of Kafka 2.2 to 3.9, the first one lists no topic, and then only the partitions with
 //! a replica on a running broker. It reports no error, so we would take the others for deleted. After an *outage*, in
 //! which no broker has metadata, we therefore *doubt* a response that has no topic at all, or only a part of one.
+//! This protects only topics with an id, which exists from Kafka 2.8 on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
