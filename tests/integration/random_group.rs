@@ -12,6 +12,7 @@
 //! - Stored offsets never decrease and never pass an unprocessed message. For a recreated topic, this applies from the
 //!   first claim on, because earlier owners may still store old positions.
 //! - While a member owns a partition, it receives the messages in order, without a gap or repetition.
+//!   Only after the end of its lease, it returns to a message that its pool had not acknowledged by then.
 //! - After each quiet period, every partition has one live owner, every acknowledged message of the present topic has
 //!   been processed, and the stored offsets are the ends of the logs.
 //! - Joining, leaving, settling, and every call of a stream or connector take no longer than the limits below.

@@ -7,14 +7,14 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::{
-    BatchLimits, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, Message,
+    BatchLimits, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, Event, Message,
     MessageStream, TopicPartition,
 };
 use parking_lot::Mutex;
 
 use crate::random_group::delivery::Delivery;
 use crate::random_group::listener::ClaimListener;
-use crate::random_group::pool::Work;
+use crate::random_group::pool::{Task, Work};
 use crate::random_group::record::Record;
 use crate::random_group::{CALL_LIMIT, TOPIC};
 
@@ -150,14 +150,21 @@ impl RandomMember {
 
 fn record_events(connector: &ConsumerConnector, id: &str, record: &Arc<Record>) -> JoinHandle<()> {
     let (events, id, record) = (connector.events(), id.to_owned(), Arc::clone(record));
-    std::thread::spawn(move || events.for_each(|event| record.note(format!("{id}: {event}"))))
+    std::thread::spawn(move || {
+        for event in events {
+            if event == Event::LeaseEnded {
+                record.lease_ended(&id);
+            }
+            record.note(format!("{id}: {event}"));
+        }
+    })
 }
 
 /// One thread of the application.
 struct Reader {
     member: String,
     work: Work,
-    pool: Option<Sender<Message>>,
+    pool: Option<Sender<Task>>,
 }
 
 impl Reader {
@@ -196,13 +203,14 @@ impl Reader {
     }
 
     fn process(&self, messages: Vec<Message>, called: Instant) {
-        let times = (called, Instant::now());
+        let returned = Instant::now();
+        let times = (called, returned);
         let deliveries = messages.iter();
         let deliveries = deliveries.map(|message| Delivery::new(&self.member, message, times));
         self.work.record.delivered(deliveries);
         for message in messages {
             match &self.pool {
-                Some(pool) => pool.send(message).unwrap(),
+                Some(pool) => pool.send((message, returned)).unwrap(),
                 None => self.work.process(&message),
             }
         }

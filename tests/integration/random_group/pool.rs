@@ -3,7 +3,7 @@
 use std::sync::mpsc::{Receiver, Sender};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::Message;
 use parking_lot::Mutex;
@@ -13,6 +13,9 @@ use crate::random_group::record::Record;
 use crate::random_group::topic::Log;
 
 const THREADS: usize = 4;
+
+/// A message, and when the stream has returned it.
+pub(super) type Task = (Message, Instant);
 
 /// Processing of the messages of a stream.
 #[derive(Clone)]
@@ -31,7 +34,7 @@ impl Work {
     }
 
     /// Starts threads for `consumed.on=ack` that acknowledge each processed message. They end with the sender.
-    pub(super) fn start_pool(&self) -> (Sender<Message>, Vec<JoinHandle<()>>) {
+    pub(super) fn start_pool(&self) -> (Sender<Task>, Vec<JoinHandle<()>>) {
         let (sender, receiver) = mpsc::channel();
         let receiver = Arc::new(Mutex::new(receiver));
         let start = |_| {
@@ -41,10 +44,12 @@ impl Work {
         (sender, (0..THREADS).map(start).collect())
     }
 
-    fn run(&self, receiver: &Mutex<Receiver<Message>>) {
+    fn run(&self, receiver: &Mutex<Receiver<Task>>) {
         loop {
             let next = receiver.lock().recv();
-            let Ok(message) = next else { return };
+            let Ok((message, returned)) = next else {
+                return;
+            };
             // Varying delays let later messages overtake earlier ones.
             let parts = u32::try_from(message.offset() % 4).unwrap();
             std::thread::sleep(self.pace * parts);
@@ -55,6 +60,8 @@ impl Work {
                 self.process(&message);
                 message.ack();
             }
+            self.record
+                .left_pool(Log::of(&message), message.offset(), returned);
         }
     }
 }

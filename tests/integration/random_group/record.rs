@@ -1,6 +1,7 @@
 //! Observations of a run, and the rules that they must obey.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -11,6 +12,9 @@ use crate::random_group::topic::{Log, Topic};
 
 /// Longest delay until a member notices that its session was expired early.
 const EXPIRY_NOTICED: Duration = Duration::from_millis(2500);
+
+/// Longest delay until an event is recorded.
+const EVENT_DELAY: Duration = Duration::from_millis(500);
 
 /// Shared by all threads of a run.
 pub(super) struct Record {
@@ -33,6 +37,10 @@ struct Seen {
     acknowledged: BTreeMap<(Log, i64), String>,
     /// When the session of a member was expired early.
     expired: Vec<(String, Instant)>,
+    /// When a member reported the end of its lease.
+    ended_leases: Vec<(String, Instant)>,
+    /// For each delivery of a message to a pool, the time from its return by the stream to its acknowledgement.
+    in_pool: BTreeMap<(Log, i64), Vec<Range<Instant>>>,
 }
 
 impl Record {
@@ -83,6 +91,18 @@ impl Record {
     pub(super) fn expired(&self, member: &str) {
         let mut seen = self.seen.lock();
         seen.expired.push((member.to_owned(), Instant::now()));
+    }
+
+    pub(super) fn lease_ended(&self, member: &str) {
+        let mut seen = self.seen.lock();
+        seen.ended_leases.push((member.to_owned(), Instant::now()));
+    }
+
+    /// Must be called after the acknowledgement of a message that the stream has `returned` at that time.
+    pub(super) fn left_pool(&self, log: Log, offset: i64, returned: Instant) {
+        let mut seen = self.seen.lock();
+        let times = seen.in_pool.entry((log, offset)).or_default();
+        times.push(returned..Instant::now());
     }
 
     /// See [`Claims::add`].
@@ -224,11 +244,31 @@ impl Seen {
         let (from, until) = (before.called, delivery.returned);
         let mut claims = self.claims.during(log.partition, from, until);
         let is_owner = claims.any(|claim| claim.member == *member);
-        (is_owner && delivery.offset != before.offset + 1).then(|| {
+        let is_in_order =
+            delivery.offset == before.offset + 1 || self.follows_late_ack(before, delivery);
+        (is_owner && !is_in_order).then(|| {
             format!(
                 "{member} receives {log}@{} after @{}",
                 delivery.offset, before.offset
             )
         })
+    }
+
+    /// Whether a lease has ended between two deliveries, and the second repeats a message that was still in the pool.
+    ///
+    /// The end of the lease releases the partition, so later acknowledgements have no effect. If the session survives,
+    /// the member keeps its claim, and continues at the first unacknowledged message.
+    fn follows_late_ack(&self, before: &Delivery, delivery: &Delivery) -> bool {
+        let between = before.called..delivery.returned + EVENT_DELAY;
+        let mut leases = self.ended_leases.iter();
+        let has_lost_lease =
+            leases.any(|(member, at)| *member == delivery.member && between.contains(at));
+        let Some(times) = self.in_pool.get(&(delivery.log, delivery.offset)) else {
+            return false;
+        };
+        let was_in_pool = times
+            .iter()
+            .any(|it| it.start <= before.returned && before.called <= it.end);
+        has_lost_lease && was_in_pool && delivery.offset <= before.offset
     }
 }
