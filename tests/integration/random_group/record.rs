@@ -259,16 +259,17 @@ impl Seen {
     /// The end of the lease releases the partition, so later acknowledgements have no effect. If the session survives,
     /// the member keeps its claim, and continues at the first unacknowledged message.
     fn follows_late_ack(&self, before: &Delivery, delivery: &Delivery) -> bool {
-        let between = before.called..delivery.returned + EVENT_DELAY;
-        let mut leases = self.ended_leases.iter();
-        let has_lost_lease =
-            leases.any(|(member, at)| *member == delivery.member && between.contains(at));
         let Some(times) = self.in_pool.get(&(delivery.log, delivery.offset)) else {
             return false;
         };
-        let was_in_pool = times
-            .iter()
-            .any(|it| it.start <= before.returned && before.called <= it.end);
-        has_lost_lease && was_in_pool && delivery.offset <= before.offset
+        let was_in_pool = |lease_end: Instant| {
+            let mut earlier = times.iter().filter(|it| it.start <= before.returned);
+            earlier.any(|it| before.called <= it.end && lease_end <= it.end + EVENT_DELAY)
+        };
+        let between = before.called..delivery.returned + EVENT_DELAY;
+        let is_ack_late = self.ended_leases.iter().any(|(member, at)| {
+            *member == delivery.member && between.contains(at) && was_in_pool(*at)
+        });
+        is_ack_late && delivery.offset <= before.offset
     }
 }
