@@ -1,7 +1,7 @@
 //! Creates the streams for the topics, partitions or ranges that the command line selects.
 
 use kafka_zk_consumer::{
-    ConsumerConfig, ConsumerConnector, MessageStream, TopicFilter, TopicPartition,
+    ConsumerConfig, ConsumerConnector, MessageStream, TopicFilter, TopicPartition, Topics,
 };
 
 use crate::cli::exit_error::ExitError;
@@ -23,6 +23,15 @@ pub(crate) enum Subscription {
 }
 
 impl Subscription {
+    /// Returns the topics, unless the user has chosen their partitions.
+    pub(crate) fn whole_topics(&self) -> Option<Topics> {
+        match self {
+            Self::Topics(topics, _) => Some(topics.into()),
+            Self::Filter(filter, _) => Some(filter.into()),
+            Self::Partitions(..) | Self::Ranges(..) => None,
+        }
+    }
+
     /// Creates the streams. Without a group, they read the partitions that exist now.
     pub(crate) fn create_streams(
         &self,
@@ -33,19 +42,22 @@ impl Subscription {
     ) -> Result<Vec<MessageStream>, ExitError> {
         Ok(match self {
             Self::Topics(topics, streams) if group == GroupMode::NoGroup => {
-                let partitions = left_out.find_readable(connector, |left_out| {
-                    let visible = left_out.omit_denied(connector, topics.clone());
-                    visible.map_err(|error| with_missing_topics(&error, topics, config))
-                })?;
+                let visible = left_out.omit_denied(connector, topics.clone());
+                let visible =
+                    visible.map_err(|error| with_missing_topics(&error, topics, config))?;
                 let streams = streams.saturating_mul(topics.len());
-                connector.create_message_streams_for(partitions, streams)?
+                connector.create_message_streams_for(
+                    left_out.omit_unreachable(connector, visible)?,
+                    streams,
+                )?
             }
             Self::Filter(filter, streams) if group == GroupMode::NoGroup => {
-                let partitions = left_out.find_readable(connector, |left_out| {
-                    let found = left_out.wait.retry(|| connector.describe_topics(filter))?;
-                    Ok(found.into_values().flat_map(|it| it.partitions).collect())
-                })?;
-                connector.create_message_streams_for(partitions, *streams)?
+                let found = left_out.wait.retry(|| connector.describe_topics(filter))?;
+                let all = found.into_values().flat_map(|it| it.partitions).collect();
+                connector.create_message_streams_for(
+                    left_out.omit_unreachable(connector, all)?,
+                    *streams,
+                )?
             }
             Self::Topics(topics, streams) => {
                 let counts = topics.iter().map(|topic| (topic.as_str(), *streams));

@@ -2,6 +2,7 @@
 //!
 //! A scan only starts an ordinary job on chosen partitions, so it adds no work for each message.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::cluster::TopicPartition;
@@ -104,24 +105,29 @@ impl TopicScan {
         }
 
         let mut wait = LookupWait::new(config.stop_wait());
-        let has_zookeeper = config.group_coordination() == GroupCoordination::ZooKeeper;
-        loop {
-            let connector =
-                wait.retry(|| ConsumerConnector::connect_without_group(config.clone()))?;
-            let partitions = wait.retry(|| self.list(&connector))?;
-            // The job starts before the lookup of `since`, so that it notices a topic that is created again in between.
-            let mut streams = wait
-                .retry(|| connector.create_message_streams_for(partitions.clone(), 1))
-                .map_err(with_method_name)?;
-            if let Some(since) = since {
-                wait.retry(|| seek_to_time(&connector, &partitions, since))?;
-            }
-            // A starting broker lists only some partitions, so after a wait there can be more. We then begin again.
-            let is_complete = has_zookeeper || !wait.has_paused;
-            if is_complete || wait.retry(|| self.list(&connector))?.len() <= partitions.len() {
-                return streams.pop().ok_or(Error::Closed);
-            }
-            connector.shutdown();
+        let connector = wait.retry(|| ConsumerConnector::connect_without_group(config.clone()))?;
+        let partitions = wait.retry(|| self.list(&connector))?;
+        // The job starts before the lookup of `since`, so that it notices a topic that is created again in between.
+        let mut streams = wait
+            .retry(|| connector.create_message_streams_for(partitions.clone(), 1))
+            .map_err(with_method_name)?;
+        if let Some(since) = since {
+            wait.retry(|| seek_to_time(&connector, &partitions, since))?;
+        }
+        if wait.has_paused && config.group_coordination() == GroupCoordination::Kafka {
+            self.warn_of_unlisted(&connector, &partitions);
+        }
+        streams.pop().ok_or(Error::Closed)
+    }
+
+    /// Warns if the brokers now list more partitions, as they do once their cluster has started.
+    ///
+    /// We do not begin again, because the new job would miss that a topic was deleted during the wait.
+    fn warn_of_unlisted(&self, connector: &ConsumerConnector, listed: &[TopicPartition]) {
+        let listed = BTreeSet::from_iter(listed);
+        let present = self.list(connector).unwrap_or_default();
+        if let Some(omitted) = present.iter().find(|it| !listed.contains(it)) {
+            log::warn!("the scan omits {omitted}, which the brokers listed too late; scan again");
         }
     }
 

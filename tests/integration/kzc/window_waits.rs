@@ -1,7 +1,7 @@
 //! Runs of `kzc consume` that need a missing leader to find their start.
 
 use std::fs;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use kafka_zk_consumer::ErrorCode;
 use kafka_zk_consumer::embedded::{
@@ -11,13 +11,15 @@ use rustix::process::Signal;
 
 use super::kzc;
 use super::running::Running;
-use crate::kit::{KZC, Process, TOPIC, quick_cluster};
+use crate::kit::{KZC, KilledOnDrop, TOPIC, quick_cluster};
 use crate::support::{LIMIT, wait_until};
 
 /// Longer than the limit of a test, so a run that waits for it fails its test.
 const LONG_WAIT: &str = "--property stop.wait.ms=600000";
 
 const RETRY: &str = "ms (stop.wait.ms)";
+
+type Change = fn(&EmbeddedCluster);
 
 #[test]
 fn a_window_waits_for_a_leader() {
@@ -40,57 +42,37 @@ fn a_window_waits_for_a_leader() {
 }
 
 #[test]
-fn a_window_lists_its_partitions_again_after_a_wait() {
-    for selection in ["--topic orders", "--include o.*"] {
-        let cluster = with_dead_partition();
-        let mut run = start(&cluster, &format!("{selection} --from-time 1h {LONG_WAIT}"));
-        run.wait_for_error(RETRY);
-        // A starting cluster completes its list in the same way.
-        cluster.add_partitions(TOPIC, 3).unwrap();
-        cluster.produce(TOPIC, 2, ["2"]).unwrap();
-        cluster.restart(1).unwrap();
-        let mut lines = Vec::from_iter(run.lines().map(Result::unwrap));
-        lines.sort();
-        assert_eq!(lines, ["0", "1", "2"], "{selection}");
-        assert_eq!(run.end(), 0, "{selection}");
+fn a_window_warns_of_a_partition_that_appears_during_its_wait() {
+    let unchanged = |_: &EmbeddedCluster| {};
+    // A starting cluster completes its list in the same way.
+    let grow = |it: &EmbeddedCluster| it.add_partitions(TOPIC, 3).unwrap();
+    let grow_one = |it: &EmbeddedCluster| it.add_partitions("one", 2).unwrap();
+    let add_topic = |it: &EmbeddedCluster| it.create_topic("other", 1, 1).unwrap();
+    let rows: [(&str, Change, Option<&str>); 6] = [
+        ("--topic orders", unchanged, None),
+        ("--topic orders --partition 1", grow, None),
+        ("--topic orders", grow, Some("orders/2")),
+        ("--topic one", grow_one, Some("one/1")),
+        ("--include o.*", grow, Some("orders/2")),
+        ("--include o.*", add_topic, Some("other/0")),
+    ];
+    for (selection, change, omitted) in rows {
+        let (has_succeeded, stderr) = run_with_change(selection, change);
+        assert!(has_succeeded, "{selection}: {stderr}");
+        let warning = stderr.split_once("the run omits ");
+        let named = warning.and_then(|(_, rest)| rest.split(',').next());
+        assert_eq!(named, omitted, "{selection}: {stderr}");
     }
 }
 
 #[test]
-fn a_window_that_omits_a_partition_reads_an_added_one() {
-    let cluster = with_dead_partition();
-    let words = "--topic orders --from-time 1h --property stop.wait.ms=5000";
-    let mut run = start(&cluster, words);
-    run.wait_for_error(RETRY);
-    cluster.add_partitions(TOPIC, 3).unwrap();
-    cluster.produce(TOPIC, 2, ["2"]).unwrap();
-    let mut lines = Vec::from_iter(run.lines().map(Result::unwrap));
-    lines.sort();
-    assert_eq!(lines, ["0", "2"]);
-    assert_eq!(run.end(), 1);
-}
-
-#[test]
-fn a_window_of_one_partition_warns_if_its_wait_adds_more() {
-    for partitions in [1, 2] {
-        let cluster = cluster();
-        cluster.create_assigned_topic("one", &[vec![1]]).unwrap();
-        cluster.stop(1).unwrap();
-        let log = tempfile::NamedTempFile::new().unwrap();
-        let stderr = || fs::read_to_string(&log).unwrap();
-        let words = line(&cluster, &format!("--topic one --from-time 1h {LONG_WAIT}"));
-        let mut command = Command::new(KZC);
-        command.args(words.split(' ')).env_remove("RUST_LOG");
-        let mut run = Process::start(command.stderr(log.reopen().unwrap()));
-        wait_until(LIMIT, "the wait", || stderr().contains(RETRY));
-        if partitions > 1 {
-            cluster.add_partitions("one", partitions).unwrap();
-        }
-        cluster.restart(1).unwrap();
-        run.wait_for_success();
-        let has_warned = stderr().contains("listed only one/0");
-        assert_eq!(has_warned, partitions > 1, "{}", stderr());
-    }
+fn a_window_fails_if_its_topic_is_deleted_during_its_wait() {
+    let (has_succeeded, stderr) = run_with_change("--include o.*", |cluster| {
+        cluster.create_topic("other", 3, 1).unwrap();
+        cluster.delete_topic(TOPIC).unwrap();
+    });
+    assert!(!has_succeeded, "{stderr}");
+    assert!(stderr.contains("orders/0 is incomplete"), "{stderr}");
 }
 
 #[test]
@@ -244,6 +226,24 @@ fn with_dead_topic() -> EmbeddedCluster {
     cluster.produce("dead", 0, ["back"]).unwrap();
     (1..3).for_each(|broker| cluster.stop(broker).unwrap());
     cluster
+}
+
+/// Runs a window whose missing leader returns after `change`. Returns whether it has succeeded, and standard error.
+fn run_with_change(selection: &str, change: Change) -> (bool, String) {
+    let cluster = cluster();
+    cluster.create_assigned_topic("one", &[vec![1]]).unwrap();
+    cluster.stop(1).unwrap();
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let stderr = || fs::read_to_string(&log).unwrap();
+    let words = line(&cluster, &format!("{selection} --from-time 1h {LONG_WAIT}"));
+    let mut command = Command::new(KZC);
+    command.args(words.split(' ')).env_remove("RUST_LOG");
+    command.stdout(Stdio::null()).stderr(log.reopen().unwrap());
+    let mut run = Running(KilledOnDrop(command.spawn().unwrap()));
+    wait_until(LIMIT, "the wait", || stderr().contains(RETRY));
+    change(&cluster);
+    cluster.restart(1).unwrap();
+    (run.end() == 0, stderr())
 }
 
 fn start(cluster: &EmbeddedCluster, more: &str) -> Running {

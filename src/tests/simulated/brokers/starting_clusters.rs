@@ -135,8 +135,9 @@ fn a_gap_fails_the_start_of_a_job_at_once() {
 }
 
 #[test]
-fn a_scan_that_begins_during_the_start_reads_all() {
-    for replicas in [WITH_GAP, WITHOUT_GAP] {
+fn a_scan_that_begins_during_the_start_reads_all_or_warns() {
+    let warning = "the scan omits orders/2, which the brokers listed too late";
+    for (replicas, messages, warns) in [(WITH_GAP, 12, false), (WITHOUT_GAP, 4, true)] {
         println!("{replicas:?}");
         let log = warnings_of(|| {
             simulate(move || {
@@ -146,11 +147,29 @@ fn a_scan_that_begins_during_the_start_reads_all() {
                 let reader = spawn(move || count(scan.open(config).unwrap()));
                 sleep(PHASE);
                 cluster.finish_start();
-                assert_eq!(reader.join().unwrap(), 2 * replicas.len());
+                assert_eq!(reader.join().unwrap(), messages);
             });
         });
-        assert!(log.lines().all(|it| !it.contains("shut")), "{log}");
+        assert_eq!(log.contains(warning), warns, "{log}");
     }
+}
+
+#[test]
+fn a_scan_fails_if_its_topic_is_replaced_during_its_wait() {
+    simulate(|| {
+        let cluster = cluster(V4_4, &[&[0], &[1]]);
+        cluster.stop(1).unwrap();
+        let config = without_zookeeper(&cluster);
+        let scan = TopicScan::new(TOPIC).since(system_time(0));
+        let reader = spawn(move || scan.open(config).unwrap().find_map(Result::err));
+        sleep(PHASE);
+        cluster.delete_topic(TOPIC).unwrap();
+        cluster.create_topic(TOPIC, 3, 1).unwrap();
+        cluster.restart(1).unwrap();
+        let error = reader.join().unwrap().expect("the scan has succeeded");
+        let reason = error.incomplete_reason();
+        assert_eq!(reason, Some(IncompleteReason::TopicDeleted), "{error}");
+    });
 }
 
 #[test]
@@ -285,20 +304,24 @@ fn the_first_lookup_after_an_outage_reports_a_deletion() {
 }
 
 #[test]
-fn a_scan_with_zookeeper_keeps_its_list_after_a_wait() {
-    simulate(|| {
-        let cluster = cluster(V2_3, &[&[1]]);
-        cluster.stop(1).unwrap();
-        let config = cluster.consumer_config(GROUP);
-        let scan = TopicScan::new(TopicFilter::whitelist("o.*").unwrap()).since(system_time(0));
-        let reader = spawn(move || count(scan.open(config).unwrap()));
-        sleep(PHASE);
-        // This topic has no leader, so it would fail the scan.
-        cluster.create_assigned_topic("other", &[vec![2]]).unwrap();
-        cluster.stop(2).unwrap();
-        cluster.restart(1).unwrap();
-        assert_eq!(reader.join().unwrap(), 2);
-    });
+fn a_scan_keeps_its_list_after_a_wait() {
+    for version in [V2_3, V4_4] {
+        println!("{version:?}");
+        simulate(move || {
+            let cluster = cluster(version, &[&[1]]);
+            cluster.stop(1).unwrap();
+            let config = cluster.consumer_config(GROUP);
+            let filter = TopicFilter::whitelist("o.*").unwrap();
+            let scan = TopicScan::new(filter).since(system_time(0));
+            let reader = spawn(move || count(scan.open(config).unwrap()));
+            sleep(PHASE);
+            // This topic has no leader, so it would fail the scan.
+            cluster.create_assigned_topic("other", &[vec![2]]).unwrap();
+            cluster.stop(2).unwrap();
+            cluster.restart(1).unwrap();
+            assert_eq!(reader.join().unwrap(), 2);
+        });
+    }
 }
 
 /// Starts three brokers, with two messages in each partition. Broker 0 coordinates the group.
