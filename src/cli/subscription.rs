@@ -52,7 +52,9 @@ impl Subscription {
                 )?
             }
             Self::Filter(filter, streams) if group == GroupMode::NoGroup => {
-                let found = left_out.wait.retry(|| connector.describe_topics(filter))?;
+                let found = left_out
+                    .wait
+                    .retry_listing(|| connector.describe_topics(filter))?;
                 let all = found.into_values().flat_map(|it| it.partitions).collect();
                 connector.create_message_streams_for(
                     left_out.omit_unreachable(connector, all)?,

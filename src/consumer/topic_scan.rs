@@ -92,8 +92,8 @@ impl TopicScan {
     /// [`Error::InvalidArgument`] if `until` is in the future or before `since`, or a time is before 1970. Also for a
     /// time in a log without timestamps, as before Kafka 0.10.1.
     ///
-    /// Missing or denied topics fail [at once](ConsumerConnector::describe_topics). Retriable errors are retried for
-    /// `stop.wait.ms`.
+    /// Missing or denied topics fail at once. Retriable errors are retried for `stop.wait.ms`, after any
+    /// [wait for omitted partitions](ConsumerConnector::describe_topics).
     pub fn open(&self, config: ConsumerConfigBuilder) -> Result<MessageStream, Error> {
         let since = self.since.map(|it| to_millis("since", it)).transpose()?;
         let until = self.until.map(|it| to_millis("until", it)).transpose()?;
@@ -106,7 +106,7 @@ impl TopicScan {
 
         let mut wait = LookupWait::new(config.stop_wait());
         let connector = wait.retry(|| ConsumerConnector::connect_without_group(config.clone()))?;
-        let partitions = wait.retry(|| self.list(&connector))?;
+        let partitions = wait.retry_listing(|| self.list(&connector))?;
         // The job starts before the lookup of `since`, so that it notices a topic that is created again in between.
         let mut streams = wait
             .retry(|| connector.create_message_streams_for(partitions.clone(), 1))
@@ -231,6 +231,15 @@ impl LookupWait {
             limit,
             has_paused: false,
         }
+    }
+
+    /// As `retry`, but a successful `listing` uses none of the time.
+    ///
+    /// It can wait at a gap for all of `stop.wait.ms`, and the scan could then not outlast an election.
+    fn retry_listing<T>(&mut self, listing: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
+        let (began, found) = self.retry(|| Ok((sync::now(), listing()?)))?;
+        self.began += sync::now() - began;
+        Ok(found)
     }
 
     /// Repeats `request` after retriable errors. Returns the last error when the time is over.

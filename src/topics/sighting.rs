@@ -44,10 +44,8 @@ impl Sighting {
         matches!(self, Self::Present { partitions, .. } if partitions.binary_search(&partition).is_err())
     }
 
-    /// Returns the first number that it skips, as in a starting cluster, or for a partition that has never had a leader.
     pub(crate) fn first_gap(&self) -> Option<i32> {
-        let mut numbers = (0..).take(self.partitions().len());
-        numbers.find(|it| self.lacks(*it))
+        first_gap(self.partitions().iter().copied())
     }
 
     pub(crate) fn partitions(&self) -> &[i32] {
@@ -56,6 +54,14 @@ impl Sighting {
             Self::Unreadable { .. } | Self::Missing | Self::Denied => &[],
         }
     }
+}
+
+/// Returns the first number that the sorted `partitions` of a topic skip.
+///
+/// The brokers leave such a gap while their cluster starts, and for a partition that has never had a leader.
+pub(crate) fn first_gap(partitions: impl Iterator<Item = i32>) -> Option<i32> {
+    let (expected, _) = (0..).zip(partitions).find(|(expected, it)| it > expected)?;
+    Some(expected)
 }
 
 /// Returns the partitions of each topic, as an assignor needs them.

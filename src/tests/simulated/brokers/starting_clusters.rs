@@ -11,10 +11,10 @@ use crate::{AutoOffsetReset, Error, IncompleteReason, TopicFilter, TopicScan};
 use BrokerVersion::{V2_3, V4_4};
 
 /// Longer than `rebalance.backoff.ms`, after which a missing topic counts as deleted.
-const PHASE: Duration = seconds(7);
+pub(super) const PHASE: Duration = seconds(7);
 
 /// The replicas of a topic of which broker 0 lists the partitions 0 and 3.
-const WITH_GAP: &[&[i32]] = &[&[0], &[1], &[2], &[0], &[1], &[2]];
+pub(super) const WITH_GAP: &[&[i32]] = &[&[0], &[1], &[2], &[0], &[1], &[2]];
 
 /// Broker 0 lists the partitions 0 and 1, but does not lead partition 1.
 const WITHOUT_GAP: &[&[i32]] = &[&[0, 1], &[2, 0], &[1, 2]];
@@ -114,23 +114,6 @@ fn a_leader_finds_the_partitions_of_a_gap_within_seconds() {
         cluster.finish_start();
         let (_, took) = timed(|| take(&mut stream, 8));
         assert!(took < seconds(10), "{took:?}");
-    });
-}
-
-#[test]
-fn a_gap_fails_the_start_of_a_job_at_once() {
-    simulate(|| {
-        let cluster = starting(WITH_GAP, StartPhase::OwnPartitions);
-        let connector = connect(without_zookeeper(&cluster).stop_at_end(true));
-        let (errors, took) = timed(|| {
-            let lookup = connector.describe_topics(TOPIC).unwrap_err();
-            [lookup, connector.create_message_stream(TOPIC).unwrap_err()]
-        });
-        for error in errors {
-            assert!(error.is_retriable(), "{error}");
-            assert_eq!(error.to_string(), "no leader of orders/1 is known");
-        }
-        assert!(took < seconds(1), "{took:?}");
     });
 }
 
@@ -337,14 +320,14 @@ fn cluster(version: BrokerVersion, replicas: &[&[i32]]) -> SimulatedCluster {
 }
 
 /// Returns a cluster of which only broker 0 runs.
-fn starting(replicas: &[&[i32]], phase: StartPhase) -> SimulatedCluster {
+pub(super) fn starting(replicas: &[&[i32]], phase: StartPhase) -> SimulatedCluster {
     let cluster = cluster(V4_4, replicas);
     cluster.cut_power();
     cluster.start_alone(0, phase);
     cluster
 }
 
-fn without_zookeeper(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+pub(super) fn without_zookeeper(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
     let servers = cluster.bootstrap()[0].to_string();
     ConsumerConfigBuilder::default()
         .group_id(GROUP)
@@ -366,6 +349,6 @@ fn lose_two_brokers(cluster: &SimulatedCluster) {
 }
 
 /// Counts the messages of a job that must succeed.
-fn count(stream: MessageStream) -> usize {
+pub(super) fn count(stream: MessageStream) -> usize {
     stream.map(Result::unwrap).count()
 }

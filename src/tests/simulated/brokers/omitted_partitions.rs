@@ -1,0 +1,145 @@
+//! Jobs, lookups and resets that begin while the partition numbers have a gap. Broker 0 lists the partitions 0 and 3.
+
+use super::starting_clusters::{PHASE, WITH_GAP, count, starting, without_zookeeper};
+use crate::job::SHORTEST_GAP_WAIT;
+use crate::protocol::FullMetadata;
+use crate::tests::kit::old_logs::system_time;
+use crate::tests::kit::*;
+use crate::tests::logged_warnings::warnings_of;
+use crate::tests::simulator::{StartPhase, edit_responses};
+use crate::{Error, TopicFilter, TopicScan};
+
+const WAITING: &str = "the brokers omit orders/1, as they do at their start; waiting";
+const CONTINUING: &str = "continuing without orders/1";
+
+#[test]
+fn a_job_and_a_lookup_wait_until_the_gap_closes() {
+    let log = warnings_of(|| {
+        simulate(|| {
+            let cluster = with_gap();
+            let [job, other] = [0; 2].map(|_| connect(job_config(&cluster)));
+            let reader = spawn(move || count(job.create_message_stream(TOPIC).unwrap()));
+            let lookup = spawn(move || other.describe_topics(TOPIC).unwrap());
+            sleep(SHORTEST_GAP_WAIT - seconds(2));
+            cluster.finish_start();
+            assert_eq!(reader.join().unwrap(), 12);
+            assert_eq!(lookup.join().unwrap()[TOPIC].partitions.len(), 6);
+        });
+    });
+    assert!(log.contains(WAITING) && !log.contains(CONTINUING), "{log}");
+}
+
+#[test]
+fn a_filter_gets_the_topics_that_appear_during_the_wait() {
+    simulate(|| {
+        let cluster = with_gap();
+        cluster.create_assigned_topic("other", &[vec![2]]).unwrap();
+        cluster.produce("other", 0, ["0"]).unwrap();
+        let connector = connect(job_config(&cluster));
+        let reader = spawn(move || {
+            let filter = TopicFilter::whitelist("o.*").unwrap();
+            let streams = connector.create_message_streams_by_filter(&filter, 1);
+            count(streams.unwrap().remove(0))
+        });
+        sleep(PHASE);
+        cluster.finish_start();
+        assert_eq!(reader.join().unwrap(), 13);
+    });
+}
+
+#[test]
+fn a_lasting_gap_delays_a_connector_once() {
+    for (stop_wait, limit) in [(seconds(5), SHORTEST_GAP_WAIT), (seconds(90), seconds(90))] {
+        println!("stop.wait.ms: {stop_wait:?}");
+        let log = warnings_of(|| {
+            simulate(move || {
+                let cluster = with_gap();
+                let connector = connect(job_config(&cluster).stop_wait(stop_wait));
+                let (topics, took) = timed(|| connector.describe_topics(TOPIC).unwrap());
+                assert_eq!(topics[TOPIC].partitions, [orders(0), orders(3)]);
+                assert!((limit..limit + seconds(1)).contains(&took), "{took:?}");
+                let (stream, took) = timed(|| connector.create_message_stream(TOPIC).unwrap());
+                assert!(took < seconds(10), "{took:?}");
+                assert_eq!(count(stream), 4);
+            });
+        });
+        assert!(log.contains(CONTINUING), "{log}");
+        assert!(
+            log.contains("start its broker, or exclude the topic"),
+            "{log}"
+        );
+    }
+}
+
+#[test]
+fn a_shutdown_or_a_time_limit_fails_the_wait() {
+    type Ending = fn(&ConsumerConnector);
+    let rows: [(&str, Ending); 2] = [
+        ("a shutdown", ConsumerConnector::shutdown),
+        ("a time limit", |it| it.stop_after(seconds(1)).unwrap()),
+    ];
+    for (label, end) in rows {
+        println!("{label}");
+        simulate(move || {
+            let cluster = with_gap();
+            let connector = connect(job_config(&cluster));
+            let (job, other) = (connector.clone(), connector.clone());
+            let start = spawn(move || job.create_message_stream(TOPIC).unwrap_err());
+            let lookup = spawn(move || other.describe_topics(TOPIC).unwrap_err());
+            sleep(PHASE);
+            let (errors, took) = timed(|| {
+                end(&connector);
+                [start, lookup].map(|it| it.join().unwrap())
+            });
+            assert!(
+                matches!(errors, [Error::Closed, Error::Closed]),
+                "{errors:?}"
+            );
+            assert!(took < seconds(2), "{took:?}");
+        });
+    }
+}
+
+#[test]
+fn a_reader_of_ranges_never_waits() {
+    simulate(|| {
+        let cluster = with_gap();
+        let config = without_zookeeper(&cluster).build().unwrap();
+        let connector = ConsumerConnector::connect_without_group(config).unwrap();
+        let ((), took) = timed(|| {
+            let streams = connector.create_message_streams_for_ranges([(orders(3), 0..2)], 1);
+            connector.describe_topics(TOPIC).unwrap();
+            assert_eq!(count(streams.unwrap().remove(0)), 2);
+        });
+        assert!(took < seconds(5), "{took:?}");
+    });
+}
+
+#[test]
+fn a_scan_outlasts_an_election_after_a_lasting_gap() {
+    simulate(|| {
+        let cluster = with_gap();
+        cluster.finish_start();
+        let _tap = edit_responses(|response: &mut FullMetadata| {
+            for topic in &mut response.basic.topics {
+                topic.partitions.retain(|it| it.partition != 1);
+            }
+        });
+        let config = without_zookeeper(&cluster).stop_wait(seconds(30));
+        let scan = TopicScan::new(TOPIC).since(system_time(0));
+        let reader = spawn(move || count(scan.open(config).unwrap()));
+        sleep(PHASE);
+        cluster.stop(2).unwrap();
+        sleep(SHORTEST_GAP_WAIT);
+        cluster.restart(2).unwrap();
+        assert_eq!(reader.join().unwrap(), 10);
+    });
+}
+
+fn with_gap() -> SimulatedCluster {
+    starting(WITH_GAP, StartPhase::OwnPartitions)
+}
+
+fn job_config(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    without_zookeeper(cluster).stop_at_end(true)
+}
