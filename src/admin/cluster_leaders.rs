@@ -14,7 +14,7 @@ use crate::net::{
     ForeignBroker, RegisteredBrokers, SimpleConsumerOptions, SyncProducer, SyncProducerOptions,
 };
 use crate::offsets::ZooKeeperDirectory;
-use crate::protocol::MetadataResponse;
+use crate::protocol::{FullMetadata, MetadataResponse};
 use crate::thread::{StopSignal, Stopper};
 use crate::zk::ZkClient;
 
@@ -83,7 +83,8 @@ impl ClusterLeaders {
     /// [`Error::Metadata`] if no broker of the cluster responds. The response contains the topic's error.
     pub fn topic_metadata(&self, topic: &str) -> Result<MetadataResponse, Error> {
         let never = Stopper::new();
-        self.find_or_create(topic, 0, Duration::MAX, &never.signal())
+        let full = self.find_or_create(topic, 0, Duration::MAX, &never.signal())?;
+        Ok(full.basic)
     }
 
     /// See [`ClusterMetadata::find_or_create`].
@@ -93,7 +94,7 @@ impl ClusterLeaders {
         known_partitions: usize,
         first_timeout: Duration,
         stop: &StopSignal,
-    ) -> Result<MetadataResponse, Error> {
+    ) -> Result<FullMetadata, Error> {
         self.metadata
             .find_or_create(topic, known_partitions, first_timeout, stop)
     }

@@ -1,10 +1,11 @@
 //! Sends a batch until the leaders have acknowledged all of it.
 
 use std::collections::{BTreeMap, HashSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{iter, mem};
 
 use crate::error::Error;
+use crate::producer::key_partitions::KeyPartitions;
 use crate::producer::message_batch::{EncodedSet, MessageBatch, SizeLimits};
 use crate::producer::send_deadline::SendDeadline;
 use crate::producer::send_failure::{FailureKind, SendFailure};
@@ -15,6 +16,12 @@ use crate::sync;
 
 /// Maximum bytes of a message set. The lowest default of `message.max.bytes` is 1,000,000.
 const LARGEST_SET: usize = 990_000;
+
+/// How long the first keys of a producer wait for a gap in the partition numbers to close.
+pub(crate) const GAP_WAIT: Duration = Duration::from_secs(3);
+
+/// The least time for a lookup at the end of a wait for partitions.
+const LAST_LOOKUP: Duration = Duration::from_secs(1);
 
 /// Sends one message set of each partition at a time. With more in flight, a retry would change the order.
 pub struct BatchSender {
@@ -83,6 +90,10 @@ impl BatchSender {
         batch: &mut MessageBatch<'_>,
         observer: &mut dyn SendObserver,
     ) -> Result<(), BatchError> {
+        if batch.hashes_keys() && !self.leaders.keys.is_used() {
+            self.leaders.keys.set_used();
+            self.await_gap(observer);
+        }
         let mut deadline = SendDeadline::new(sync::now(), self.timeout);
         // The known leaders may still work, so they keep half of the time.
         if self.leaders.is_stale(batch.keyless_total() > 0)
@@ -90,6 +101,7 @@ impl BatchSender {
         {
             log::debug!("cannot find the leaders: {}", error.chain());
         }
+        self.await_doubt(batch, &mut deadline, observer);
         batch.set_partitions(self.leaders.partitions(), self.leaders.keyless_partitions());
         let (mut retries, mut reported) = (0, HashSet::new());
         while !batch.is_empty() {
@@ -105,6 +117,7 @@ impl BatchSender {
                 return Err(BatchError::Failed(failure));
             }
             let lookup = self.leaders.refresh(deadline.remaining(sync::now())).err();
+            self.await_doubt(batch, &mut deadline, observer);
             // A request that the deadline ends at once would hide the cause of the failures.
             let remaining = deadline.remaining(sync::now());
             if remaining < BACKOFF {
@@ -118,14 +131,69 @@ impl BatchSender {
                     reported.insert(warning);
                 }
             }
-            // Only a removed partition moves messages, because a moved message could follow a later one.
-            let partitions = self.leaders.partitions();
-            if partitions.len() < batch.partitions().len() {
-                batch.set_partitions(partitions, self.leaders.keyless_partitions());
-            }
+            self.leave_removed_partitions(batch);
             retries += 1;
         }
         Ok(())
+    }
+
+    /// Moves messages only if a partition is removed, because a moved message could follow a later one.
+    fn leave_removed_partitions(&self, batch: &mut MessageBatch<'_>) {
+        let partitions = self.leaders.partitions();
+        // Keys keep a partition that the brokers omit, but other messages need not wait for it.
+        let mut keyless = batch.keyless_partitions().iter();
+        let is_omitted = keyless.any(|it| !self.leaders.is_listed(*it));
+        if is_omitted || partitions.len() < batch.partitions().len() {
+            batch.set_partitions(partitions, self.leaders.keyless_partitions());
+        }
+    }
+
+    /// Waits briefly for a gap in the partition numbers to close. A starting cluster leaves one, but it can also last.
+    fn await_gap(&mut self, observer: &dyn SendObserver) {
+        let end = sync::now() + GAP_WAIT;
+        self.refresh_while(|keys| keys.first_gap().is_some(), end, observer);
+        if let Some(omitted) = self.leaders.keys.first_gap() {
+            observer.warn(&format!(
+                "the brokers omit {}/{omitted}, so keys select among the listed partitions, \
+                 and move once the list is complete; start the missing brokers",
+                self.leaders.topic()
+            ));
+        }
+    }
+
+    /// Waits until a shorter list of partitions is believed or disproved, because keys have no partition until then.
+    ///
+    /// This uses up neither the timeout nor a retry. Otherwise a topic that is really smaller could fail the batch.
+    fn await_doubt(
+        &mut self,
+        batch: &MessageBatch<'_>,
+        deadline: &mut SendDeadline,
+        observer: &dyn SendObserver,
+    ) {
+        if batch.hashes_keys()
+            && let Some(end) = self.leaders.keys.doubt_end()
+        {
+            let began = sync::now();
+            self.refresh_while(|keys| keys.doubt_end().is_some(), end, observer);
+            deadline.postpone(sync::now() - began);
+        }
+    }
+
+    /// Requests the partitions while `is_unclear` holds. The last request begins after `end`.
+    fn refresh_while(
+        &mut self,
+        is_unclear: fn(&KeyPartitions) -> bool,
+        end: Instant,
+        observer: &dyn SendObserver,
+    ) {
+        let mut requested = sync::now();
+        while requested < end && is_unclear(&self.leaders.keys) && observer.pause(BACKOFF) {
+            requested = sync::now();
+            let limit = end.saturating_duration_since(requested).max(LAST_LOOKUP);
+            if let Err(error) = self.leaders.refresh(limit) {
+                log::debug!("cannot find the partitions: {}", error.chain());
+            }
+        }
     }
 
     /// Waits for the backoff. Returns `false` at the deadline, or if the observer ends the wait.
@@ -140,7 +208,7 @@ impl BatchSender {
         let Some(time) = self.leaders.throttle_time() else {
             return true;
         };
-        deadline.on_throttle(time);
+        deadline.postpone(time);
         observer.pause(time)
     }
 

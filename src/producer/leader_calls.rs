@@ -13,8 +13,7 @@ use crate::net::SyncProducer;
 use crate::producer::send_deadline::SendDeadline;
 use crate::producer::send_failure::SendFailure;
 use crate::protocol::{
-    MessageFormat, MetadataResponse, ProducePartition, ProduceRequest, ProduceResponse,
-    RequiredAcks,
+    FullMetadata, MessageFormat, ProducePartition, ProduceRequest, ProduceResponse, RequiredAcks,
 };
 use crate::sync;
 use crate::thread::{ShutdownableThread, StopSignal, Stopper};
@@ -87,7 +86,7 @@ pub(super) fn call_all(
             if response.partitions.iter().any(|it| it.error.is_none()) {
                 deadline.on_acknowledgement(sync::now());
             } else {
-                deadline.on_throttle(delay);
+                deadline.postpone(delay);
             }
         }
         replies.insert(leader, reply);
@@ -105,7 +104,7 @@ pub(super) fn request_metadata(
     topic: &str,
     known_partitions: usize,
     limit: Duration,
-) -> Option<Result<MetadataResponse, Error>> {
+) -> Option<Result<FullMetadata, Error>> {
     let (cluster, topic) = (Arc::clone(cluster), topic.to_owned());
     let (sender, receiver) = bounded(1);
     // A silent broker must leave time for the others.

@@ -131,6 +131,15 @@ impl<'a> MessageBatch<'a> {
         self.queues.is_empty() && self.keyless.messages.is_empty()
     }
 
+    /// Returns whether keys select partitions.
+    pub(super) fn hashes_keys(&self) -> bool {
+        self.has_keys && !self.store.format.has_fixed_partitions
+    }
+
+    pub(super) fn keyless_partitions(&self) -> &[i32] {
+        &self.keyless_partitions
+    }
+
     pub fn partitions(&self) -> &[i32] {
         &self.partitions
     }

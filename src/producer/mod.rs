@@ -12,6 +12,7 @@
 //! - `batch_sender`: sends a batch, with retries
 //! - `send_window`, `send_deadline`: limit the size of requests, and the time without an acknowledgement
 //! - `topic_leaders`: knows the leaders, and keeps a connection to each
+//! - `key_partitions`: keeps the partitions of keys while the brokers omit some
 //! - `leader_calls`: runs requests at the same time, and ends them at the deadline
 //! - `send_failure`: describes a failure, and decides whether a retry can help
 
@@ -21,6 +22,7 @@ mod batch_sender;
 pub mod for_kzc;
 #[doc(hidden)]
 mod input_message;
+mod key_partitions;
 mod leader_calls;
 #[doc(hidden)]
 mod message_batch;
@@ -34,6 +36,9 @@ mod send_window;
 #[doc(hidden)]
 mod topic_leaders;
 mod topic_producer;
+
+#[cfg(test)]
+pub(crate) use {batch_sender::GAP_WAIT, key_partitions::LONGEST_DOUBT};
 
 pub use outgoing_message::OutgoingMessage;
 pub use partitioner::Partitioner;

@@ -37,8 +37,8 @@ impl SendDeadline {
         self.end = now + self.timeout;
     }
 
-    /// Excludes the wait for a quota from the timeout.
-    pub(super) fn on_throttle(&mut self, time: Duration) {
+    /// Excludes a wait from the timeout, such as that for a quota.
+    pub(super) fn postpone(&mut self, time: Duration) {
         self.end += time;
     }
 }

@@ -9,12 +9,14 @@ use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::config::ConsumerConfig;
 use crate::error::{Error, ErrorCode};
 use crate::net::{SimpleConsumerOptions, SyncProducer};
+use crate::producer::key_partitions::KeyPartitions;
 use crate::producer::leader_calls::{LeaderCall, LeaderReply, call_all, request_metadata};
 use crate::producer::send_deadline::SendDeadline;
 use crate::producer::send_failure::{FailureKind, SendFailure};
-use crate::protocol::{MessageFormat, MessageSet, MetadataResponse, ProducePartition};
+use crate::protocol::{FullMetadata, MessageFormat, MessageSet, ProducePartition};
 use crate::sync;
 use crate::thread::Stopper;
+use crate::topics::TopicStamp;
 
 /// The pause before a retry.
 pub const BACKOFF: Duration = Duration::from_millis(250);
@@ -25,8 +27,8 @@ const SOCKET: Duration = Duration::from_secs(10);
 /// The idle time after which a connection is tested before it carries messages.
 const LONGEST_IDLE: Duration = Duration::from_secs(10);
 
-/// Maximum age of metadata in which a partition lacks its leader. No failure reveals that the leader has returned.
-const LEADERLESS_MAX_AGE: Duration = Duration::from_secs(10);
+/// Maximum age of metadata that lacks a partition or its leader. No failure reveals that either has returned.
+const INCOMPLETE_MAX_AGE: Duration = Duration::from_secs(10);
 
 /// Maximum number of lookups of a topic without partitions.
 const ATTEMPTS: usize = 60;
@@ -40,8 +42,10 @@ pub struct TopicLeaders {
     topic: String,
     client_id: String,
     cluster: Arc<ClusterLeaders>,
-    /// Leader of each partition. `None` while there is none.
+    /// Leader of each partition up to the last one that the brokers list. `None` while there is none.
     leaders: BTreeMap<i32, Option<BrokerAddress>>,
+    /// The same partitions, and the later ones that a starting cluster omits.
+    pub(super) keys: KeyPartitions,
     /// The time of the last request for metadata. `None` after a failure that new metadata can fix.
     refreshed: Option<Instant>,
     /// `metadata.max.age.ms`.
@@ -69,6 +73,7 @@ impl TopicLeaders {
             client_id: client_id.to_owned(),
             cluster: Arc::new(ClusterLeaders::connect_with(config, options)?),
             leaders: BTreeMap::new(),
+            keys: KeyPartitions::default(),
             refreshed: None,
             max_age: config.metadata_max_age(),
             connections: HashMap::new(),
@@ -83,16 +88,19 @@ impl TopicLeaders {
     /// In Kafka 0.10.2: `KafkaProducer.waitOnMetadata`.
     pub fn await_partitions(&mut self) -> Result<Option<ErrorCode>, Error> {
         let never = Stopper::new();
+        let stop = never.signal();
         for attempt in 1..=ATTEMPTS {
             self.refreshed = Some(sync::now());
-            let response = self.cluster.topic_metadata(&self.topic)?;
+            let response = self
+                .cluster
+                .find_or_create(&self.topic, 0, Duration::MAX, &stop)?;
             match self.update_leaders(response) {
                 None if !self.leaders.is_empty() => return Ok(None),
                 None | Some(ErrorCode::LeaderNotAvailable) => {}
                 Some(ErrorCode::UnknownTopicOrPartition) if attempt < CREATION_ATTEMPTS => {}
                 Some(code) => return Ok(Some(code)),
             }
-            never.signal().pause(BACKOFF);
+            stop.pause(BACKOFF);
         }
         Ok(Some(ErrorCode::LeaderNotAvailable))
     }
@@ -103,7 +111,12 @@ impl TopicLeaders {
 
     /// Returns all partitions in order.
     pub fn partitions(&self) -> Vec<i32> {
-        self.leaders.keys().copied().collect()
+        self.keys.numbers().collect()
+    }
+
+    /// Returns whether the brokers list this partition or a later one.
+    pub(super) fn is_listed(&self, partition: i32) -> bool {
+        self.leaders.contains_key(&partition)
     }
 
     /// Returns the partitions for messages without a key: those with a leader, or else all.
@@ -129,10 +142,14 @@ impl TopicLeaders {
 
     /// Returns whether the metadata is too old, or a request has failed since.
     ///
-    /// Only a producer that `has_keyless` messages avoids partitions, and needs to notice their return.
+    /// Only a producer that `has_keyless` messages avoids partitions without a leader, and needs to notice their
+    /// return. A producer of keys needs to notice the end of a gap, because its keys use the wrong partitions until then.
     pub(super) fn is_stale(&self, has_keyless: bool) -> bool {
-        let max_age = if has_keyless && self.leaders.values().any(Option::is_none) {
-            self.max_age.min(LEADERLESS_MAX_AGE)
+        let avoids_some = has_keyless && self.leaders.values().any(Option::is_none);
+        let omits_last = self.leaders.len() < self.keys.numbers().len();
+        let has_gap = self.keys.is_used() && self.keys.first_gap().is_some();
+        let max_age = if avoids_some || omits_last || has_gap {
+            self.max_age.min(INCOMPLETE_MAX_AGE)
         } else {
             self.max_age
         };
@@ -142,7 +159,8 @@ impl TopicLeaders {
 
     /// Requests the leaders from two brokers. Keeps the known ones if that takes longer than `limit`.
     pub fn refresh(&mut self, limit: Duration) -> Result<(), Error> {
-        let response = request_metadata(&self.cluster, &self.topic, self.leaders.len(), limit);
+        let known = self.keys.numbers().len();
+        let response = request_metadata(&self.cluster, &self.topic, known, limit);
         // Otherwise a request that outlasts `max_age` would precede every batch.
         self.refreshed = Some(sync::now());
         if let Some(response) = response {
@@ -219,7 +237,9 @@ impl TopicLeaders {
     }
 
     /// Returns the error code of the topic, if it has one.
-    fn update_leaders(&mut self, response: MetadataResponse) -> Option<ErrorCode> {
+    fn update_leaders(&mut self, full: FullMetadata) -> Option<ErrorCode> {
+        let stamp = TopicStamp::from(full.topic_ids.get(&self.topic).copied());
+        let response = full.basic;
         let brokers: HashMap<i32, BrokerAddress> = response
             .brokers
             .into_iter()
@@ -229,6 +249,8 @@ impl TopicLeaders {
         let Some(topic) = topics.find(|topic| topic.topic == self.topic) else {
             return Some(ErrorCode::UnknownTopicOrPartition);
         };
+        let live_brokers = Vec::from_iter(brokers.keys().copied());
+        self.keys.on_list(&topic, stamp, &live_brokers, sync::now());
         // A topic that is created again can have fewer partitions.
         if topic.error.is_none()
             && let Some(last) = topic.partitions.iter().map(|it| it.partition).max()

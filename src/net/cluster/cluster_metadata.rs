@@ -505,7 +505,7 @@ impl ClusterMetadata {
         known_partitions: usize,
         first_timeout: Duration,
         stop: &StopSignal,
-    ) -> Result<MetadataResponse, Error> {
+    ) -> Result<FullMetadata, Error> {
         let names = [topic.to_owned()];
         let has_shrunk = |response: &FullMetadata| {
             let mut topics = response.basic.topics.iter();
@@ -518,7 +518,7 @@ impl ClusterMetadata {
             ..MetadataQuery::new(&names, Confirmation::IfReachable)
         };
         let (_, full, _) = self.request(query, &CallEnd::at(stop))?;
-        Ok(full.basic)
+        Ok(full)
     }
 
     /// Returns the `topics` that an ACL hides. Only a request by name reveals them.

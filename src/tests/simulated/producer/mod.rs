@@ -2,6 +2,7 @@
 //!
 //! - `messages`: the content of the topic, and messages that it cannot store
 //! - `leaderless`: partitions without a leader
+//! - `starting_clusters`: keys while the brokers list fewer partitions
 //! - `faulty_brokers`: error codes, and responses that lack a part
 //! - `batch_sender`: the retries and the progress that `kzc produce` relies on
 //! - `timeouts`: outages, quotas and idle connections
@@ -16,4 +17,5 @@ mod leaderless;
 mod messages;
 mod random_faults;
 mod recipe;
+mod starting_clusters;
 mod timeouts;
