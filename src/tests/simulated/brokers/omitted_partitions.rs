@@ -7,7 +7,7 @@ use crate::tests::kit::old_logs::system_time;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulator::{StartPhase, edit_responses};
-use crate::{Error, TopicFilter, TopicScan};
+use crate::{Error, GroupAdmin, ResetPlan, ResetTarget, TopicFilter, TopicScan, TopicSelection};
 
 const WAITING: &str = "the brokers omit orders/1, as they do at their start; waiting";
 const CONTINUING: &str = "continuing without orders/1";
@@ -136,10 +136,41 @@ fn a_scan_outlasts_an_election_after_a_lasting_gap() {
     });
 }
 
+#[test]
+fn a_reset_names_the_gap_and_its_advice_completes_it() {
+    simulate(|| {
+        let cluster = with_gap();
+        let admin = GroupAdmin::connect(&without_zookeeper(&cluster).build().unwrap()).unwrap();
+        let partial = plan(&admin, "orders");
+        assert_eq!(
+            Vec::from_iter(partial.changes.keys()),
+            [&orders(0), &orders(3)]
+        );
+        let note = "the brokers omit orders/1, and perhaps later partitions, so their offsets stay; \
+                    once the cluster has started, reset only the omitted ones, with --topic orders:N";
+        assert_eq!(partial.notes, [note]);
+        assert_eq!(plan(&admin, "orders:0,3").notes, [""; 0]);
+        admin.reset(&partial).unwrap();
+
+        cluster.finish_start();
+        assert_eq!(plan(&admin, "orders").notes, [""; 0]);
+        admin.reset(&plan(&admin, "orders:1,2,4,5")).unwrap();
+        let connector = connect(job_config(&cluster).set("auto.offset.reset", "largest"));
+        assert_eq!(count(connector.create_message_stream(TOPIC).unwrap()), 12);
+    });
+}
+
 fn with_gap() -> SimulatedCluster {
     starting(WITH_GAP, StartPhase::OwnPartitions)
 }
 
 fn job_config(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
     without_zookeeper(cluster).stop_at_end(true)
+}
+
+/// Plans to reset a `selection`, as `--topic` has it, to the start of its logs.
+fn plan(admin: &GroupAdmin, selection: &str) -> ResetPlan {
+    let topics: [TopicSelection; 1] = [selection.parse().unwrap()];
+    let plan = admin.plan_reset_or_create(GROUP, &topics, &ResetTarget::Earliest, false);
+    plan.unwrap()
 }
