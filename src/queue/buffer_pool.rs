@@ -173,6 +173,17 @@ impl PooledBuffer {
         self
     }
 
+    /// Returns the bytes in which to search for leader epochs. Only record batches have one.
+    ///
+    /// A set in the formats before Kafka 0.11 has an entry for each message, so a search would slow down its fetcher.
+    pub(crate) fn possible_batches(&self) -> &[u8] {
+        if self.checked.excludes_batches(self.len()) {
+            &[]
+        } else {
+            self
+        }
+    }
+
     pub(crate) fn take_checked(&mut self) -> Checked {
         std::mem::take(&mut self.checked)
     }

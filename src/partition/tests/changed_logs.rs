@@ -193,6 +193,28 @@ fn a_commit_has_the_leader_epoch_of_the_message_before_it() {
 }
 
 #[test]
+fn batches_after_an_old_format_keep_their_epochs() {
+    // The next leader is asked where the last epoch ends. An earlier epoch ends before our position, like a truncated
+    // one. Without any epoch, we would not ask, and miss a real truncation.
+    let rollback = [batch(5, 3), old_message(6), batch(7, 4)];
+    let upgrade = [old_message(5), old_message(6), batch(7, 4)];
+    for (label, entries, first_epoch) in [
+        ("formats 2, 1 and 2", rollback, Some(3)),
+        ("formats 1 and 2", upgrade, None),
+    ] {
+        let mut state = PartitionState::new(Some(5));
+        assert!(state.on_messages(state.ticket().at(5), &entries.concat(), 8));
+        state.on_marks(Some(8), Some(5));
+        let epochs = [6, 8].map(|it| state.origin(it).leader_epoch);
+        assert_eq!(epochs, [first_epoch, Some(4)], "{label}");
+        state.on_new_leader();
+        let is_verified =
+            matches!(state.next(), Next::Verify(it) if it.last_epoch.leader_epoch == 4);
+        assert!(is_verified, "{label}");
+    }
+}
+
+#[test]
 fn a_stored_epoch_applies_to_no_other_message() {
     let mut state = stored_at_5_in_epoch_3();
     assert_eq!(state.origin(4).leader_epoch, None, "an earlier message");
@@ -230,6 +252,17 @@ fn in_topic_1(stored: Option<i64>) -> PartitionState {
 fn batch(offset: i64, leader_epoch: u8) -> Vec<u8> {
     let length_epoch_and_magic = [0, 0, 0, 49, 0, 0, 0, leader_epoch, 2];
     [&offset.to_be_bytes()[..], &length_epoch_and_magic, &[0; 44]].concat()
+}
+
+/// Returns an empty message of format 1.
+fn old_message(offset: i64) -> Vec<u8> {
+    let length_checksum_and_magic = [0, 0, 0, 22, 0, 0, 0, 0, 1];
+    [
+        &offset.to_be_bytes()[..],
+        &length_checksum_and_magic,
+        &[0; 17],
+    ]
+    .concat()
 }
 
 fn jumps(state: &mut PartitionState) -> Vec<(i64, i64, JumpCause)> {

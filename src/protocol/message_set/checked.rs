@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use crate::protocol::message_set::framing::FRAMING;
 use crate::protocol::message_set::legacy_record::header_size;
-use crate::protocol::message_set::outline::OuterEntry;
+use crate::protocol::message_set::outline::{BATCH, OuterEntry};
 use crate::protocol::message_set::raw_message::{RawMessage, Span, Visitor};
 use crate::protocol::message_set::timestamp::Timestamp;
 
@@ -23,6 +23,8 @@ pub(crate) struct Checked {
     /// The hints of the first entries, which have the same format.
     hints: Vec<Hint>,
     base: HintBase,
+    /// Whether a verified entry is a record batch.
+    has_batch: bool,
 }
 
 /// The memory of hints that were read. Reusing it avoids the page faults of a new allocation.
@@ -66,6 +68,11 @@ impl Checked {
     /// Frees the memory for further hints.
     pub(crate) fn shrink(&mut self) {
         self.hints.shrink_to_fit();
+    }
+
+    /// Whether the first `bytes` of the set are known to have no record batch.
+    pub(crate) fn excludes_batches(&self, bytes: usize) -> bool {
+        !self.has_batch && bytes <= self.end
     }
 
     /// Whether the entry at `position` has the correct checksum.
@@ -112,6 +119,7 @@ impl Checked {
     pub(super) fn verify(&mut self, entry: &OuterEntry<'_>) {
         if self.end == entry.position && entry.check().is_ok() {
             self.end = entry.end();
+            self.has_batch |= entry.magic() == BATCH;
         }
     }
 
