@@ -11,6 +11,7 @@ use rustix::process::Signal;
 
 use super::kzc;
 use super::running::Running;
+use crate::kit::old_logs::timed_message;
 use crate::kit::{KZC, KilledOnDrop, TOPIC, quick_cluster};
 use crate::support::{LIMIT, wait_until};
 
@@ -57,7 +58,7 @@ fn a_window_warns_of_a_partition_that_appears_during_its_wait() {
         ("--include o.*", add_topic, Some("other/0")),
     ];
     for (selection, change, omitted) in rows {
-        let (has_succeeded, stderr) = run_with_change(selection, change);
+        let (has_succeeded, _, stderr) = run_with_change(selection, change);
         assert!(has_succeeded, "{selection}: {stderr}");
         let warning = stderr.split_once("the run omits ");
         let named = warning.and_then(|(_, rest)| rest.split(',').next());
@@ -66,8 +67,63 @@ fn a_window_warns_of_a_partition_that_appears_during_its_wait() {
 }
 
 #[test]
+fn a_strict_window_fails_for_the_messages_of_a_late_partition() {
+    let strict = "--topic orders --fail-on-data-loss";
+    let earlier_end = "--topic orders --fail-on-data-loss --until-time 40m";
+    // The label, the options, the change, and whether the window lacks a message.
+    let rows: [(&str, &str, Change, bool); 6] = [
+        ("in the window", strict, |it| grow(it, Some(30)), true),
+        ("before the window", strict, |it| grow(it, Some(90)), false),
+        (
+            "after the window",
+            earlier_end,
+            |it| grow(it, Some(30)),
+            false,
+        ),
+        (
+            "after the run's start",
+            strict,
+            |it| grow(it, Some(0)),
+            false,
+        ),
+        ("no message", strict, |it| grow(it, None), false),
+        (
+            "not strict",
+            "--topic orders",
+            |it| grow(it, Some(30)),
+            false,
+        ),
+    ];
+    for (label, options, change, fails) in rows {
+        let (has_succeeded, stdout, stderr) = run_with_change(options, change);
+        assert_eq!(has_succeeded, !fails, "{label}: {stderr}");
+        assert!(
+            stderr.contains("the run omits orders/2"),
+            "{label}: {stderr}"
+        );
+        let is_named = stderr.contains("orders/2 is incomplete");
+        assert_eq!(is_named, fails, "{label}: {stderr}");
+        if options == strict {
+            assert_eq!(stdout.lines().count(), 2, "{label}");
+        }
+    }
+}
+
+#[test]
+fn a_strict_window_only_warns_if_a_late_partition_is_down() {
+    let options = "--include o.* --fail-on-data-loss --property stop.wait.ms=6000";
+    let (has_succeeded, stdout, stderr) = run_with_change(options, |cluster| {
+        cluster.create_assigned_topic("other", &[vec![2]]).unwrap();
+        cluster.stop(2).unwrap();
+    });
+    assert!(has_succeeded, "{stderr}");
+    assert!(stderr.contains("the run omits other/0"), "{stderr}");
+    assert_eq!(stdout.lines().count(), 2);
+}
+
+#[test]
 fn a_window_fails_if_its_topic_is_deleted_during_its_wait() {
-    let (has_succeeded, stderr) = run_with_change("--include o.*", |cluster| {
+    let (has_succeeded, _, stderr) = run_with_change("--include o.*", |cluster| {
         cluster.create_topic("other", 3, 1).unwrap();
         cluster.delete_topic(TOPIC).unwrap();
     });
@@ -199,9 +255,13 @@ fn a_missing_partition_is_not_blamed_on_its_leader() {
     assert!(!stderr.contains("no leader of few/1"), "{stderr}");
 }
 
-/// Starts two brokers. Each has one partition, whose only message is its number.
 fn cluster() -> EmbeddedCluster {
-    let builder = quick_cluster().version(BrokerVersion::V4_4).brokers(2);
+    with_brokers(2)
+}
+
+/// Starts a cluster whose first two brokers each have one partition. Its only message is its number.
+fn with_brokers(count: i32) -> EmbeddedCluster {
+    let builder = quick_cluster().version(BrokerVersion::V4_4).brokers(count);
     let cluster = builder.topic(TOPIC, 2, 1).start().unwrap();
     for partition in 0..2 {
         let value = partition.to_string();
@@ -228,22 +288,33 @@ fn with_dead_topic() -> EmbeddedCluster {
     cluster
 }
 
-/// Runs a window whose missing leader returns after `change`. Returns whether it has succeeded, and standard error.
-fn run_with_change(selection: &str, change: Change) -> (bool, String) {
-    let cluster = cluster();
+/// Runs a window whose missing leader returns after `change`. Returns whether it has succeeded, and both outputs.
+fn run_with_change(options: &str, change: Change) -> (bool, String, String) {
+    let cluster = with_brokers(3);
     cluster.create_assigned_topic("one", &[vec![1]]).unwrap();
     cluster.stop(1).unwrap();
     let log = tempfile::NamedTempFile::new().unwrap();
     let stderr = || fs::read_to_string(&log).unwrap();
-    let words = line(&cluster, &format!("{selection} --from-time 1h {LONG_WAIT}"));
+    let words = line(&cluster, &format!("--from-time 1h {LONG_WAIT} {options}"));
     let mut command = Command::new(KZC);
     command.args(words.split(' ')).env_remove("RUST_LOG");
-    command.stdout(Stdio::null()).stderr(log.reopen().unwrap());
+    command.stdout(Stdio::piped()).stderr(log.reopen().unwrap());
     let mut run = Running(KilledOnDrop(command.spawn().unwrap()));
     wait_until(LIMIT, "the wait", || stderr().contains(RETRY));
     change(&cluster);
     cluster.restart(1).unwrap();
-    (run.end() == 0, stderr())
+    let lines = Vec::from_iter(run.lines().map(Result::unwrap));
+    (run.end() == 0, lines.join("\n"), stderr())
+}
+
+/// Adds partition 2, with one message if its age is given.
+fn grow(cluster: &EmbeddedCluster, minutes: Option<i64>) {
+    cluster.add_partitions(TOPIC, 3).unwrap();
+    if let Some(minutes) = minutes {
+        let time = jiff::Timestamp::now().as_millisecond() - minutes * 60_000;
+        let message = timed_message("2", time);
+        cluster.produce_messages(TOPIC, 2, [message]).unwrap();
+    }
 }
 
 fn start(cluster: &EmbeddedCluster, more: &str) -> Running {
