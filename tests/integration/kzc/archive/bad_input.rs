@@ -174,14 +174,12 @@ fn a_group_without_certain_offsets_starts_no_archive() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_topic_folder_on_another_mount_is_refused() {
-    use std::os::unix::fs::MetadataExt;
-
     let archive = Archive::new(V0_8_2, 1, 3);
     fs::create_dir(&archive.root).unwrap();
-    let device = |path: &str| fs::metadata(path).unwrap().dev();
-    let own = device(archive.root.to_str().unwrap());
-    let mut mounts = ["/dev/shm", env!("CARGO_TARGET_TMPDIR")].into_iter();
-    let other = tempfile::tempdir_in(mounts.find(|it| device(it) != own).unwrap()).unwrap();
-    symlink(other.path(), archive.root.join("orders")).unwrap();
-    archive.refuse(&[], 1, "is on another mount");
+    // A minimal system has no second mount for files, but each process may write to this folder of `/proc`.
+    symlink("/proc/self/fd", archive.root.join("orders")).unwrap();
+    let (status, _, stderr) = archive.run(&[]);
+    assert_eq!(status, 1, "{stderr}");
+    assert!(stderr.contains("is on another mount"), "{stderr}");
+    assert!(!archive.root.join("_kzc").exists());
 }
