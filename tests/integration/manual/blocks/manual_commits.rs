@@ -8,7 +8,7 @@ fn serve(mut stream: MessageStream, store: fn(&[Message]) -> Outcome) -> Outcome
     while stream.process_batch(Duration::from_secs(1), store)?.is_some() {
         // With `?`, a restart of ZooKeeper or of a broker would end the service.
         if let Err(error) = stream.commit() {
-            log::warn!("{error}");
+            eprintln!("{error}");
         }
     }
     Ok(())
