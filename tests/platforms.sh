@@ -5,6 +5,9 @@
 # - With the oldest supported Rust: kzc builds and starts, and all features compile, together and each alone.
 # - On emulated 64-bit ARM: kzc exchanges each codec and an archive with the x86 build, and uses TLS.
 # - Without the features that need a C compiler: the library compiles for macOS and Windows, and kzc for Apple's ARM.
+#
+# If you try Windows under Wine 8, Ctrl-C crashes a program with `shutdown_on_signals`, because Wine lacks the
+# `SIG_GET` that signal-hook uses.
 set -euo pipefail
 CDPATH="" cd "$(dirname "$0")/.."
 source tests/steps.sh
