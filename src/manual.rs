@@ -41,7 +41,7 @@ page!(drills, "drills.md");
 page!(guarantees, "guarantees.md");
 page!(guide, "guide.md");
 page!(jobs, "jobs.md");
-page!(kzc, "kzc.md");
+page!(kzc, "kzc.md", "top.svg");
 page!(labs, "labs.md");
 page!(losses, "reference/losses.md");
 page!(migration, "migration.md");

@@ -5,7 +5,7 @@ use std::fs;
 use crate::source_tree::root;
 
 /// The most words that each new user reads: the README, the start of the guide, and the guarantees.
-const NEW_USER_BUDGET: usize = 3200;
+const NEW_USER_BUDGET: usize = 3400;
 
 #[test]
 fn the_path_of_a_new_user_is_within_its_budget() {

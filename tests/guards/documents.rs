@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 
 use crate::source_tree::{Source, files, root, sources, without_visibility};
 use crate::violations::assert_none;
@@ -45,6 +46,48 @@ fn readme_program_handles_signals_and_lists_its_crates() {
         !manifest.contains("default_features"),
         "the README's program needs the default feature `signals`"
     );
+}
+
+#[test]
+fn short_loop_of_the_readme_is_a_part_of_its_program() {
+    let readme = fs::read_to_string(root().join("README.md")).unwrap();
+    let blocks = |kind| {
+        readme
+            .split("```")
+            .filter_map(move |it| it.strip_prefix(kind))
+    };
+    let program = blocks("rust,no_run\n").next().unwrap();
+    for excerpt in blocks("rust,ignore\n") {
+        let mut compiled = program.lines().map(str::trim);
+        for line in excerpt.lines().map(str::trim) {
+            assert!(
+                compiled.any(|it| it == line),
+                "no test compiles `{line}`; take the lines of the short loop from the README's program, in their order"
+            );
+        }
+    }
+}
+
+#[test]
+fn map_of_the_readme_links_each_name_to_its_file() {
+    let sources = sources();
+    let readme = fs::read_to_string(root().join("README.md")).unwrap();
+    let (_, rest) = readme.split_once("\n## How it works\n").unwrap();
+    let (section, _) = rest.split_once("\n## ").unwrap();
+    let links = Vec::from_iter(section.split("[`").skip(1));
+    assert!(!links.is_empty(), "the README has no map of the parts");
+    let mut violations = Vec::new();
+    for link in links {
+        let (name, rest) = link.split_once("`](").unwrap();
+        let (file, _) = rest.split_once(')').unwrap();
+        let source = sources
+            .iter()
+            .find(|it| Path::new("src").join(&it.path) == Path::new(file));
+        if !source.is_some_and(|it| declares(it, name)) {
+            violations.push(format!("README.md: {file} does not declare {name}"));
+        }
+    }
+    assert_none(&violations, "correct the name or its link");
 }
 
 #[test]
@@ -250,6 +293,14 @@ fn exists<'a>(name: &str, mut sources: impl Iterator<Item = &'a Source>) -> bool
         sources.any(|it| it.code.contains(&format!("\"{name}\"")))
     } else {
         true
+    }
+}
+
+/// Whether the file declares a struct, or a `Type::member`.
+fn declares(source: &Source, name: &str) -> bool {
+    match name.split_once("::") {
+        Some((owner, member)) => has_member(source, owner, member),
+        None => source.declared(&["struct "]).contains(&name),
     }
 }
 
