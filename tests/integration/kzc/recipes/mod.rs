@@ -1,7 +1,9 @@
 //! Runs the shell blocks of the manual on logs with a past.
 
+mod lost_end;
 mod old_topic;
 mod recipe;
+mod variants;
 
 use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
 
@@ -9,8 +11,18 @@ use crate::support::assert_none;
 use old_topic::{ALICE, ALL, DAY, FROM_DAY};
 use recipe::{Recipe, blocks, check};
 
-const PAGES: [&str; 7] = [README, KZC, JOBS, ARCHIVE, MIGRATION, TOUR, TROUBLESHOOTING];
+const PAGES: [&str; 8] = [
+    README,
+    GUARANTEES,
+    KZC,
+    JOBS,
+    ARCHIVE,
+    MIGRATION,
+    TOUR,
+    TROUBLESHOOTING,
+];
 const README: &str = "README.md";
+const GUARANTEES: &str = "docs/guarantees.md";
 const KZC: &str = "docs/kzc.md";
 const JOBS: &str = "docs/jobs.md";
 const ARCHIVE: &str = "docs/archive.md";
@@ -24,11 +36,11 @@ const NOT_RUN: [(&str, &str, &str); 8] = [
     (README, "--example threads", "installs packages; tests/run.sh runs the example"),
     (README, "tests/run.sh", "runs this test"),
     (README, "cargo install", "installs a program, and listens on fixed ports"),
+    (GUARANTEES, "reset-offsets", "needs a log that has lost its end; lost_end.rs runs it"),
     (KZC, "apt-get", "installs packages; tests/run.sh --all-brokers builds for that target"),
     (ARCHIVE, "from_base64", "needs DuckDB; real/manual_queries.rs runs it"),
     (ARCHIVE, "group by all", "needs DuckDB; real/manual_queries.rs runs it"),
     (ARCHIVE, "value::int", "needs DuckDB; real/manual_queries.rs runs it"),
-    (ARCHIVE, "rclone", "needs rclone and a bucket"),
 ];
 
 /// Starts a member of `readers`, and waits until it has committed the last message.
@@ -59,6 +71,19 @@ const KILLED_EXPORT: &str = "rm data/*
     kzc() { command kzc \"$@\" && kill $$; }
     export -f kzc
     bash recipe 2>mail || echo $?; grep -o 'export failed' mail; ls data";
+
+/// Replaces rclone by a function for which the bucket is the folder `bucket`.
+const RCLONE: &str = r#"rclone() {
+        local source=${*: -2:1} target=${*: -1}
+        mkdir -p "${target#s3:}" && cp -rf "$source/." "${target#s3:}"
+        [ "$1" = copy ] || find "$source" -type f -delete
+    }
+    export -f rclone"#;
+
+/// Runs the block while a file of the archive is cut, which must move nothing, and then restores that file.
+const CUT_FILE: &str = "file=$(ls data/kafka/orders/0-*); mv $file whole; head -c 20 whole >$file
+    bash recipe && exit 1
+    test ! -e bucket; mv -f whole $file";
 
 #[test]
 fn each_block_is_run_or_listed() {
@@ -257,6 +282,15 @@ fn archive() -> Vec<Recipe> {
             .before(ARCHIVED)
             .after("cut -d' ' -f1-3 out")
             .prints("verified 35 messages"),
+        // In the second night, the files of the first have moved.
+        Recipe::new(ARCHIVE, "rclone")
+            .on(&[V2_3])
+            .before(&format!("{ARCHIVED}; {RCLONE}; {CUT_FILE}"))
+            .after(&format!(
+                "echo 7 | kzc produce $CLUSTER --topic orders; {ARCHIVED} >&2; bash recipe >&2
+                find data/kafka/orders -type f; kzc archive bucket --print --topic orders | values"
+            ))
+            .prints(&format!("{ALL} 7")),
         Recipe::new(ARCHIVE, "--topic restored")
             .before(ARCHIVED)
             .after("read_all restored")

@@ -187,6 +187,17 @@ pub(super) fn block(page: &str, part: &str) -> String {
     found.remove(0)
 }
 
+/// Returns the first text in code font that begins with `start`, outside the blocks of a page.
+pub(super) fn quoted(page: &str, start: &str) -> String {
+    let text = read(page);
+    let prose = text.split("```").step_by(2);
+    let mut quotes = prose.flat_map(|it| it.split('`').skip(1).step_by(2));
+    let found = quotes.find(|it| it.starts_with(start));
+    found
+        .unwrap_or_else(|| panic!("{page} lacks `{start}`"))
+        .into()
+}
+
 /// Replaces the addresses and paths of a block by those of the test. Refuses a block that keeps one.
 fn localized(block: &str, version: BrokerVersion) -> String {
     let commands = block.split_once(NIGHTLY).map_or(block, |it| it.1);
