@@ -10,7 +10,7 @@
 //!
 //! - A message that does not fit `Order` or the type of a column goes to the table `dead_letters`, with a warning.
 //!   **A job still succeeds**, so watch that table: one wrong type can send every message there. After a correction,
-//!   rewind the group with `kzc groups reset-offsets`.
+//!   rewind the group with `kzc groups reset-offsets` and `--to-earliest`.
 //! - At a violated constraint, the program stores the earlier messages, fails, and names the message, such as 574 of
 //!   `orders/2`. Change the constraint. Or to skip the message, stop the group, and reset only that partition, with
 //!   `--topic orders:2 --to-offset 575`.

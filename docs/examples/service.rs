@@ -1,4 +1,4 @@
-//! A service on tokio: it handles up to 8 orders at a time, and retries a failed one.
+//! A service on tokio: by default it handles up to 8 orders at a time, and retries a failed one.
 //!
 //! A copy needs `cargo add env_logger log serde serde_json tokio -F serde/derive,tokio/full`. Its test needs the
 //! feature `embedded` of this crate.
@@ -32,7 +32,7 @@ fn main() -> Result<(), Failure> {
         return Err("usage: service PROPERTIES TOPIC".into());
     };
     let config = ConsumerConfig::builder()
-        // At most 8 tasks run at a time.
+        // By default, at most 8 tasks run at a time.
         .max_poll_records(8)
         .load(properties)?
         .auto_commit_enable(true)
