@@ -5,10 +5,10 @@
 //! [`stats`](crate::ConsumerConnector::stats) to [`prometheus_text`].
 //!
 //! With `fail.on.data.loss`, [possible losses](crate::manual::guarantees#known-and-possible-losses) have the log target
-//! `kafka_zk_consumer::events::possible_loss`. If one cause affects many partitions of a topic within a minute, only the
-//! first has a warning. The others are at level info, which `kzc -v` shows, and each has an event.
-//! [`StatsSnapshot::losses`] counts the expired, truncated and skipped messages of any consumer, once for each
-//! occurrence.
+//! `kafka_zk_consumer::events::possible_loss`.
+//!
+//! [`StatsSnapshot::losses`] counts each [known loss](crate::manual::losses#reported-losses) of any consumer once. **It
+//! can miss a truncated log**, so also watch the warnings.
 //!
 //! [`StatsSnapshot::possible_skips`] counts the warnings that a service with automatic commits has started without a
 //! valid offset: [`Event::BacklogSkipped`], [`Event::StoredEpochMissing`], and with `auto.offset.reset=largest`

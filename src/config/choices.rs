@@ -117,7 +117,7 @@ choices! {
         /// All messages, including those of aborted transactions.
         #[default]
         ReadUncommitted = "read_uncommitted",
-        /// Messages of committed transactions, up to the start of the first open one.
+        /// All messages except those of aborted transactions, up to the start of the first open one.
         ReadCommitted = "read_committed",
     }
 
@@ -135,13 +135,14 @@ choices! {
     OnBadMessage("on.bad.message") {
         /// The partition stays before the message until the application skips it or seeks.
         Fail = "fail",
-        /// The partition continues after the message.
+        /// The partition continues after the message, or after its whole batch.
         Skip = "skip",
     }
 
     /// Rule by which the threads of a group share partitions.
     ///
-    /// All members of a group must use the same rule, or they claim the same partitions. Nothing checks this.
+    /// All members of a group must use the same rule, or they claim the same partitions. In ZooKeeper, nothing checks
+    /// this.
     PartitionAssignmentStrategy("partition.assignment.strategy") {
         /// Assigns the partitions of each topic separately, in ranges of neighbors.
         Range = "range",

@@ -23,8 +23,8 @@ const ROUNDING_WAIT: Duration = Duration::from_millis(2);
 
 /// Reads whole topics or a time window once, without a group.
 ///
-/// Losses and stalled partitions end the stream with [`Incomplete`](crate::StreamError::Incomplete). Check each item,
-/// because `count()` counts errors too. The stream's `commit` stores nothing.
+/// Known losses and stalled partitions end the stream with [`Incomplete`](crate::StreamError::Incomplete). Check each
+/// item, because `count()` counts errors too. The stream's `commit` stores nothing.
 ///
 /// ```no_run
 /// # use kafka_zk_consumer::{ConsumerConfig, TopicScan};
@@ -67,15 +67,16 @@ impl TopicScan {
 
     /// [Ends](ConsumerConfigBuilder::stop_at_time) each partition before its first message of this time or later.
     ///
-    /// End consecutive windows well in the past, or use a group. A message that is stamped before this time, but
-    /// arrives after the scan, can be missing from the next window too.
+    /// End consecutive windows well in the past, or use a group with `auto.offset.reset=smallest`. A message that is
+    /// stamped before this time, but arrives after the scan, can be missing from the next window too.
     #[must_use]
     pub fn until(mut self, time: impl Into<SystemTime>) -> Self {
         self.until = Some(time.into());
         self
     }
 
-    /// Sets whether the stream fails if retention may have passed `since`. The default is `true`.
+    /// Sets whether the stream [usually fails](crate::manual::times#deleted-messages) if retention may have passed
+    /// `since`. The default is `true`.
     #[must_use]
     pub fn fail_on_data_loss(mut self, fails: bool) -> Self {
         self.fail_on_data_loss = fails;

@@ -6,6 +6,7 @@
 //! [`SimpleConsumer`] requests messages, offsets and metadata, and [`SyncProducer`] appends messages. Their requests
 //! and responses are in [`protocol`](crate::protocol). The caller finds the leader of a partition, and keeps the
 //! offsets. To follow leaders that move, use
+//! [`connect_without_group`](crate::ConsumerConnector::connect_without_group) with
 //! [`create_message_streams_for`](crate::ConsumerConnector::create_message_streams_for) instead.
 //!
 //! This program finds the leader of a partition, and reads its messages:
