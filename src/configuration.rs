@@ -19,7 +19,7 @@
 //! | `ssl.enabled.protocols`, `ssl.protocol` | the versions, and the highest one; only `TLSv1.2` and `TLSv1.3` are supported |
 //! | `ssl.cipher.suites` | IANA names; suites with CBC or without forward secrecy are ignored |
 //! | `enable.ssl.certificate.verification` | `false` is an error |
-//! | `sasl.mechanism` (`sasl.mechanisms`) | `PLAIN` (brokers from 0.10 on), `SCRAM-SHA-256` or `SCRAM-SHA-512` (0.10.2), `OAUTHBEARER` (2.0), `GSSAPI` (0.9); only `Krb5LoginModule` needs none |
+//! | `sasl.mechanism` (`sasl.mechanisms`) | `PLAIN` (brokers from 0.10 on), `SCRAM-SHA-256` or `SCRAM-SHA-512` (0.10.2), `OAUTHBEARER` (2.0), `GSSAPI` (0.9); required, unless the JAAS login is `Krb5LoginModule` |
 //! | `sasl.jaas.config` | one login module; `tokenauth="true"` selects a delegation token |
 //! | `sasl.username`, `sasl.password` | the same without JAAS |
 //! | `java.security.auth.login.config` | path or `file:` URL of a JAAS file with the sections `KafkaClient` and, with `zookeeper.connect`, `Client`; inline logins override it |

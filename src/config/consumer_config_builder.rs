@@ -181,7 +181,8 @@ impl ConsumerConfigBuilder {
 
     /// Returns the text of a property with its variables replaced, or `None` if it is not set.
     ///
-    /// `config.providers` lists the providers of variables. One with another name needs `config.providers.NAME.class`.
+    /// `config.providers` lists the providers of variables. One that is not named `file`, `directory` or `env` needs
+    /// `config.providers.NAME.class`.
     ///
     /// | variable | value | class | parameter after `config.providers.NAME.param.` |
     /// |---|---|---|---|

@@ -202,7 +202,7 @@ pub(super) fn reference() -> String {
     }
     let unsupported = unsupported.join(", ");
     page += &format!("| {unsupported} | not supported; a warning states the difference |\n");
-    page + "| others except those for security, such as `key.deserializer` | none |\n"
+    page + "| `key.deserializer`, and other keys that are neither on this page nor for security | none |\n"
 }
 
 #[cfg(test)]

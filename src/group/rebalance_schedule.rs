@@ -148,6 +148,9 @@ impl RebalanceSchedule {
     }
 
     /// Returns the number of refusals in a row, if they have used all retries and lasted `min_duration`.
+    ///
+    /// Refusals such as `RebalanceInProgress` count only in a job, and only once they have lasted both `stop.wait.ms`
+    /// and `session.timeout.ms` without another result.
     pub(super) fn lasting_refusals(&self, now: Instant, min_duration: Duration) -> Option<u32> {
         let refusals = self.pending.as_ref()?.refusals.as_ref()?;
         let has_lasted = now.saturating_duration_since(refusals.since) >= min_duration;

@@ -219,6 +219,8 @@ impl BrokerMember {
     }
 
     /// Returns whether a job has finished topics that other members may need.
+    ///
+    /// A named topic that an ACL hid at the start counts too, because the job has no ends there.
     pub(super) fn must_release(&self) -> bool {
         self.release.is_due(&self.delivery, &self.topic_count)
     }

@@ -213,6 +213,7 @@ impl Dialer {
         };
         // The probe has a second use. Before 0.10, a handshake without a login has no request, so only the caller's
         // request would show that an address is dead. That request may not be safe to repeat at the next address.
+        // An address that has worked gets no probe, so if it has died since, one request can still fail.
         let is_untested =
             !attempt.is_last && !self.has_login() && !address_order::has_worked(target);
         let needs_address_test = is_untested && version != V0_10;
