@@ -217,7 +217,8 @@ impl GroupDescription {
         let topics: BTreeSet<&str> = self.partitions.keys().map(TopicPartition::topic).collect();
         for topic in topics.into_iter().filter(|it| !self.is_active(it)) {
             notes.push(format!(
-                "no member reads {}, so totals exclude it; `kzc groups delete {} {}` deletes its offsets",
+                "no member reads {}, so totals exclude it; start its consumer, or if the group will never read it \
+                 again, delete its offsets with `kzc groups delete {} {}`",
                 encode_name(topic),
                 shell_group(&self.name),
                 shell_option("--topic", topic)

@@ -294,11 +294,14 @@ impl ConsumerConfigBuilder {
             );
         }
         for (key, hint) in [
-            ("bootstrap.servers", "group.coordination=kafka to use it"),
-            ("session.timeout.ms", "zookeeper.session.timeout.ms"),
+            (
+                "bootstrap.servers",
+                "remove it, or move the group as docs/migration.md#from-zookeeper-to-brokers shows",
+            ),
+            ("session.timeout.ms", "set zookeeper.session.timeout.ms"),
         ] {
             if self.get(key).is_some() {
-                log::warn!("property {key} has no effect on a group in ZooKeeper; set {hint}");
+                log::warn!("property {key} has no effect on a group in ZooKeeper; {hint}");
             }
         }
     }

@@ -166,7 +166,7 @@ impl fmt::Display for Shortfall {
             Self::Uncommitted(cause) => write!(f, "{COMMIT_FAILED}: {cause}"),
             Self::BadMessage(offset) => write!(f, "{BAD_MESSAGE} {offset} is damaged or too large"),
             Self::NoOffset => write!(f, "{NO_OFFSET}, and auto.offset.reset is none"),
-            Self::UnusableOffset => write!(f, "{UNUSABLE}; correct or delete its znode"),
+            Self::UnusableOffset => write!(f, "{UNUSABLE}; correct its znode"),
             Self::Expired => write!(f, "{LOST} a part of the range"),
             Self::Skipped(lost) => write!(
                 f,
@@ -176,7 +176,7 @@ impl fmt::Display for Shortfall {
             Self::Restarted(passed) => write!(
                 f,
                 "{LOST} the offset of the group, and the job has passed over {}; \
-                 to read them, run kzc groups reset-offsets --to-earliest",
+                 to read them, reset this partition with kzc groups reset-offsets and --to-earliest",
                 offsets(passed)
             ),
             Self::RetentionGap(lost) => write!(

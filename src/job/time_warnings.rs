@@ -149,7 +149,7 @@ impl TimeWarnings {
             log::warn!(
                 "the time window ended less than a minute ago, and {partition} has no later message; \
                  a message that a producer has stamped but not yet sent can be missing from this window \
-                 and from the next; end each window well in the past, or replace the start time by a group"
+                 and from the next; end each window well in the past"
             );
         }
     }

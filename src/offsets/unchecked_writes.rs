@@ -54,7 +54,8 @@ impl UncheckedWrites {
         }
         let undone = self.delete_late(&suspects, nodes).unwrap_or_else(|error| {
             log::warn!(
-                "offsets of a deleted topic may apply to a new one: {}; correct them with `kzc groups reset-offsets`",
+                "offsets of a deleted topic may apply to a new one: {}; once the topic exists again, \
+                 stop the group, and reset it with `kzc groups reset-offsets` and --to-earliest",
                 error.chain()
             );
             Vec::new()

@@ -209,7 +209,7 @@ impl OffsetStore for ZooKeeperOffsets {
                 self.context.stats.unusable_znodes.increment();
                 self.context.events.send(Event::UnusableZnode {
                     path: self.nodes.path_of(&partition),
-                    reason: format!("{reason}; correct or delete the znode, or seek"),
+                    reason: format!("{reason}; correct the znode, or seek"),
                 });
             }
             let known = KnownNode {

@@ -84,7 +84,8 @@ impl SendFailure {
             ErrorCode::MessageTooLarge => (
                 FailureKind::TooLarge,
                 Some(
-                    "raise max.message.bytes of the topic, or make the message smaller with compression",
+                    "raise max.message.bytes of the topic (before Kafka 0.10.1, first replica.fetch.max.bytes of the \
+                     brokers), or make the message smaller with compression",
                 ),
             ),
             ErrorCode::RecordListTooLarge => (FailureKind::TooLarge, None),

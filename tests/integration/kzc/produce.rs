@@ -276,8 +276,8 @@ fn rejected_line_reports_the_number_produced() {
             &large,
             [
                 "Produced a total of 0 messages",
-                "orders/0: MessageTooLarge (code 10); raise max.message.bytes of the topic, or make the message \
-                 smaller with --compression",
+                "orders/0: MessageTooLarge (code 10); raise max.message.bytes of the topic (before Kafka 0.10.1, \
+                 first replica.fetch.max.bytes of the brokers), or make the message smaller with --compression",
             ],
         ),
     ] {
