@@ -63,7 +63,8 @@ pub(crate) struct ProduceArguments {
 
     /// Text between the key and the value of each line
     ///
-    /// The key selects the partition. By default the messages have no key, and are spread evenly over the partitions.
+    /// The key selects the partition. By default the messages have no key, and rotate over the partitions, from the
+    /// first one in each run.
     #[arg(long, value_name = "SEPARATOR", value_parser = separator)]
     pub(crate) key_separator: Option<String>,
 

@@ -22,7 +22,10 @@ const KCAT_OPTIONS: [(&str, &str); 16] = [
     ("-e", "--exit-at-end"),
     ("-c", "--max-messages"),
     ("-f", "--print"),
-    ("-F", "--config"),
+    (
+        "-F",
+        "--config; kzc consume can then commit for the file's group.id, so remove that key from a copy of the file",
+    ),
     ("-G", "--group"),
     ("-J", "--json"),
     ("-K", "--key-separator, or --print key,value"),
@@ -78,6 +81,14 @@ fn kafka_tip(rejected: &str, words: &[&str]) -> Option<String> {
     }
     if name == "zkconnect" {
         return Some(format!("for {option}, use --zookeeper"));
+    }
+    if name == "security-protocol" && has_long_option(command, "property") {
+        return Some(format!(
+            "for {option}, use --property security.protocol=VALUE"
+        ));
+    }
+    if name == "consumer-timeout-ms" && has_long_option(command, "timeout-ms") {
+        return Some(format!("for {option}, use --timeout-ms"));
     }
     if name == "time" && command.get_name() == "topics" {
         return Some(OFFSET_SHELL_TIP.into());

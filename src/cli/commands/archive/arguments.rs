@@ -105,6 +105,7 @@ pub(crate) struct ArchiveArguments {
     /// A time as for kzc consume. Has no effect on topics that the folder already has.
     ///
     /// Before Kafka 0.10.1, or if messages have no timestamps, the run can begin a whole segment of the log too early.
+    /// It can then also miss that messages of that time have expired.
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time, help_heading = headings::POSITION)]
     pub(super) from_time: Option<i64>,
 

@@ -123,7 +123,7 @@ impl ConsoleConsumerOptions {
     pub(super) fn check(&self, group: Option<&str>) -> Result<(), ExitError> {
         if let Some(group) = group.filter(|_| self.delete_consumer_offsets) {
             return Err(ExitError::Usage(format!(
-                "--delete-consumer-offsets is not supported; run `kzc groups delete {} --execute` first",
+                "--delete-consumer-offsets is not supported; remove it, and run `kzc groups delete {} --execute` first",
                 shell_group(group)
             )));
         }

@@ -205,7 +205,9 @@ impl<'a> Consumption<'a> {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.end_output(),
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                let text = format!("{error}; to skip bad messages, pass --skip-message-on-error");
+                let text = format!(
+                    "{error}; check the deserializer or formatter; to skip such messages, pass --skip-message-on-error"
+                );
                 self.fail(ExitError::Runtime(text));
             }
             Err(error) => self.fail(standard_output::failure(&error)),
