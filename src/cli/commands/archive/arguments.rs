@@ -102,7 +102,8 @@ pub(crate) struct ArchiveArguments {
 
     /// Begin the first run at the first message of this time
     ///
-    /// A time as for kzc consume. Has no effect on topics that the folder already has.
+    /// A time as for kzc consume. The option has no effect on topics that the folder already has. It can apply to
+    /// topics that come later, so remove it after the first run.
     ///
     /// Before Kafka 0.10.1, or if messages have no timestamps, the run can begin a whole segment of the log too early.
     /// It can then also miss that messages of that time have expired.
@@ -111,7 +112,8 @@ pub(crate) struct ArchiveArguments {
 
     /// Begin the first run at the offsets of this group
     ///
-    /// The group is not changed. Has no effect on topics that the folder already has.
+    /// The group is not changed. The option has no effect on topics that the folder already has. It can apply to topics
+    /// that come later, so remove it after the first run.
     #[arg(long, value_name = "GROUP", conflicts_with = "from_time", help_heading = headings::POSITION)]
     pub(super) from_group: Option<String>,
 
@@ -124,7 +126,7 @@ pub(crate) struct ArchiveArguments {
     ///
     /// A run and --print ignore all names that no run could have written, such as your own
     /// `orders/2026-11.jsonl.gz`. --verify still reports that file, because it has no receipt and a query of the folder
-    /// reads it too; to exclude it, name it `_2026-11.jsonl.gz`.
+    /// reads it too, so keep it outside the archive.
     #[arg(long, group = "action", conflicts_with_all = OF_A_RUN, help_heading = headings::RESTORE)]
     pub(super) verify: bool,
 

@@ -11,7 +11,10 @@ use crate::cli::commands::archive::setback::Setback;
 const CREATED_AGAIN: &str = "the topic was deleted and created again";
 
 /// Ends the error for a topic whose log was replaced within its cluster.
-pub(super) const RESTART: &str = "archive it to a new folder, or start the topic again";
+pub(super) const RESTART: &str = "start the topic again";
+
+/// Advice for an archive that cannot continue. In a new folder, the start options would apply again, and skip messages.
+pub(super) const NEW_FOLDER: &str = "a new folder, without --from-time and --from-group";
 
 /// The identity of a log. Each part is `None` if it is unknown.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -53,7 +56,7 @@ impl LogMark {
             && before != now
         {
             return Err(Setback::Failed(format!(
-                "the archive belongs to cluster {before}, and this is cluster {now}; archive it to a new folder"
+                "the archive belongs to cluster {before}, and this is cluster {now}; archive it to {NEW_FOLDER}"
             )));
         }
         let is_other = is_other_topic(

@@ -20,6 +20,7 @@ use crate::cli::commands::archive::disk::Disk;
 use crate::cli::commands::archive::first_run::choose_starts;
 use crate::cli::commands::archive::folder::{chains, deletion_mark, folders, prepare_folder};
 use crate::cli::commands::archive::local_disk::LocalDisk;
+use crate::cli::commands::archive::log_mark::NEW_FOLDER;
 use crate::cli::commands::archive::receipt::LineOptions;
 use crate::cli::commands::archive::report::{RunReport, error_text, failure};
 use crate::cli::commands::archive::setback::Setback;
@@ -183,7 +184,7 @@ impl<'a> Preparation<'a> {
             if let Some(first) = of_receipts.chain([start.options]).find(|it| *it != ours) {
                 return Err(ExitError::Usage(format!(
                     "the archive of {} was begun with `{first}`, and this run has `{ours}`; \
-                     pass the same options, or use a new folder",
+                     pass the same options, or use {NEW_FOLDER}",
                     topic.name
                 )));
             }

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::cli::commands::archive::disk::Disk;
+use crate::cli::commands::archive::log_mark::NEW_FOLDER;
 
 const VERSION: u64 = 1;
 
@@ -39,15 +40,26 @@ pub(super) fn read_sealed<T: DeserializeOwned>(
     path: &Path,
 ) -> io::Result<Option<T>> {
     let parse = |bytes: Vec<u8>| {
-        let value = unseal(&String::from_utf8_lossy(&bytes));
+        let value = unseal(&String::from_utf8_lossy(&bytes), &cure_for(path));
         value.map_err(|reason| io::Error::other(format!("{} {reason}", path.display())))
     };
     disk.read(path)?.map(parse).transpose()
 }
 
-fn unseal<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+/// Returns the advice for a damaged or missing file.
+///
+/// A run file (`+N.start`) is not in the folders of a topic, so a restart of the topic does not repair it.
+pub(super) fn cure_for(path: &Path) -> String {
+    if path.extension().is_some_and(|it| it == "start") {
+        format!("restore it from a backup, or use {NEW_FOLDER}")
+    } else {
+        RESTORE.to_owned()
+    }
+}
+
+fn unseal<T: DeserializeOwned>(text: &str, cure: &str) -> Result<T, String> {
     let text = text.trim_start_matches('\u{feff}').trim();
-    let damaged = |reason: &dyn ToString| format!("is damaged: {}; {RESTORE}", reason.to_string());
+    let damaged = |reason: &dyn ToString| format!("is damaged: {}; {cure}", reason.to_string());
     let Versioned { version, value: () } = serde_json::from_str(text).map_err(|it| damaged(&it))?;
     if version > VERSION {
         return Err(format!(
@@ -85,7 +97,7 @@ mod tests {
         let checksum = crc32fast::hash(LINE.as_bytes());
         assert_eq!(line(), format!("{LINE},\"checksum\":{checksum}}}\n"));
         for text in [line(), format!("\u{feff}{}\r\n", line().trim())] {
-            assert_eq!(unseal(&text), Ok(Sample { range: 3..40 }));
+            assert_eq!(unseal(&text, RESTORE), Ok(Sample { range: 3..40 }));
         }
     }
 
@@ -96,7 +108,7 @@ mod tests {
             let mut bytes = line.clone().into_bytes();
             bytes[place] ^= 1;
             for text in [&*String::from_utf8_lossy(&bytes), &line[..place]] {
-                let error = unseal::<Sample>(text).unwrap_err();
+                let error = unseal::<Sample>(text, RESTORE).unwrap_err();
                 assert!(error.starts_with("is damaged"), "{text}: {error}");
             }
         }
@@ -104,7 +116,7 @@ mod tests {
 
     #[test]
     fn a_newer_version_is_not_called_damaged() {
-        let error = unseal::<Sample>("{\"version\":2,\"other\":[]}").unwrap_err();
+        let error = unseal::<Sample>("{\"version\":2,\"other\":[]}", RESTORE).unwrap_err();
         assert!(error.starts_with("has format version 2"), "{error}");
     }
 }

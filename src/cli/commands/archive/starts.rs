@@ -24,7 +24,7 @@ use crate::cli::commands::archive::disk::Disk;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::log_mark::LogMark;
 use crate::cli::commands::archive::receipt::LineOptions;
-use crate::cli::commands::archive::sealed::{RESTORE, read_sealed, seal};
+use crate::cli::commands::archive::sealed::{cure_for, read_sealed, seal};
 
 /// The name of each topic file.
 pub(super) const START: &str = "start";
@@ -145,9 +145,11 @@ impl Starts {
         if self.listed(topic).is_some() {
             return Ok(());
         }
+        let path = self.next_run_file_path();
         Err(io::Error::other(format!(
-            "{}, with the start of {topic}, is missing; {RESTORE}",
-            self.next_run_file_path().display()
+            "{}, with the start of {topic}, is missing; {}",
+            path.display(),
+            cure_for(&path)
         )))
     }
 

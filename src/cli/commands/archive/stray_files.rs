@@ -57,7 +57,8 @@ pub(super) fn refuse_stray_files<D: Disk + Clone>(
     lines.sort();
     lines.push(format!(
         "these files of topic {topic} are newer than {STATE}; restore a newer backup of {STATE}, or move them all out \
-         of the archive; a run then stores their messages again, so keep the files if it reports a loss"
+         of the archive and keep them, because a run stores again only what the log still has; omit --from-time and \
+         --from-group in that run"
     ));
     Err(io::Error::other(StrayFiles(lines.join("\n"))))
 }

@@ -12,6 +12,9 @@ use crate::random_jobs::{Tick, Verdict};
 /// Part of the warning about a deleted topic.
 const DELETED: &str = "was deleted, with any messages";
 
+/// The end of the error for a log that was truncated or replaced.
+const REPLACED: &str = "start the topic again\n";
+
 /// A topic, a partition and an offset.
 type Position<'a> = (&'a str, i32, i64);
 
@@ -84,7 +87,7 @@ impl<'a> Ledger<'a> {
             totals.successes += usize::from(it.status.success());
             totals.signalled += usize::from(it.is_signalled);
             totals.failed_writes += usize::from(it.stderr.contains("File too large"));
-            totals.replaced_logs += usize::from(it.stderr.contains("new folder"));
+            totals.replaced_logs += usize::from(it.stderr.contains(REPLACED));
             totals.right_runs += usize::from(self.must_succeed(it));
             totals.deleted_topics += usize::from(it.stderr.contains(DELETED));
         }
@@ -171,7 +174,7 @@ impl<'a> Ledger<'a> {
         let replaced = Vec::from_iter(deleted.filter(|it| *it < worker.ended));
         // A change during the run can also cause other errors, such as that of a missing topic.
         let is_explained = replaced.iter().any(|it| *it > worker.started)
-            || (!replaced.is_empty() && worker.stderr.contains("new folder"));
+            || (!replaced.is_empty() && worker.stderr.contains(REPLACED));
         let fault = match worker.status.code() {
             _ if worker.stderr.contains("panicked") => "has panicked",
             _ if worker.options.is_idle && has("lost") => "has reported an old loss",

@@ -43,7 +43,7 @@ fn a_topic_that_is_created_again_gets_no_further_file() {
         archive.add(0, LONG..LONG + new_messages);
         run.ends_with(1, "to start topic orders again");
         assert_eq!(archive.files().len(), files);
-        archive.refuse(&[], 1, "archive it to a new folder");
+        archive.refuse(&[], 1, "start the topic again\n");
     }
 }
 
