@@ -18,13 +18,14 @@ use crate::protocol::{FullMetadata, MetadataResponse};
 use crate::thread::{StopSignal, Stopper};
 use crate::zk::ZkClient;
 
-/// Finds the leaders in one cluster, and creates producers that write to no other.
+/// Finds the leaders in one cluster, and creates producers for them.
 ///
 /// A single [`SyncProducer`] trusts the broker at its address, even if that is cut off or belongs to another cluster.
 ///
 /// ```no_run
+/// use kafka_zk_consumer::ConsumerConfig;
+/// use kafka_zk_consumer::admin::ClusterLeaders;
 /// use kafka_zk_consumer::net::SyncProducerOptions;
-/// use kafka_zk_consumer::{ClusterLeaders, ConsumerConfig};
 ///
 /// let config = ConsumerConfig::from_properties_file("consumer.properties")?;
 /// let leaders = ClusterLeaders::connect(&config, SyncProducerOptions::default())?;
@@ -99,7 +100,9 @@ impl ClusterLeaders {
             .find_or_create(topic, known_partitions, first_timeout, stop)
     }
 
-    /// Creates an unconnected producer. Its calls fail with [`Error::Broker`] while `address` leads to another cluster.
+    /// Creates an unconnected producer.
+    ///
+    /// From Kafka 0.10.1 on, its calls fail with [`Error::Broker`] while `address` leads to another cluster.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! Derives the status and the rates of partitions from a series of descriptions.
+//! Derives the status and the rates of partitions from descriptions of one group, taken a few seconds apart.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};

@@ -162,7 +162,7 @@ impl ClusterBuilder {
 
     /// `log.retention.ms`: the time after the last write when a segment is deleted. Default: never.
     ///
-    /// Committed offsets are never deleted.
+    /// Unlike Kafka from 0.10.1 on, the brokers ignore the timestamps of messages. Committed offsets are never deleted.
     #[must_use]
     pub fn log_retention(mut self, time: Duration) -> Self {
         self.settings.log_retention_time = Some(time);

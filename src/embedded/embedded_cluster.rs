@@ -40,7 +40,7 @@ const TICK: Duration = Duration::from_millis(20);
 
 /// A Kafka cluster with ZooKeeper, on loopback ports of this process.
 ///
-/// Its methods cause the faults that a consumer must survive. They fail with [`Error::InvalidArgument`] for an unknown
+/// Its methods cause the faults that a consumer must survive. Most fail with [`Error::InvalidArgument`] for an unknown
 /// topic, partition or broker. Dropping the cluster stops all servers and deletes the data, unless
 /// [`data_dir`](ClusterBuilder::data_dir) is set.
 ///
@@ -197,7 +197,8 @@ impl EmbeddedCluster {
     ///
     /// # Errors
     ///
-    /// [`Error::Partition`] if there is no live leader, or replication times out.
+    /// [`Error::Partition`] if the partition is unknown or has no live leader, or if replication times out. From Kafka
+    /// 0.11 on, also if all messages together exceed [`message_max_bytes`](ClusterBuilder::message_max_bytes).
     pub fn produce<V: AsRef<[u8]>>(
         &self,
         topic: &str,
@@ -372,6 +373,9 @@ impl EmbeddedCluster {
     }
 
     /// Deletes a topic with all its messages.
+    ///
+    /// Committed offsets remain, but Kafka from 0.10.2 on deletes them unless they are in ZooKeeper. So a group that
+    /// passes a test here can skip messages there.
     pub fn delete_topic(&self, topic: &str) -> Result<(), Error> {
         self.controller.delete_topic(topic)
     }

@@ -53,15 +53,17 @@
 //!
 //! # Differences from Kafka
 //!
-//! Responses match recorded ones of 0.8.2 and 0.9.0, and the console tools of those versions work. So does `kcat`, which
-//! before 0.10 needs `-X api.version.request=false -X broker.version.fallback=0.8.2.2`.
+//! Responses match recorded ones of 0.8.2 and 0.9.0, and the console producer and consumer of those versions work. So
+//! does `kcat`, which before 0.10 needs `-X api.version.request=false -X broker.version.fallback=0.8.2.2`.
 //!
 //! - Followers do not fetch: an append reaches all replicas in sync at once, unless `set_replicating` holds one back.
 //!   That replica stays in sync until its broker dies.
 //! - Leadership does not return to the preferred replica, and unclean elections are off by default.
 //! - There is no compaction by key, and messages that are compressed three times over are errors.
-//! - Committed offsets remain when their topic is deleted.
-//! - Retention runs several times a second, and a quota throttles every response with messages but empties none.
+//! - Clients cannot delete topics, and create them only through `auto_create_topics`.
+//! - Committed offsets remain when their topic is deleted, so a group can skip messages on Kafka that it reads here.
+//! - Retention runs several times a second, and ignores the timestamps of messages.
+//! - A quota throttles every response with messages but empties none.
 //! - Idempotent producers, the default of Java and kafka-python, need version 4.4. The brokers do not drop repeated
 //!   batches, so a retry after a lost response stores the messages twice.
 //! - Only a test can write transactions, because there is no transaction coordinator for clients.

@@ -27,8 +27,9 @@ pub struct OutgoingMessage {
 impl OutgoingMessage {
     /// Creates a message with copies of `key` and `value`.
     ///
-    /// The key selects the partition. Messages without a key are spread evenly over the partitions with a leader,
-    /// or over all if none has one. If a leader fails after that choice, the call waits for its partition.
+    /// The key selects the partition. Messages without a key rotate over the partitions with a leader, from the first
+    /// one in each producer, or over all if none has a leader. If a leader fails after that choice, the call waits for
+    /// its partition.
     /// A message without a value deletes its key from a compacted topic.
     pub fn new(key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
         Self {

@@ -53,7 +53,10 @@ pub(super) fn probe(
     }
 }
 
-/// Whether `response` describes the topic in this version. The mock cluster of librdkafka gives it partitions.
+/// Whether `response` describes the topic in this version.
+///
+/// The mock cluster of librdkafka creates the topic `?` for the probe, and gives it partitions. That cluster also
+/// misreads LeaveGroup 3, so a member warns there that it cannot leave.
 fn has_layout(response: &[u8], version: i16) -> bool {
     let mut body = Reader::new(response);
     let topics = MetadataResponse::decode(version, &mut body).map(|it| it.topics);

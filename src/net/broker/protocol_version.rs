@@ -36,7 +36,7 @@ use crate::net::broker::cluster_identity::ClusterIdentity;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ProtocolVersion {
-    /// 0.8.0 to 3.9. All requests use version 0.
+    /// 0.8.0 to 3.9. Fetch and Produce use version 0.
     ///
     /// Newer brokers must convert their messages to the oldest format for it.
     V0_8,
@@ -50,9 +50,6 @@ pub enum ProtocolVersion {
     ///
     /// The client requests the metadata of an illegal topic once. The response shows whether the broker is 0.10.0 or
     /// later. An older one is treated as [`V0_8`](Self::V0_8).
-    ///
-    /// The mock cluster of librdkafka creates a topic `?` for this request. It also misreads LeaveGroup 3, so a member
-    /// warns there that it cannot leave.
     #[default]
     Probe,
 }

@@ -116,7 +116,7 @@ impl FoundOffset {
 pub(crate) fn warn_of_file_times(partitions: &[&TopicPartition]) {
     if !partitions.is_empty() {
         log::warn!(
-            "searching {} by time: {}; messages that retention has deleted may not be reported",
+            "searching {} by time: {}; messages that retention has deleted can go unreported",
             Truncated(partitions),
             FoundOffset::TOO_EARLY
         );
