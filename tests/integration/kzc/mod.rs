@@ -1,5 +1,7 @@
 //! The tool `kzc`, run as a separate process.
 
+#[cfg(all(target_os = "linux", feature = "zstd"))]
+mod advice;
 #[cfg(feature = "zstd")]
 mod archive;
 mod arguments;

@@ -1,0 +1,97 @@
+//! The summaries in `docs/examples/alerts.yml`. A row causes the fault, but Prometheus does not evaluate the rule.
+
+use super::scene::{EACH_STORAGE, Scene, Setup};
+use super::{Row, between, check};
+use crate::kit::*;
+
+const ALERTS: &str = include_str!("../../../../docs/examples/alerts.yml");
+const MIGRATION: &str = include_str!("../../../../docs/migration.md");
+
+const ROWS: &[Row] = &[
+    Row {
+        label: "all replicas are down",
+        setups: &[Setup::Replicated],
+        cause: |scene| {
+            scene.cluster.stop(0).unwrap();
+            scene.produce(0, 40..50);
+            scene.cluster.stop(1).unwrap();
+            summary("cannot reach the leader")
+        },
+        advice: "start its replicas, first the one that stopped last",
+        follow: |scene, _| {
+            scene.cluster.restart(1).unwrap();
+            scene.cluster.restart(0).unwrap();
+            scene.read("job")
+        },
+        delivers: 10..50,
+    },
+    Row {
+        label: "the brokers have moved to KRaft",
+        setups: &[Setup::Migrating],
+        cause: |_| summary("gets no metadata"),
+        advice: "after a move to KRaft, follow docs/migration.md#after-the-move-to-kraft",
+        follow: |scene, _| {
+            let section = between(MIGRATION, "## After the move to KRaft", "\n## ");
+            let copy = between(section, "```sh", "```");
+            scene.run(&copy.replace("$ZOOKEEPER", "$ZK"));
+            scene.read(
+                "sed -i \"s/^zookeeper.connect=.*/bootstrap.servers=$BROKERS/\" consumer.properties; job",
+            )
+        },
+        delivers: 10..40,
+    },
+    Row {
+        label: "retention has passed the offset of a service",
+        setups: EACH_STORAGE,
+        cause: |scene| {
+            scene.cluster.set_log_start(TOPIC, 0, 20).unwrap();
+            skip_to_the_end(scene);
+            summary("has lost messages")
+        },
+        advice: "stop the group, set auto.offset.reset=smallest, and reset that partition with \
+                 `kzc groups reset-offsets` and --to-earliest",
+        follow: reset_while_retention_continues,
+        delivers: 25..40,
+    },
+    Row {
+        label: "a service has no offset",
+        setups: EACH_STORAGE,
+        cause: |scene| {
+            scene.run("sed -i s/readers/renamed/ consumer.properties");
+            skip_to_the_end(scene);
+            summary("may have skipped messages")
+        },
+        advice: "stop the group, reset them with `kzc groups reset-offsets` and --to-earliest, \
+                 and set auto.offset.reset=smallest",
+        follow: reset_while_retention_continues,
+        delivers: 25..40,
+    },
+];
+
+#[test]
+fn advice_of_an_alert_loses_no_message() {
+    check(ROWS);
+}
+
+fn summary(part: &str) -> String {
+    let mut summaries = ALERTS.lines().filter(|it| it.contains("summary:"));
+    summaries.find(|it| it.contains(part)).unwrap().to_owned()
+}
+
+/// Runs a service whose group has no valid offset, until it has stored the end of the log.
+fn skip_to_the_end(scene: &mut Scene) {
+    scene.join(TOPIC);
+    scene.wait_for_position(40);
+    scene.leave();
+    assert_eq!(scene.run("job"), "");
+}
+
+/// The first messages expire between the reset and the restart, so the reset alone would skip to the end again.
+fn reset_while_retention_continues(scene: &mut Scene, _: &str) -> Vec<i64> {
+    scene.run(
+        "echo auto.offset.reset=smallest >>consumer.properties
+        kzc groups reset-offsets --config consumer.properties --topic orders:0 --to-earliest --execute",
+    );
+    scene.cluster.set_log_start(TOPIC, 0, 25).unwrap();
+    scene.read("consume --max-messages 15")
+}

@@ -1,0 +1,181 @@
+//! Errors, warnings and notes about a group.
+
+use super::scene::{EACH_STORAGE, Scene, Setup};
+use super::{Row, between, check};
+use crate::kit::*;
+use crate::support::ZooKeeperShell;
+
+const ZNODE: &str = "/consumers/readers/offsets/orders/0";
+
+const ROWS: &[Row] = &[
+    Row {
+        label: "remove an ignored bootstrap.servers",
+        setups: &[Setup::ZooKeeper, Setup::Kafka],
+        cause: add_bootstrap_servers,
+        advice: "bootstrap.servers has no effect on a group in ZooKeeper; remove it,",
+        follow: |scene, _| scene.read("sed -i /^bootstrap.servers/d consumer.properties; job"),
+        delivers: 15..40,
+    },
+    Row {
+        label: "move the group of an ignored bootstrap.servers",
+        setups: &[Setup::Migrating],
+        cause: add_bootstrap_servers,
+        advice: "or move the group as docs/migration.md#from-zookeeper-to-brokers shows",
+        follow: |scene, _| {
+            scene.read(
+                "printf '%s\\n' offsets.storage=kafka dual.commit.enabled=true >>consumer.properties
+                consume --max-messages 5
+                echo group.coordination=kafka >>consumer.properties
+                consume --max-messages 5
+                sed -i /^zookeeper.connect/d consumer.properties
+                job",
+            )
+        },
+        delivers: 15..40,
+    },
+    Row {
+        label: "a broker is too old to coordinate",
+        setups: &[Setup::Kafka],
+        cause: |scene| {
+            scene.fail("kzc consume --bootstrap-server $BROKERS --group readers --topic orders")
+        },
+        advice: "use zookeeper.connect (--zookeeper) instead of bootstrap.servers before Kafka 2.4, \
+                 with offsets.storage=kafka if the group has its offsets in Kafka",
+        follow: |scene, _| {
+            scene.read(
+                "kzc consume --zookeeper $ZK --group readers --topic orders --exit-at-end \
+                 --property offsets.storage=kafka",
+            )
+        },
+        delivers: 10..40,
+    },
+    Row {
+        label: "a znode is not a number",
+        setups: &[Setup::ZooKeeper],
+        cause: |scene| {
+            set_znode(scene, "1O");
+            scene.fail("job --property stop.wait.ms=200")
+        },
+        advice: "; correct its znode",
+        follow: |scene, _| {
+            set_znode(scene, "10");
+            scene.read("job")
+        },
+        delivers: 10..40,
+    },
+    Row {
+        label: "a job has passed over a log that has lost its end",
+        setups: &[Setup::ZooKeeper],
+        cause: |scene| {
+            scene.lose_the_end();
+            scene.fail("job --fail-on-data-loss")
+        },
+        advice: "to read them, reset this partition with kzc groups reset-offsets and --to-earliest",
+        follow: |scene, _| {
+            scene.read(
+                "kzc groups reset-offsets --config consumer.properties --topic orders:0 --to-earliest --execute >plan
+                job --fail-on-data-loss",
+            )
+        },
+        delivers: 0..40,
+    },
+    Row {
+        label: "a job has read only its share",
+        setups: EACH_STORAGE,
+        cause: |scene| {
+            scene.cluster.add_partitions(TOPIC, 2).unwrap();
+            scene.produce(1, 40..60);
+            scene.join(TOPIC);
+            scene.run("echo auto.commit.enable=false >>consumer.properties; job 2>&1")
+        },
+        advice: "if they are not workers of this job, use a new group with auto.offset.reset=smallest",
+        follow: |scene, _| scene.read("job --group new --property auto.offset.reset=smallest"),
+        delivers: 0..60,
+    },
+    Row {
+        label: "start the consumer of an unread topic",
+        setups: EACH_STORAGE,
+        cause: |scene| describe_with_reader_of(scene, "other"),
+        advice: "no member reads orders, so totals exclude it; start its consumer,",
+        follow: |scene, _| scene.read("job"),
+        delivers: 10..40,
+    },
+    Row {
+        label: "delete the offsets of an unread topic, and keep the others",
+        setups: EACH_STORAGE,
+        cause: |scene| describe_with_reader_of(scene, TOPIC),
+        advice: "if the group will never read it again, delete its offsets with `kzc groups delete",
+        follow: |scene, text| {
+            let command = between(text, "delete its offsets with `", "`");
+            scene.run(&format!("{command} --config consumer.properties --execute"));
+            let left = scene.run("kzc groups describe --config consumer.properties");
+            assert!(!left.contains("other"), "{left}");
+            scene.leave();
+            scene.read("job")
+        },
+        delivers: 10..40,
+    },
+    Row {
+        label: "kcat's -F with the file of a group",
+        setups: EACH_STORAGE,
+        cause: |scene| scene.fail("kzc consume -F consumer.properties --topic orders"),
+        advice: "use --config; kzc consume can then commit for the file's group.id, \
+                 so remove that key from a copy of the file",
+        follow: |scene, _| {
+            let look = "grep -v ^group.id consumer.properties >copy.properties
+                kzc consume --config copy.properties --topic orders --from-beginning --exit-at-end";
+            assert_eq!(scene.read(look).len(), 40);
+            scene.read("job")
+        },
+        delivers: 10..40,
+    },
+    Row {
+        label: "correct a wrong deserializer",
+        setups: EACH_STORAGE,
+        cause: |scene| scene.fail(WITH_DESERIALIZER),
+        advice: "; check the deserializer or formatter;",
+        follow: |scene, _| scene.read(&WITH_DESERIALIZER.replace("Long", "String")),
+        delivers: 10..40,
+    },
+    Row {
+        label: "skip only the messages that a deserializer rejects",
+        setups: &[Setup::ZooKeeper],
+        cause: |scene| {
+            let values = (40..50_i64).map(i64::to_be_bytes);
+            scene.cluster.produce(TOPIC, 0, values).unwrap();
+            scene.fail(WITH_DESERIALIZER)
+        },
+        advice: "to skip such messages, pass --skip-message-on-error",
+        follow: |scene, _| scene.read(&format!("{WITH_DESERIALIZER} --skip-message-on-error")),
+        delivers: 40..50,
+    },
+];
+
+const WITH_DESERIALIZER: &str =
+    "job --value-deserializer org.apache.kafka.common.serialization.LongDeserializer";
+
+#[test]
+fn advice_about_a_group_loses_no_message() {
+    check(ROWS);
+}
+
+/// Reads five messages with both addresses in the file.
+fn add_bootstrap_servers(scene: &mut Scene) -> String {
+    scene
+        .run("echo bootstrap.servers=$BROKERS >>consumer.properties; consume --max-messages 5 2>&1")
+}
+
+fn set_znode(scene: &Scene, data: &str) {
+    let shell = ZooKeeperShell::connect(&scene.cluster.connect_string());
+    shell.set(ZNODE, data).unwrap();
+}
+
+/// Gives the group an offset in the topic `other` too, and describes it while its only member reads `topic`.
+fn describe_with_reader_of(scene: &mut Scene, topic: &str) -> String {
+    scene.cluster.create_topic("other", 1, 1).unwrap();
+    scene.run(
+        "kzc groups reset-offsets --config consumer.properties --topic other --to-earliest --execute",
+    );
+    scene.join(topic);
+    scene.run("kzc groups describe --config consumer.properties 2>&1")
+}
