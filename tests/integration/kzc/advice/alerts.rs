@@ -17,7 +17,7 @@ const ROWS: &[Row] = &[
             scene.cluster.stop(1).unwrap();
             summary("cannot reach the leader")
         },
-        advice: "start its replicas, first the one that stopped last",
+        advice: "start its replicas, beginning with the last to stop",
         follow: |scene, _| {
             scene.cluster.restart(1).unwrap();
             scene.cluster.restart(0).unwrap();

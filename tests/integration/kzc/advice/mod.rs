@@ -24,7 +24,7 @@ struct Row {
     advice: &'static str,
     /// Does what the text advises, and returns the numbers of the messages that the user then gets.
     follow: fn(&mut Scene, &str) -> Vec<i64>,
-    /// All messages that the log still has, except those that the user had before.
+    /// The messages that the log still has, unless the user has read them, or has chosen to skip them.
     delivers: Range<i64>,
 }
 
