@@ -170,6 +170,8 @@ fn start_cluster(setup: Setup) -> EmbeddedCluster {
         .version(version)
         .brokers(brokers)
         .topic(TOPIC, 1, usize::try_from(brokers).unwrap())
+        // Otherwise the first commit to Kafka creates this topic, and waits a second before its retry.
+        .topic("__consumer_offsets", 1, 1)
         .unclean_leader_election(matches!(setup, Setup::Replicated))
         .group_initial_rebalance_delay(millis(0))
         .start()
