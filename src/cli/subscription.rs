@@ -52,10 +52,7 @@ impl Subscription {
                 )?
             }
             Self::Filter(filter, streams) if group == GroupMode::NoGroup => {
-                let found = left_out
-                    .wait
-                    .retry_listing(|| connector.describe_topics(filter))?;
-                let all = found.into_values().flat_map(|it| it.partitions).collect();
+                let all = left_out.list(connector, &filter.into())?;
                 connector.create_message_streams_for(
                     left_out.omit_unreachable(connector, all)?,
                     *streams,

@@ -236,7 +236,7 @@ impl LookupWait {
 
     /// As `retry`, but a successful `listing` uses none of the time.
     ///
-    /// It can wait at a gap for all of `stop.wait.ms`, and the scan could then not outlast an election.
+    /// A listing can wait at a gap for all of `stop.wait.ms`. Otherwise no time would be left for an election after it.
     fn retry_listing<T>(&mut self, listing: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
         let (began, found) = self.retry(|| Ok((sync::now(), listing()?)))?;
         self.began += sync::now() - began;

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 use crate::cluster::TopicPartition;
 use crate::topics::Sightings;
 
-/// The end of the wait can cause a success, so a short `stop.wait.ms` must not end it during a start.
+/// The least time that a run waits at a gap. It then continues without the omitted partitions, so a short
+/// `stop.wait.ms` must not end the wait while the cluster starts.
 pub(crate) const SHORTEST_GAP_WAIT: Duration = Duration::from_secs(60);
 
 /// The lists of partitions for whose gaps a connector has waited in vain.
@@ -20,6 +21,8 @@ pub(crate) struct LastingGaps(Sightings);
 /// One wait for a list of partitions without gaps.
 pub(super) struct GapWait {
     limit: Duration,
+    /// The time after which the caller prefers an error to a longer wait.
+    timeout: Duration,
     /// When the first gap was found.
     began: Option<Instant>,
     /// Whether the previous list had a gap.
@@ -32,15 +35,17 @@ pub(super) enum GapStep {
     UseList,
     BeginWait(Vec<TopicPartition>),
     KeepWaiting,
-    /// The gaps have just closed. A filter requests its topics before their partitions, so it may still lack some.
+    /// The gaps have just closed. A filter requests its topics before their partitions, so it may still lack topics.
     ListAgain,
     GiveUp(Vec<TopicPartition>),
+    TimeOut(TopicPartition),
 }
 
 impl GapWait {
-    pub(super) fn new(stop_wait: Duration) -> Self {
+    pub(super) fn new(stop_wait: Duration, timeout: Duration) -> Self {
         Self {
             limit: stop_wait.max(SHORTEST_GAP_WAIT),
+            timeout,
             began: None,
             had_gap: false,
         }
@@ -64,14 +69,18 @@ impl GapWait {
         if has_closed {
             return GapStep::ListAgain;
         }
-        if gaps.is_empty() {
+        let Some(omitted) = gaps.first() else {
             return GapStep::UseList;
+        };
+        let waited = self.began.map_or(Duration::ZERO, |began| now - began);
+        if waited >= self.timeout {
+            return GapStep::TimeOut(omitted.clone());
         }
-        let Some(began) = self.began else {
+        if self.began.is_none() {
             self.began = Some(now);
             return GapStep::BeginWait(gaps);
-        };
-        if now - began < self.limit {
+        }
+        if waited < self.limit {
             return GapStep::KeepWaiting;
         }
         lasting.0.extend(found.clone());
@@ -144,7 +153,7 @@ mod tests {
             ),
         ];
         for (label, stop_wait, listings) in rows {
-            let mut wait = GapWait::new(Duration::from_secs(stop_wait));
+            let mut wait = GapWait::new(Duration::from_secs(stop_wait), Duration::MAX);
             let (mut lasting, began) = (LastingGaps::default(), Instant::now());
             for (second, partitions, right) in listings {
                 let now = began + Duration::from_secs(second);
@@ -165,11 +174,12 @@ mod tests {
         for (label, between, right) in rows {
             let (found, now) = (listed("t", GAP), Instant::now());
             let mut lasting = LastingGaps::default();
-            let mut first = GapWait::new(Duration::ZERO);
+            let new_wait = || GapWait::new(Duration::ZERO, Duration::MAX);
+            let mut first = new_wait();
             first.on_list(&found, &mut lasting, now);
             first.on_list(&found, &mut lasting, now + SHORTEST_GAP_WAIT);
-            GapWait::new(Duration::ZERO).on_list(&between, &mut lasting, now);
-            let step = GapWait::new(Duration::ZERO).on_list(&found, &mut lasting, now);
+            new_wait().on_list(&between, &mut lasting, now);
+            let step = new_wait().on_list(&found, &mut lasting, now);
             assert_eq!(step, right, "{label}");
         }
     }

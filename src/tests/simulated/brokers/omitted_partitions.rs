@@ -101,6 +101,23 @@ fn a_shutdown_or_a_time_limit_fails_the_wait() {
 }
 
 #[test]
+fn a_lookup_with_a_timeout_fails_at_a_gap() {
+    for timeout in [seconds(0), seconds(2)] {
+        simulate(move || {
+            let cluster = with_gap();
+            let connector = connect(without_zookeeper(&cluster));
+            let (error, took) = timed(|| {
+                connector
+                    .describe_topics_within(TOPIC, timeout)
+                    .unwrap_err()
+            });
+            assert_eq!(error.to_string(), "no leader of orders/1 is known");
+            assert!((timeout..timeout + seconds(1)).contains(&took), "{took:?}");
+        });
+    }
+}
+
+#[test]
 fn a_reader_of_ranges_never_waits() {
     simulate(|| {
         let cluster = with_gap();
