@@ -13,6 +13,7 @@ use crate::producer::send_window::SendWindow;
 use crate::producer::topic_leaders::{BACKOFF, TopicLeaders};
 use crate::protocol::MessageFormat;
 use crate::sync;
+use crate::thread::Stopper;
 
 /// Maximum bytes of a message set. The lowest default of `message.max.bytes` is 1,000,000.
 const LARGEST_SET: usize = 990_000;
@@ -90,9 +91,9 @@ impl BatchSender {
         batch: &mut MessageBatch<'_>,
         observer: &mut dyn SendObserver,
     ) -> Result<(), BatchError> {
-        if batch.hashes_keys() && !self.leaders.keys.is_used() {
+        let has_first_keys = batch.hashes_keys() && !self.leaders.keys.is_used();
+        if has_first_keys {
             self.leaders.keys.set_used();
-            self.await_gap(observer);
         }
         let mut deadline = SendDeadline::new(sync::now(), self.timeout);
         // The known leaders may still work, so they keep half of the time.
@@ -101,7 +102,10 @@ impl BatchSender {
         {
             log::debug!("cannot find the leaders: {}", error.chain());
         }
-        self.await_doubt(batch, &mut deadline, observer);
+        if has_first_keys {
+            self.await_gap(&mut deadline, observer);
+        }
+        self.await_doubt(batch, &mut deadline);
         batch.set_partitions(self.leaders.partitions(), self.leaders.keyless_partitions());
         let (mut retries, mut reported) = (0, HashSet::new());
         while !batch.is_empty() {
@@ -117,7 +121,7 @@ impl BatchSender {
                 return Err(BatchError::Failed(failure));
             }
             let lookup = self.leaders.refresh(deadline.remaining(sync::now())).err();
-            self.await_doubt(batch, &mut deadline, observer);
+            self.await_doubt(batch, &mut deadline);
             // A request that the deadline ends at once would hide the cause of the failures.
             let remaining = deadline.remaining(sync::now());
             if remaining < BACKOFF {
@@ -140,7 +144,7 @@ impl BatchSender {
     /// Moves messages only if a partition is removed, because a moved message could follow a later one.
     fn leave_removed_partitions(&self, batch: &mut MessageBatch<'_>) {
         let partitions = self.leaders.partitions();
-        // Keys keep a partition that the brokers omit, but other messages need not wait for it.
+        // Keys keep the partitions after the last listed one, but other messages need not wait for them.
         let mut keyless = batch.keyless_partitions().iter();
         let is_omitted = keyless.any(|it| !self.leaders.is_listed(*it));
         if is_omitted || partitions.len() < batch.partitions().len() {
@@ -149,9 +153,9 @@ impl BatchSender {
     }
 
     /// Waits briefly for a gap in the partition numbers to close. A starting cluster leaves one, but it can also last.
-    fn await_gap(&mut self, observer: &dyn SendObserver) {
+    fn await_gap(&mut self, deadline: &mut SendDeadline, observer: &dyn SendObserver) {
         let end = sync::now() + GAP_WAIT;
-        self.refresh_while(|keys| keys.first_gap().is_some(), end, observer);
+        self.refresh_while(|keys| keys.first_gap().is_some(), end, deadline);
         if let Some(omitted) = self.leaders.keys.first_gap() {
             observer.warn(&format!(
                 "the brokers omit {}/{omitted}, so keys select among the listed partitions, \
@@ -162,38 +166,35 @@ impl BatchSender {
     }
 
     /// Waits until a shorter list of partitions is believed or disproved, because keys have no partition until then.
-    ///
-    /// This uses up neither the timeout nor a retry. Otherwise a topic that is really smaller could fail the batch.
-    fn await_doubt(
-        &mut self,
-        batch: &MessageBatch<'_>,
-        deadline: &mut SendDeadline,
-        observer: &dyn SendObserver,
-    ) {
+    fn await_doubt(&mut self, batch: &MessageBatch<'_>, deadline: &mut SendDeadline) {
         if batch.hashes_keys()
             && let Some(end) = self.leaders.keys.doubt_end()
         {
-            let began = sync::now();
-            self.refresh_while(|keys| keys.doubt_end().is_some(), end, observer);
-            deadline.postpone(sync::now() - began);
+            self.refresh_while(|keys| keys.doubt_end().is_some(), end, deadline);
         }
     }
 
     /// Requests the partitions while `is_unclear` holds. The last request begins after `end`.
+    ///
+    /// This uses up neither the timeout nor a retry, and the observer cannot interrupt it. Otherwise a topic that is
+    /// really smaller could fail the batch.
     fn refresh_while(
         &mut self,
         is_unclear: fn(&KeyPartitions) -> bool,
         end: Instant,
-        observer: &dyn SendObserver,
+        deadline: &mut SendDeadline,
     ) {
-        let mut requested = sync::now();
-        while requested < end && is_unclear(&self.leaders.keys) && observer.pause(BACKOFF) {
+        let began = sync::now();
+        let mut requested = began;
+        while requested < end && is_unclear(&self.leaders.keys) {
+            Stopper::new().signal().pause(BACKOFF);
             requested = sync::now();
             let limit = end.saturating_duration_since(requested).max(LAST_LOOKUP);
             if let Err(error) = self.leaders.refresh(limit) {
                 log::debug!("cannot find the partitions: {}", error.chain());
             }
         }
+        deadline.postpone(sync::now() - began);
     }
 
     /// Waits for the backoff. Returns `false` at the deadline, or if the observer ends the wait.

@@ -42,9 +42,9 @@ pub struct TopicLeaders {
     topic: String,
     client_id: String,
     cluster: Arc<ClusterLeaders>,
-    /// Leader of each partition up to the last one that the brokers list. `None` while there is none.
+    /// The last known leader of each partition, up to the last one that the brokers list. `None` while there is none.
     leaders: BTreeMap<i32, Option<BrokerAddress>>,
-    /// The same partitions, and the later ones that a starting cluster omits.
+    /// The partitions for keys, which include the later ones that a starting cluster omits.
     pub(super) keys: KeyPartitions,
     /// The time of the last request for metadata. `None` after a failure that new metadata can fix.
     refreshed: Option<Instant>,
@@ -114,7 +114,7 @@ impl TopicLeaders {
         self.keys.numbers().collect()
     }
 
-    /// Returns whether the brokers list this partition or a later one.
+    /// Returns whether the brokers have listed the partition, and still list it or a later one.
     pub(super) fn is_listed(&self, partition: i32) -> bool {
         self.leaders.contains_key(&partition)
     }

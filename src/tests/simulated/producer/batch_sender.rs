@@ -40,6 +40,41 @@ fn an_interrupt_during_a_quota_leaves_the_batch_unsent() {
     });
 }
 
+#[test]
+fn an_interrupt_does_not_fail_keys_whose_topic_is_smaller() {
+    simulate(|| {
+        let cluster = empty(modern().version(V2_3).brokers(2), 2);
+        let config = config(&cluster).metadata_max_age(seconds(1));
+        let mut leaders = TopicLeaders::connect(&config.build().unwrap(), TOPIC, "tool").unwrap();
+        leaders.await_partitions().unwrap();
+        let mut sender = BatchSender::new(leaders, LIMIT);
+        let mut progress = Progress {
+            is_interrupted: true,
+            acknowledged: 0,
+        };
+        sender.send(&mut keyed_batch(), &mut progress).unwrap();
+        cluster.delete_topic(TOPIC).unwrap();
+        cluster.stop(1).unwrap();
+        cluster.create_assigned_topic(TOPIC, &[vec![0]]).unwrap();
+        sleep(seconds(2));
+        sender.send(&mut keyed_batch(), &mut progress).unwrap();
+        assert_eq!(log_of(&cluster, 0), [0, 1]);
+    });
+}
+
+/// Returns one message for each of two partitions.
+fn keyed_batch() -> MessageBatch<'static> {
+    let mut batch = batch(0);
+    for number in [b"0", b"1"] {
+        batch.push(InputMessage {
+            key: Some(number.into()),
+            value: Some(number.into()),
+            ..InputMessage::default()
+        });
+    }
+    batch
+}
+
 fn sender(cluster: &EmbeddedCluster) -> BatchSender {
     let config = config(cluster).build().unwrap();
     let mut leaders = TopicLeaders::connect(&config, TOPIC, "tool").unwrap();

@@ -1,6 +1,7 @@
 //! Keys while the brokers list fewer partitions, because they start, or because the topic was created again.
 
 use crate::producer::{GAP_WAIT, LONGEST_DOUBT};
+use crate::protocol::FullMetadata;
 use crate::support::Random;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::search::seeds;
@@ -95,6 +96,27 @@ fn the_first_keys_wait_for_a_gap_to_close() {
 }
 
 #[test]
+fn the_first_keys_wait_at_a_gap_that_their_refresh_finds() {
+    simulate(|| {
+        let cluster = cluster(V4_4, &[0, 2, 1, 2]);
+        begin_start(&cluster);
+        let mut producer = without_zookeeper(&cluster);
+        cluster.finish_start();
+        let gap = edit_responses(|response: &mut FullMetadata| {
+            for topic in &mut response.basic.topics {
+                topic.partitions.retain(|it| it.partition % 2 == 0);
+            }
+        });
+        sleep(seconds(301));
+        let sending = spawn(move || producer.send(numbered(0..8)));
+        sleep(GAP_WAIT - seconds(1));
+        drop(gap);
+        sending.join().unwrap().unwrap();
+        assert_eq!(logs(&cluster), RIGHT_LOGS);
+    });
+}
+
+#[test]
 fn a_lasting_gap_delays_one_call_and_its_end_is_noticed() {
     let log = warnings_of(|| {
         simulate(|| {
@@ -116,7 +138,7 @@ fn a_lasting_gap_delays_one_call_and_its_end_is_noticed() {
 }
 
 #[test]
-fn messages_without_keys_wait_for_no_omitted_partition() {
+fn messages_without_keys_follow_a_short_list_at_once() {
     for (version, has_sent_keys) in [(V4_4, false), (V4_4, true), (V2_3, false), (V2_3, true)] {
         println!("{version:?}, after keys: {has_sent_keys}");
         simulate(move || {
