@@ -94,7 +94,11 @@ impl KeyPartitions {
         if brokers.any(|it| live.contains(it)) {
             return ListVerdict::Believed;
         }
-        let until = self.doubt_end.unwrap_or(now + LONGEST_DOUBT);
+        // If the producer was idle long after an earlier doubt, this list can come from another start.
+        let until = match self.doubt_end {
+            Some(end) if now < end + LONGEST_DOUBT => end,
+            _ => now + LONGEST_DOUBT,
+        };
         if now < until {
             ListVerdict::Doubted { until }
         } else {
@@ -122,7 +126,7 @@ mod tests {
     #[test]
     fn a_shorter_list_needs_evidence_or_time() {
         // The label, the two ids of the topic, the live brokers, and the responses. The id 0 is missing.
-        let rows: [(&str, [u128; 2], &[i32], &[Listing]); 8] = [
+        let rows: [(_, _, &[i32], &[Listing]); 9] = [
             ("the same id", [1, 1], &[0], &[(0, 1, 3), (999, 1, 3)]),
             ("an outdated broker", [1, 1], &[0, 1, 2], &[(0, 2, 3)]),
             ("another id", [1, 2], &[0], &[(0, 2, 2), (1, 1, 2)]),
@@ -134,6 +138,12 @@ mod tests {
                 [0, 0],
                 &[0],
                 &[(0, 1, 3), (9, 1, 3), (10, 1, 1)],
+            ),
+            (
+                "a later start",
+                [0, 0],
+                &[0],
+                &[(0, 1, 3), (99, 1, 3), (109, 1, 1)],
             ),
             (
                 "a second start",
