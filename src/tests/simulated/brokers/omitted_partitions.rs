@@ -72,6 +72,26 @@ fn a_lasting_gap_delays_a_connector_once() {
 }
 
 #[test]
+fn the_advice_after_a_slow_start_reads_the_omitted_messages() {
+    let log = warnings_of(|| {
+        simulate(|| {
+            let cluster = with_gap();
+            let run_job = || {
+                let connector = connect(job_config(&cluster).set("auto.offset.reset", "smallest"));
+                let messages = count(connector.create_message_stream(TOPIC).unwrap());
+                connector.shutdown();
+                messages
+            };
+            assert_eq!(run_job(), 4);
+            cluster.finish_start();
+            assert_eq!(run_job(), 8);
+        });
+    });
+    let advice = "run again, and give a group auto.offset.reset=smallest";
+    assert!(log.contains(advice), "{log}");
+}
+
+#[test]
 fn a_shutdown_or_a_time_limit_fails_the_wait() {
     type Ending = fn(&ConsumerConnector);
     let rows: [(&str, Ending); 2] = [
