@@ -37,7 +37,7 @@ mod send_window;
 mod topic_leaders;
 mod topic_producer;
 
-#[cfg(test)]
+#[cfg(all(test, feature = "embedded"))]
 pub(crate) use {batch_sender::GAP_WAIT, key_partitions::LONGEST_DOUBT};
 
 pub use outgoing_message::OutgoingMessage;
