@@ -31,6 +31,7 @@ mod every_broker;
 mod exactly_once;
 mod jvm_members;
 mod kraft_migration;
+mod lasting_gaps;
 mod manual_queries;
 mod moved_topics;
 mod power_cuts;
