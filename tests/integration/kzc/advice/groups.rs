@@ -37,14 +37,15 @@ const ROWS: &[Row] = &[
         label: "a broker is too old to coordinate",
         setups: &[Setup::Kafka],
         cause: |scene| {
+            set_znode(scene, "40");
             scene.fail("kzc consume --bootstrap-server $BROKERS --group readers --topic orders")
         },
         advice: "use zookeeper.connect (--zookeeper) instead of bootstrap.servers before Kafka 2.4, \
-                 with offsets.storage=kafka if the group has its offsets in Kafka",
+                 with offsets.storage=kafka and dual.commit.enabled=false if the group has its offsets in Kafka",
         follow: |scene, _| {
             scene.read(
                 "kzc consume --zookeeper $ZK --group readers --topic orders --exit-at-end \
-                 --property offsets.storage=kafka",
+                 --property offsets.storage=kafka --property dual.commit.enabled=false",
             )
         },
         delivers: 10..40,
@@ -167,7 +168,7 @@ fn add_bootstrap_servers(scene: &mut Scene) -> String {
 
 fn set_znode(scene: &Scene, data: &str) {
     let shell = ZooKeeperShell::connect(&scene.cluster.connect_string());
-    shell.set(ZNODE, data).unwrap();
+    shell.put(ZNODE, data).unwrap();
 }
 
 /// Gives the group an offset in the topic `other` too, and describes it while its only member reads `topic`.
