@@ -211,7 +211,8 @@ impl GroupDescription {
         let count = pairs.filter(|(left, right)| left != right).count();
         if count > 0 {
             notes.push(format!(
-                "ZooKeeper and Kafka differ in {count} of the offsets; the larger one counts"
+                "ZooKeeper and Kafka differ in {count} of the offsets; the larger one counts, \
+                 except for a member without dual commits"
             ));
         }
         let topics: BTreeSet<&str> = self.partitions.keys().map(TopicPartition::topic).collect();

@@ -51,6 +51,23 @@ const ROWS: &[Row] = &[
         delivers: 10..40,
     },
     Row {
+        label: "copy a group whose unused znode is larger",
+        setups: &[Setup::Kafka],
+        cause: |scene| {
+            set_znode(scene, "40");
+            scene.run("kzc groups export-offsets readers --config consumer.properties 2>&1")
+        },
+        advice: "ZooKeeper and Kafka differ",
+        follow: |scene, _| {
+            let page = include_str!("../../../../docs/kzc.md");
+            scene.run(between(page, "stop it, and first run `", "`"));
+            scene.run(between(page, "in the same cluster:\n\n```bash", "```"));
+            assert_eq!(scene.read("job").len(), 30);
+            scene.read("job --group copy")
+        },
+        delivers: 10..40,
+    },
+    Row {
         label: "a znode is not a number",
         setups: &[Setup::ZooKeeper],
         cause: |scene| {
