@@ -75,7 +75,7 @@ impl<'a> WaitReport<'a> {
         } else if has_offsets && self.settings.has_named_group() {
             return Some(format!(
                 "; group {} has offsets, where it continues even with --from-beginning; to read old messages, use \
-                 another --group, or kzc groups reset-offsets --to-earliest",
+                 a new --group with --from-beginning",
                 config.group_id()
             ));
         } else if config.auto_offset_reset() == AutoOffsetReset::Largest {

@@ -89,13 +89,35 @@ const ROWS: &[Row] = &[
             scene.fail("job --fail-on-data-loss")
         },
         advice: "to read them, reset this partition with kzc groups reset-offsets and --to-earliest",
-        follow: |scene, _| {
-            scene.read(
-                "kzc groups reset-offsets --config consumer.properties --topic orders:0 --to-earliest --execute >plan
-                job --fail-on-data-loss",
-            )
-        },
+        follow: |scene, _| reset_and_read(scene),
         delivers: 0..40,
+    },
+    Row {
+        label: "a group without an offset has passed over the backlog",
+        setups: EACH_STORAGE,
+        cause: |scene| scene.run("sed -i s/readers/new/ consumer.properties; job 2>&1"),
+        advice: "stop the group, and reset these partitions with kzc groups reset-offsets and --to-earliest",
+        follow: |scene, _| reset_and_read(scene),
+        delivers: 0..40,
+    },
+    Row {
+        label: "the leader lacks the stored epoch",
+        setups: &[Setup::Broker],
+        cause: |scene| {
+            let write_in_new_epoch = || {
+                scene.cluster.stop(0).unwrap();
+                scene.cluster.restart(0).unwrap();
+                scene.produce(0, 40..42);
+            };
+            write_in_new_epoch();
+            scene.run("job");
+            write_in_new_epoch();
+            scene.cluster.compact(TOPIC, 0, 40..42).unwrap();
+            scene.run("job 2>&1")
+        },
+        advice: "stop the group, and reset this partition with kzc groups reset-offsets and --to-earliest",
+        follow: |scene, _| reset_and_read(scene),
+        delivers: 0..42,
     },
     Row {
         label: "a job has read only its share",
@@ -181,6 +203,13 @@ fn advice_about_a_group_loses_no_message() {
 fn add_bootstrap_servers(scene: &mut Scene) -> String {
     scene
         .run("echo bootstrap.servers=$BROKERS >>consumer.properties; consume --max-messages 5 2>&1")
+}
+
+fn reset_and_read(scene: &Scene) -> Vec<i64> {
+    scene.read(
+        "kzc groups reset-offsets --config consumer.properties --topic orders:0 --to-earliest --execute >plan
+        job --fail-on-data-loss",
+    )
 }
 
 fn set_znode(scene: &Scene, data: &str) {
