@@ -87,7 +87,7 @@ fn the_advice_after_a_slow_start_reads_the_omitted_messages() {
             assert_eq!(run_job(), 8);
         });
     });
-    let advice = "run again, and give a group auto.offset.reset=smallest";
+    let advice = "run again, with auto.offset.reset=smallest if you use a group";
     assert!(log.contains(advice), "{log}");
 }
 

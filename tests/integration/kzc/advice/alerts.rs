@@ -17,7 +17,7 @@ const ROWS: &[Row] = &[
             scene.cluster.stop(1).unwrap();
             summary("cannot reach the leader")
         },
-        advice: "start its replicas, beginning with the last to stop",
+        advice: "start its replicas, beginning with the broker that stopped last",
         follow: |scene, _| {
             scene.cluster.restart(1).unwrap();
             scene.cluster.restart(0).unwrap();

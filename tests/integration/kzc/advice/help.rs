@@ -32,7 +32,7 @@ const ROWS: &[Row] = &[
             scene.cluster.set_log_start(TOPIC, 0, 20).unwrap();
             help(scene)
         },
-        advice: "Keep the option for later runs, because it also applies if retention has deleted the message",
+        advice: "Keep the option for later runs: if retention deletes unread messages",
         follow: |scene, _| scene.read("consume --from-beginning --max-messages 20"),
         delivers: 20..40,
     },
