@@ -21,8 +21,11 @@ const LARGEST_SET: usize = 990_000;
 /// How long the first keys of a producer wait for a gap in the partition numbers to close.
 pub(crate) const GAP_WAIT: Duration = Duration::from_secs(3);
 
-/// The least time for a lookup at the end of a wait for partitions.
-const LAST_LOOKUP: Duration = Duration::from_secs(1);
+/// The least time for a lookup during that wait. The keys are sent even if it fails.
+const GAP_LOOKUP: Duration = Duration::from_secs(1);
+
+/// The least time for a lookup during a doubt. Only a response ends the doubt, so this must suit a slow cluster.
+const DOUBT_LOOKUP: Duration = Duration::from_secs(6);
 
 /// Sends one message set of each partition at a time. With more in flight, a retry would change the order.
 pub struct BatchSender {
@@ -155,7 +158,7 @@ impl BatchSender {
     /// Waits briefly for a gap in the partition numbers to close. A starting cluster leaves one, but it can also last.
     fn await_gap(&mut self, deadline: &mut SendDeadline, observer: &dyn SendObserver) {
         let end = sync::now() + GAP_WAIT;
-        self.refresh_while(|keys| keys.first_gap().is_some(), end, deadline);
+        self.refresh_while(|keys| keys.first_gap().is_some(), end, GAP_LOOKUP, deadline);
         if let Some(omitted) = self.leaders.keys.first_gap() {
             observer.warn(&format!(
                 "the brokers omit {}/{omitted}, so keys select among the listed partitions, \
@@ -170,7 +173,12 @@ impl BatchSender {
         if batch.hashes_keys()
             && let Some(end) = self.leaders.keys.doubt_end()
         {
-            self.refresh_while(|keys| keys.doubt_end().is_some(), end, deadline);
+            self.refresh_while(
+                |keys| keys.doubt_end().is_some(),
+                end,
+                DOUBT_LOOKUP,
+                deadline,
+            );
         }
     }
 
@@ -182,6 +190,7 @@ impl BatchSender {
         &mut self,
         is_unclear: fn(&KeyPartitions) -> bool,
         end: Instant,
+        least_limit: Duration,
         deadline: &mut SendDeadline,
     ) {
         let began = sync::now();
@@ -189,7 +198,7 @@ impl BatchSender {
         while requested < end && is_unclear(&self.leaders.keys) {
             Stopper::new().signal().pause(BACKOFF);
             requested = sync::now();
-            let limit = end.saturating_duration_since(requested).max(LAST_LOOKUP);
+            let limit = end.saturating_duration_since(requested).max(least_limit);
             if let Err(error) = self.leaders.refresh(limit) {
                 log::debug!("cannot find the partitions: {}", error.chain());
             }

@@ -57,6 +57,8 @@ fn an_interrupt_does_not_fail_keys_whose_topic_is_smaller() {
         cluster.stop(1).unwrap();
         cluster.create_assigned_topic(TOPIC, &[vec![0]]).unwrap();
         sleep(seconds(2));
+        // No retry follows an interrupt, so even a slow lookup must end the doubt.
+        network(|it| it.round_trip = millis(400));
         sender.send(&mut keyed_batch(), &mut progress).unwrap();
         assert_eq!(log_of(&cluster, 0), [0, 1]);
     });
