@@ -33,6 +33,7 @@
 //! - 1.7.0: 68510149
 //! - 1.8.0: fdbe2f6c
 //! - 1.9.0: 24abf9bf
+//! - 1.9.1: f47ff7aa
 
 // Clippy does not treat shared helpers as test code.
 #![allow(
