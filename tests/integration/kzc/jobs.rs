@@ -506,9 +506,10 @@ fn from_beginning_at_the_end_is_explained_except_in_a_job() {
     let cluster = cluster_with_orders(1, 3);
     for _ in 0..2 {
         let (status, _, text) = run(&cluster, "consume", &JOB);
-        assert!(status == 0 && !text.contains("reset-offsets"), "{text}");
+        assert!(status == 0 && !text.contains("a new --group"), "{text}");
     }
-    Running::on(&cluster, "consume", &JOB[..3]).wait_for_error("reset-offsets");
+    Running::on(&cluster, "consume", &JOB[..3])
+        .wait_for_error("use a new --group with --from-beginning");
 }
 
 #[test]
