@@ -3,6 +3,7 @@
 use crate::protocol::OffsetTime;
 use crate::support::observe_log;
 use crate::sync::unix_millis;
+use crate::tests::kit::old_logs::{PRESENT, RECENT, timed_message};
 use crate::tests::kit::*;
 
 #[test]
@@ -67,12 +68,18 @@ fn a_reset_by_duration_warns_of_a_log_without_timestamps() {
 fn a_failed_check_names_each_unchecked_partition() {
     // The broker returns no messages, so the check fails at the first partition. The last one is empty, and needs none.
     simulate(|| {
-        let cluster = start(modern(), 7);
-        cluster.add_partitions(TOPIC, 8).unwrap();
+        let cluster = SimulatedCluster::start(modern().topic(TOPIC, 8, 1));
+        // Only a past time gets a check, and only a time after all messages needs no other fetch.
+        for partition in 0..7 {
+            let messages = RECENT.map(|time| timed_message("old", time));
+            cluster
+                .produce_messages(TOPIC, partition, messages)
+                .unwrap();
+        }
         let connector = connect(config(&cluster));
         sleep(seconds(10));
         cluster.set_emptied_fetches(0, &[Some(seconds(1))]);
-        let time = OffsetTime::Timestamp(unix_millis() - 1);
+        let time = OffsetTime::Timestamp(PRESENT);
         let lines = warnings_with("cannot check for messages without timestamps", || {
             connector
                 .offsets_for_times((0..8).map(|it| (orders(it), time)))
