@@ -144,7 +144,9 @@ impl BatchSender {
         Ok(())
     }
 
-    /// Moves messages only if a partition is removed, because a moved message could follow a later one.
+    /// Distributes the batch again if the brokers no longer list one of its partitions.
+    ///
+    /// No other change moves messages, because a moved message could arrive after a later one.
     fn leave_removed_partitions(&self, batch: &mut MessageBatch<'_>) {
         let partitions = self.leaders.partitions();
         // Keys keep the partitions after the last listed one, but other messages need not wait for them.

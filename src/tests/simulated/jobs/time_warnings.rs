@@ -69,7 +69,8 @@ fn a_failed_check_names_each_unchecked_partition() {
     // The broker returns no messages, so the check fails at the first partition. The last one is empty, and needs none.
     simulate(|| {
         let cluster = SimulatedCluster::start(modern().topic(TOPIC, 8, 1));
-        // Only a past time gets a check, and only a time after all messages needs no other fetch.
+        // The time of the lookup must be in the past, or there is no check. It must also follow all messages, or the
+        // lookup fetches one of them before the check, and fails there.
         for partition in 0..7 {
             let messages = RECENT.map(|time| timed_message("old", time));
             cluster
