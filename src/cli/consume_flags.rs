@@ -29,11 +29,15 @@ pub(crate) fn with_consume_flags(
         // no next run, so it must wait for the transaction.
         builder = builder.stop_await_transactions(true);
     }
-    // A run that starts after the newest message would have nothing before its end.
     let default = if has_end_time {
-        AutoOffsetReset::Smallest
+        // A run that starts after the newest message would have nothing before its end.
+        Some(AutoOffsetReset::Smallest)
+    } else if group == GroupMode::Named {
+        // The library warns of a skip only while the key is not set.
+        None
     } else {
-        AutoOffsetReset::Largest
+        // A temporary group is always new, so its start at the end needs no such warning.
+        Some(AutoOffsetReset::Largest)
     };
     builder = with_offset_reset(builder, common, start_flag(arguments), default)?;
     if arguments.from_time.is_some() || matches!(arguments.offset(), Some(OffsetArgument::Last(_)))
@@ -77,19 +81,19 @@ fn start_flag(arguments: &ConsumeArguments) -> Option<(AutoOffsetReset, &'static
     }
 }
 
-/// Sets `auto.offset.reset` to the `wanted` value of a flag. Without a flag, a missing key gets the `default`.
+/// Sets `auto.offset.reset` to the `wanted` value of a flag. Without a flag, a missing key gets the `default`, if any.
 ///
 /// A flag overrides the file. As in Kafka 1.1.1, it must not contradict `--property`.
 pub(crate) fn with_offset_reset(
     builder: ConsumerConfigBuilder,
     arguments: &CommonArguments,
     wanted: Option<(AutoOffsetReset, &str)>,
-    default: AutoOffsetReset,
+    default: Option<AutoOffsetReset>,
 ) -> Result<ConsumerConfigBuilder, ExitError> {
     let Some((choice, flag)) = wanted else {
-        return Ok(match builder.get(RESET) {
-            Some(_) => builder,
-            None => builder.auto_offset_reset(default),
+        return Ok(match (builder.get(RESET), default) {
+            (None, Some(default)) => builder.auto_offset_reset(default),
+            _ => builder,
         });
     };
     if arguments.properties.iter().any(|(key, _)| key == RESET)

@@ -107,7 +107,7 @@ impl Settings {
             builder,
             &arguments.common,
             wanted,
-            AutoOffsetReset::Smallest,
+            Some(AutoOffsetReset::Smallest),
         )?;
         if builder.get(TIMEOUT).is_none() {
             builder = builder.set(TIMEOUT, "1000");

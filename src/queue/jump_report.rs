@@ -1,4 +1,4 @@
-//! Sends the events for messages that partitions have skipped, or will deliver again.
+//! Reports the messages that partitions have skipped, or will deliver again.
 //!
 //! A partition only records such a move, because no event may be sent under its lock. There are two kinds:
 //!
@@ -8,15 +8,20 @@
 //!   `auto.offset.reset=largest`. `report_skipped` waits a moment, so that 100 partitions cause one warning.
 //!
 //! A commit calls both functions first. Once an offset after the skip is stored, no later run could detect the skip.
+//!
+//! The exception is a backlog that is only logged, because its group looks new. Such a group commits its starts at
+//! once, and its program may be about to seek, so a commit does not report that backlog. If the process dies after the
+//! commit, and within `REPORT_DELAY`, no line is logged.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::config::AutoOffsetReset;
 use crate::context::Context;
-use crate::events::Event;
+use crate::events::{BacklogText, Event};
 use crate::partition::{JumpCause, SkippedBacklog};
 use crate::queue::partition_topic_info::PartitionTopicInfo;
+use crate::thread::{HINT_WAIT, log_in_background};
 
 /// How long the report of a backlog waits for the lookups of other partitions, and for a seek that cancels it.
 const REPORT_DELAY: Duration = Duration::from_secs(1);
@@ -64,7 +69,10 @@ pub(crate) enum SkipOccasion {
     End,
 }
 
-/// Reports all unreported backlogs in one event, if the report of any of them is due.
+/// A partition, and a copy of its unreported backlog.
+type Unreported<'a> = (&'a Arc<PartitionTopicInfo>, SkippedBacklog);
+
+/// Reports all unreported backlogs in one event, if the report of any of them is due. Likewise for those of the log.
 pub(crate) fn report_skipped<'a>(
     infos: impl IntoIterator<Item = &'a Arc<PartitionTopicInfo>>,
     occasion: SkipOccasion,
@@ -73,30 +81,47 @@ pub(crate) fn report_skipped<'a>(
     if context.config.auto_offset_reset() != AutoOffsetReset::Largest {
         return;
     }
-    let mut unreported = Vec::new();
+    let mut for_event = Vec::new();
+    let mut for_log = Vec::new();
     let mut awaits_counts = false;
     for info in infos {
-        if let Some(start) = info.with_state(|state| state.first_start) {
-            awaits_counts |= start.needs_count();
-            if start.backlog.is_unreported() {
-                unreported.push((info, start.backlog));
-            }
+        let Some(start) = info.with_state(|state| state.first_start) else {
+            continue;
+        };
+        awaits_counts |= start.needs_count();
+        if !start.backlog.is_unreported() {
+            continue;
+        }
+        if start.backlog.is_log_only() {
+            for_log.push((info, start.backlog));
+        } else {
+            for_event.push((info, start.backlog));
         }
     }
-    let backlogs = unreported.iter().map(|(_, backlog)| backlog);
-    let urgent_since = backlogs.filter_map(SkippedBacklog::urgent_since).min();
-    let is_due = match occasion {
-        // While a partition still looks up its start, even a commit leaves the report to a later occasion.
-        SkipOccasion::Commit => urgent_since.is_some() && !awaits_counts,
-        SkipOccasion::Timer(now) => urgent_since.is_some_and(|since| since + REPORT_DELAY <= now),
-        SkipOccasion::End => true,
+    let (is_event_due, is_line_due) = match occasion {
+        // While a partition still looks up its start, even a commit leaves the event to a later occasion.
+        SkipOccasion::Commit => (urgent_since(&for_event).is_some() && !awaits_counts, false),
+        SkipOccasion::Timer(now) => (has_waited(&for_event, now), has_waited(&for_log, now)),
+        SkipOccasion::End => (true, true),
     };
-    if is_due {
-        send_backlogs(&unreported, context);
+    if is_event_due {
+        send_backlogs(&for_event, context);
+    }
+    if is_line_due {
+        log_backlogs(&for_log);
     }
 }
 
-fn send_backlogs(unreported: &[(&Arc<PartitionTopicInfo>, SkippedBacklog)], context: &Context) {
+fn urgent_since(unreported: &[Unreported<'_>]) -> Option<Instant> {
+    let backlogs = unreported.iter().map(|(_, backlog)| backlog);
+    backlogs.filter_map(SkippedBacklog::urgent_since).min()
+}
+
+fn has_waited(unreported: &[Unreported<'_>], now: Instant) -> bool {
+    urgent_since(unreported).is_some_and(|since| since + REPORT_DELAY <= now)
+}
+
+fn send_backlogs(unreported: &[Unreported<'_>], context: &Context) {
     let mut counts = Vec::new();
     for (info, _) in unreported {
         // Take the count under the lock, because a seek or the report of another thread may have outdated our copy.
@@ -110,4 +135,28 @@ fn send_backlogs(unreported: &[(&Arc<PartitionTopicInfo>, SkippedBacklog)], cont
         let event = Event::BacklogSkipped { counts };
         context.events.send_with_evidence(event, is_possible_loss);
     }
+}
+
+fn log_backlogs(unreported: &[Unreported<'_>]) {
+    let mut counts = Vec::new();
+    for (info, _) in unreported {
+        info.with_state(|state| {
+            let Some(first) = &mut state.first_start else {
+                return;
+            };
+            let is_estimate = first.backlog.lacks_log_start();
+            if let Some(count) = first.backlog.take_unreported() {
+                counts.push((info.topic_partition(), (!is_estimate).then_some(count)));
+            }
+        });
+    }
+    if counts.is_empty() {
+        return;
+    }
+    let line = format!(
+        "{}; to start at the end without this warning, set auto.offset.reset=largest",
+        BacklogText(counts)
+    );
+    // The caller is the leader finder, a rebalance or the shutdown, which a blocked logger must not hang.
+    log_in_background(HINT_WAIT, move || log::warn!("{line}"));
 }

@@ -416,7 +416,8 @@ fn a_limit_does_not_hide_expired_messages() {
 
 #[test]
 fn a_quiet_job_warns_if_its_offsets_in_kafka_may_have_expired() {
-    let job = "--topic orders --exit-at-end --fail-on-data-loss --quiet --property dual.commit.enabled=false";
+    let job = "--topic orders --exit-at-end --fail-on-data-loss --quiet --property dual.commit.enabled=false \
+               --property auto.offset.reset=largest";
     let (old, new) = (
         three_days(BrokerVersion::V2_3),
         three_days(BrokerVersion::V4_4),
@@ -474,7 +475,8 @@ fn a_shortened_log_alone_causes_no_warning() {
 #[test]
 fn a_quiet_job_warns_if_an_old_group_skips_a_new_topic() {
     let cluster = cluster_with_orders(1, 3);
-    let job = "--whitelist o.* --group g --exit-at-end --fail-on-data-loss --quiet";
+    let job = "--whitelist o.* --group g --exit-at-end --fail-on-data-loss --quiet \
+               --property auto.offset.reset=largest";
     assert_eq!(run_words(&cluster, job).2, "");
     cluster.create_topic("other", 1, 1).unwrap();
     cluster.produce("other", 0, ["a", "b"]).unwrap();

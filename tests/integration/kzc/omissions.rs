@@ -115,11 +115,44 @@ fn an_old_group_reports_a_partition_without_an_offset() {
 }
 
 #[test]
-fn a_new_group_in_zookeeper_starts_at_the_end_silently() {
+fn a_new_group_in_zookeeper_can_choose_the_end_silently() {
     let cluster = cluster_with_orders(1, 3);
     for options in ["--group g --no-commit", "--group g"] {
-        let result = job(&Operator::of(&cluster), &format!("{options} {STRICT}"));
-        assert_eq!(result, (0, vec![]));
+        let options = format!("{options} {STRICT} --property auto.offset.reset=largest");
+        assert_eq!(job(&Operator::of(&cluster), &options), (0, vec![]));
+    }
+}
+
+#[test]
+fn a_strict_job_reports_a_skip_that_is_only_the_default() {
+    let cluster = cluster_with_orders(1, 3);
+    for (options, warnings) in [
+        ("--group lax", 0),
+        ("--group g --no-commit --fail-on-data-loss", 1),
+        ("--group g --fail-on-data-loss", 1),
+        // The run before has committed its start.
+        ("--group g --fail-on-data-loss", 0),
+    ] {
+        println!("{options}");
+        let (count, lines) = job(&Operator::of(&cluster), options);
+        assert_eq!((count, lines.len()), (0, warnings), "{lines:?}");
+        assert!(lines.iter().all(|it| it.contains("passes over 3 messages")));
+    }
+}
+
+#[test]
+fn a_service_reports_its_skip_only_in_a_named_group() {
+    let cluster = cluster_with_orders(1, 3);
+    for (options, warns) in [
+        ("--group g", true),
+        ("--group quiet --quiet", false),
+        ("--partition 0", false),
+        ("", false),
+    ] {
+        println!("{options}");
+        let line = format!("consume --topic orders --timeout-ms 2000 {options}");
+        let (_, stderr) = Operator::of(&cluster).run(line.trim(), "", 0);
+        assert_eq!(stderr.contains("passes over 3 messages"), warns, "{stderr}");
     }
 }
 

@@ -97,7 +97,59 @@ const ROWS: &[Row] = &[
         setups: EACH_STORAGE,
         cause: |scene| scene.run("sed -i s/readers/new/ consumer.properties; job 2>&1"),
         advice: "stop the group, and reset these partitions with kzc groups reset-offsets and --to-earliest",
-        follow: |scene, _| reset_and_read(scene),
+        follow: |scene, _| {
+            scene.run("echo auto.offset.reset=smallest >>consumer.properties");
+            reset_and_read(scene)
+        },
+        delivers: 0..40,
+    },
+    Row {
+        label: "a new group reads the backlog that a service has passed over",
+        setups: EACH_STORAGE,
+        cause: skip_as_service,
+        advice: "if the consumer commits to a named group, also use a new group,",
+        follow: |scene, _| scene.read("job --group newer --from-beginning"),
+        delivers: 0..40,
+    },
+    Row {
+        label: "a service silences its start at the end",
+        setups: EACH_STORAGE,
+        cause: skip_as_service,
+        advice: "to start at the end without this warning, set auto.offset.reset=largest",
+        follow: |scene, _| {
+            let log = scene.run(
+                "sed -i s/=new$/=newer/ consumer.properties
+                echo auto.offset.reset=largest >>consumer.properties
+                consume --timeout-ms 2000 2>&1",
+            );
+            assert!(!log.contains("passes over"), "{log}");
+            scene.produce(0, 40..50);
+            scene.read("job")
+        },
+        delivers: 40..50,
+    },
+    Row {
+        label: "a run without a group has passed over the backlog",
+        setups: EACH_STORAGE,
+        cause: |scene| scene.run("sed -i /^group.id/d consumer.properties; job 2>&1"),
+        advice: "to read them, set auto.offset.reset=smallest or pass --from-beginning;",
+        follow: |scene, _| scene.read("job --from-beginning"),
+        delivers: 0..40,
+    },
+    Row {
+        label: "a chosen partition has passed over the backlog",
+        setups: EACH_STORAGE,
+        cause: |scene| scene.run("job --partition 0 2>&1"),
+        advice: "to read them, set auto.offset.reset=smallest or pass --from-beginning;",
+        follow: |scene, _| scene.read("job --partition 0 --property auto.offset.reset=smallest"),
+        delivers: 0..40,
+    },
+    Row {
+        label: "a group that commits nothing has passed over the backlog",
+        setups: EACH_STORAGE,
+        cause: |scene| scene.run("job --group new --no-commit 2>&1"),
+        advice: "to read them, set auto.offset.reset=smallest or pass --from-beginning;",
+        follow: |scene, _| scene.read("job --group new --no-commit --from-beginning"),
         delivers: 0..40,
     },
     Row {
@@ -203,6 +255,11 @@ fn advice_about_a_group_loses_no_message() {
 fn add_bootstrap_servers(scene: &mut Scene) -> String {
     scene
         .run("echo bootstrap.servers=$BROKERS >>consumer.properties; consume --max-messages 5 2>&1")
+}
+
+/// Starts a new group without an end, and stops it after its warning.
+fn skip_as_service(scene: &mut Scene) -> String {
+    scene.run("sed -i s/readers/new/ consumer.properties; consume --timeout-ms 2000 2>&1")
 }
 
 fn reset_and_read(scene: &Scene) -> Vec<i64> {

@@ -1,0 +1,191 @@
+//! Starts at the end of a log while `auto.offset.reset` is not set.
+
+use crate::AutoOffsetReset::Largest;
+use crate::embedded::ResponseFault;
+use crate::error::ErrorCode;
+use crate::tests::kit::*;
+use crate::tests::logged_warnings::warnings_of;
+
+const SILENCER: &str = "to start at the end without this warning, set auto.offset.reset=largest";
+
+/// The two ways in which the lookup of a log's start fails: for its partitions, and as a whole.
+const FAULTS: [ResponseFault; 2] = [
+    ResponseFault::Error(ErrorCode::NotLeaderOrFollower),
+    ResponseFault::WrongCorrelationId,
+];
+
+#[test]
+fn a_new_service_logs_one_line_and_sends_no_event() {
+    in_each_kind_of_group(|cluster, config| {
+        cluster.produce(TOPIC, 0, ["2", "3"]).unwrap();
+        cluster.set_log_start(TOPIC, 0, 1).unwrap();
+        let log = warnings_of(|| {
+            let (connector, _stream) = join(unset(config.clone()));
+            sleep(seconds(3));
+            assert_no_warning(&connector);
+            assert_eq!(connector.stats().possible_skips, 0);
+        });
+        assert_eq!(log.lines().count(), 1, "{log}");
+        assert!(log.starts_with("the consumer passes over 3 messages"));
+        assert!(log.ends_with(SILENCER), "{log}");
+
+        // The restart finds the offset that the first run has committed.
+        assert_eq!(warnings_of(|| serve(unset(config), seconds(3))), "");
+    });
+}
+
+#[test]
+fn the_line_comes_after_a_second_or_at_the_shutdown() {
+    in_each_kind_of_group(|_, config| {
+        let (connector, _stream) = join(unset(config.clone()));
+        assert_eq!(warnings_of(|| sleep(millis(900))), "");
+        assert!(warnings_of(|| sleep(millis(600))).contains(SILENCER));
+        assert_eq!(warnings_of(|| connector.shutdown()), "");
+
+        let brief = unset(config).group_id("brief");
+        assert!(warnings_of(|| serve(brief, millis(100))).contains(SILENCER));
+    });
+}
+
+#[test]
+fn a_chosen_start_or_an_empty_log_causes_no_line() {
+    in_each_kind_of_group(|cluster, config| {
+        let log = warnings_of(|| {
+            serve(config.clone().auto_offset_reset(Largest), seconds(3));
+
+            let (connector, mut stream) = join(unset(config.clone()).group_id("seeks"));
+            sleep(millis(500));
+            connector.seek(&orders(0), 0).unwrap();
+            assert_eq!(take(&mut stream, 2), ["0", "1"]);
+            sleep(seconds(3));
+            connector.shutdown();
+
+            let connector = connect(unset(config.clone()).group_id("no-member"));
+            let _streams = connector.create_message_streams_for([orders(0)], 1);
+            sleep(seconds(3));
+            connector.shutdown();
+
+            cluster.set_log_start(TOPIC, 0, 2).unwrap();
+            serve(unset(config).group_id("emptied"), seconds(3));
+        });
+        assert_eq!(log, "");
+    });
+}
+
+#[test]
+fn a_failed_count_keeps_the_end_that_was_found() {
+    for fault in FAULTS {
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            let log = warnings_of(|| {
+                let (_connector, mut stream) =
+                    with_failed_count(&cluster, fault, || join(unset(config(&cluster))));
+                assert_eq!(take(&mut stream, 1), ["new"]);
+                sleep(seconds(3));
+            });
+            let line = "the consumer passes over any existing messages, because its group has no offset for orders/0;";
+            assert_eq!(log.matches(line).count(), 1, "{log}");
+        });
+    }
+}
+
+#[test]
+fn a_log_that_ends_at_0_needs_no_count() {
+    simulate(|| {
+        let cluster = cluster_with_orders(1, 0);
+        let log = warnings_of(|| serve(unset(config(&cluster)), seconds(3)));
+        assert_eq!(log, "");
+        assert_eq!(requests(&cluster, Api::ListOffsets), 1);
+    });
+}
+
+// Its event needs the number, so it finds a later end, and reports the new message as skipped too.
+#[test]
+fn an_old_group_repeats_its_lookup_after_a_failed_count() {
+    for fault in FAULTS {
+        simulate(move || {
+            let cluster = start(modern(), 2);
+            connect(config(&cluster))
+                .commit_offsets_for([(orders(1), 2)])
+                .unwrap();
+            let (connector, _stream) =
+                with_failed_count(&cluster, fault, || join(unset(config(&cluster))));
+            sleep(seconds(10));
+            let counts = vec![(orders(0), 3)];
+            assert!(warnings(&connector).contains(&Event::BacklogSkipped { counts }));
+        });
+    }
+}
+
+#[test]
+fn a_new_topic_keeps_its_end_beside_one_that_retries() {
+    for fault in FAULTS {
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            cluster.create_topic("old", 2, 1).unwrap();
+            cluster.produce("old", 0, ["0"]).unwrap();
+            let connector = connect(unset(config(&cluster)));
+            let known = TopicPartition::new("old", 1);
+            connector.commit_offsets_for([(known, 0)]).unwrap();
+            let mut stream = with_failed_count(&cluster, fault, || {
+                connector.create_message_stream([TOPIC, "old"]).unwrap()
+            });
+            assert_eq!(take(&mut stream, 1), ["new"]);
+        });
+    }
+}
+
+// Without the start, the job would continue at its end, and pass over the message 1.
+#[test]
+fn a_job_repeats_a_failed_lookup_of_the_start() {
+    for fault in FAULTS {
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            let connector = connect(unset(config(&cluster)).stop_at_end(true));
+            connector.commit_offsets_for([(orders(0), 0)]).unwrap();
+            cluster.set_log_start(TOPIC, 0, 1).unwrap();
+            network(|it| it.round_trip = ROUND_TRIP);
+            let mut stream = connector.create_message_stream(TOPIC).unwrap();
+            cluster.take_requests();
+            spoil_second_lookup(&cluster, fault);
+            assert_eq!(take(&mut stream, 1), ["1"]);
+            assert_eq!(cluster.responses_to_spoil(0).unwrap(), 0);
+        });
+    }
+}
+
+const ROUND_TRIP: Duration = millis(100);
+
+fn unset(mut config: ConsumerConfigBuilder) -> ConsumerConfigBuilder {
+    config.remove("auto.offset.reset");
+    config
+}
+
+/// Runs a member for this time.
+fn serve(config: ConsumerConfigBuilder, time: Duration) {
+    let (connector, _stream) = join(config);
+    sleep(time);
+    connector.shutdown();
+}
+
+/// Calls `join`, fails the lookup of the log's start, and writes a message after the end that the member has found.
+fn with_failed_count<T>(
+    cluster: &SimulatedCluster,
+    fault: ResponseFault,
+    join: impl FnOnce() -> T,
+) -> T {
+    network(|it| it.round_trip = ROUND_TRIP);
+    cluster.take_requests();
+    let member = join();
+    spoil_second_lookup(cluster, fault);
+    cluster.produce(TOPIC, 0, ["new"]).unwrap();
+    member
+}
+
+/// Waits until the broker has responded with the end of the log, and spoils its response with the start.
+fn spoil_second_lookup(cluster: &SimulatedCluster, fault: ResponseFault) {
+    while requests(cluster, Api::ListOffsets) == 0 {
+        sleep(ROUND_TRIP / 10);
+    }
+    cluster.spoil_response(0, Api::ListOffsets, fault).unwrap();
+}
