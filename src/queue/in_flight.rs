@@ -40,6 +40,8 @@ pub(crate) struct InFlight {
     batch_limit: std::sync::atomic::AtomicUsize,
     /// Whether `process_batch` cannot avoid the repeat of the unconsumed messages. It too only selects advice.
     is_repeat_unavoidable: std::sync::atomic::AtomicBool,
+    /// Whether the stream has warned of an acknowledgement that came after `process_batch` had consumed its message.
+    has_warned_of_late_ack: std::sync::atomic::AtomicBool,
     state: Mutex<InFlightState>,
 }
 
@@ -91,6 +93,7 @@ impl InFlight {
             is_awaited: AtomicBool::new(false),
             batch_limit: 1.into(),
             is_repeat_unavoidable: false.into(),
+            has_warned_of_late_ack: false.into(),
             state: Mutex::default(),
         }
     }
@@ -295,5 +298,10 @@ impl InFlight {
             self.needs_permit.store(true, Ordering::Relaxed);
         }
         is_accepted
+    }
+
+    /// Returns `true` only to the first caller, which then logs the warning.
+    pub(crate) fn claim_late_ack_warning(&self) -> bool {
+        !self.has_warned_of_late_ack.swap(true, Ordering::Relaxed)
     }
 }

@@ -14,10 +14,11 @@ pub(crate) struct LentBatch<'a> {
 
 impl<'a> LentBatch<'a> {
     /// Lends the `batch` that `reader` has just taken with [`Handover::Next`]. `None` if it is empty.
-    pub(super) fn new(reader: &'a mut QueueReader, batch: Vec<Message>) -> Option<Self> {
+    pub(super) fn new(reader: &'a mut QueueReader, mut batch: Vec<Message>) -> Option<Self> {
         if batch.is_empty() {
             return None;
         }
+        batch.iter_mut().for_each(Message::mark_for_process_batch);
         reader.handed_out.withhold(batch, reader.current.as_ref());
         reader.permit.on_return();
         reader.queue.in_flight().set_handling(true);
