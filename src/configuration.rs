@@ -93,8 +93,8 @@
 //! | `zookeeper.sasl.client.username` | the same for ZooKeeper; default `zookeeper` |
 //! | `java.security.krb5.conf` | file with the realms and their KDCs; default `/etc/krb5.conf` |
 //!
-//! Only a new connection needs a valid ticket; if the KDC is down then, the client continues within about 30 s after its
-//! return.
+//! Only a new connection needs a valid ticket; if the KDC is down then, or refuses the keytab, a running client
+//! continues within about 30 s after the repair.
 //!
 //! The second part of a server's principal is its advertised host, even with `broker.address.map`, or its host in
 //! `zookeeper.connect`. By default, MIT Kerberos replaces that host by its name in DNS, so an alias or a forged DNS

@@ -1,15 +1,18 @@
 //! The tokens of the SASL mechanism GSSAPI (RFC 4752).
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
 use libgssapi::context::{ClientCtx, CtxFlags, SecurityContext};
 use libgssapi::credential::{Cred, CredUsage};
 use libgssapi::error::Error as GssError;
 use libgssapi::name::Name;
 use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_HOSTBASED_SERVICE, GSS_NT_KRB5_PRINCIPAL, OidSet};
+use parking_lot::Mutex;
 
-use crate::security::kerberos::failure::{WITHOUT_DNS, cause, explain, is_outage};
+use crate::security::kerberos::failure::{WITHOUT_DNS, cause, explain, is_outage, is_unreplaced};
 use crate::security::kerberos::login::KerberosLogin;
+use crate::security::kerberos::login_pause::LoginPause;
 use crate::security::login::{Exchange, SaslToken};
 use crate::security::oauth::TokenFailure;
 
@@ -19,12 +22,15 @@ const NO_SECURITY_LAYER: u8 = 1;
 /// Before the first ticket of the process, an unreachable KDC probably means a wrong krb5.conf.
 static HAS_HAD_TICKET: AtomicBool = AtomicBool::new(false);
 
+/// A process has one Kerberos identity, so all its connections share the pause.
+static PAUSE: Mutex<LoginPause<GssError>> = Mutex::new(LoginPause::new());
+
 /// Takes the ticket for `host` from the cache, or else from the KDC. Returns the principal and its login.
 pub(super) fn start_login(
     login: &KerberosLogin,
     host: &str,
 ) -> Result<(String, Box<dyn Exchange + Send>), TokenFailure> {
-    let exchange = KerberosExchange::new(login, host).map_err(|error| {
+    let exchange = exchange_unless_paused(login, host).map_err(|error| {
         // The details of an error are only available in its thread.
         let reason = explain(&error, login, host);
         if is_outage(&error, login) && HAS_HAD_TICKET.load(Ordering::Relaxed) {
@@ -35,6 +41,15 @@ pub(super) fn start_login(
     })?;
     HAS_HAD_TICKET.store(true, Ordering::Relaxed);
     Ok((exchange.principal.clone(), Box::new(exchange)))
+}
+
+/// Gets the ticket, or repeats the last error during a pause.
+fn exchange_unless_paused(login: &KerberosLogin, host: &str) -> Result<KerberosExchange, GssError> {
+    let attempt = PAUSE.lock().begin(Instant::now())?;
+    let result = KerberosExchange::new(login, host);
+    let unreplaced = result.as_ref().err().filter(|it| is_unreplaced(it, login));
+    PAUSE.lock().finish(attempt, unreplaced.copied());
+    result
 }
 
 /// One login with a ticket. Its steps do not contact the KDC.

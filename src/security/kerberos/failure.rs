@@ -68,9 +68,9 @@ pub(super) fn explain(error: &GssError, login: &KerberosLogin, host: &str) -> St
         (PREAUTHENTICATION_FAILED | BAD_INTEGRITY, TicketSource::Keytab(_)) => {
             "the key in the keytab is outdated; export the keytab again".into()
         }
-        (_, TicketSource::Keytab(_)) if is_expired(error) => {
-            "the KDC has issued no new one; check that it runs, and that the keytab is current"
-                .into()
+        _ if is_unreplaced(error, login) => {
+            "the KDC has issued no new one; check that it runs, and that the keytab is current; \
+             `kinit -k -t` shows the cause".into()
         }
         (_, TicketSource::Keytab(_)) if error.minor == CACHE_OF_OTHER_PRINCIPAL => {
             "set KRB5CCNAME to MEMORY:kzc, and use one principal in each process".into()
@@ -95,13 +95,16 @@ pub(super) fn explain(error: &GssError, login: &KerberosLogin, host: &str) -> St
 }
 
 /// Returns whether the error can end when the KDC is back.
-///
-/// The library hides its failure to replace a ticket from a keytab, and retries every 30 s.
 pub(super) fn is_outage(error: &GssError, login: &KerberosLogin) -> bool {
     matches!(
         code(error),
         UNREACHABLE_KDC | UNRESOLVED_KDC | SERVICE_UNAVAILABLE
-    ) || (is_expired(error) && matches!(login.source, TicketSource::Keytab(_)))
+    ) || is_unreplaced(error, login)
+}
+
+/// Returns whether the library has failed to replace a ticket from a keytab. It hides whether the KDC is down or refuses.
+pub(super) fn is_unreplaced(error: &GssError, login: &KerberosLogin) -> bool {
+    is_expired(error) && matches!(login.source, TicketSource::Keytab(_))
 }
 
 /// Returns the text of Kerberos, without the general text of GSSAPI before it.

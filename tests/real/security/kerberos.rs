@@ -95,6 +95,35 @@ mod on_2_8_2 {
         assert_eq!(numbers(member.lines()), each(2, 0, 15));
         assert!(realm.member_log().contains("for zookeeper/localhost"));
     }
+
+    /// The pauses allow logins 0, 5, 15 and 35 s after the ticket has expired, and the next after 65 s.
+    #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
+    fn a_stale_keytab_causes_few_failed_logins() {
+        let realm = Realm::start();
+        let cluster = realm.cluster(KafkaVersion::V2_8_2, "connections.max.reauth.ms=3000");
+        let client = realm.client(&realm.keytab("clients", "brief"));
+        let mut member = realm.member(&(client + &address_of(&cluster)));
+        member.wait_for(10);
+        let refusals = || realm.kdc.log().matches("PREAUTH_FAILED: brief@").count();
+
+        realm.kdc.administer(&["cpw", "-randkey", "brief"]);
+        wait_until(LIMIT, "the end of the ticket", || {
+            realm.member_log().contains("`kinit -k -t` shows the cause")
+        });
+        let earlier = refusals();
+        thread::sleep(Duration::from_secs(40));
+        let later = refusals() - earlier;
+        println!("{earlier} refusals until the first warning, and {later} in the next 40 s");
+        assert!((1..=4).contains(&later), "{}", realm.kdc.log());
+
+        let keytab = realm.kdc.path("clients.keytab");
+        realm.kdc.administer(&["ktadd", "-k", &keytab, "brief"]);
+        produce(&cluster, TOPIC, 2, 5, 10);
+        member.wait_for(20);
+        member.stop();
+        assert_eq!(numbers(member.lines()), each(2, 0, 10));
+    }
 }
 
 mod on_3_9_2 {
