@@ -26,6 +26,7 @@ const NOT_IN_CACHE: u32 = 141;
 const CLOCK_SKEW_IN_RESPONSE: u32 = 148;
 const UNKNOWN_REALM: u32 = 154;
 const UNREACHABLE_KDC: u32 = 156;
+const NO_USABLE_KEY: u32 = 210;
 const UNRESOLVED_KDC: u32 = 220;
 const NO_DEFAULT_REALM: u32 = 224;
 
@@ -67,6 +68,10 @@ pub(super) fn explain(error: &GssError, login: &KerberosLogin, host: &str) -> St
         (NO_ENCRYPTION_TYPE, _) => "create AES keys for the client and the server".into(),
         (PREAUTHENTICATION_FAILED | BAD_INTEGRITY, TicketSource::Keytab(_)) => {
             "the key in the keytab is outdated; export the keytab again".into()
+        }
+        (NO_USABLE_KEY, TicketSource::Keytab(_)) if cause.contains("No key table entry") => {
+            "the keytab lacks the key type that the KDC requires; export all types, or set \
+             default_tkt_enctypes in krb5.conf to one that `klist -ke` lists".into()
         }
         _ if is_unreplaced(error, login) => {
             "the KDC has issued no new one; check that it runs, and that the keytab is current; \

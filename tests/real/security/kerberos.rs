@@ -290,6 +290,15 @@ fn check_failures(realm: &mut Realm, addresses: &[&str]) {
             "dns_canonicalize_hostname = false and rdns = false",
         ],
     );
+    realm.kdc.administer(&["addprinc", "-randkey", "narrow"]);
+    let keytab = realm.kdc.path("narrow.keytab");
+    let export = ["ktadd", "-k", &keytab, "-e", "aes128-cts", "narrow"];
+    realm.kdc.administer(&export);
+    realm
+        .kdc
+        .administer(&["cpw", "-randkey", "-e", "aes256-cts", "narrow"]);
+    let narrow = realm.keytab("narrow", "narrow");
+    assert_fails(realm, &narrow, "", &["the keytab lacks the key type"]);
     realm.kdc.administer(&["cpw", "-randkey", "first"]);
     assert_fails(realm, &first, "", &["export the keytab again"]);
     realm.kdc.administer(&["delprinc", "-force", "first"]);
