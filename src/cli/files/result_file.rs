@@ -35,11 +35,11 @@ enum Destination {
 
 impl ResultFile {
     /// Fails unless the file of `option` can be written. Does not create or change it.
-    pub(crate) fn check(option: &str, path: &Path) -> Result<Self, ExitError> {
+    pub(crate) fn check(option: &str, path: &Path) -> io::Result<Self> {
         let name = printable(&format!("{option} {}", path.display()));
         match find_destination(path) {
             Ok(destination) => Ok(Self { name, destination }),
-            Err(error) => Err(ExitError::Usage(format!("cannot write {name}: {error}"))),
+            Err(error) => Err(cannot_write(&name, &error)),
         }
     }
 
@@ -67,7 +67,7 @@ impl ResultFile {
     }
 
     /// Writes the text. A regular file has either all of it or its earlier content, unless it cannot be replaced.
-    pub(crate) fn write(&self, text: &str) -> Result<(), String> {
+    pub(crate) fn write(&self, text: &str) -> io::Result<()> {
         let written = match &self.destination {
             Destination::Open(file) => (&*file).write_all(text.as_bytes()),
             Destination::Redirected(file) => append(file, text),
@@ -75,8 +75,27 @@ impl ResultFile {
                 replace(path, text).or_else(|error| overwrite(path, text, error))
             }
         };
-        written.map_err(|error| format!("cannot write {}: {error}", self.name))
+        written.map_err(|error| cannot_write(&self.name, &error))
     }
+}
+
+/// Removes the regular file at `path`, unless it is one of the `spared` files. Returns whether it has removed one.
+pub(super) fn remove_unless_among<'a>(
+    path: &Path,
+    spared: impl IntoIterator<Item = &'a Path>,
+) -> io::Result<bool> {
+    let path = resolve(path)?;
+    let is_spared = |other| resolve(other).is_ok_and(|it| it == path);
+    if !path.is_file() || spared.into_iter().any(is_spared) {
+        return Ok(false);
+    }
+    fs::remove_file(path)?;
+    Ok(true)
+}
+
+/// Adds the option and its file to the text of an error, and keeps its kind.
+fn cannot_write(name: &str, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("cannot write {name}: {error}"))
 }
 
 fn find_destination(path: &Path) -> io::Result<Destination> {

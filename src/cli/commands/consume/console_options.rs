@@ -66,7 +66,7 @@ pub(crate) struct ConsoleConsumerOptions {
     formatter_property: Vec<(String, String)>,
 
     #[arg(long, hide = true, value_name = "FILE")]
-    formatter_config: Option<PathBuf>,
+    pub(super) formatter_config: Option<PathBuf>,
 
     #[arg(long, hide = true, value_name = "CLASS")]
     key_deserializer: Option<String>,

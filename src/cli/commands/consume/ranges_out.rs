@@ -23,7 +23,7 @@ pub(super) struct RangesOut {
 impl RangesOut {
     /// Fails unless the file can be written, and is not that of `--config`.
     pub(super) fn check(path: &Path, config: Option<&Path>) -> Result<Self, ExitError> {
-        let file = ResultFile::check("--ranges-out", path)?;
+        let file = ResultFile::check("--ranges-out", path).map_err(|it| ExitError::usage(&it))?;
         file.spare("--config", config)?;
         Ok(Self {
             file,
@@ -38,7 +38,7 @@ impl RangesOut {
         if !self.file.is_regular() || text == self.saved || self.keeps_earlier(ranges) {
             return Ok(());
         }
-        self.file.write(&text)?;
+        self.file.write(&text).map_err(|it| it.to_string())?;
         self.saved = text;
         Ok(())
     }
