@@ -135,6 +135,10 @@ impl TextFormat {
             }
             None if self.ignores_errors => Ok(None),
             None if separator == "\t" => Err(format!("there is no {name}, which is a tab")),
+            // kcat replaces this escape by a tab, but Kafka's console producer does not.
+            None if separator == r"\t" => Err(format!(
+                r#"there is no {name} `\t`, which is a backslash and a t; for a tab, type "$(printf '\t')""#
+            )),
             None => Err(format!("there is no {name} `{}`", printable(separator))),
         }
     }
@@ -178,6 +182,20 @@ mod tests {
             assert_eq!(message.value.as_deref(), value.map(str::as_bytes), "{text}");
         }
         assert!(keyed(false).parse(b"a:b").unwrap_err().contains("`::`"));
+    }
+
+    #[test]
+    fn an_escaped_tab_is_literal_and_its_error_explains_that() {
+        let format = TextFormat {
+            key_separator: Some(r"\t".into()),
+            ..TextFormat::default()
+        };
+        let message = format.parse(br"a\tb").unwrap();
+        assert_eq!(message.key.as_deref(), Some(&b"a"[..]));
+        assert_eq!(
+            format.parse(b"a\tb").unwrap_err(),
+            r#"there is no key separator `\t`, which is a backslash and a t; for a tab, type "$(printf '\t')""#
+        );
     }
 
     #[test]
