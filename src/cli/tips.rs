@@ -1,4 +1,4 @@
-//! Adds tips to the error for an unknown option, which often comes from a script for another tool.
+//! Adds tips to the error for an unknown option, which often comes from a script for another tool, or for a conflict.
 
 use std::ffi::OsString;
 
@@ -41,16 +41,20 @@ const TIME_OPTIONS: [&str; 3] = ["--from-time", "--until-time", "--by-duration"]
 const OFFSET_SHELL_TIP: &str =
     "for GetOffsetShell's --time, use --json, and read `latest` for -1 or `earliest` for -2";
 
-/// Replaces the tips of clap if we know what the unknown option in `words` means.
+const GROUP_START_TIP: &str = "to start a group at a time or an offset, stop it, and run kzc groups reset-offsets \
+    once, with --execute and --to-datetime or --to-offset; then run kzc consume --group without a start";
+
+/// Replaces the tips of clap if we know what the rejected option in `words` means.
 pub(crate) fn with_tips(mut error: clap::Error, words: &[OsString]) -> clap::Error {
-    if error.kind() != ErrorKind::UnknownArgument {
-        return error;
-    }
     let Some(rejected) = error.get(ContextKind::InvalidArg).map(ToString::to_string) else {
         return error;
     };
     let words = Vec::from_iter(words.iter().filter_map(|it| it.to_str()));
-    let tips = if let Some(tip) = kafka_tip(&rejected, &words) {
+    let tips = if is_start_of_group(&error, &words) {
+        vec![GROUP_START_TIP.into()]
+    } else if error.kind() != ErrorKind::UnknownArgument {
+        Vec::new()
+    } else if let Some(tip) = kafka_tip(&rejected, &words) {
         // An option with a similar spelling has another meaning.
         error.remove(ContextKind::SuggestedArg);
         vec![tip]
@@ -64,6 +68,18 @@ pub(crate) fn with_tips(mut error: clap::Error, words: &[OsString]) -> clap::Err
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
     }
     error
+}
+
+/// Returns whether `kzc consume` has refused `--group`, and its `words` have a start time or an offset.
+///
+/// The error names only the conflicts of one option, so it can have `--partition` instead of the `--offset` beside it.
+fn is_start_of_group(error: &clap::Error, words: &[&str]) -> bool {
+    let conflict = [ContextKind::InvalidArg, ContextKind::PriorArg].map(|it| error.get(it));
+    let mut conflict = conflict.iter().flatten().map(ToString::to_string);
+    let mut options = words.iter().filter_map(|it| it.split('=').next());
+    error.kind() == ErrorKind::ArgumentConflict
+        && conflict.any(|it| it.contains("--group <"))
+        && options.any(|it| ["--from-time", "--offset"].contains(&it))
 }
 
 /// Returns a tip for an option of Kafka's tools, which also accept a long option with one dash.

@@ -33,6 +33,25 @@ fn a_rejected_option_gets_only_the_tip_that_fits() {
 }
 
 #[test]
+fn a_group_with_a_start_gets_the_tip_to_reset_it() {
+    for (options, has_tip) in [
+        ("--group g --from-time 6h", true),
+        ("--from-time=6h --group=g", true),
+        ("--group g --offset -5", true),
+        ("--partition 0 --offset 5 --group g", true),
+        ("--partition 0 --group g", false),
+        ("--from-time 6h --from-beginning", false),
+    ] {
+        println!("{options}");
+        let line = format!("consume --topic orders {options}");
+        let (status, _, stderr) = kzc(&Vec::from_iter(line.split(' ')), "");
+        assert_eq!(status, 2, "{stderr}");
+        assert!(stderr.contains("cannot be used with"), "{stderr}");
+        assert_eq!(stderr.contains("reset-offsets once"), has_tip, "{stderr}");
+    }
+}
+
+#[test]
 fn a_missing_address_names_a_pasted_dash() {
     let hint = "an en dash or an em dash, but an option needs --";
     for (line, end) in [

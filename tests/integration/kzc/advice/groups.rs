@@ -153,6 +153,33 @@ const ROWS: &[Row] = &[
         delivers: 0..40,
     },
     Row {
+        label: "a group should start at an offset",
+        setups: EACH_STORAGE,
+        cause: |scene| scene.fail("job --group readers --partition 0 --offset 5"),
+        advice: "run kzc groups reset-offsets once, with --execute and --to-datetime or --to-offset;",
+        follow: |scene, _| {
+            scene.read(
+                "kzc groups reset-offsets --config consumer.properties --topic orders --to-offset 5 --execute >plan
+                job --group readers --max-messages 10
+                job --group readers",
+            )
+        },
+        delivers: 5..40,
+    },
+    Row {
+        label: "a new group should start at a time",
+        setups: &[Setup::Kafka, Setup::Broker],
+        cause: |scene| scene.fail("job --group new --from-time 6h"),
+        advice: "then run kzc consume --group without a start",
+        follow: |scene, _| {
+            scene.read(
+                "kzc groups reset-offsets new --config consumer.properties --topic orders --to-datetime 6h --execute >plan
+                job --group new",
+            )
+        },
+        delivers: 0..40,
+    },
+    Row {
         label: "the leader lacks the stored epoch",
         setups: &[Setup::Broker],
         cause: |scene| {
