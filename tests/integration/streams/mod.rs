@@ -7,5 +7,6 @@ mod async_failures;
 #[cfg(feature = "async")]
 mod async_streams;
 mod batches;
+mod blocked_logger;
 mod chosen;
 mod positions;
