@@ -68,6 +68,25 @@ const ROWS: &[Row] = &[
         delivers: 10..40,
     },
     Row {
+        label: "copy a group whose unused offset in Kafka is larger",
+        setups: &[Setup::ZooKeeper],
+        cause: |scene| {
+            scene.run(&format!("job {ONLY_IN_KAFKA}"));
+            scene.run("kzc groups export-offsets readers --config consumer.properties 2>&1")
+        },
+        advice: "ZooKeeper and Kafka differ",
+        follow: |scene, _| {
+            let page = include_str!("../../../../docs/kzc.md");
+            let repair = between(page, "stop it, and first run `", "`");
+            let option = between(page, "do the same with `", "`");
+            scene.run(&repair.replace("--from-storage kafka", option));
+            scene.run(between(page, "in the same cluster:\n\n```bash", "```"));
+            assert_eq!(scene.read("job").len(), 30);
+            scene.read("job --group copy")
+        },
+        delivers: 10..40,
+    },
+    Row {
         label: "a znode is not a number",
         setups: &[Setup::ZooKeeper],
         cause: |scene| {
@@ -269,6 +288,8 @@ const ROWS: &[Row] = &[
         delivers: 40..50,
     },
 ];
+
+const ONLY_IN_KAFKA: &str = "--property offsets.storage=kafka --property dual.commit.enabled=false";
 
 const WITH_DESERIALIZER: &str =
     "job --value-deserializer org.apache.kafka.common.serialization.LongDeserializer";
