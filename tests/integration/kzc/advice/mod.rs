@@ -6,6 +6,7 @@ mod alerts;
 mod archives;
 mod groups;
 mod help;
+mod migration;
 mod scene;
 
 use std::ops::Range;
