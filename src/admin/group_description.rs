@@ -290,7 +290,7 @@ impl GroupPartition {
         if offset < start {
             return Some(format!(
                 "{name}: {} messages from offset {offset} no longer exist; \
-                 the next start applies auto.offset.reset",
+                 to read the rest, reset this partition with kzc groups reset-offsets and --to-earliest",
                 start.saturating_sub(offset)
             ));
         }

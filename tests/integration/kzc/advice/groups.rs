@@ -101,6 +101,22 @@ const ROWS: &[Row] = &[
         delivers: 10..40,
     },
     Row {
+        label: "retention has passed the offset of a stopped service",
+        setups: EACH_STORAGE,
+        cause: |scene| {
+            scene.cluster.set_log_start(TOPIC, 0, 20).unwrap();
+            scene.run("kzc groups describe --config consumer.properties 2>&1")
+        },
+        advice: "to read the rest, reset this partition with kzc groups reset-offsets and --to-earliest",
+        follow: |scene, _| {
+            scene.read(
+                "kzc groups reset-offsets --config consumer.properties --topic orders:0 --to-earliest --execute >plan
+                consume --max-messages 20",
+            )
+        },
+        delivers: 20..40,
+    },
+    Row {
         label: "a job has passed over a log that has lost its end",
         setups: &[Setup::ZooKeeper],
         cause: |scene| {
