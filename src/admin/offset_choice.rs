@@ -101,9 +101,9 @@ impl OffsetChoice<'_> {
         };
         let larger = stored.offset()?;
         let is_relative = matches!(self.target, ResetTarget::Current | ResetTarget::Shift(_));
-        (is_relative && larger > used).then(|| format!(
-            "starting from offset {larger} in the unused storage; {storage} has {used}, which --from-storage {storage} copies"
-        ))
+        (is_relative && larger > used).then(|| {
+            format!("starting from offset {larger} in the unused storage; {storage} has {used}")
+        })
     }
 
     /// Returns whether `wanted` may derive from an offset of an earlier topic with the same name.

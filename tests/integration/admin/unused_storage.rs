@@ -20,10 +20,8 @@ fn a_reset_notes_a_larger_offset_in_the_unused_storage() {
         ("zookeeper", IGNORED_DUAL, 90, 20),
     ] {
         let cluster = with_offsets(Some(in_kafka), in_zookeeper);
-        let note = format!(
-            "g: orders/0: starting from offset 90 in the unused storage; {storage} has 20, \
-             which --from-storage {storage} copies"
-        );
+        let note =
+            format!("g: orders/0: starting from offset 90 in the unused storage; {storage} has 20");
         for (target, expected) in [("--to-current", "90"), ("--shift-by -5 --execute", "85")] {
             println!("{storage} {target}");
             let (offset, notes) = reset(&cluster, &format!("{target} {properties}"));
