@@ -87,6 +87,36 @@ const ROWS: &[Row] = &[
         delivers: 10..40,
     },
     Row {
+        label: "copy from Kafka with only the address of a broker",
+        setups: &[Setup::Migrating],
+        cause: |scene| {
+            scene.run(
+                "kzc groups reset-offsets readers --bootstrap-server $BROKERS --topic orders --to-offset 5 --execute",
+            );
+            scene.fail(&format!("{COPY_FROM} kafka --bootstrap-server $BROKERS"))
+        },
+        advice: "to copy from Kafka to ZooKeeper, pass --zookeeper instead of --bootstrap-server;",
+        follow: |scene, _| scene.read(&format!("{COPY_FROM} kafka --zookeeper $ZK >plan; job")),
+        delivers: 5..40,
+    },
+    Row {
+        label: "copy from ZooKeeper with only the address of a broker",
+        setups: &[Setup::Migrating],
+        cause: |scene| {
+            scene.fail(&format!(
+                "{COPY_FROM} zookeeper --bootstrap-server $BROKERS"
+            ))
+        },
+        advice: "to copy from ZooKeeper to Kafka, pass --bootstrap-server, and set zookeeper.connect with --property",
+        follow: |scene, _| {
+            scene.read(&format!(
+                "{COPY_FROM} zookeeper --bootstrap-server $BROKERS --property zookeeper.connect=$ZK >plan
+                kzc consume --bootstrap-server $BROKERS --group readers --topic orders --exit-at-end"
+            ))
+        },
+        delivers: 10..40,
+    },
+    Row {
         label: "a znode is not a number",
         setups: &[Setup::ZooKeeper],
         cause: |scene| {
@@ -304,6 +334,8 @@ const ROWS: &[Row] = &[
         delivers: 40..50,
     },
 ];
+
+const COPY_FROM: &str = "kzc groups reset-offsets readers --all-topics --execute --from-storage";
 
 const ONLY_IN_KAFKA: &str = "--property offsets.storage=kafka --property dual.commit.enabled=false";
 
