@@ -192,7 +192,7 @@ impl<S> ComparedOffsets<S> {
             return Err(Error::InvalidConfig {
                 key: "offsets.storage".into(),
                 reason: format!(
-                    "{event}; to ignore them, run once without fail.on.data.loss and commit, or use a new group"
+                    "{event}; to ignore them and start at the oldest message, set auto.offset.reset=smallest"
                 ),
             });
         }

@@ -142,10 +142,7 @@ fn offsets_in_the_other_storage_fail_a_job_or_warn() {
             let job = connect(wrong.clone().stop_at_end(true).fail_on_data_loss(true));
             let error = job.create_message_stream(TOPIC).err().unwrap().to_string();
             assert!(error.contains("orders/0 at 1"), "{error}");
-            assert!(
-                error.contains("to ignore them, run once without"),
-                "{error}"
-            );
+            assert!(error.contains("set auto.offset.reset=smallest"), "{error}");
             job.shutdown();
             // After a commit of the job, the member would not search.
             let reader = wrong.clone().auto_offset_reset(AutoOffsetReset::Smallest);

@@ -117,6 +117,19 @@ const ROWS: &[Row] = &[
         delivers: 10..40,
     },
     Row {
+        label: "ignore the offsets in the other storage",
+        setups: &[Setup::ZooKeeper],
+        cause: |scene| scene.fail(&format!("job --fail-on-data-loss {ONLY_IN_KAFKA}")),
+        advice: "to ignore them and start at the oldest message, set auto.offset.reset=smallest",
+        follow: |scene, _| {
+            scene.read(&format!(
+                "echo auto.offset.reset=smallest >>consumer.properties
+                job --fail-on-data-loss {ONLY_IN_KAFKA}"
+            ))
+        },
+        delivers: 0..40,
+    },
+    Row {
         label: "a znode is not a number",
         setups: &[Setup::ZooKeeper],
         cause: |scene| {
