@@ -7,7 +7,7 @@ use crate::error::cure::GRANT_TOPIC;
 
 /// The cause of a [`StreamError::Incomplete`](crate::StreamError::Incomplete).
 ///
-/// The next run of a scan, a time window or ranges does not continue, but begins again.
+/// The next run of a scan or of ranges does not continue, but begins again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum IncompleteReason {
