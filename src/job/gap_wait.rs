@@ -3,7 +3,7 @@
 //! Suppose the brokers list the partitions 0 and 2 of a topic. That *gap* has two causes, which only time distinguishes:
 //!
 //! - The cluster is starting, and lists partition 1 within seconds. A job must wait, or it would succeed without it.
-//! - Partition 1 has never had a leader, so it has no messages. That can last forever, and must not fail each job.
+//! - Partition 1 has never had a leader. That can last forever, and must not fail each job.
 
 use std::time::{Duration, Instant};
 
