@@ -219,7 +219,7 @@ impl fmt::Display for Shortfall {
             ),
             Self::Silent => write!(
                 f,
-                "{STALLED}: no message has arrived; check the leader, or raise the key"
+                "{STALLED}: no message has arrived; check the leader, or raise stop.wait.ms"
             ),
             Self::Unassigned => write!(f, "{STALLED}: the rebalance has not ended"),
             Self::NoEnds(cause) => write!(f, "{STALLED}: the end of a log is unknown: {cause}"),
