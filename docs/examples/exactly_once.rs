@@ -155,7 +155,7 @@ fn connect(url: &str) -> Result<Client, postgres::Error> {
         .connect_timeout(Duration::from_secs(10))
         .keepalives_idle(Duration::from_secs(10))
         .tcp_user_timeout(Duration::from_secs(30))
-        .connect(NoTls)?; // The guide has the change for TLS.
+        .connect(NoTls)?; // The top of this file has the change for TLS.
     execute(&mut client, SET_UP, &[])?;
     Ok(client)
 }

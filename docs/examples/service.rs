@@ -1,4 +1,4 @@
-//! A service on tokio: by default it handles up to 8 orders at a time, and retries a failed one.
+//! A service on tokio: by default it handles up to 8 orders at a time, retries a failed one, and skips an invalid one.
 //!
 //! A copy needs `cargo add env_logger log serde serde_json tokio -F serde/derive,tokio/full`. Its test needs the
 //! feature `embedded` of this crate.

@@ -33,7 +33,7 @@ pub struct PartitionLog {
     pub leader: Option<i32>,
     /// The ids of the replicas. Before Kafka 0.11, dead ones are missing unless ZooKeeper provides them.
     pub replicas: Vec<i32>,
-    /// The ids of the in-sync replicas.
+    /// The ids of the in-sync replicas. Before Kafka 0.9, they can be outdated.
     pub isr: Vec<i32>,
     /// The offset of the oldest message. `None` without a response from the leader.
     pub start: Option<i64>,

@@ -24,7 +24,7 @@ const LONGEST_TRANSACTION: usize = 512 << 10;
 /// Size of a deletion in a transaction, without the path.
 const DELETE_OVERHEAD: usize = 17;
 
-/// The longest delay with which a server ends a session. It checks once per tick, by default every 2 s.
+/// The longest delay with which a server ends a session. It checks once per tick, usually every 2 or 3 s.
 const EXPIRY_DELAY: Duration = Duration::from_secs(3);
 
 /// The nodes of one group.
