@@ -1,4 +1,7 @@
 //! The file of `--summary-json`.
+//!
+//! A second signal, or one before the run has connected, counts as a kill: the status stays `null`, and `--quiet`
+//! prints nothing.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
