@@ -255,6 +255,8 @@ fn mark_outdated(group: &mut GroupDescription, offsets: PartitionNodes, topics: 
 
 /// Records the members of pykafka or kafka-node that cannot share the group with an ordinary member.
 ///
+/// In such a group, pykafka 2.8.0 reads each message twice, and kafka-node 3.0.1 can leave partitions without an owner.
+///
 /// `clients` has the order of the members, with `None` for an ordinary one.
 fn add_incompatible(group: &mut GroupDescription, clients: &[Option<ForeignClient>]) {
     let members = || group.members.iter().zip(clients);

@@ -1,4 +1,6 @@
 //! Looks up host names in other threads, because the system's resolver has no timeout and cannot be cancelled.
+//!
+//! The client keeps the result of a slow lookup for its next attempt, so a running member connects again.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::{io, thread};
