@@ -15,6 +15,9 @@
 //! There are two exceptions. With a listener or a commit hook, only `main` waits, and only after its own drop or join.
 //! An async stream waits only at the end of the thread that has dropped it. That suffices if the exiting thread is that
 //! thread or joins it, as `#[tokio::main]` does, but not with `process::exit` or the global executor of smol.
+//!
+//! `std::process::exit` can run the thread-local destructor, and so wait for a shutdown in another thread. To exit at
+//! once, a program calls `signal_hook::low_level::exit`.
 
 use std::cell::RefCell;
 use std::sync::{Arc, OnceLock, Weak};

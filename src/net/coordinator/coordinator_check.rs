@@ -6,6 +6,9 @@
 //!
 //! If broker 2 names broker 3, either 1 or 2 is outdated, so we request the list of live brokers from broker 1. If that
 //! list lacks broker 2, we try the listed brokers instead. Otherwise we believe broker 2.
+//!
+//! The check misses a replaced coordinator if the other brokers refuse connections, or are cut off with it. Messages
+//! can then repeat, so members should be able to reach all brokers.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -8,6 +8,8 @@
 //! Suppose the result for 9:00 is offset 70. If the message at 69 is of 8:59, the result holds. If it is of 9:30, we
 //! must search the log ourselves. If it has no timestamp, the times at which the files were last written decide.
 //!
+//! From Kafka 0.10.1 on, a log without timestamps fails no job if its oldest file is older than the time.
+//!
 //! This module sends no requests. `decide` names the evidence that it lacks, and `TimeLookup` adds it.
 
 use crate::net::broker::simple_consumer::found_offset::FoundOffset;
