@@ -36,10 +36,8 @@ and fails with the line number.
 
 A batch has up to about 1 MB for each partition, and 8 MiB in total. It is
 retried until none of it was acknowledged for 120 seconds.
-Only one request for each partition is under way, so retries keep the order. A
-line above 256 KiB is sent alone, so that no later line is written if the topic
-refuses it. Messages without keys rotate over the partitions with a leader; in a
-batch of more than 1,000 they stay in runs, which compress better.
+Only one request for each partition is under way, so retries keep the order.
+Messages without keys rotate over the partitions with a leader.
 
 After a signal, kzc sends every complete line that it has read, and fails with
 the number of the first unsent one if input is left. It does not retry then,

@@ -7,6 +7,7 @@ use kafka_zk_consumer::net::for_kzc::{MessageBatch, ParsedMessage, SizeLimits};
 const MAX_ITEMS: usize = 128 * 1024;
 
 /// Maximum size of a line that shares its batch. The limit of the topic is unknown, and can be below that of a set.
+/// A larger line is sent alone, so that no later line is written if the topic refuses it.
 const LARGEST_SHARED: usize = 256 * 1024;
 
 /// The messages of consecutive lines.
