@@ -198,7 +198,8 @@ fn rustdoc_gets_each_page_picture_and_example() {
             format!("example!({name}")
         };
         let is_listed = |end| manual.contains(&format!("{entry}{end}"));
-        if name != "CONTRIBUTING" && !is_listed(')') && !is_listed(',') {
+        let is_exempt = matches!(name, "CHANGELOG" | "CONTRIBUTING");
+        if !is_exempt && !is_listed(')') && !is_listed(',') {
             violations.push(format!("src/manual.rs lacks {entry}"));
         }
     }

@@ -16,24 +16,7 @@
 //! ```
 //!
 //! Add its keys to `keys.txt`, each after the settings that it needs. Add its new or changed examples to `UNCHANGED`,
-//! whose test prints the right checksum, and its commit here:
-//!
-//! - 0.1.0: 07693a1, fc53fac
-//! - 0.2.0: f04287a4
-//! - 0.3.0: e5fa48e2
-//! - 0.4.0: 3955cc92
-//! - 0.5.0: df696757
-//! - 1.0.0: fa1c75d0
-//! - 1.1.0: 2793cb9a
-//! - 1.2.0: 595065f6
-//! - 1.3.0: 87511cdc
-//! - 1.4.0: e42e0110
-//! - 1.5.0: 86b1feeb
-//! - 1.6.0: 0ff02dd2
-//! - 1.7.0: 68510149
-//! - 1.8.0: fdbe2f6c
-//! - 1.9.0: 24abf9bf
-//! - 1.9.1: f47ff7aa
+//! whose test prints the right checksum. `docs/CHANGELOG.md` has the commit of each release.
 
 // Clippy does not treat shared helpers as test code.
 #![allow(
