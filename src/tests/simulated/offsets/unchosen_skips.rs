@@ -16,7 +16,7 @@ const FAULTS: [ResponseFault; 2] = [
 
 #[test]
 fn a_new_service_logs_one_line_and_sends_no_event() {
-    in_each_kind_of_group(|cluster, config| {
+    with_and_without_zookeeper(|cluster, config| {
         cluster.produce(TOPIC, 0, ["2", "3"]).unwrap();
         cluster.set_log_start(TOPIC, 0, 1).unwrap();
         let log = warnings_of(|| {
@@ -36,7 +36,7 @@ fn a_new_service_logs_one_line_and_sends_no_event() {
 
 #[test]
 fn the_line_comes_after_a_second_or_at_the_shutdown() {
-    in_each_kind_of_group(|_, config| {
+    with_and_without_zookeeper(|_, config| {
         let (connector, _stream) = join(unset(config.clone()));
         assert_eq!(warnings_of(|| sleep(millis(900))), "");
         assert!(warnings_of(|| sleep(millis(600))).contains(SILENCER));
@@ -49,7 +49,7 @@ fn the_line_comes_after_a_second_or_at_the_shutdown() {
 
 #[test]
 fn a_chosen_start_or_an_empty_log_causes_no_line() {
-    in_each_kind_of_group(|cluster, config| {
+    with_and_without_zookeeper(|cluster, config| {
         let log = warnings_of(|| {
             serve(config.clone().auto_offset_reset(Largest), seconds(3));
 
@@ -78,8 +78,8 @@ fn a_failed_count_keeps_the_end_that_was_found() {
         simulate(move || {
             let cluster = start(modern(), 1);
             let log = warnings_of(|| {
-                let (_connector, mut stream) =
-                    with_failed_count(&cluster, fault, || join(unset(config(&cluster))));
+                let config = unset(config(&cluster));
+                let (_connector, mut stream) = with_failed_count(&cluster, fault, || join(config));
                 assert_eq!(take(&mut stream, 1), ["new"]);
                 sleep(seconds(3));
             });
@@ -108,8 +108,8 @@ fn an_old_group_repeats_its_lookup_after_a_failed_count() {
             connect(config(&cluster))
                 .commit_offsets_for([(orders(1), 2)])
                 .unwrap();
-            let (connector, _stream) =
-                with_failed_count(&cluster, fault, || join(unset(config(&cluster))));
+            let config = unset(config(&cluster));
+            let (connector, _stream) = with_failed_count(&cluster, fault, || join(config));
             sleep(seconds(10));
             let counts = vec![(orders(0), 3)];
             assert!(warnings(&connector).contains(&Event::BacklogSkipped { counts }));
@@ -127,8 +127,9 @@ fn a_new_topic_keeps_its_end_beside_one_that_retries() {
             let connector = connect(unset(config(&cluster)));
             let known = TopicPartition::new("old", 1);
             connector.commit_offsets_for([(known, 0)]).unwrap();
-            let mut stream = with_failed_count(&cluster, fault, || {
-                connector.create_message_stream([TOPIC, "old"]).unwrap()
+            let member = connector.clone();
+            let mut stream = with_failed_count(&cluster, fault, move || {
+                member.create_message_stream([TOPIC, "old"]).unwrap()
             });
             assert_eq!(take(&mut stream, 1), ["new"]);
         });
@@ -161,6 +162,16 @@ fn unset(mut config: ConsumerConfigBuilder) -> ConsumerConfigBuilder {
     config
 }
 
+fn with_and_without_zookeeper(test: fn(&SimulatedCluster, ConsumerConfigBuilder)) {
+    for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
+        println!("{version}");
+        simulate(move || {
+            let cluster = start(modern().version(version), 1);
+            test(&cluster, config(&cluster));
+        });
+    }
+}
+
 /// Runs a member for this time.
 fn serve(config: ConsumerConfigBuilder, time: Duration) {
     let (connector, _stream) = join(config);
@@ -169,17 +180,18 @@ fn serve(config: ConsumerConfigBuilder, time: Duration) {
 }
 
 /// Calls `join`, fails the lookup of the log's start, and writes a message after the end that the member has found.
-fn with_failed_count<T>(
+fn with_failed_count<T: Send + 'static>(
     cluster: &SimulatedCluster,
     fault: ResponseFault,
-    join: impl FnOnce() -> T,
+    join: impl FnOnce() -> T + Send + 'static,
 ) -> T {
     network(|it| it.round_trip = ROUND_TRIP);
     cluster.take_requests();
-    let member = join();
+    // The join can return after both lookups.
+    let member = spawn(join);
     spoil_second_lookup(cluster, fault);
     cluster.produce(TOPIC, 0, ["new"]).unwrap();
-    member
+    member.join().unwrap()
 }
 
 /// Waits until the broker has responded with the end of the log, and spoils its response with the start.
