@@ -101,7 +101,7 @@ pub(super) enum OpenError {
     Diagnosed(String),
     /// The TLS handshake or the login failed, so retries need a pause.
     Rejected(String),
-    /// The KDC has issued no ticket. `LoginPause` already delays the retries that could lock the account.
+    /// The KDC has issued no ticket. `TicketPause` already delays the retries that could lock the account.
     NoTicket(String),
 }
 

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use crate::security::kerberos::failure::{WITHOUT_DNS, cause, explain, is_outage, is_unreplaced};
 use crate::security::kerberos::login::KerberosLogin;
-use crate::security::kerberos::login_pause::LoginPause;
+use crate::security::kerberos::ticket_pause::TicketPause;
 use crate::security::login::{Exchange, SaslToken};
 use crate::security::oauth::TokenFailure;
 
@@ -23,7 +23,7 @@ const NO_SECURITY_LAYER: u8 = 1;
 static HAS_HAD_TICKET: AtomicBool = AtomicBool::new(false);
 
 /// A process has one Kerberos identity, so all its connections share the pause.
-static PAUSE: Mutex<LoginPause<GssError>> = Mutex::new(LoginPause::new());
+static PAUSE: Mutex<TicketPause<GssError>> = Mutex::new(TicketPause::new());
 
 /// Takes the ticket for `host` from the cache, or else from the KDC. Returns the principal and its login.
 pub(super) fn start_login(

@@ -10,7 +10,7 @@
 //! - `environment`: the variables from which the library takes the keytab, the ticket cache and its configuration
 //! - `ticket_request`: gets a ticket in another thread
 //! - `exchange`: the tokens of RFC 4752
-//! - `login_pause`: keeps a refused keytab from locking its account
+//! - `ticket_pause`: keeps a refused keytab from locking its account
 //! - `failure`: the cure for each error of the library
 
 mod environment;
@@ -20,7 +20,7 @@ mod exchange;
 mod failure;
 mod login;
 #[cfg(any(feature = "kerberos", test))]
-mod login_pause;
+mod ticket_pause;
 mod ticket_request;
 
 pub(crate) use environment::check_environment;

@@ -12,7 +12,7 @@ const LONGEST: Duration = Duration::from_secs(30);
 
 /// The pause after the latest attempts. Each further failure doubles it.
 #[derive(Debug)]
-pub(super) struct LoginPause<E>(Option<Pause<E>>);
+pub(super) struct TicketPause<E>(Option<Pause<E>>);
 
 #[derive(Debug)]
 struct Pause<E> {
@@ -28,7 +28,7 @@ pub(super) struct Attempt {
     pause: Duration,
 }
 
-impl<E: Copy> LoginPause<E> {
+impl<E: Copy> TicketPause<E> {
     pub(super) const fn new() -> Self {
         Self(None)
     }
@@ -73,7 +73,7 @@ mod tests {
             ("a second outage", |it| it != 15, &[0, 5, 15, 16, 21, 31]),
         ];
         for (label, fails, expected) in rows {
-            let (mut pause, start) = (LoginPause::new(), Instant::now());
+            let (mut pause, start) = (TicketPause::new(), Instant::now());
             let mut attempts = Vec::new();
             for second in 0..100 {
                 match pause.begin(start + Duration::from_secs(second)) {
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn only_one_caller_is_admitted_after_a_pause() {
-        let (mut pause, start) = (LoginPause::new(), Instant::now());
+        let (mut pause, start) = (TicketPause::new(), Instant::now());
         let first = pause.begin(start).unwrap();
         pause.finish(first, Some("expired"));
 
