@@ -42,7 +42,8 @@ const OFFSET_SHELL_TIP: &str =
     "for GetOffsetShell's --time, use --json, and read `latest` for -1 or `earliest` for -2";
 
 const GROUP_START_TIP: &str = "to start a group at a time or an offset, stop it, and run kzc groups reset-offsets \
-    once, with --execute and --to-datetime or --to-offset; then run kzc consume --group without a start";
+    once, with --execute, and either --topic TOPIC --to-datetime TIME or --topic TOPIC:PARTITION --to-offset N; \
+    then run kzc consume --group without a start";
 
 /// Replaces the tips of clap if we know what the rejected option in `words` means.
 pub(crate) fn with_tips(mut error: clap::Error, words: &[OsString]) -> clap::Error {
@@ -74,11 +75,16 @@ pub(crate) fn with_tips(mut error: clap::Error, words: &[OsString]) -> clap::Err
 ///
 /// The error names only the conflicts of one option, so it can have `--partition` instead of the `--offset` beside it.
 fn is_start_of_group(error: &clap::Error, words: &[&str]) -> bool {
-    let conflict = [ContextKind::InvalidArg, ContextKind::PriorArg].map(|it| error.get(it));
-    let mut conflict = conflict.iter().flatten().map(ToString::to_string);
+    let has_group = |side| {
+        error
+            .get(side)
+            .is_some_and(|it| it.to_string().contains("--group <"))
+    };
+    // A repeated `--group` is on both sides of its conflict.
+    let is_group_refused = has_group(ContextKind::InvalidArg) != has_group(ContextKind::PriorArg);
     let mut options = words.iter().filter_map(|it| it.split('=').next());
     error.kind() == ErrorKind::ArgumentConflict
-        && conflict.any(|it| it.contains("--group <"))
+        && is_group_refused
         && options.any(|it| ["--from-time", "--offset"].contains(&it))
 }
 

@@ -41,12 +41,13 @@ fn a_group_with_a_start_gets_the_tip_to_reset_it() {
         ("--partition 0 --offset 5 --group g", true),
         ("--partition 0 --group g", false),
         ("--from-time 6h --from-beginning", false),
+        ("--group g --group h --from-time 6h", false),
     ] {
         println!("{options}");
         let line = format!("consume --topic orders {options}");
         let (status, _, stderr) = kzc(&Vec::from_iter(line.split(' ')), "");
         assert_eq!(status, 2, "{stderr}");
-        assert!(stderr.contains("cannot be used with"), "{stderr}");
+        assert!(stderr.contains("cannot be used"), "{stderr}");
         assert_eq!(stderr.contains("reset-offsets once"), has_tip, "{stderr}");
     }
 }

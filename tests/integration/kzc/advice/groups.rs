@@ -233,22 +233,25 @@ const ROWS: &[Row] = &[
     Row {
         label: "a group should start at an offset",
         setups: EACH_STORAGE,
-        cause: |scene| scene.fail("job --group readers --partition 0 --offset 5"),
-        advice: "run kzc groups reset-offsets once, with --execute and --to-datetime or --to-offset;",
+        cause: |scene| {
+            scene.cluster.add_partitions(TOPIC, 2).unwrap();
+            scene.produce(1, 40..50);
+            scene.fail("job --group readers --partition 0 --offset 5")
+        },
+        advice: "or --topic TOPIC:PARTITION --to-offset N; then run kzc consume --group without a start",
         follow: |scene, _| {
             scene.read(
-                "kzc groups reset-offsets --config consumer.properties --topic orders --to-offset 5 --execute >plan
-                job --group readers --max-messages 10
-                job --group readers",
+                "kzc groups reset-offsets --config consumer.properties --topic orders:0 --to-offset 5 --execute >plan
+                job --group readers --property auto.offset.reset=smallest",
             )
         },
-        delivers: 5..40,
+        delivers: 5..50,
     },
     Row {
         label: "a new group should start at a time",
         setups: &[Setup::Kafka, Setup::Broker],
         cause: |scene| scene.fail("job --group new --from-time 6h"),
-        advice: "then run kzc consume --group without a start",
+        advice: "run kzc groups reset-offsets once, with --execute, and either --topic TOPIC --to-datetime TIME",
         follow: |scene, _| {
             scene.read(
                 "kzc groups reset-offsets new --config consumer.properties --topic orders --to-datetime 6h --execute >plan
