@@ -175,17 +175,14 @@ const ROWS: &[Row] = &[
         setups: EACH_STORAGE,
         cause: |scene| scene.run("sed -i s/readers/new/ consumer.properties; job 2>&1"),
         advice: "stop the group, and reset these partitions with kzc groups reset-offsets and --to-earliest",
-        follow: |scene, _| {
-            scene.run("echo auto.offset.reset=smallest >>consumer.properties");
-            reset_and_read(scene)
-        },
+        follow: |scene, _| reset_and_read(scene),
         delivers: 0..40,
     },
     Row {
         label: "a new group reads the backlog that a service has passed over",
         setups: EACH_STORAGE,
         cause: skip_as_service,
-        advice: "if the consumer commits to a named group, also use a new group,",
+        advice: "a named group keeps this start once it has committed, so then also use a new group;",
         follow: |scene, _| scene.read("job --group newer --from-beginning"),
         delivers: 0..40,
     },
