@@ -80,6 +80,8 @@ impl ResultFile {
 }
 
 /// Removes the regular file at `path`, unless it is one of the `spared` files. Returns whether it has removed one.
+///
+/// A file that only allows a write in place, such as a mount point, becomes empty instead.
 pub(super) fn remove_unless_among<'a>(
     path: &Path,
     spared: impl IntoIterator<Item = &'a Path>,
@@ -89,7 +91,7 @@ pub(super) fn remove_unless_among<'a>(
     if !path.is_file() || spared.into_iter().any(is_spared) {
         return Ok(false);
     }
-    fs::remove_file(path)?;
+    fs::remove_file(&path).or_else(|error| overwrite(&path, "", error))?;
     Ok(true)
 }
 
