@@ -54,6 +54,14 @@ impl<E: Copy> TicketPause<E> {
 
     /// Records the `error` of an attempt that could not replace the ticket. `None` ends the pauses.
     pub(super) fn finish(&mut self, attempt: Attempt, error: Option<E>) {
+        // Attempts overlap if the KDC is slow. The failure of an old one must not shorten the pause of a newer one.
+        let is_outdated = self
+            .0
+            .as_ref()
+            .is_some_and(|it| attempt.start < it.attempt.start);
+        if error.is_some() && is_outdated {
+            return;
+        }
         self.0 = error.map(|error| Pause { attempt, error });
     }
 }
@@ -86,6 +94,16 @@ mod tests {
             }
             assert_eq!(&attempts[..expected.len()], expected, "{label}");
         }
+    }
+
+    #[test]
+    fn a_late_failure_keeps_the_pause_of_a_newer_attempt() {
+        let (mut pause, start) = (TicketPause::new(), Instant::now());
+        let slow = pause.begin(start).unwrap();
+        let newer = pause.begin(start + SHORTEST).unwrap();
+        pause.finish(newer, Some("newer"));
+        pause.finish(slow, Some("slow"));
+        assert_eq!(pause.begin(start + SHORTEST).unwrap_err(), "newer");
     }
 
     #[test]
