@@ -36,7 +36,7 @@ pub(crate) fn with_consume_flags(
         // The library warns of a skip only while the key is not set.
         None
     } else {
-        // A temporary group is always new, so its start at the end needs no such warning.
+        // A run without a named group has no earlier offsets to lose, so it needs no such warning.
         Some(AutoOffsetReset::Largest)
     };
     builder = with_offset_reset(builder, common, start_flag(arguments), default)?;

@@ -33,11 +33,11 @@ pub(crate) enum SkipReport {
     AsLoss,
     /// At the end of a job, because its application usually seeks first.
     AtEnd {
-        /// Whether the skip is a possible loss, because the group has other offsets or the user has not chosen it.
+        /// Whether the skip is a possible loss, because the group looks old or the user has not chosen it.
         as_loss: bool,
     },
     /// After a short delay, but only in the log. The group looks new, so programs and alerts must not get an event.
-    LogOnly,
+    WithoutEvent,
 }
 
 impl SkippedBacklog {
@@ -55,8 +55,8 @@ impl SkippedBacklog {
         self.report
     }
 
-    pub(crate) fn is_log_only(&self) -> bool {
-        self.report == Some(SkipReport::LogOnly)
+    pub(crate) fn is_without_event(&self) -> bool {
+        self.report == Some(SkipReport::WithoutEvent)
     }
 
     /// Counts the offsets of `log` that the group has not read.
@@ -92,7 +92,7 @@ impl SkippedBacklog {
     /// Returns the time of the count, if its report must not wait for the end of the job or the assignment.
     pub(crate) fn urgent_since(&self) -> Option<Instant> {
         match self.report? {
-            SkipReport::Soon | SkipReport::AsLoss | SkipReport::LogOnly => {
+            SkipReport::Soon | SkipReport::AsLoss | SkipReport::WithoutEvent => {
                 Some(self.unreported?.counted_at)
             }
             SkipReport::AtEnd { .. } => None,

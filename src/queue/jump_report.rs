@@ -9,9 +9,9 @@
 //!
 //! A commit calls both functions first. Once an offset after the skip is stored, no later run could detect the skip.
 //!
-//! The exception is a backlog that is only logged, because its group looks new. Such a group commits its starts at
-//! once, and its program may be about to seek, so a commit does not report that backlog. If the process dies after the
-//! commit, and within `REPORT_DELAY`, no line is logged.
+//! The exception is a backlog that is only logged, because its group looks new. Automatic commits store such a
+//! start at once, while the program may be about to seek, so a commit does not report that backlog. If the process dies
+//! after that commit, and within `REPORT_DELAY`, no line is logged.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -72,7 +72,9 @@ pub(crate) enum SkipOccasion {
 /// A partition, and a copy of its unreported backlog.
 type Unreported<'a> = (&'a Arc<PartitionTopicInfo>, SkippedBacklog);
 
-/// Reports all unreported backlogs in one event, if the report of any of them is due. Likewise for those of the log.
+/// Reports all unreported backlogs in one event, if the report of any of them is due.
+///
+/// The backlogs that get no event share one warning instead, which becomes due independently.
 pub(crate) fn report_skipped<'a>(
     infos: impl IntoIterator<Item = &'a Arc<PartitionTopicInfo>>,
     occasion: SkipOccasion,
@@ -82,7 +84,7 @@ pub(crate) fn report_skipped<'a>(
         return;
     }
     let mut for_event = Vec::new();
-    let mut for_log = Vec::new();
+    let mut for_line = Vec::new();
     let mut awaits_counts = false;
     for info in infos {
         let Some(start) = info.with_state(|state| state.first_start) else {
@@ -92,8 +94,8 @@ pub(crate) fn report_skipped<'a>(
         if !start.backlog.is_unreported() {
             continue;
         }
-        if start.backlog.is_log_only() {
-            for_log.push((info, start.backlog));
+        if start.backlog.is_without_event() {
+            for_line.push((info, start.backlog));
         } else {
             for_event.push((info, start.backlog));
         }
@@ -101,14 +103,14 @@ pub(crate) fn report_skipped<'a>(
     let (is_event_due, is_line_due) = match occasion {
         // While a partition still looks up its start, even a commit leaves the event to a later occasion.
         SkipOccasion::Commit => (urgent_since(&for_event).is_some() && !awaits_counts, false),
-        SkipOccasion::Timer(now) => (has_waited(&for_event, now), has_waited(&for_log, now)),
+        SkipOccasion::Timer(now) => (has_waited(&for_event, now), has_waited(&for_line, now)),
         SkipOccasion::End => (true, true),
     };
     if is_event_due {
         send_backlogs(&for_event, context);
     }
     if is_line_due {
-        log_backlogs(&for_log);
+        log_backlogs(&for_line);
     }
 }
 

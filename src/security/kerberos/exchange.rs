@@ -31,7 +31,7 @@ pub(super) fn start_login(
     host: &str,
 ) -> Result<(String, Box<dyn Exchange + Send>), TokenFailure> {
     let exchange = exchange_unless_paused(login, host).map_err(|error| {
-        // The details of an error are only available in its thread.
+        // The details of an error are only available in its thread, so a repeated error has its general text.
         let reason = explain(&error, login, host);
         if is_outage(&error, login) && HAS_HAD_TICKET.load(Ordering::Relaxed) {
             TokenFailure::Temporary(reason)
