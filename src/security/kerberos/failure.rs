@@ -75,7 +75,7 @@ pub(super) fn explain(error: &GssError, login: &KerberosLogin, host: &str) -> St
         }
         _ if is_unreplaced(error, login) => {
             "the KDC has issued no new one; check that it runs, and that the keytab is current; \
-             `kinit -k -t` shows the cause".into()
+             `kinit -k -t KEYTAB PRINCIPAL` shows the cause".into()
         }
         (_, TicketSource::Keytab(_)) if error.minor == CACHE_OF_OTHER_PRINCIPAL => {
             "set KRB5CCNAME to MEMORY:kzc, and use one principal in each process".into()

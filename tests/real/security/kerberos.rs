@@ -109,7 +109,7 @@ mod on_2_8_2 {
 
         realm.kdc.administer(&["cpw", "-randkey", "brief"]);
         wait_until(LIMIT, "the end of the ticket", || {
-            realm.member_log().contains("`kinit -k -t` shows the cause")
+            realm.member_log().contains("the KDC has issued no new one")
         });
         let earlier = refusals();
         thread::sleep(Duration::from_secs(40));
