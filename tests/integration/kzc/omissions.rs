@@ -197,7 +197,7 @@ fn a_job_without_a_group_reports_its_start_at_the_end() {
     assert_eq!(job(&kzc, STRICT), (0, vec![note.to_owned()]));
     assert_eq!(job(&kzc, ""), (0, vec![]));
     for (options, messages) in [
-        ("--group new", 0),
+        ("--group new --property auto.offset.reset=largest", 0),
         ("--partition 0", 0),
         ("--partition 0 --offset latest", 0),
         ("--from-beginning", 1),
