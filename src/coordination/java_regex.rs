@@ -3,9 +3,11 @@
 mod character_class;
 mod counts;
 mod escape;
+mod folding;
 mod scanner;
 mod translation;
 
+use crate::coordination::java_regex::folding::fold;
 use crate::coordination::java_regex::translation::Translation;
 
 /// The most backtracks of a match. Limits it to a few milliseconds, as there may be thousands of names.
@@ -34,7 +36,11 @@ enum Matcher {
     /// Takes linear time.
     Automaton(regex::Regex),
     /// For look-around, back references, atomic groups and possessive quantifiers.
-    Backtracking(fancy_regex::Regex),
+    Backtracking {
+        exact: fancy_regex::Regex,
+        /// Decides the names for which `exact` exceeds [`MAX_BACKTRACKS`]. `None` without nested repetitions.
+        folded: Option<Box<fancy_regex::Regex>>,
+    },
 }
 
 impl JavaRegex {
@@ -44,12 +50,17 @@ impl JavaRegex {
             Translation::of(pattern).map_err(|reason| format!("regex `{pattern}`: {reason}"))?;
         let whole = format!(r"\A(?:{})\z", translation.regex);
         let matcher = if translation.backtracks {
-            fancy_regex::RegexBuilder::new(&whole)
-                .backtrack_limit(MAX_BACKTRACKS)
-                .delegate_size_limit(MAX_COMPILED_BYTES)
-                .build()
-                .map(Matcher::Backtracking)
-                .map_err(|error| format!("regex `{pattern}`: {error}"))?
+            let compile = |regex: &str| {
+                fancy_regex::RegexBuilder::new(regex)
+                    .backtrack_limit(MAX_BACKTRACKS)
+                    .delegate_size_limit(MAX_COMPILED_BYTES)
+                    .build()
+                    .map_err(|error| format!("regex `{pattern}`: {error}"))
+            };
+            Matcher::Backtracking {
+                exact: compile(&whole)?,
+                folded: fold(&whole).and_then(|it| compile(&it).ok()).map(Box::new),
+            }
         } else {
             regex::Regex::new(&whole)
                 .map(Matcher::Automaton)
@@ -65,9 +76,13 @@ impl JavaRegex {
     pub(crate) fn matches(&self, name: &str) -> Result<bool, String> {
         match &self.matcher {
             Matcher::Automaton(regex) => Ok(regex.is_match(name)),
-            Matcher::Backtracking(regex) => regex
-                .is_match(name)
-                .map_err(|error| format!("regex `{}` with `{name}`: {error}", self.pattern)),
+            Matcher::Backtracking { exact, folded } => {
+                let result = match (exact.is_match(name), folded) {
+                    (Err(_), Some(folded)) => folded.is_match(name),
+                    (result, _) => result,
+                };
+                result.map_err(|error| format!("regex `{}` with `{name}`: {error}", self.pattern))
+            }
         }
     }
 }
@@ -183,6 +198,29 @@ mod tests {
         assert!(reason.contains("aaaax"), "{reason}");
         let quoted = format!("regex `{pattern}` with ");
         assert!(reason.starts_with(&quoted), "{reason}");
+    }
+
+    #[test]
+    fn a_long_name_does_not_fail_a_nested_repetition() {
+        let long = "customer_notifications";
+        for (pattern, name) in [
+            (r"(\w+)+-\1", "orders-orders"),
+            (r"(?<a>(?:\w|-){1,}){1,}\.\k<a>", "orders.orders"),
+            (r"((\w+)+)+-\2", &format!("{long}-{long}")),
+            (r"(\w+?)*\.(?!dlq).*", "orders.eu"),
+            (r"(?!test)(.+?)*\.log", &format!("{long}.log")),
+        ] {
+            let regex = JavaRegex::new(pattern).unwrap();
+            assert_eq!(regex.matches(name), Ok(true), "{pattern}");
+            assert_eq!(regex.matches(long), Ok(false), "{pattern}");
+        }
+        // An error is better than a result that can miss topics, unless programs already rely on that result.
+        for pattern in [r"(\w+)*-\1", r"(\w+?)+-\1", r"(\w+)+?-\1"] {
+            let result = JavaRegex::new(pattern)
+                .unwrap()
+                .matches(&format!("{long}-x"));
+            assert!(result.is_err(), "{pattern}");
+        }
     }
 
     #[test]
