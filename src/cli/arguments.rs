@@ -8,14 +8,14 @@ use crate::cli::commands::archive::arguments::{ARCHIVE_EXAMPLE, ARCHIVE_USAGE, A
 use crate::cli::commands::consume::console_options::property_or_print_key;
 #[cfg(feature = "embedded")]
 use crate::cli::commands::drill::arguments::{DRILL_EXAMPLE, DrillArguments};
-use crate::cli::consume_arguments::{
+use crate::cli::commands::produce::arguments::ProduceArguments;
+use crate::cli::options::consume_arguments::{
     CONSUME_EXAMPLE, CONSUME_USAGE, ConsumeArguments, PERF_EXAMPLE, PERF_USAGE, PerfArguments,
 };
 #[cfg(feature = "embedded")]
-use crate::cli::embedded_arguments::DemoArguments;
+use crate::cli::options::embedded_arguments::DemoArguments;
 #[cfg(feature = "embedded")]
-use crate::cli::embedded_arguments::DevClusterArguments;
-use crate::cli::produce_arguments::ProduceArguments;
+use crate::cli::options::embedded_arguments::DevClusterArguments;
 
 /// Read and write Kafka topics with consumer groups, with or without ZooKeeper
 #[derive(Debug, Parser)]
@@ -86,7 +86,7 @@ pub(crate) enum Command {
     #[command(after_long_help = PERF_EXAMPLE, override_usage = PERF_USAGE)]
     Perf(PerfArguments),
     /// Write lines from standard input to a topic
-    #[command(version, disable_version_flag = true, after_long_help = crate::cli::produce_arguments::EXAMPLE)]
+    #[command(version, disable_version_flag = true, after_long_help = crate::cli::commands::produce::arguments::EXAMPLE)]
     Produce(Box<ProduceArguments>),
     /// List, describe, check, reset or delete groups
     #[command(subcommand, after_long_help = admin::GROUPS_EXAMPLE)]
@@ -99,11 +99,11 @@ pub(crate) enum Command {
     Topics(admin::TopicsArguments),
     /// Show a group at work on an embedded cluster
     #[cfg(feature = "embedded")]
-    #[command(after_long_help = crate::cli::embedded_arguments::DEMO_EXAMPLE)]
+    #[command(after_long_help = crate::cli::options::embedded_arguments::DEMO_EXAMPLE)]
     Demo(DemoArguments),
     /// Run ZooKeeper and brokers for development on this machine
     #[cfg(feature = "embedded")]
-    #[command(after_long_help = crate::cli::embedded_arguments::DEV_CLUSTER_EXAMPLE)]
+    #[command(after_long_help = crate::cli::options::embedded_arguments::DEV_CLUSTER_EXAMPLE)]
     DevCluster(DevClusterArguments),
     /// Test any consumer program with crashes and other faults
     #[cfg(feature = "embedded")]

@@ -23,10 +23,10 @@ use crate::cli::commands::produce::produce;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
-use crate::cli::status_line::print_status_lines;
+use crate::cli::terminal::status_line::print_status_lines;
+use crate::cli::terminal::{delayed_lines, standard_output};
 use crate::cli::terminal_log::start_log;
 use crate::cli::tips::with_tips;
-use crate::cli::{delayed_lines, standard_output};
 
 /// Runs the tool with these arguments. The first one is the name of the program.
 pub(crate) fn run(words: impl Iterator<Item = OsString>) -> ExitCode {

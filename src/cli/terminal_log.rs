@@ -12,11 +12,11 @@ use parking_lot::Mutex;
 use crate::cli::arguments::Arguments;
 #[cfg(feature = "embedded")]
 use crate::cli::arguments::Command;
-use crate::cli::delayed_lines::{self, StandardError};
-use crate::cli::message_progress::suspend_bar;
 use crate::cli::printable::printable;
-use crate::cli::warning_kind::{WarningKind, warning};
-use crate::cli::warnings;
+use crate::cli::terminal::delayed_lines::{self, StandardError};
+use crate::cli::terminal::message_progress::suspend_bar;
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::warnings;
 
 /// The target of the library's warnings that neither the status nor a later run shows.
 const POSSIBLE_LOSS: &str = "kafka_zk_consumer::events::possible_loss";

@@ -16,7 +16,10 @@ fn each_warning_of_the_tool_has_a_kind() {
             violations.push(format!("{path} must use `warning!` instead of `warn!`"));
         }
     }
-    assert_none(&violations, "choose a kind in src/cli/warning_kind.rs");
+    assert_none(
+        &violations,
+        "choose a kind in src/cli/terminal/warning_kind.rs",
+    );
 }
 
 #[test]

@@ -8,12 +8,12 @@ use kafka_zk_consumer::Error;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, EmbeddedZooKeeperOptions};
 use kafka_zk_consumer::quoting::shell_option;
 
-use crate::cli::embedded_arguments::DevClusterArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::options::embedded_arguments::DevClusterArguments;
 use crate::cli::printable::printable;
-use crate::cli::standard_output;
-use crate::cli::status_line::print_status_lines;
+use crate::cli::terminal::standard_output;
+use crate::cli::terminal::status_line::print_status_lines;
 
 /// Default number of replicas, if there are enough brokers.
 const REPLICAS: i32 = 3;

@@ -12,17 +12,18 @@ use kafka_zk_consumer::{
 use crate::cli::commands::perf_report::{
     DETAILED_HEADER, PerfCounters, SUMMARY_HEADER, Volume, row,
 };
-use crate::cli::consume_arguments::{CommonArguments, PerfArguments};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::group_mode::GROUP;
-use crate::cli::left_out::LeftOut;
-use crate::cli::limits::{IdleTimeout, bounded};
-use crate::cli::message_progress::{MessageProgress, suspend_bar};
+use crate::cli::options::consume_arguments::{CommonArguments, PerfArguments};
+use crate::cli::session;
+use crate::cli::session::limits::{IdleTimeout, bounded};
+use crate::cli::session::readable_partitions::LeftOut;
+use crate::cli::session::subscription::Subscription;
 use crate::cli::settings::Settings;
-use crate::cli::subscription::Subscription;
-use crate::cli::warning_kind::{WarningKind, warning};
-use crate::cli::{session, standard_output};
+use crate::cli::settings::group_mode::GROUP;
+use crate::cli::terminal::message_progress::{MessageProgress, suspend_bar};
+use crate::cli::terminal::standard_output;
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 /// Maximum number of messages that a stream reads before it updates the shared counters.
 const BATCH: usize = 8_192;

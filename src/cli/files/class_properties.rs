@@ -6,7 +6,7 @@ use std::path::Path;
 use kafka_zk_consumer::ConsumerConfig;
 
 use crate::cli::exit_error::ExitError;
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 /// The values of the keys that the class knows.
 #[derive(Debug)]

@@ -14,7 +14,7 @@ use kafka_zk_consumer::{ArgumentFault, Error, TopicPartition};
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::table_line::{SEPARATORS, excerpt, is_title};
 use crate::cli::files::text_table::{TextTable, line_excerpt, whole_number};
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 const COLUMNS: [&str; 4] = ["group", "topic", "partition", "offset"];
 

@@ -7,7 +7,7 @@ use kafka_zk_consumer::{ArgumentFault, Error, TopicPartition};
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::text_table::{TextTable, whole_number};
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 const COLUMNS: [&str; 4] = ["topic", "partition", "start", "end"];
 

@@ -10,7 +10,7 @@ use kafka_zk_consumer::json_object::JsonObject;
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::result_file::{ResultFile, remove_unless_among};
-use crate::cli::warnings;
+use crate::cli::terminal::warnings;
 
 /// The results of a run.
 pub(crate) trait JsonSummary {

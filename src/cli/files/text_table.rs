@@ -25,7 +25,7 @@ use crate::cli::files::table_line::{
     separator_of, spreadsheet_error, unquote, without_comment,
 };
 use crate::cli::printable::printable;
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 /// Maximum size of a file, in MiB.
 const MAX_FILE_MIB: usize = 16;

@@ -7,7 +7,7 @@ use crate::cli::commands::admin::arguments::Format;
 use crate::cli::commands::admin::table::print_table;
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
-use crate::cli::status_line::print_status;
+use crate::cli::terminal::status_line::print_status;
 
 /// Prints planned or applied changes. Fails with the first `error` of each group and topic.
 pub(super) fn print_changes(

@@ -19,9 +19,9 @@ use crate::cli::commands::admin::table::{print_lines, print_table};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::offsets_export::{format_csv, format_znodes};
-use crate::cli::missing_topics::find_topics;
 use crate::cli::printable::printable;
-use crate::cli::standard_output::write;
+use crate::cli::session::missing_topics::find_topics;
+use crate::cli::terminal::standard_output::write;
 
 const LIST: &str = "group members partitions unowned lag last_commit";
 const DESCRIBE: &str =

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
-use crate::cli::standard_output::write;
+use crate::cli::terminal::standard_output::write;
 
 /// Prints events, and on a terminal redraws a table below them.
 ///

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::cli::commands::admin::arguments::Format;
 use crate::cli::exit_error::ExitError;
-use crate::cli::standard_output::write;
+use crate::cli::terminal::standard_output::write;
 
 /// Prints JSON objects, or a table of their `columns`.
 ///

@@ -22,9 +22,9 @@ use crate::cli::commands::admin::skipped_groups::SkippedGroups;
 use crate::cli::commands::admin::table::table;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::keyboard::Keyboard;
 use crate::cli::printable::counted;
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::keyboard::Keyboard;
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 /// The time without an owner that counts as a normal rebalance.
 const OWNER_GRACE: Duration = Duration::from_secs(10);

@@ -10,8 +10,8 @@ use kafka_zk_consumer::{Error, TopicPartition};
 use crate::cli::commands::admin::arguments::TopicsArguments;
 use crate::cli::commands::admin::table::{print_lines, print_table};
 use crate::cli::exit_error::ExitError;
-use crate::cli::missing_topics::find_topics;
 use crate::cli::printable::printable;
+use crate::cli::session::missing_topics::find_topics;
 
 pub(crate) fn topics(arguments: &TopicsArguments) -> Result<(), ExitError> {
     let config = arguments.cluster.settings()?.config;

@@ -8,8 +8,8 @@ use kafka_zk_consumer::{Error, TopicFilter};
 use crate::cli::commands::admin::arguments::ClusterOptions;
 use crate::cli::commands::archive::compression::FileCompression;
 use crate::cli::commands::consume::json_lines::ValueForm;
-use crate::cli::headings;
-use crate::cli::value_parsers::{time, within};
+use crate::cli::options::headings;
+use crate::cli::options::value_parsers::{time, within};
 
 // The generated usage would combine --print with options that it rejects.
 pub(crate) const ARCHIVE_USAGE: &str = "\

@@ -19,8 +19,8 @@ use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::report::{ArchivePosition, LostRange, RunReport};
 use crate::cli::commands::archive::setback::Setback;
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 use crate::cli::terminal_log::warn_once_for_topic;
-use crate::cli::warning_kind::{WarningKind, warning};
 
 /// Failed attempts without a new receipt, after which a changed log fails its partition.
 const MAX_ATTEMPTS: u32 = 10;

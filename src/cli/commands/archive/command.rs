@@ -25,10 +25,10 @@ use crate::cli::commands::consume::json_lines::ValueForm;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::summary_file::with_summary;
-use crate::cli::message_progress::MessageProgress;
 use crate::cli::printable::{counted, printable};
-use crate::cli::warning_kind::{WarningKind, warning};
-use crate::cli::{delayed_lines, standard_output};
+use crate::cli::terminal::message_progress::MessageProgress;
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::{delayed_lines, standard_output};
 
 /// The open files of `--by-day`, and its memory for further days. The streams share both.
 const OPEN_FILES: usize = 32;

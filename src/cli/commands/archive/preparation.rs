@@ -29,8 +29,8 @@ use crate::cli::commands::archive::starts::{Starts, TopicStart};
 use crate::cli::commands::archive::stray_files::refuse_stray_files;
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
-use crate::cli::status_line::print_status;
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::status_line::print_status;
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 /// Number of recent receipts that a run checks, over all partitions. Checking all would make old archives slow.
 const CHECKED_RECEIPTS: u64 = 256;

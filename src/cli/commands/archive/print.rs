@@ -13,7 +13,7 @@ use crate::cli::commands::archive::receipt::{Receipt, ReceiptFile};
 use crate::cli::commands::archive::report::LostRange;
 use crate::cli::commands::archive::stray_files::refuse_stray_files;
 use crate::cli::printable::counted;
-use crate::cli::warning_kind::{LISTED_GAPS, WarningKind, warning};
+use crate::cli::terminal::warning_kind::{LISTED_GAPS, WarningKind, warning};
 
 /// The files of a receipt that are open together. A run limits the total size of the further ones.
 const MERGED_FILES: usize = 32;

@@ -20,8 +20,8 @@ use crate::cli::commands::archive::stray_files::StrayFiles;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::summary_file::JsonSummary;
 use crate::cli::printable::{counted, printable};
-use crate::cli::standard_output;
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::standard_output;
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 /// Maximum number of errors, and of losses, that a run prints on standard error.
 const LISTED: usize = 20;

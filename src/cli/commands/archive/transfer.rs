@@ -29,9 +29,9 @@ use crate::cli::commands::archive::source::RangeConnector;
 use crate::cli::commands::archive::stage::{FileRules, Stage};
 use crate::cli::commands::consume::record::Record;
 use crate::cli::ending::Ending;
-use crate::cli::limits::batch_limits;
-use crate::cli::message_progress::MessageProgress;
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::session::limits::batch_limits;
+use crate::cli::terminal::message_progress::MessageProgress;
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 pub(super) const BATCH: BatchLimits = batch_limits(2_000, Duration::from_millis(100));
 

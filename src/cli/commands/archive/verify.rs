@@ -14,7 +14,7 @@ use crate::cli::commands::archive::reader::{StoredLines, receipts};
 use crate::cli::commands::archive::receipt::Receipt;
 use crate::cli::commands::archive::report::{LostRange, VerifyReport};
 use crate::cli::commands::archive::starts::Starts;
-use crate::cli::message_progress::MessageProgress;
+use crate::cli::terminal::message_progress::MessageProgress;
 
 /// Reads `topics`, or the whole archive if there are none. Changes nothing.
 pub(super) fn verify(

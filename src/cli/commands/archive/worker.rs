@@ -19,8 +19,8 @@ use crate::cli::commands::archive::stage::Stage;
 use crate::cli::commands::archive::starts::TopicStart;
 use crate::cli::commands::archive::transfer::{BATCH, FetchPlan, TransferContext};
 use crate::cli::commands::archive::wave::{Attempt, Outcome, fail_topic, ranges, run_wave};
-use crate::cli::status_line::print_status;
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::status_line::print_status;
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 /// The partitions of one connector. Each needs memory for a fetch, and each connector its own connections.
 const WAVE_SIZE: usize = 32;

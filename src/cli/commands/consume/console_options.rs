@@ -12,9 +12,9 @@ use crate::cli::commands::consume::offsets_format::OffsetsFormat;
 use crate::cli::commands::consume::output_format::{FieldFormat, OutputField, OutputFormat};
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::class_properties::{ClassProperties, class_name};
+use crate::cli::options::value_parsers::property;
 use crate::cli::printable::printable;
-use crate::cli::value_parsers::property;
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 /// The keys that select fields, in the order of Kafka's output.
 const PRINTED: [(&str, OutputField); 7] = [

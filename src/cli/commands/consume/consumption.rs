@@ -17,13 +17,13 @@ use crate::cli::commands::consume::incomplete_report::incomplete_lines;
 use crate::cli::commands::consume::output::Output;
 use crate::cli::commands::consume::record::Record;
 use crate::cli::commands::consume::summary::{RunEnd, RunSummary};
-use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::limits::{IdleTimeout, MessageLimit, batch_limits};
-use crate::cli::message_progress::MessageProgress;
+use crate::cli::options::consume_arguments::ConsumeArguments;
+use crate::cli::session::limits::{IdleTimeout, MessageLimit, batch_limits};
 use crate::cli::settings::Settings;
-use crate::cli::standard_output;
+use crate::cli::terminal::message_progress::MessageProgress;
+use crate::cli::terminal::standard_output;
 
 /// Maximum number of messages in a batch.
 const BATCH: usize = 1_000;

@@ -12,7 +12,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::cli::commands::consume::output_format::OutputFormat;
 use crate::cli::commands::consume::record::Record;
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 /// Approximate size of a write.
 const PIECE: usize = 64 * 1024;

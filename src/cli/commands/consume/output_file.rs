@@ -8,7 +8,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use parking_lot::Mutex;
 use rustix::fs::{OFlags, fcntl_getfl};
 
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 /// The regular file that receives the messages.
 #[derive(Debug)]

@@ -10,8 +10,8 @@ use kafka_zk_consumer::embedded::{ClusterBuilder, EmbeddedCluster, PartitionDesc
 use crate::cli::commands::demo::demo_member::DemoMember;
 use crate::cli::commands::demo::ledger::Ledger;
 use crate::cli::commands::demo::transcript::Transcript;
-use crate::cli::embedded_arguments::DemoArguments;
 use crate::cli::exit_error::ExitError;
+use crate::cli::options::embedded_arguments::DemoArguments;
 
 pub(super) const TOPIC: &str = "demo";
 

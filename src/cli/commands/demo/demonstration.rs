@@ -13,10 +13,10 @@ use crate::cli::commands::demo::message_writer::{MessageWriter, Pace};
 use crate::cli::commands::demo::status::Status;
 use crate::cli::commands::demo::transcript::Transcript;
 use crate::cli::commands::demo::view::{FullScreen, VIEW_PACE, play, view_cluster};
-use crate::cli::embedded_arguments::DemoArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::standard_output;
+use crate::cli::options::embedded_arguments::DemoArguments;
+use crate::cli::terminal::standard_output;
 
 /// Time between two checks for a due step.
 const TICK: Duration = Duration::from_millis(200);

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::{Args, ValueEnum};
 use kafka_zk_consumer::embedded::BrokerVersion;
 
-use crate::cli::embedded_arguments::kafka_version;
+use crate::cli::options::embedded_arguments::kafka_version;
 
 pub(crate) const DRILL_EXAMPLE: &str = "\
 Examples:

@@ -9,7 +9,7 @@ use crate::cli::commands::drill::drill_run::{DrillEnd, DrillRun};
 use crate::cli::commands::drill::scripts::DrillScript;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::standard_output;
+use crate::cli::terminal::standard_output;
 
 /// Time limit without progress. It is between the session and the socket timeout of the property file.
 const PATIENCE: Duration = Duration::from_secs(15);

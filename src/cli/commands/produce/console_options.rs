@@ -8,7 +8,7 @@ use regex::bytes::Regex;
 use crate::cli::commands::produce::line_format::{HeaderFormat, LineFormat, TextFormat};
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::class_properties::{ClassProperties, class_name};
-use crate::cli::value_parsers::{property, within};
+use crate::cli::options::value_parsers::{property, within};
 
 /// The keys of `LineMessageReader`.
 const KEYS: &[&str] = &[

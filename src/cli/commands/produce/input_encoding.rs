@@ -5,7 +5,7 @@
 
 use std::mem;
 
-use crate::cli::status_line::print_status;
+use crate::cli::terminal::status_line::print_status;
 
 /// The byte order mark in UTF-8.
 pub(super) const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";

@@ -10,8 +10,8 @@ use kafka_zk_consumer::protocol::MessageFormat;
 
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::message_progress::MessageProgress;
 use crate::cli::printable::printable;
+use crate::cli::terminal::message_progress::MessageProgress;
 
 pub(crate) const CLIENT_ID: &str = "kzc-produce";
 

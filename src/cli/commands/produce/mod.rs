@@ -1,5 +1,6 @@
 //! `kzc produce` writes the lines of standard input to a topic.
 //!
+//! - `arguments`: the command line
 //! - `production`: collects one batch while it sends another, until the input ends
 //! - `produce_settings`, `console_options`: the configuration, with the options of `kafka-console-producer`
 //! - `standard_input`: reads ahead, until the end of the input or a signal
@@ -9,7 +10,8 @@
 //! - `line_batch`: decides which lines share a batch
 //! - `line_sender`: passes batches to the library's `producer`, and reports the results
 
-pub(crate) mod console_options;
+pub(crate) mod arguments;
+mod console_options;
 mod header_limit;
 mod input_encoding;
 mod json_line;

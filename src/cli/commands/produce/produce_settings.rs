@@ -6,12 +6,12 @@ use kafka_zk_consumer::net::Partitioner;
 use kafka_zk_consumer::protocol::Codec;
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConfigBuilder, GroupCoordination};
 
-use crate::cli::builder_values::value;
+use crate::cli::commands::produce::arguments::{Compression, KeyHash, ProduceArguments};
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::class_properties::class_name;
 use crate::cli::printable::printable;
-use crate::cli::produce_arguments::{Compression, KeyHash, ProduceArguments};
-use crate::cli::restart::build_or_restart;
+use crate::cli::settings::builder_values::value;
+use crate::cli::settings::kerberos_restart::build_or_restart;
 use crate::cli::settings::zookeeper_variable;
 
 /// Keys of Kafka's producers that are safe to ignore. They tune buffers, waits and acknowledgements.

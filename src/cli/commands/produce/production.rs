@@ -11,6 +11,7 @@ use kafka_zk_consumer::net::for_kzc::{
 use kafka_zk_consumer::quoting::shell_option;
 use kafka_zk_consumer::{ConsumerConfig, Error, ErrorCode};
 
+use crate::cli::commands::produce::arguments::ProduceArguments;
 use crate::cli::commands::produce::line_batch::LineBatch;
 use crate::cli::commands::produce::line_sender::{CLIENT_ID, LineSender, with_options};
 use crate::cli::commands::produce::lines::LineReader;
@@ -18,10 +19,9 @@ use crate::cli::commands::produce::produce_settings::ProduceSettings;
 use crate::cli::commands::produce::standard_input::{has_unread_bytes, read_ahead};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::message_progress::MessageProgress;
 use crate::cli::printable::printable;
-use crate::cli::produce_arguments::ProduceArguments;
-use crate::cli::status_line::print_status;
+use crate::cli::terminal::message_progress::MessageProgress;
+use crate::cli::terminal::status_line::print_status;
 
 /// Time limit for connecting to a broker that refuses the connection.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(6);

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use signal_hook::iterator::Signals;
 
 use crate::cli::exit_error::ExitError;
-use crate::cli::keyboard::{Keyboard, SIGNALS};
-use crate::cli::standard_output::write;
+use crate::cli::terminal::keyboard::{Keyboard, SIGNALS};
+use crate::cli::terminal::standard_output::write;
 
 /// Switches to the alternate screen, without a cursor. A line that a resize has made too long does not wrap.
 const ENTER: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";

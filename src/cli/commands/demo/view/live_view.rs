@@ -11,9 +11,9 @@ use crate::cli::commands::demo::message_writer::Pace;
 use crate::cli::commands::demo::view::full_screen::FullScreen;
 use crate::cli::commands::demo::view::picture::picture;
 use crate::cli::commands::demo::view::playground::Playground;
-use crate::cli::embedded_arguments::DemoArguments;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
+use crate::cli::options::embedded_arguments::DemoArguments;
 
 /// Bursts that fill a part of a queue. A stream can read those of three partitions in time.
 pub(crate) const VIEW_PACE: Pace = Pace {

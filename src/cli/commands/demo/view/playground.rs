@@ -11,8 +11,8 @@ use crate::cli::commands::demo::ledger::Ledger;
 use crate::cli::commands::demo::view::captions::Captions;
 use crate::cli::commands::demo::view::partition_row::PartitionRow;
 use crate::cli::commands::demo::view::slow_member::{QUEUE_CHUNKS, SESSION_TIMEOUT, SlowMember};
-use crate::cli::embedded_arguments::MAX_MEMBERS;
 use crate::cli::exit_error::ExitError;
+use crate::cli::options::embedded_arguments::MAX_MEMBERS;
 
 /// A group of slow members, one of which is shown.
 pub(super) struct Playground<'a> {

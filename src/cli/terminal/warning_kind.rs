@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::cli::delayed_lines;
+use crate::cli::terminal::delayed_lines;
 
 /// The number of gaps that a quiet run lists. It reports their total too.
 pub(crate) const LISTED_GAPS: usize = 5;

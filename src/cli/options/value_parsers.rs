@@ -10,7 +10,7 @@ use jiff::civil::{Date, DateTime, Time, date};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Span, Timestamp};
 
-use crate::cli::warnings;
+use crate::cli::terminal::warnings;
 
 /// The least milliseconds that are likely to mean a time, in 1973.
 const LIKELY_MILLIS: i64 = 100_000_000_000;

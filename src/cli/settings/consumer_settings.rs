@@ -14,22 +14,24 @@ use kafka_zk_consumer::{
     OffsetsStorage,
 };
 
-use crate::cli::broker_wait::BrokerWait;
-use crate::cli::builder_values::{parsed_value, value};
 use crate::cli::commit_record::OFFSETS_TOPIC;
-use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments, PerfArguments};
-use crate::cli::consume_flags::{CONSUMED_ON, STOP_AT_TIME, with_consume_flags, with_offset_reset};
-use crate::cli::delayed_lines::pass_losses;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::group_mode::{
+use crate::cli::options::consume_arguments::{CommonArguments, ConsumeArguments, PerfArguments};
+use crate::cli::options::value_parsers::OffsetArgument;
+use crate::cli::printable::printable;
+use crate::cli::settings::broker_wait::BrokerWait;
+use crate::cli::settings::builder_values::{parsed_value, value};
+use crate::cli::settings::consume_flags::{
+    CONSUMED_ON, STOP_AT_TIME, with_consume_flags, with_offset_reset,
+};
+use crate::cli::settings::group_mode::{
     GROUP, GroupMode, configured_group, with_commits, with_group, with_reading_group,
 };
-use crate::cli::listed_names::exact_names;
-use crate::cli::printable::printable;
-use crate::cli::restart::build_or_restart;
-use crate::cli::value_parsers::OffsetArgument;
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::settings::kerberos_restart::build_or_restart;
+use crate::cli::settings::listed_names::exact_names;
+use crate::cli::terminal::delayed_lines::pass_losses;
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 const ZOOKEEPER: &str = "zookeeper.connect";
 const BOOTSTRAP: &str = "bootstrap.servers";
@@ -356,7 +358,7 @@ fn build_config(
 mod tests {
     use super::*;
     use crate::cli::arguments::{Arguments, Command};
-    use crate::cli::consume_flags::RESET;
+    use crate::cli::settings::consume_flags::RESET;
     use clap::Parser;
     use kafka_zk_consumer::OffsetsStorage;
     use std::fs;

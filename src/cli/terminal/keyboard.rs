@@ -18,7 +18,7 @@ use signal_hook::low_level::emulate_default_handler;
 
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::key_decoder::KeyDecoder;
+use crate::cli::terminal::key_decoder::KeyDecoder;
 
 /// The signals that end, suspend or resume the process, and that [`Ending`] does not handle.
 pub(crate) const SIGNALS: [i32; 6] = [SIGALRM, SIGCONT, SIGQUIT, SIGTSTP, SIGUSR1, SIGUSR2];

@@ -5,9 +5,9 @@
 
 use std::io::Write;
 
-use crate::cli::delayed_lines::StandardError;
-use crate::cli::message_progress::suspend_bar;
 use crate::cli::printable::{printable, printable_lines};
+use crate::cli::terminal::delayed_lines::StandardError;
+use crate::cli::terminal::message_progress::suspend_bar;
 
 /// Prints one line on standard error. Unlike `eprintln`, it does not panic if that is closed.
 pub(crate) fn print_status(line: &str) {

@@ -9,7 +9,7 @@ use clap::Args;
 use kafka_zk_consumer::SecurityProtocol;
 use kafka_zk_consumer::embedded::BrokerVersion;
 
-use crate::cli::value_parsers::within;
+use crate::cli::options::value_parsers::within;
 
 /// The limit of the demo, for `--members` and for its key `m`.
 pub(crate) const MAX_MEMBERS: u8 = 20;

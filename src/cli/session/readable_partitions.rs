@@ -14,11 +14,11 @@ use kafka_zk_consumer::{
     StreamError, TopicPartition, Topics,
 };
 
-use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::ending::Ending;
-use crate::cli::leader_wait::LeaderWait;
-use crate::cli::start_position;
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::options::consume_arguments::ConsumeArguments;
+use crate::cli::session::start_position;
+use crate::cli::session::window_wait::LeaderWait;
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 /// The partitions that a run omits at its start, and fails for at its end.
 pub(crate) struct LeftOut<'a> {

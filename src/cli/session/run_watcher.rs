@@ -13,9 +13,9 @@ use parking_lot::Mutex;
 
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::message_progress::MessageProgress;
+use crate::cli::session::wait_report::WaitReport;
 use crate::cli::settings::Settings;
-use crate::cli::wait_report::WaitReport;
+use crate::cli::terminal::message_progress::MessageProgress;
 
 /// Longest wait for an event before the watching thread checks everything else.
 const MAX_WAIT: Duration = Duration::from_millis(50);

@@ -4,9 +4,9 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 
 use kafka_zk_consumer::{ConsumerConfigBuilder, OffsetsStorage, PartitionAssignmentStrategy};
 
-use crate::cli::builder_values::{parsed_value, value};
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
+use crate::cli::settings::builder_values::{parsed_value, value};
 
 pub(crate) const GROUP: &str = "group.id";
 const AUTO_COMMIT: &str = "auto.commit.enable";

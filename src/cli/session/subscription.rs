@@ -6,9 +6,9 @@ use kafka_zk_consumer::{
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::ranges_file::RangesFile;
-use crate::cli::group_mode::GroupMode;
-use crate::cli::left_out::LeftOut;
-use crate::cli::missing_topics::with_missing_topics;
+use crate::cli::session::missing_topics::with_missing_topics;
+use crate::cli::session::readable_partitions::LeftOut;
+use crate::cli::settings::group_mode::GroupMode;
 
 /// Topics, partition or ranges to read, and the number of streams.
 #[derive(Debug)]

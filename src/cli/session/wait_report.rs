@@ -8,7 +8,7 @@ use kafka_zk_consumer::{
 };
 
 use crate::cli::settings::Settings;
-use crate::cli::status_line::print_status;
+use crate::cli::terminal::status_line::print_status;
 
 /// Time without a message before the report.
 const REPORT_DELAY: Duration = Duration::from_secs(1);

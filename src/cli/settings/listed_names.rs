@@ -7,7 +7,7 @@ use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::quoting::encode_name;
 use kafka_zk_consumer::{ConsumerConfig, Error};
 
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 /// Replaces each listed form, such as `a%20b`, by the name of its group, unless a group has exactly that name.
 pub(crate) fn exact_names(

@@ -2,12 +2,12 @@
 
 use kafka_zk_consumer::{AutoOffsetReset, ConsumedOn, ConsumerConfigBuilder};
 
-use crate::cli::builder_values::{is_default, parsed_value, value};
-use crate::cli::consume_arguments::{CommonArguments, ConsumeArguments};
 use crate::cli::exit_error::ExitError;
-use crate::cli::group_mode::GroupMode;
+use crate::cli::options::consume_arguments::{CommonArguments, ConsumeArguments};
+use crate::cli::options::value_parsers::OffsetArgument;
 use crate::cli::printable::printable;
-use crate::cli::value_parsers::OffsetArgument;
+use crate::cli::settings::builder_values::{is_default, parsed_value, value};
+use crate::cli::settings::group_mode::GroupMode;
 
 pub(crate) const CONSUMED_ON: &str = "consumed.on";
 pub(crate) const RESET: &str = "auto.offset.reset";

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use kafka_zk_consumer::{ConsumerConfigBuilder, Error};
 
 use crate::cli::ending::Ending;
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 const KEY: &str = "default.api.timeout.ms";
 

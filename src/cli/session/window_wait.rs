@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::{ConsumerConfig, Error};
 
-use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::ending::Ending;
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::options::consume_arguments::ConsumeArguments;
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 const BACKOFF: Duration = Duration::from_millis(300);
 

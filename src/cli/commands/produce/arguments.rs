@@ -11,8 +11,8 @@ use kafka_zk_consumer::net::{BrokerAddress, Partitioner};
 use kafka_zk_consumer::protocol::Codec;
 
 use crate::cli::commands::produce::console_options::ConsoleProducerOptions;
-use crate::cli::headings;
-use crate::cli::value_parsers::within;
+use crate::cli::options::headings;
+use crate::cli::options::value_parsers::within;
 
 pub(crate) const EXAMPLE: &str = "\
 Examples:

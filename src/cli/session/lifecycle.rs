@@ -18,15 +18,15 @@ use std::thread::{self, ScopedJoinHandle};
 use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::{BatchLimits, ConsumerConnector, Event, MessageStream, StreamError};
 
-use crate::cli::delayed_lines;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
-use crate::cli::group_mode::GroupMode;
-use crate::cli::message_progress::MessageProgress;
-use crate::cli::run_watcher::RunWatcher;
+use crate::cli::session::run_watcher::RunWatcher;
+use crate::cli::session::topic_access::{TopicAccess, is_harmless_denial};
 use crate::cli::settings::Settings;
-use crate::cli::topic_access::{TopicAccess, is_harmless_denial};
-use crate::cli::warning_kind::{WarningKind, warning};
+use crate::cli::settings::group_mode::GroupMode;
+use crate::cli::terminal::delayed_lines;
+use crate::cli::terminal::message_progress::MessageProgress;
+use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 const GROUP_DENIED: &str = "the brokers deny a temporary group, so this run reads only the partitions that exist now; \
                              to read later ones too, grant READ on group";

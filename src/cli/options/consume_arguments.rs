@@ -8,8 +8,10 @@ use clap::Args;
 use crate::cli::commands::consume::console_options::ConsoleConsumerOptions;
 use crate::cli::commands::consume::json_lines::ValueForm;
 use crate::cli::commands::consume::output_format::OutputField;
-use crate::cli::headings;
-use crate::cli::value_parsers::{OffsetArgument, millis_from, property, start_time, time, within};
+use crate::cli::options::headings;
+use crate::cli::options::value_parsers::{
+    OffsetArgument, millis_from, property, start_time, time, within,
+};
 
 // The generated usage would omit ZooKeeper, because --config can replace --zookeeper.
 pub(crate) const CONSUME_USAGE: &str = "\

@@ -6,11 +6,11 @@ use kafka_zk_consumer::{
     ConnectorState, ConsumerConnector, Error, OffsetTime, Offsets, TopicPartition,
 };
 
-use crate::cli::consume_arguments::ConsumeArguments;
 use crate::cli::exit_error::ExitError;
-use crate::cli::leader_wait::LeaderWait;
+use crate::cli::options::consume_arguments::ConsumeArguments;
+use crate::cli::options::value_parsers::OffsetArgument;
 use crate::cli::printable::printable;
-use crate::cli::value_parsers::OffsetArgument;
+use crate::cli::session::window_wait::LeaderWait;
 
 /// Moves the partitions of `connector` to `--offset` or `--from-time`, before their streams are read.
 ///

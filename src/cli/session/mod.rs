@@ -1,0 +1,32 @@
+//! How a run of `consume` or `perf` reads.
+//!
+//! ```text
+//!  lifecycle: connect ---> subscription ---> start_position ---> read, within limits ---> commit, leave
+//!                 |             |
+//!                 |             +---> readable_partitions ---> window_wait
+//!                 +---> run_watcher ---> wait_report
+//! ```
+//!
+//! - `lifecycle`: joins the group, starts one thread per stream, and leaves the group at the end
+//! - `subscription`: creates the streams for the selected topics, partitions or ranges
+//! - `missing_topics`: reports all missing topics of a command line in one error
+//! - `readable_partitions`: lets a job without a group continue beside denied or unreachable partitions
+//! - `start_position`: moves the start to `--offset` or `--from-time`
+//! - `window_wait`: lets the search for the start of a time window outlast an election
+//! - `limits`: the maximum number of messages, and the maximum time without one
+//! - `run_watcher`: reads the connector's events, and updates the progress bar
+//! - `wait_report`: explains why a run prints nothing
+//! - `topic_access`: distinguishes a denied or unreachable topic from an empty one
+
+mod lifecycle;
+pub(crate) mod limits;
+pub(crate) mod missing_topics;
+pub(crate) mod readable_partitions;
+mod run_watcher;
+pub(crate) mod start_position;
+pub(crate) mod subscription;
+mod topic_access;
+mod wait_report;
+mod window_wait;
+
+pub(crate) use lifecycle::run;
