@@ -1,13 +1,10 @@
 //! Prints the log on standard error, and records its warnings.
 
-use std::collections::BTreeSet;
 use std::env;
 use std::io::Write;
 
 use env_logger::Target;
-use kafka_zk_consumer::TopicPartition;
 use log::{Level, LevelFilter, Log, Metadata, Record};
-use parking_lot::Mutex;
 
 use crate::cli::arguments::Arguments;
 #[cfg(feature = "embedded")]
@@ -60,19 +57,6 @@ impl Log for TerminalLog {
 
     fn flush(&self) {
         self.0.flush();
-    }
-}
-
-/// Warns of the first partition of each topic with this `kind`, and logs the others at level info.
-pub(crate) fn warn_once_for_topic(partition: &TopicPartition, kind: WarningKind, text: &str) {
-    static REPORTED: Mutex<BTreeSet<(String, WarningKind)>> = Mutex::new(BTreeSet::new());
-    if REPORTED.lock().insert((partition.topic().to_owned(), kind)) {
-        warning!(
-            kind,
-            "{text}; -v lists any other such partitions of the topic"
-        );
-    } else {
-        log::info!("likewise, {text}");
     }
 }
 

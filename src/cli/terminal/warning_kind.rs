@@ -2,7 +2,11 @@
 //!
 //! A line that passes is a mail from cron. It needs evidence of a loss, or that the run could not do its work.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
+
+use kafka_zk_consumer::TopicPartition;
+use parking_lot::Mutex;
 
 use crate::cli::terminal::delayed_lines;
 
@@ -81,5 +85,18 @@ impl WarningKind {
             Self::RestartedTopic | Self::Outage => true,
         };
         delayed_lines::pass_if(passes, log);
+    }
+}
+
+/// Warns of the first partition of each topic with this `kind`, and logs the others at level info.
+pub(crate) fn warn_once_for_topic(partition: &TopicPartition, kind: WarningKind, text: &str) {
+    static REPORTED: Mutex<BTreeSet<(String, WarningKind)>> = Mutex::new(BTreeSet::new());
+    if REPORTED.lock().insert((partition.topic().to_owned(), kind)) {
+        warning!(
+            kind,
+            "{text}; -v lists any other such partitions of the topic"
+        );
+    } else {
+        log::info!("likewise, {text}");
     }
 }

@@ -19,8 +19,7 @@ use crate::cli::commands::archive::chain::Chain;
 use crate::cli::commands::archive::local_disk::LocalDisk;
 use crate::cli::commands::archive::report::{ArchivePosition, LostRange, RunReport};
 use crate::cli::commands::archive::setback::Setback;
-use crate::cli::terminal::warning_kind::{WarningKind, warning};
-use crate::cli::terminal_log::warn_once_for_topic;
+use crate::cli::terminal::warning_kind::{WarningKind, warn_once_for_topic, warning};
 
 /// Failed attempts without a new receipt, after which a changed log fails its partition.
 const MAX_ATTEMPTS: u32 = 10;

@@ -21,8 +21,7 @@ use crate::cli::commands::archive::log_mark::{LogMark, replaced};
 use crate::cli::commands::archive::setback::Setback;
 use crate::cli::ending::Ending;
 use crate::cli::settings::Settings;
-use crate::cli::terminal::warning_kind::{WarningKind, warning};
-use crate::cli::terminal_log::warn_once_for_topic;
+use crate::cli::terminal::warning_kind::{WarningKind, warn_once_for_topic, warning};
 
 /// The offsets of each requested log, or the reason why they are unknown.
 pub(super) struct LogExtents(BTreeMap<TopicPartition, Result<LogExtent, Setback>>);
