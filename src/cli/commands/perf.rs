@@ -17,7 +17,7 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::options::consume_arguments::{CommonArguments, PerfArguments};
 use crate::cli::session;
 use crate::cli::session::limits::{IdleTimeout, bounded};
-use crate::cli::session::readable_partitions::LeftOut;
+use crate::cli::session::readable_partitions::ReadablePartitions;
 use crate::cli::session::subscription::Subscription;
 use crate::cli::settings::Settings;
 use crate::cli::settings::group_mode::GROUP;
@@ -79,7 +79,7 @@ pub(crate) fn perf(arguments: &PerfArguments, ending: &Ending) -> Result<(), Exi
             connector,
             &settings.config,
             group,
-            &mut LeftOut::nothing(ending),
+            &mut ReadablePartitions::all(ending),
         )?;
         if arguments.show_detailed_stats && !arguments.hide_header {
             print(DETAILED_HEADER, ending);

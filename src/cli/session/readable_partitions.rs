@@ -17,11 +17,11 @@ use kafka_zk_consumer::{
 use crate::cli::ending::Ending;
 use crate::cli::options::consume_arguments::ConsumeArguments;
 use crate::cli::session::start_position;
-use crate::cli::session::window_wait::LeaderWait;
+use crate::cli::session::window_wait::WindowWait;
 use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
-/// The partitions that a run omits at its start, and fails for at its end.
-pub(crate) struct LeftOut<'a> {
+/// Finds the partitions that a run can read. The run fails for the others at its end.
+pub(crate) struct ReadablePartitions<'a> {
     /// Whether the run has an end. Any other run would omit them forever, so it fails at once.
     is_job: bool,
     /// Whether the run needs the leaders to find its start. Otherwise the library waits for them.
@@ -37,12 +37,12 @@ pub(crate) struct LeftOut<'a> {
     gap_timeout: Duration,
     /// From `--from-time` to the earlier of the window's end and the run's start. `None` without `fail.on.data.loss`.
     strict_times: Option<Range<i64>>,
-    pub(crate) wait: LeaderWait<'a>,
+    pub(crate) wait: WindowWait<'a>,
     /// One error for each omitted partition or topic, which the command must report.
     pub(crate) errors: Vec<StreamError>,
 }
 
-impl<'a> LeftOut<'a> {
+impl<'a> ReadablePartitions<'a> {
     pub(crate) fn of(
         arguments: &ConsumeArguments,
         config: &ConsumerConfig,
@@ -65,13 +65,13 @@ impl<'a> LeftOut<'a> {
                 _ => Duration::MAX,
             },
             strict_times,
-            wait: LeaderWait::of(arguments, config, ending),
+            wait: WindowWait::of(arguments, config, ending),
             errors: Vec::new(),
         }
     }
 
     /// For a run that needs all its partitions, and does not seek.
-    pub(crate) fn nothing(ending: &'a Ending) -> Self {
+    pub(crate) fn all(ending: &'a Ending) -> Self {
         Self {
             is_job: false,
             seeks: false,
@@ -80,7 +80,7 @@ impl<'a> LeftOut<'a> {
             has_zookeeper: false,
             gap_timeout: Duration::MAX,
             strict_times: None,
-            wait: LeaderWait::never(ending),
+            wait: WindowWait::never(ending),
             errors: Vec::new(),
         }
     }

@@ -10,7 +10,7 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::options::consume_arguments::ConsumeArguments;
 use crate::cli::options::value_parsers::OffsetArgument;
 use crate::cli::printable::printable;
-use crate::cli::session::window_wait::LeaderWait;
+use crate::cli::session::window_wait::WindowWait;
 
 /// Moves the partitions of `connector` to `--offset` or `--from-time`, before their streams are read.
 ///
@@ -19,7 +19,7 @@ pub(crate) fn seek(
     connector: &ConsumerConnector,
     arguments: &ConsumeArguments,
     until: Option<i64>,
-    wait: &LeaderWait<'_>,
+    wait: &WindowWait<'_>,
 ) -> Result<(), ExitError> {
     let starts = match (arguments.from_time, arguments.offset()) {
         (Some(time), _) => {

@@ -7,7 +7,7 @@ use kafka_zk_consumer::{
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::ranges_file::RangesFile;
 use crate::cli::session::missing_topics::with_missing_topics;
-use crate::cli::session::readable_partitions::LeftOut;
+use crate::cli::session::readable_partitions::ReadablePartitions;
 use crate::cli::settings::group_mode::GroupMode;
 
 /// Topics, partition or ranges to read, and the number of streams.
@@ -38,23 +38,23 @@ impl Subscription {
         connector: &ConsumerConnector,
         config: &ConsumerConfig,
         group: GroupMode,
-        left_out: &mut LeftOut<'_>,
+        readable: &mut ReadablePartitions<'_>,
     ) -> Result<Vec<MessageStream>, ExitError> {
         Ok(match self {
             Self::Topics(topics, streams) if group == GroupMode::NoGroup => {
-                let visible = left_out.omit_denied(connector, topics.clone());
+                let visible = readable.omit_denied(connector, topics.clone());
                 let visible =
                     visible.map_err(|error| with_missing_topics(&error, topics, config))?;
                 let streams = streams.saturating_mul(topics.len());
                 connector.create_message_streams_for(
-                    left_out.omit_unreachable(connector, visible)?,
+                    readable.omit_unreachable(connector, visible)?,
                     streams,
                 )?
             }
             Self::Filter(filter, streams) if group == GroupMode::NoGroup => {
-                let all = left_out.list(connector, &filter.into())?;
+                let all = readable.list(connector, &filter.into())?;
                 connector.create_message_streams_for(
-                    left_out.omit_unreachable(connector, all)?,
+                    readable.omit_unreachable(connector, all)?,
                     *streams,
                 )?
             }
@@ -71,7 +71,7 @@ impl Subscription {
             Self::Partitions(partitions, streams) => {
                 let mut topics = Vec::from_iter(partitions.iter().map(|it| it.topic().to_owned()));
                 topics.dedup();
-                let partitions = left_out.omit_unreachable(connector, partitions.clone())?;
+                let partitions = readable.omit_unreachable(connector, partitions.clone())?;
                 let created = connector.create_message_streams_for(partitions, *streams);
                 created.map_err(|error| with_missing_topics(&error, &topics, config))?
             }

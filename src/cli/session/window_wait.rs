@@ -14,14 +14,14 @@ use crate::cli::terminal::warning_kind::{WarningKind, warning};
 const BACKOFF: Duration = Duration::from_millis(300);
 
 /// One `stop.wait.ms` for all requests before the first message, apart from a wait at a gap in the partitions.
-pub(crate) struct LeaderWait<'a> {
+pub(crate) struct WindowWait<'a> {
     began: Instant,
     limit: Duration,
     ending: &'a Ending,
     has_paused: Cell<bool>,
 }
 
-impl<'a> LeaderWait<'a> {
+impl<'a> WindowWait<'a> {
     /// Starts the wait of a job with `--from-time`. Any other run does not wait.
     pub(crate) fn of(
         arguments: &ConsumeArguments,
