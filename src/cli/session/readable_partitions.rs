@@ -31,14 +31,14 @@ pub(crate) struct ReadablePartitions<'a> {
     /// The partitions that the run began with, including unreachable ones. Empty in a group.
     listed: BTreeSet<TopicPartition>,
     has_zookeeper: bool,
-    /// How long a listing may wait at a gap in the partition numbers.
+    /// How long a listing may wait for an omitted partition: one that the brokers do not list, unlike a higher one.
     ///
     /// A job needs no limit here, because its timeout shuts the connector down, which ends the wait.
-    gap_timeout: Duration,
+    omitted_partition_timeout: Duration,
     /// From `--from-time` to the earlier of the window's end and the run's start. `None` without `fail.on.data.loss`.
     strict_times: Option<Range<i64>>,
     pub(crate) wait: WindowWait<'a>,
-    /// One error for each omitted partition or topic, which the command must report.
+    /// One error for each partition or topic that the run does not read. The command must report them.
     pub(crate) errors: Vec<StreamError>,
 }
 
@@ -60,7 +60,7 @@ impl<'a> ReadablePartitions<'a> {
             names_partition: arguments.partition.is_some(),
             listed: BTreeSet::new(),
             has_zookeeper: config.group_coordination() == GroupCoordination::ZooKeeper,
-            gap_timeout: match config.consumer_timeout() {
+            omitted_partition_timeout: match config.consumer_timeout() {
                 Some(timeout) if !config.stop_at_end() => timeout,
                 _ => Duration::MAX,
             },
@@ -78,20 +78,21 @@ impl<'a> ReadablePartitions<'a> {
             names_partition: false,
             listed: BTreeSet::new(),
             has_zookeeper: false,
-            gap_timeout: Duration::MAX,
+            omitted_partition_timeout: Duration::MAX,
             strict_times: None,
             wait: WindowWait::never(ending),
             errors: Vec::new(),
         }
     }
 
-    /// Returns the partitions of `topics`, after any wait at a gap in their numbers.
+    /// Returns the partitions of `topics`, after any wait for an omitted partition.
     pub(crate) fn list(
         &mut self,
         connector: &ConsumerConnector,
         topics: &Topics,
     ) -> Result<Vec<TopicPartition>, Error> {
-        let request = || connector.describe_topics_within(topics.clone(), self.gap_timeout);
+        let request =
+            || connector.describe_topics_within(topics.clone(), self.omitted_partition_timeout);
         let found = self.wait.retry_listing(request)?;
         Ok(found.into_values().flat_map(|it| it.partitions).collect())
     }
@@ -130,7 +131,8 @@ impl<'a> ReadablePartitions<'a> {
         if self.listed.is_empty() || self.has_zookeeper || !self.wait.has_paused() {
             return;
         }
-        // Only a strict window needs the list for its status, and is worth further attempts.
+        // With `fail.on.data.loss`, the exit status of a time window depends on this listing, so we retry it while time
+        // remains. In any other run it can only cause a warning, which is not worth a delay, so we make one attempt.
         if self.strict_times.is_none() {
             self.wait.end();
         }
@@ -140,7 +142,7 @@ impl<'a> ReadablePartitions<'a> {
             return;
         };
         warning!(
-            WarningKind::Gap,
+            WarningKind::MissingOutput,
             "the run omits {omitted}, which the brokers listed too late; run again"
         );
         // If the lookups fail, nothing is known to be missing, so the warning is all that we can report.
@@ -272,7 +274,7 @@ fn with_messages(
 }
 
 fn may_exist(connector: &ConsumerConnector, partition: &TopicPartition) -> bool {
-    // A run that names its partition needs no other one, so it must not wait at a gap.
+    // A run that names its partition needs no other one, so it must not wait for an omitted partition.
     let topics = connector.describe_topics_within(partition.topic(), Duration::ZERO);
     let mut topics = topics.unwrap_or_default().into_values();
     // After a failed request, `topics` is empty, so the partition may exist.

@@ -13,7 +13,7 @@ use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 const BACKOFF: Duration = Duration::from_millis(300);
 
-/// One `stop.wait.ms` for all requests before the first message, apart from a wait at a gap in the partitions.
+/// One `stop.wait.ms` for all requests before the first message, apart from a wait for an omitted partition.
 pub(crate) struct WindowWait<'a> {
     began: Instant,
     limit: Duration,
@@ -60,7 +60,8 @@ impl<'a> WindowWait<'a> {
 
     /// As [`retry`](Self::retry), but a successful `listing` of topics uses none of the time.
     ///
-    /// A listing can wait at a gap for all of `stop.wait.ms`. Otherwise no time would be left for an election after it.
+    /// If the brokers omit a partition, a listing can wait all of `stop.wait.ms` for it, and then succeed. If that time
+    /// counted, the next request would get no retry, and would fail during an election.
     pub(crate) fn retry_listing<T>(
         &mut self,
         listing: impl Fn() -> Result<T, Error>,

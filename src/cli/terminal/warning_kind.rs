@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 
 use crate::cli::terminal::delayed_lines;
 
-/// The number of gaps that a quiet run lists. It reports their total too.
-pub(crate) const LISTED_GAPS: usize = 5;
+/// The number of missing messages or ranges that a quiet run lists. It reports their total too.
+pub(crate) const LISTED_MISSING_OUTPUTS: usize = 5;
 
 /// What a warning means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,9 +29,9 @@ pub(crate) enum WarningKind {
     /// An archive ends at a transaction. It is stuck if the run has stored nothing of the partition.
     OpenTransaction { is_stuck: bool },
     /// The output lacks one message or range. There can be thousands.
-    Gap,
-    /// The total of the gaps.
-    GapCount,
+    MissingOutput,
+    /// The total of the messages or ranges that the output lacks.
+    MissingOutputCount,
     /// Standard output may have been closed.
     DiscardedOutput,
     /// The run commits lines of a file that was deleted after its start.
@@ -63,7 +63,7 @@ pub(crate) use warning;
 impl WarningKind {
     /// Calls `log`, and lets its line pass `--quiet` if this kind does.
     pub(crate) fn report(self, log: impl FnOnce()) {
-        static GAPS: AtomicUsize = AtomicUsize::new(0);
+        static MISSING_OUTPUTS: AtomicUsize = AtomicUsize::new(0);
         let reports_losses = delayed_lines::passes_losses();
         let passes = match self {
             Self::Setting | Self::Retry | Self::Remnant | Self::Content | Self::MovedFiles => false,
@@ -73,11 +73,11 @@ impl WarningKind {
             Self::DeletedOutput | Self::OverwrittenOutput => true,
             // A busy producer nearly always has an open transaction.
             Self::OpenTransaction { is_stuck } => is_stuck,
-            Self::Gap => {
-                let earlier = GAPS.fetch_add(1, Ordering::Relaxed);
-                reports_losses && earlier < LISTED_GAPS
+            Self::MissingOutput => {
+                let earlier = MISSING_OUTPUTS.fetch_add(1, Ordering::Relaxed);
+                reports_losses && earlier < LISTED_MISSING_OUTPUTS
             }
-            Self::GapCount
+            Self::MissingOutputCount
             | Self::DeletedTopic
             | Self::OutdatedOffset
             | Self::LateStart

@@ -272,14 +272,14 @@ fn export(arguments: &GroupArguments, csv: bool) -> Result<(), ExitError> {
     for group in &groups {
         print_notes(&group.name, &group.notes());
     }
-    let gaps = Vec::from_iter(groups.iter().filter_map(gap_in_export));
+    let errors = Vec::from_iter(groups.iter().filter_map(incomplete_export_error));
     // A pipe hides the status, so `reset-offsets` would import a part of the named groups with success.
-    let is_printed = names.is_empty() || (skipped.is_empty() && gaps.is_empty());
+    let is_printed = names.is_empty() || (skipped.is_empty() && errors.is_empty());
     skipped.run_then_report(groups.len(), || {
         if is_printed {
             print_offsets(&groups, csv)?;
         }
-        ExitError::all(gaps)
+        ExitError::all(errors)
     })
 }
 
@@ -299,7 +299,7 @@ fn print_offsets(groups: &[GroupDescription], csv: bool) -> Result<(), ExitError
 }
 
 /// Returns the error for a group of which some offsets are unknown.
-fn gap_in_export(group: &GroupDescription) -> Option<ExitError> {
+fn incomplete_export_error(group: &GroupDescription) -> Option<ExitError> {
     let lacks_topics = group.group_type != GroupType::ZooKeeper && !group.denied_topics.is_empty();
     let denial = lacks_topics.then_some("the brokers deny access to some of its topics");
     let reason = printable(group.kafka_failure.as_deref().or(denial)?);

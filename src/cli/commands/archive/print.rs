@@ -13,7 +13,7 @@ use crate::cli::commands::archive::receipt::{Receipt, ReceiptFile};
 use crate::cli::commands::archive::report::LostRange;
 use crate::cli::commands::archive::stray_files::refuse_stray_files;
 use crate::cli::printable::counted;
-use crate::cli::terminal::warning_kind::{LISTED_GAPS, WarningKind, warning};
+use crate::cli::terminal::warning_kind::{LISTED_MISSING_OUTPUTS, WarningKind, warning};
 
 /// The files of a receipt that are open together. A run limits the total size of the further ones.
 const MERGED_FILES: usize = 32;
@@ -63,8 +63,11 @@ pub(super) fn print(
         lost += reader.receipt.lost.len();
         Ok(())
     })?;
-    if lost > LISTED_GAPS {
-        warning!(WarningKind::GapCount, "the output omits {lost} lost ranges");
+    if lost > LISTED_MISSING_OUTPUTS {
+        warning!(
+            WarningKind::MissingOutputCount,
+            "the output omits {lost} lost ranges"
+        );
     }
     if moved > 0 {
         warning!(
@@ -93,7 +96,7 @@ impl ReceiptReader<'_> {
     fn check(&self) -> io::Result<u64> {
         for range in &self.receipt.lost {
             warning!(
-                WarningKind::Gap,
+                WarningKind::MissingOutput,
                 "{}",
                 LostRange::new(&self.chain.partition, range)
             );

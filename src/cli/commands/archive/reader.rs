@@ -97,7 +97,7 @@ impl StoredLines {
 pub(super) fn receipts(
     chain: &Chain<LocalDisk>,
 ) -> io::Result<impl Iterator<Item = io::Result<Receipt>>> {
-    let gap = chain.clone().refresh(least_receipts(&chain.folder())).err();
+    let chain_error = chain.clone().refresh(least_receipts(&chain.folder())).err();
     let mut before = None;
     let all = chain.numbers()?.into_iter().flat_map(move |number| {
         let receipt = chain.receipt(number);
@@ -113,7 +113,7 @@ pub(super) fn receipts(
         });
         error.map(Err).into_iter().chain([receipt])
     });
-    Ok(gap.map(Err).into_iter().chain(all))
+    Ok(chain_error.map(Err).into_iter().chain(all))
 }
 
 fn changed() -> io::Error {

@@ -100,7 +100,7 @@ impl<W: Write> Output<W> {
                         written += self.flush(piece, pending)?;
                         return Err(io::Error::new(io::ErrorKind::InvalidData, text));
                     }
-                    warning!(WarningKind::Gap, "{text}; skipped");
+                    warning!(WarningKind::MissingOutput, "{text}; skipped");
                     pending.skipped += 1;
                 }
                 pending.messages += 1;

@@ -190,7 +190,7 @@ impl DrillHistory {
         })
     }
 
-    /// Describes the first gap before offset `end`.
+    /// Describes the first range of lost messages before offset `end`.
     pub(super) fn loss(&self, end: usize) -> Option<String> {
         let lost = self.ledger.report().lost.into_iter();
         let lost = lost.map(DrillMessage::of_number);
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_between_two_copies_names_the_commit() {
+    fn a_loss_between_two_copies_names_the_commit() {
         let mut history = history(&[Resumes]);
         print(&mut history, 1, ALL, 0..412);
         commit(&mut history, ZooKeeper, 450);
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn other_gaps_name_their_ends_until_they_are_filled() {
+    fn other_losses_name_their_ends_until_they_are_filled() {
         let mut history = history(&[]);
         assert_eq!(history.loss(1).unwrap(), "orders/0: stalled at offset 0");
         print(&mut history, 1, ALL, 3..5);

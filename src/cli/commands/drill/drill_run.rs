@@ -213,7 +213,7 @@ impl<'a> DrillRun<'a> {
     pub(super) fn finish(&mut self) -> Result<(), DrillEnd> {
         let end = self.write(TRICKLE)?;
         self.reach(ALL_PARTITIONS, end, "")?;
-        // A pool of threads can fill a gap a little later.
+        // A pool of threads can print a missing message a little later.
         let result = self.follow(end, self.patience / 5, |history| history.loss(end));
         if self.may_exit.is_some() && self.history.loss(end).is_some() {
             self.notes.push(String::from(BUFFERED_OUTPUT));
