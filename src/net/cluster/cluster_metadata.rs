@@ -14,9 +14,9 @@
 //! first reading, skip `check_security` and the methods from `is_confirmed_since` to `explain_if_starting`, which
 //! serve batch jobs, the search for topics, the producer and error messages.
 
-mod elected_leaders;
 mod refresh_cause;
 mod restart_watch;
+mod stale_leader_corrector;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,11 +39,11 @@ use crate::net::broker::request_channel::FIRST_BYTE_TIMEOUT;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
-use crate::net::cluster::cluster_metadata::elected_leaders::ElectedLeaders;
 use crate::net::cluster::cluster_metadata::refresh_cause::RefreshCause;
 use crate::net::cluster::cluster_metadata::restart_watch::RestartWatch;
+use crate::net::cluster::cluster_metadata::stale_leader_corrector::ElectedLeaders;
 use crate::net::cluster::cluster_view::ClusterView;
-use crate::net::cluster::metadata_round::decided_leaders::DecidedLeaders;
+use crate::net::cluster::metadata_round::tie_breaker::DecidedLeaders;
 use crate::net::cluster::metadata_round::{
     Confirmation, MetadataQuery, MetadataRound, RoundOutcome,
 };

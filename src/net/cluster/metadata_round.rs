@@ -10,8 +10,8 @@
 //! *bootstrap server* is only an address from `bootstrap.servers`, and can be another name of any broker. A broker is
 //! *silent* if [`BrokerOrder`] puts it last, usually after a timeout.
 
-pub(super) mod decided_leaders;
 mod quorum;
+pub(super) mod tie_breaker;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
@@ -28,8 +28,8 @@ use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::transport::{is_connection_refused, is_timeout};
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
-use crate::net::cluster::metadata_round::decided_leaders::DecidedLeaders;
 use crate::net::cluster::metadata_round::quorum::{BrokerResponse, ChosenResponse, Quorum};
+use crate::net::cluster::metadata_round::tie_breaker::DecidedLeaders;
 use crate::protocol::{
     FullMetadata, FullMetadataRequest, MetadataRequest, MetadataResponse, Request,
 };
