@@ -41,9 +41,9 @@ use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::cluster::cluster_metadata::refresh_cause::RefreshCause;
 use crate::net::cluster::cluster_metadata::restart_watch::RestartWatch;
-use crate::net::cluster::cluster_metadata::stale_leader_corrector::ElectedLeaders;
+use crate::net::cluster::cluster_metadata::stale_leader_corrector::StaleLeaderCorrector;
 use crate::net::cluster::cluster_view::ClusterView;
-use crate::net::cluster::metadata_round::tie_breaker::DecidedLeaders;
+use crate::net::cluster::metadata_round::tie_breaker::TieBreaker;
 use crate::net::cluster::metadata_round::{
     Confirmation, MetadataQuery, MetadataRound, RoundOutcome,
 };
@@ -86,9 +86,9 @@ pub(crate) struct ClusterMetadata {
     /// The order in which to try the brokers.
     order: Arc<BrokerOrder>,
     /// Corrects a response with the leaders in ZooKeeper, because old brokers can be slow to report an election.
-    elected: ElectedLeaders,
-    /// The leaders that ZooKeeper has decided, because no two brokers agreed on them.
-    decided: DecidedLeaders,
+    leader_corrector: StaleLeaderCorrector,
+    /// Lets ZooKeeper decide the leaders on which no two brokers agree.
+    tie_breaker: TieBreaker,
     state: Mutex<RefreshState>,
     restart: Mutex<RestartWatch>,
     /// The warnings that explain an unknown topic, so that each appears once.
@@ -193,8 +193,8 @@ impl ClusterMetadata {
             order: directory.connections().order,
             directory,
             options,
-            elected: ElectedLeaders::default(),
-            decided: DecidedLeaders::default(),
+            leader_corrector: StaleLeaderCorrector::default(),
+            tie_breaker: TieBreaker::default(),
             state: Mutex::default(),
             restart: Mutex::default(),
             reported: Mutex::default(),
@@ -490,7 +490,7 @@ impl ClusterMetadata {
                 // The view may lack the stored leader. A new round adds that broker, or finds that it is dead.
                 return self.confirm(&topic_names(partitions), Confirmation::Required, stop);
             }
-            self.decided.remember(partition, stored);
+            self.tie_breaker.remember(partition, stored);
         }
         Ok(view)
     }
@@ -677,7 +677,7 @@ impl ClusterMetadata {
                 // The leader may have started after we read the directory, from which we need its protocol version.
                 registered = self.directory.brokers(stop)?;
             }
-            self.elected
+            self.leader_corrector
                 .correct(&mut response, &registered, &*self.directory, stop);
             (registered, response)
         };
@@ -721,7 +721,7 @@ impl ClusterMetadata {
                 options: self.options.connection.with_timeout(timeout),
                 end,
                 order: &self.order,
-                decided: &self.decided,
+                tie_breaker: &self.tie_breaker,
                 on_outage: &|| self.restart.lock().on_outage(),
                 query,
                 hides_topics: &self.hides_topics,

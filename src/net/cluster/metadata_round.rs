@@ -4,7 +4,7 @@
 //! response can need a [`Confirmation`] by other brokers.
 //! Say that we know leader epoch 5 of a partition, and broker 1 reports epoch 4. That response is *doubtful*, so the
 //! round continues. Brokers 2 and 3 report epoch 5, and the [`Quorum`] chooses their response.
-//! Without epochs, two brokers can be tied, and ZooKeeper decides; see [`DecidedLeaders`].
+//! Without epochs, two brokers can be tied, and ZooKeeper decides; see [`TieBreaker`].
 //!
 //! A broker is *registered* if the [`BrokerDirectory`] has it, and *listed* if a response names it as alive. A
 //! *bootstrap server* is only an address from `bootstrap.servers`, and can be another name of any broker. A broker is
@@ -29,7 +29,7 @@ use crate::net::broker::transport::{is_connection_refused, is_timeout};
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::cluster::metadata_round::quorum::{BrokerResponse, ChosenResponse, Quorum};
-use crate::net::cluster::metadata_round::tie_breaker::DecidedLeaders;
+use crate::net::cluster::metadata_round::tie_breaker::TieBreaker;
 use crate::protocol::{
     FullMetadata, FullMetadataRequest, MetadataRequest, MetadataResponse, Request,
 };
@@ -101,7 +101,7 @@ pub(super) struct MetadataRound<'a> {
     pub(super) options: SimpleConsumerOptions,
     pub(super) end: &'a CallEnd,
     pub(super) order: &'a BrokerOrder,
-    pub(super) decided: &'a DecidedLeaders,
+    pub(super) tie_breaker: &'a TieBreaker,
     /// Is called if no broker responds.
     pub(super) on_outage: &'a dyn Fn(),
     pub(super) query: MetadataQuery<'a>,
@@ -301,11 +301,11 @@ impl MetadataRound<'_> {
     ) -> Result<(), Error> {
         let has_several = shows_several(&chosen.response.basic) || registered.brokers.len() > 1;
         let needs_second = has_several && self.query.confirmation == Confirmation::Required;
-        self.decided.forget_agreed(chosen);
-        let mut unproven = self.decided.unproven(chosen, needs_second);
+        self.tie_breaker.forget_agreed(chosen);
+        let mut unproven = self.tie_breaker.unproven(chosen, needs_second);
         if needs_second && let Some(deferred) = self.query.deferred {
             deferred.set(unproven);
-            unproven = self.decided.unproven(chosen, false);
+            unproven = self.tie_breaker.unproven(chosen, false);
         }
         if unproven.is_empty() {
             return Ok(());
@@ -316,7 +316,7 @@ impl MetadataRound<'_> {
         for (partition, leader) in self.directory.leaders(&unproven, None, &self.end.stop) {
             stored.insert(partition, leader?);
         }
-        self.decided
+        self.tie_breaker
             .apply(&stored, &registered.brokers, &mut chosen.response);
         Ok(())
     }

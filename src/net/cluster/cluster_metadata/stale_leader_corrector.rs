@@ -13,16 +13,16 @@ use crate::thread::StopSignal;
 /// How long reading the stored leaders may delay metadata that has already arrived.
 const LEADERS_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The leaders from ZooKeeper that no metadata response has confirmed yet.
+/// Replaces stale leaders with those from ZooKeeper, until a metadata response confirms them.
 ///
 /// A 0.8 or 0.9 broker that takes over from a silent one serves fetches at once. It updates its metadata only after its
 /// replica fetcher has timed out, which takes 30 to 60 seconds by default.
 #[derive(Default)]
-pub(super) struct ElectedLeaders {
+pub(super) struct StaleLeaderCorrector {
     unconfirmed: Mutex<BTreeMap<TopicPartition, i32>>,
 }
 
-impl ElectedLeaders {
+impl StaleLeaderCorrector {
     /// Corrects leaders that are missing, unregistered, or differ from an earlier correction.
     pub(super) fn correct(
         &self,

@@ -17,16 +17,16 @@ use crate::cluster::{Broker, TopicPartition};
 use crate::net::cluster::metadata_round::quorum::{ChosenResponse, LeaderSupport};
 use crate::protocol::FullMetadata;
 
-/// The leaders that state nodes have decided. Each stays until two brokers agree on a leader of its partition.
+/// Applies the leaders that state nodes have decided. Each stays until two brokers agree on a leader of its partition.
 ///
 /// An ordinary refresh takes a single response. Without this record, it could return to the former leader.
 #[derive(Default)]
-pub(crate) struct DecidedLeaders {
+pub(crate) struct TieBreaker {
     /// `None` for a partition without a live leader.
     leaders: Mutex<BTreeMap<TopicPartition, Option<i32>>>,
 }
 
-impl DecidedLeaders {
+impl TieBreaker {
     /// Forgets the decisions about partitions on whose leader two brokers agree.
     pub(super) fn forget_agreed(&self, chosen: &ChosenResponse) {
         self.leaders
