@@ -1,6 +1,6 @@
 //! Decides how long a run waits for the partitions that the brokers omit.
 //!
-//! Suppose the brokers list the partitions 0 and 2 of a topic. That *gap* has two causes, which only time distinguishes:
+//! Suppose the brokers list the partitions 0 and 2 of a topic. Partition 1 is *omitted*, and only time shows why:
 //!
 //! - The cluster is starting, and lists partition 1 within seconds. A job must wait, or it would succeed without it.
 //! - Partition 1 has never had a leader. That can last forever, and must not fail each job.
@@ -10,44 +10,44 @@ use std::time::{Duration, Instant};
 use crate::cluster::TopicPartition;
 use crate::topics::Sightings;
 
-/// The least time that a run waits at a gap. It then continues without the omitted partitions, so a short
+/// The least time that a run waits for omitted partitions. It then continues without them, so a short
 /// `stop.wait.ms` must not end the wait while the cluster starts.
-pub(crate) const SHORTEST_GAP_WAIT: Duration = Duration::from_secs(60);
+pub(crate) const SHORTEST_OMITTED_PARTITION_WAIT: Duration = Duration::from_secs(60);
 
-/// The lists of partitions for whose gaps a connector has waited in vain.
+/// The lists for whose omitted partitions a connector has waited in vain.
 #[derive(Default)]
-pub(crate) struct LastingGaps(Sightings);
+pub(crate) struct IncompleteLists(Sightings);
 
-/// One wait for a list of partitions without gaps.
-pub(super) struct GapWait {
+/// One wait for a list that omits no partition.
+pub(super) struct OmittedPartitionWait {
     limit: Duration,
     /// The time after which the caller prefers an error to a longer wait.
     timeout: Duration,
-    /// When the first gap was found.
+    /// When a list first omitted a partition.
     began: Option<Instant>,
-    /// Whether the previous list had a gap.
-    had_gap: bool,
+    /// Whether the previous list omitted a partition.
+    was_incomplete: bool,
 }
 
 /// What follows a listing. The partitions are the first omitted one of each topic.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum GapStep {
+pub(super) enum ListingStep {
     UseList,
     BeginWait(Vec<TopicPartition>),
     KeepWaiting,
-    /// The gaps have just closed. A filter requests its topics before their partitions, so it may still lack topics.
+    /// The list is whole now. A filter requests its topics before their partitions, so it may still lack topics.
     ListAgain,
     GiveUp(Vec<TopicPartition>),
     TimeOut(TopicPartition),
 }
 
-impl GapWait {
+impl OmittedPartitionWait {
     pub(super) fn new(stop_wait: Duration, timeout: Duration) -> Self {
         Self {
-            limit: stop_wait.max(SHORTEST_GAP_WAIT),
+            limit: stop_wait.max(SHORTEST_OMITTED_PARTITION_WAIT),
             timeout,
             began: None,
-            had_gap: false,
+            was_incomplete: false,
         }
     }
 
@@ -59,102 +59,102 @@ impl GapWait {
     pub(super) fn on_list(
         &mut self,
         found: &Sightings,
-        lasting: &mut LastingGaps,
+        lasting: &mut IncompleteLists,
         now: Instant,
-    ) -> GapStep {
+    ) -> ListingStep {
         lasting.forget_changed(found);
-        let gaps = lasting.new_gaps(found);
-        let has_closed = self.had_gap && gaps.is_empty();
-        self.had_gap = !gaps.is_empty();
-        if has_closed {
-            return GapStep::ListAgain;
+        let omitted = lasting.newly_omitted(found);
+        let has_become_whole = self.was_incomplete && omitted.is_empty();
+        self.was_incomplete = !omitted.is_empty();
+        if has_become_whole {
+            return ListingStep::ListAgain;
         }
-        let Some(omitted) = gaps.first() else {
-            return GapStep::UseList;
+        let Some(first) = omitted.first() else {
+            return ListingStep::UseList;
         };
         let waited = self.began.map_or(Duration::ZERO, |began| now - began);
         if waited >= self.timeout {
-            return GapStep::TimeOut(omitted.clone());
+            return ListingStep::TimeOut(first.clone());
         }
         if self.began.is_none() {
             self.began = Some(now);
-            return GapStep::BeginWait(gaps);
+            return ListingStep::BeginWait(omitted);
         }
         if waited < self.limit {
-            return GapStep::KeepWaiting;
+            return ListingStep::KeepWaiting;
         }
         lasting.0.extend(found.clone());
-        GapStep::GiveUp(gaps)
+        ListingStep::GiveUp(omitted)
     }
 }
 
-impl LastingGaps {
-    /// Forgets each topic whose list has changed, because a later gap can come from another start.
+impl IncompleteLists {
+    /// Forgets each topic whose list has changed, because another start of the cluster can omit partitions again.
     fn forget_changed(&mut self, found: &Sightings) {
         self.0
             .retain(|topic, known| found.get(topic).is_none_or(|it| it == known));
     }
 
-    fn new_gaps(&self, found: &Sightings) -> Vec<TopicPartition> {
+    fn newly_omitted(&self, found: &Sightings) -> Vec<TopicPartition> {
         let new = found.iter().filter(|(it, _)| !self.0.contains_key(*it));
-        new.filter_map(|(topic, it)| Some(TopicPartition::new(topic.as_str(), it.first_gap()?)))
+        new.filter_map(|(topic, it)| Some(TopicPartition::new(topic.as_str(), it.first_omitted()?)))
             .collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::GapStep::{KeepWaiting, ListAgain, UseList};
+    use super::ListingStep::{KeepWaiting, ListAgain, UseList};
     use super::*;
     use crate::topics::{Sighting, TopicStamp};
 
     const WHOLE: &[i32] = &[0, 1, 2];
-    const GAP: &[i32] = &[0, 2];
+    const INCOMPLETE: &[i32] = &[0, 2];
 
     #[test]
-    fn a_wait_ends_with_its_gap_or_at_its_limit() {
+    fn a_wait_ends_with_a_whole_list_or_at_its_limit() {
         // The label, `stop.wait.ms` in seconds, and the second, the partitions and the result of each listing.
         let rows = [
-            ("no gap", 1, vec![(0, WHOLE, UseList)]),
+            ("a whole list", 1, vec![(0, WHOLE, UseList)]),
             ("a short list", 1, vec![(0, &[0], UseList)]),
             (
                 "a start",
                 1,
                 vec![
                     (0, &[1, 2], begin(0)),
-                    (5, GAP, KeepWaiting),
+                    (5, INCOMPLETE, KeepWaiting),
                     (6, WHOLE, ListAgain),
                     (6, WHOLE, UseList),
                 ],
             ),
             (
-                "a gap returns",
+                "a partition is omitted again",
                 1,
                 vec![
-                    (0, GAP, begin(1)),
+                    (0, INCOMPLETE, begin(1)),
                     (5, WHOLE, ListAgain),
-                    (5, GAP, KeepWaiting),
-                    (60, GAP, give_up(1)),
+                    (5, INCOMPLETE, KeepWaiting),
+                    (60, INCOMPLETE, give_up(1)),
                 ],
             ),
             (
                 "a short stop.wait.ms",
                 1,
-                vec![(0, GAP, begin(1)), (59, GAP, KeepWaiting)],
+                vec![(0, INCOMPLETE, begin(1)), (59, INCOMPLETE, KeepWaiting)],
             ),
             (
                 "a long stop.wait.ms",
                 90,
                 vec![
-                    (0, GAP, begin(1)),
-                    (89, GAP, KeepWaiting),
-                    (90, GAP, give_up(1)),
+                    (0, INCOMPLETE, begin(1)),
+                    (89, INCOMPLETE, KeepWaiting),
+                    (90, INCOMPLETE, give_up(1)),
                 ],
             ),
         ];
         for (label, stop_wait, listings) in rows {
-            let mut wait = GapWait::new(Duration::from_secs(stop_wait), Duration::MAX);
-            let (mut lasting, began) = (LastingGaps::default(), Instant::now());
+            let mut wait = OmittedPartitionWait::new(Duration::from_secs(stop_wait), Duration::MAX);
+            let (mut lasting, began) = (IncompleteLists::default(), Instant::now());
             for (second, partitions, right) in listings {
                 let now = began + Duration::from_secs(second);
                 let step = wait.on_list(&listed("t", partitions), &mut lasting, now);
@@ -166,18 +166,22 @@ mod tests {
     #[test]
     fn a_connector_waits_once_for_the_same_list() {
         let rows = [
-            ("the same list", listed("t", GAP), UseList),
+            ("the same list", listed("t", INCOMPLETE), UseList),
             ("another topic between", listed("other", WHOLE), UseList),
-            ("the gap has closed between", listed("t", WHOLE), begin(1)),
-            ("another gap between", listed("t", &[0, 3]), begin(1)),
+            ("a whole list between", listed("t", WHOLE), begin(1)),
+            (
+                "another incomplete list between",
+                listed("t", &[0, 3]),
+                begin(1),
+            ),
         ];
         for (label, between, right) in rows {
-            let (found, now) = (listed("t", GAP), Instant::now());
-            let mut lasting = LastingGaps::default();
-            let new_wait = || GapWait::new(Duration::ZERO, Duration::MAX);
+            let (found, now) = (listed("t", INCOMPLETE), Instant::now());
+            let mut lasting = IncompleteLists::default();
+            let new_wait = || OmittedPartitionWait::new(Duration::ZERO, Duration::MAX);
             let mut first = new_wait();
             first.on_list(&found, &mut lasting, now);
-            first.on_list(&found, &mut lasting, now + SHORTEST_GAP_WAIT);
+            first.on_list(&found, &mut lasting, now + SHORTEST_OMITTED_PARTITION_WAIT);
             new_wait().on_list(&between, &mut lasting, now);
             let step = new_wait().on_list(&found, &mut lasting, now);
             assert_eq!(step, right, "{label}");
@@ -192,11 +196,11 @@ mod tests {
         Sightings::from([(topic.to_owned(), sighting)])
     }
 
-    fn begin(partition: i32) -> GapStep {
-        GapStep::BeginWait(vec![TopicPartition::new("t", partition)])
+    fn begin(partition: i32) -> ListingStep {
+        ListingStep::BeginWait(vec![TopicPartition::new("t", partition)])
     }
 
-    fn give_up(partition: i32) -> GapStep {
-        GapStep::GiveUp(vec![TopicPartition::new("t", partition)])
+    fn give_up(partition: i32) -> ListingStep {
+        ListingStep::GiveUp(vec![TopicPartition::new("t", partition)])
     }
 }

@@ -18,11 +18,11 @@ use crate::thread::Stopper;
 /// Maximum bytes of a message set. The lowest default of `message.max.bytes` is 1,000,000.
 const LARGEST_SET: usize = 990_000;
 
-/// How long the first keys of a producer wait for a gap in the partition numbers to close.
-pub(crate) const GAP_WAIT: Duration = Duration::from_secs(3);
+/// How long the first keys of a producer wait for a partition that the brokers omit.
+pub(crate) const OMITTED_PARTITION_WAIT: Duration = Duration::from_secs(3);
 
 /// The least time for a lookup during that wait. The keys are sent even if it fails.
-const GAP_LOOKUP: Duration = Duration::from_secs(1);
+const OMITTED_PARTITION_LOOKUP: Duration = Duration::from_secs(1);
 
 /// The least time for a lookup during a doubt. Only a response ends the doubt, so this must suit a slow cluster.
 const DOUBT_LOOKUP: Duration = Duration::from_secs(6);
@@ -106,7 +106,7 @@ impl BatchSender {
             log::debug!("cannot find the leaders: {}", error.chain());
         }
         if has_first_keys {
-            self.await_gap(&mut deadline, observer);
+            self.await_omitted_partitions(&mut deadline, observer);
         }
         self.await_doubt(batch, &mut deadline);
         batch.set_partitions(self.leaders.partitions(), self.leaders.keyless_partitions());
@@ -157,11 +157,20 @@ impl BatchSender {
         }
     }
 
-    /// Waits briefly for a gap in the partition numbers to close. A starting cluster leaves one, but it can also last.
-    fn await_gap(&mut self, deadline: &mut SendDeadline, observer: &dyn SendObserver) {
-        let end = sync::now() + GAP_WAIT;
-        self.refresh_while(|keys| keys.first_gap().is_some(), end, GAP_LOOKUP, deadline);
-        if let Some(omitted) = self.leaders.keys.first_gap() {
+    /// Waits briefly for omitted partitions. A starting cluster lists them soon, but they can also stay omitted.
+    fn await_omitted_partitions(
+        &mut self,
+        deadline: &mut SendDeadline,
+        observer: &dyn SendObserver,
+    ) {
+        let end = sync::now() + OMITTED_PARTITION_WAIT;
+        self.refresh_while(
+            |keys| keys.first_omitted().is_some(),
+            end,
+            OMITTED_PARTITION_LOOKUP,
+            deadline,
+        );
+        if let Some(omitted) = self.leaders.keys.first_omitted() {
             observer.warn(&format!(
                 "the brokers omit {}/{omitted}, so keys select among the listed partitions, \
                  and move once the list is complete; start the missing brokers",

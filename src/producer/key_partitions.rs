@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::protocol::TopicMetadata;
-use crate::topics::{Incarnation, TopicStamp, first_gap};
+use crate::topics::{Incarnation, TopicStamp, first_omitted};
 
 /// How long a topic without an id keeps its last partitions, if all their brokers are down.
 pub(crate) const LONGEST_DOUBT: Duration = Duration::from_secs(10);
@@ -35,8 +35,8 @@ impl KeyPartitions {
         self.replicas.keys().copied()
     }
 
-    pub(super) fn first_gap(&self) -> Option<i32> {
-        first_gap(self.numbers())
+    pub(super) fn first_omitted(&self) -> Option<i32> {
+        first_omitted(self.numbers())
     }
 
     pub(super) fn is_used(&self) -> bool {

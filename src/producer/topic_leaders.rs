@@ -143,12 +143,13 @@ impl TopicLeaders {
     /// Returns whether the metadata is too old, or a request has failed since.
     ///
     /// Only a producer that `has_keyless` messages avoids partitions without a leader, and needs to notice their
-    /// return. A producer of keys needs to notice the end of a gap, because its keys use the wrong partitions until then.
+    /// return. A producer of keys needs to notice when an omitted partition appears, because its keys use the wrong
+    /// partitions until then.
     pub(super) fn is_stale(&self, has_keyless: bool) -> bool {
         let avoids_some = has_keyless && self.leaders.values().any(Option::is_none);
         let omits_last = self.leaders.len() < self.keys.numbers().len();
-        let has_gap = self.keys.is_used() && self.keys.first_gap().is_some();
-        let max_age = if avoids_some || omits_last || has_gap {
+        let omits_earlier = self.keys.is_used() && self.keys.first_omitted().is_some();
+        let max_age = if avoids_some || omits_last || omits_earlier {
             self.max_age.min(INCOMPLETE_MAX_AGE)
         } else {
             self.max_age

@@ -58,7 +58,7 @@ pub struct TopicMetadata {
     pub topic: String,
     /// Whether the topic is internal, like `__consumer_offsets`. From version 1 on.
     pub is_internal: bool,
-    /// The partitions, in any order and possibly with gaps.
+    /// The partitions, in any order. The broker can omit some.
     pub partitions: Vec<PartitionMetadata>,
 }
 

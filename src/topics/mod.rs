@@ -31,7 +31,7 @@ mod topic_life;
 mod tests;
 
 pub(crate) use history::TopicHistory;
-pub(crate) use sighting::{Sighting, Sightings, first_gap, partition_lists, partitions_of};
+pub(crate) use sighting::{Sighting, Sightings, first_omitted, partition_lists, partitions_of};
 pub use stamp::is_other_topic;
 pub(crate) use stamp::{Incarnation, TopicStamp};
 pub(crate) use topic_life::TopicChange;

@@ -44,8 +44,8 @@ impl Sighting {
         matches!(self, Self::Present { partitions, .. } if partitions.binary_search(&partition).is_err())
     }
 
-    pub(crate) fn first_gap(&self) -> Option<i32> {
-        first_gap(self.partitions().iter().copied())
+    pub(crate) fn first_omitted(&self) -> Option<i32> {
+        first_omitted(self.partitions().iter().copied())
     }
 
     pub(crate) fn partitions(&self) -> &[i32] {
@@ -58,8 +58,8 @@ impl Sighting {
 
 /// Returns the first number that the sorted `partitions` of a topic skip.
 ///
-/// The brokers leave such a gap while their cluster starts, and for a partition that has never had a leader.
-pub(crate) fn first_gap(partitions: impl Iterator<Item = i32>) -> Option<i32> {
+/// The brokers omit a partition while their cluster starts, and if it has never had a leader.
+pub(crate) fn first_omitted(partitions: impl Iterator<Item = i32>) -> Option<i32> {
     let (expected, _) = (0..).zip(partitions).find(|(expected, it)| it > expected)?;
     Some(expected)
 }

@@ -9,7 +9,7 @@ use kafka_zk_consumer::{Error, TopicScan};
 use crate::kit::*;
 use crate::support::*;
 
-/// They alternate between the brokers, so the list of one broker has gaps.
+/// They alternate between the brokers, so the list of one broker omits every second partition.
 const PARTITIONS: i32 = 40;
 
 mod on_2_8_2 {

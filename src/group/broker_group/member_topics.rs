@@ -300,7 +300,7 @@ impl MemberTopics {
         let is_incomplete = |(topic, at_join): (&String, &Sighting)| {
             let highest = at_join.partitions().last();
             let has_shrunk = highest.is_some_and(|it| view.lacks(topic, *it));
-            !at_join.exists() || at_join.first_gap().is_some() || has_shrunk
+            !at_join.exists() || at_join.first_omitted().is_some() || has_shrunk
         };
         !self.denied.is_empty()
             || self.assigned.iter().any(is_incomplete)

@@ -398,7 +398,7 @@ impl Cluster {
             servers.cluster.start_alone(cut.first, phase);
             if let Some(member) = cut.joins
                 && phase == StartPhase::OwnPartitions
-                && servers.lists_only_gaps(cut.first)
+                && servers.skips_a_partition_of_each_topic(cut.first)
             {
                 self.join(member);
             }

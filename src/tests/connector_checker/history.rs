@@ -138,9 +138,9 @@ pub(super) struct PowerCut {
     /// The broker that starts first, and its time in each phase of that start.
     pub(super) first: i32,
     pub(super) phase: u64,
-    /// This worker joins while the broker lists only its own partitions, if each topic then has a gap.
+    /// This worker joins while the broker lists only its own partitions, if each topic's list then skips a number.
     ///
-    /// Without a gap, nothing shows a new worker that the list is partial.
+    /// Otherwise nothing shows a new worker that the list is partial.
     pub(super) joins: Option<usize>,
 }
 

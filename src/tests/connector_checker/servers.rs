@@ -242,10 +242,10 @@ impl Servers {
         network(|it| it.disturb(self.cluster.route_to(broker), fault, FOREVER));
     }
 
-    /// Returns whether the partitions with a replica on `broker` have a gap in each topic.
-    pub(super) fn lists_only_gaps(&self, broker: i32) -> bool {
-        let has_gap = |listed: &Vec<bool>| listed.windows(2).any(|it| it == [false, true]);
-        self.replicas_on(broker).iter().all(has_gap)
+    /// Returns whether the partitions with a replica on `broker` skip a number in each topic.
+    pub(super) fn skips_a_partition_of_each_topic(&self, broker: i32) -> bool {
+        let skips_one = |listed: &Vec<bool>| listed.windows(2).any(|it| it == [false, true]);
+        self.replicas_on(broker).iter().all(skips_one)
     }
 
     pub(super) fn has_replica_of_each_topic(&self, broker: i32) -> bool {

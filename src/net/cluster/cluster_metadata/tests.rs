@@ -254,7 +254,7 @@ fn leader_with_address_is_known_despite_error_code() {
     assert_eq!((leader(7), leader(0), leader(3)), (Some(2), None, None));
     assert!(
         !view.topic("a").unwrap().partitions.contains_key(&1),
-        "a gap"
+        "an omitted partition"
     );
 }
 

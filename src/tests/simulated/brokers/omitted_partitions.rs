@@ -1,7 +1,7 @@
-//! Jobs, lookups and resets that begin while the partition numbers have a gap. Broker 0 lists the partitions 0 and 3.
+//! Jobs, lookups and resets that begin while the brokers omit partitions. Broker 0 lists the partitions 0 and 3.
 
-use super::starting_clusters::{PHASE, WITH_GAP, count, starting, without_zookeeper};
-use crate::job::SHORTEST_GAP_WAIT;
+use super::starting_clusters::{PHASE, SKIPPING_LIST, count, starting, without_zookeeper};
+use crate::job::SHORTEST_OMITTED_PARTITION_WAIT;
 use crate::protocol::FullMetadata;
 use crate::tests::kit::old_logs::system_time;
 use crate::tests::kit::*;
@@ -13,14 +13,14 @@ const WAITING: &str = "the brokers omit orders/1, as they do at their start; wai
 const CONTINUING: &str = "continuing without orders/1";
 
 #[test]
-fn a_job_and_a_lookup_wait_until_the_gap_closes() {
+fn a_job_and_a_lookup_wait_until_the_list_is_whole() {
     let log = warnings_of(|| {
         simulate(|| {
-            let cluster = with_gap();
+            let cluster = with_omitted_partitions();
             let [job, other] = [0; 2].map(|_| connect(job_config(&cluster)));
             let reader = spawn(move || count(job.create_message_stream(TOPIC).unwrap()));
             let lookup = spawn(move || other.describe_topics(TOPIC).unwrap());
-            sleep(SHORTEST_GAP_WAIT - seconds(2));
+            sleep(SHORTEST_OMITTED_PARTITION_WAIT - seconds(2));
             cluster.finish_start();
             assert_eq!(reader.join().unwrap(), 12);
             assert_eq!(lookup.join().unwrap()[TOPIC].partitions.len(), 6);
@@ -32,7 +32,7 @@ fn a_job_and_a_lookup_wait_until_the_gap_closes() {
 #[test]
 fn a_filter_gets_the_topics_that_appear_during_the_wait() {
     simulate(|| {
-        let cluster = with_gap();
+        let cluster = with_omitted_partitions();
         cluster.create_assigned_topic("other", &[vec![2]]).unwrap();
         cluster.produce("other", 0, ["0"]).unwrap();
         let connector = connect(job_config(&cluster));
@@ -48,12 +48,15 @@ fn a_filter_gets_the_topics_that_appear_during_the_wait() {
 }
 
 #[test]
-fn a_lasting_gap_delays_a_connector_once() {
-    for (stop_wait, limit) in [(seconds(5), SHORTEST_GAP_WAIT), (seconds(90), seconds(90))] {
+fn a_partition_that_stays_omitted_delays_a_connector_once() {
+    for (stop_wait, limit) in [
+        (seconds(5), SHORTEST_OMITTED_PARTITION_WAIT),
+        (seconds(90), seconds(90)),
+    ] {
         println!("stop.wait.ms: {stop_wait:?}");
         let log = warnings_of(|| {
             simulate(move || {
-                let cluster = with_gap();
+                let cluster = with_omitted_partitions();
                 let connector = connect(job_config(&cluster).stop_wait(stop_wait));
                 let (topics, took) = timed(|| connector.describe_topics(TOPIC).unwrap());
                 assert_eq!(topics[TOPIC].partitions, [orders(0), orders(3)]);
@@ -75,7 +78,7 @@ fn a_lasting_gap_delays_a_connector_once() {
 fn the_advice_after_a_slow_start_reads_the_omitted_messages() {
     let log = warnings_of(|| {
         simulate(|| {
-            let cluster = with_gap();
+            let cluster = with_omitted_partitions();
             let run_job = || {
                 let connector = connect(job_config(&cluster).set("auto.offset.reset", "smallest"));
                 let messages = count(connector.create_message_stream(TOPIC).unwrap());
@@ -101,7 +104,7 @@ fn a_shutdown_or_a_time_limit_fails_the_wait() {
     for (label, end) in rows {
         println!("{label}");
         simulate(move || {
-            let cluster = with_gap();
+            let cluster = with_omitted_partitions();
             let connector = connect(job_config(&cluster));
             let (job, other) = (connector.clone(), connector.clone());
             let start = spawn(move || job.create_message_stream(TOPIC).unwrap_err());
@@ -121,10 +124,10 @@ fn a_shutdown_or_a_time_limit_fails_the_wait() {
 }
 
 #[test]
-fn a_lookup_with_a_timeout_fails_at_a_gap() {
+fn a_lookup_with_a_timeout_fails_for_an_omitted_partition() {
     for timeout in [seconds(0), seconds(2)] {
         simulate(move || {
-            let cluster = with_gap();
+            let cluster = with_omitted_partitions();
             let connector = connect(without_zookeeper(&cluster));
             let (error, took) = timed(|| {
                 connector
@@ -140,7 +143,7 @@ fn a_lookup_with_a_timeout_fails_at_a_gap() {
 #[test]
 fn a_reader_of_ranges_never_waits() {
     simulate(|| {
-        let cluster = with_gap();
+        let cluster = with_omitted_partitions();
         let config = without_zookeeper(&cluster).build().unwrap();
         let connector = ConsumerConnector::connect_without_group(config).unwrap();
         let ((), took) = timed(|| {
@@ -153,9 +156,9 @@ fn a_reader_of_ranges_never_waits() {
 }
 
 #[test]
-fn a_scan_outlasts_an_election_after_a_lasting_gap() {
+fn a_scan_outlasts_an_election_after_a_futile_wait() {
     simulate(|| {
-        let cluster = with_gap();
+        let cluster = with_omitted_partitions();
         cluster.finish_start();
         let _tap = edit_responses(|response: &mut FullMetadata| {
             for topic in &mut response.basic.topics {
@@ -167,16 +170,16 @@ fn a_scan_outlasts_an_election_after_a_lasting_gap() {
         let reader = spawn(move || count(scan.open(config).unwrap()));
         sleep(PHASE);
         cluster.stop(2).unwrap();
-        sleep(SHORTEST_GAP_WAIT);
+        sleep(SHORTEST_OMITTED_PARTITION_WAIT);
         cluster.restart(2).unwrap();
         assert_eq!(reader.join().unwrap(), 10);
     });
 }
 
 #[test]
-fn a_reset_names_the_gap_and_its_advice_completes_it() {
+fn a_reset_names_what_it_omits_and_its_advice_completes_it() {
     simulate(|| {
-        let cluster = with_gap();
+        let cluster = with_omitted_partitions();
         let admin = GroupAdmin::connect(&without_zookeeper(&cluster).build().unwrap()).unwrap();
         let partial = plan(&admin, "orders");
         assert_eq!(
@@ -197,8 +200,8 @@ fn a_reset_names_the_gap_and_its_advice_completes_it() {
     });
 }
 
-fn with_gap() -> SimulatedCluster {
-    starting(WITH_GAP, StartPhase::OwnPartitions)
+fn with_omitted_partitions() -> SimulatedCluster {
+    starting(SKIPPING_LIST, StartPhase::OwnPartitions)
 }
 
 fn job_config(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {

@@ -14,17 +14,17 @@ use BrokerVersion::{V2_3, V4_4};
 pub(super) const PHASE: Duration = seconds(7);
 
 /// The replicas of a topic of which broker 0 lists the partitions 0 and 3.
-pub(super) const WITH_GAP: &[&[i32]] = &[&[0], &[1], &[2], &[0], &[1], &[2]];
+pub(super) const SKIPPING_LIST: &[&[i32]] = &[&[0], &[1], &[2], &[0], &[1], &[2]];
 
 /// Broker 0 lists the partitions 0 and 1, but does not lead partition 1.
-const WITHOUT_GAP: &[&[i32]] = &[&[0, 1], &[2, 0], &[1, 2]];
+const SHORT_LIST: &[&[i32]] = &[&[0, 1], &[2, 0], &[1, 2]];
 
 #[test]
 fn a_running_job_waits_for_its_topic() {
     for has_filter in [false, true] {
         println!("with a filter: {has_filter}");
         simulate(move || {
-            let cluster = cluster(V4_4, WITH_GAP);
+            let cluster = cluster(V4_4, SKIPPING_LIST);
             let connector = connect(without_zookeeper(&cluster).stop_at_end(true));
             let mut stream = if has_filter {
                 let filter = TopicFilter::whitelist("ord.*").unwrap();
@@ -42,7 +42,7 @@ fn a_running_job_waits_for_its_topic() {
 
 #[test]
 fn a_running_scan_waits_for_its_topic() {
-    for replicas in [WITH_GAP, WITHOUT_GAP] {
+    for replicas in [SKIPPING_LIST, SHORT_LIST] {
         println!("{replicas:?}");
         simulate(move || {
             let cluster = cluster(V4_4, replicas);
@@ -56,7 +56,7 @@ fn a_running_scan_waits_for_its_topic() {
 #[test]
 fn a_running_scan_without_topic_ids_fails() {
     simulate(|| {
-        let cluster = cluster(V2_3, WITH_GAP);
+        let cluster = cluster(V2_3, SKIPPING_LIST);
         let scan = TopicScan::new(TOPIC).open(without_zookeeper(&cluster));
         restart(&cluster);
         let error = scan.unwrap().find_map(Result::err).unwrap();
@@ -89,7 +89,7 @@ fn a_service_without_commits_continues_at_its_position() {
 #[test]
 fn a_leader_that_joins_again_keeps_all_partitions() {
     simulate(|| {
-        let cluster = cluster(V4_4, WITHOUT_GAP);
+        let cluster = cluster(V4_4, SHORT_LIST);
         let (connector, _stream) = join(without_zookeeper(&cluster));
         cluster.cut_power();
         // The lease ends, so the member joins as soon as it has a coordinator.
@@ -103,9 +103,9 @@ fn a_leader_that_joins_again_keeps_all_partitions() {
 }
 
 #[test]
-fn a_leader_finds_the_partitions_of_a_gap_within_seconds() {
+fn a_leader_finds_omitted_partitions_within_seconds() {
     simulate(|| {
-        let cluster = starting(WITH_GAP, StartPhase::OwnPartitions);
+        let cluster = starting(SKIPPING_LIST, StartPhase::OwnPartitions);
         let (connector, mut stream) = join(without_zookeeper(&cluster));
         take(&mut stream, 4);
         stream.commit().unwrap();
@@ -120,7 +120,7 @@ fn a_leader_finds_the_partitions_of_a_gap_within_seconds() {
 #[test]
 fn a_scan_that_begins_during_the_start_reads_all_or_warns() {
     let warning = "the scan omits orders/2, which the brokers listed too late";
-    for (replicas, messages, warns) in [(WITH_GAP, 12, false), (WITHOUT_GAP, 4, true)] {
+    for (replicas, messages, warns) in [(SKIPPING_LIST, 12, false), (SHORT_LIST, 4, true)] {
         println!("{replicas:?}");
         let log = warnings_of(|| {
             simulate(move || {
@@ -160,7 +160,7 @@ fn only_a_cluster_without_topics_may_be_starting() {
     for (is_starting, has_filter) in [(true, false), (true, true), (false, false), (false, true)] {
         let log = warnings_of(|| {
             simulate(move || {
-                let cluster = starting(WITH_GAP, StartPhase::NoTopics);
+                let cluster = starting(SKIPPING_LIST, StartPhase::NoTopics);
                 if !is_starting {
                     cluster.finish_start();
                 }

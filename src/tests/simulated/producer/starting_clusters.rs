@@ -1,6 +1,6 @@
 //! Keys while the brokers list fewer partitions, because they start, or because the topic was created again.
 
-use crate::producer::{GAP_WAIT, LONGEST_DOUBT};
+use crate::producer::{LONGEST_DOUBT, OMITTED_PARTITION_WAIT};
 use crate::protocol::FullMetadata;
 use crate::support::Random;
 use crate::tests::logged_warnings::warnings_of;
@@ -14,7 +14,7 @@ const SEEDS: u64 = 16;
 const SHORT_LIST: [i32; 4] = [0, 0, 1, 2];
 
 /// Broker 0 alone lists the partitions 0 and 2.
-const WITH_GAP: [i32; 4] = [0, 1, 0, 2];
+const SKIPPING_LIST: [i32; 4] = [0, 1, 0, 2];
 
 /// Each key is in the partition that it has among all four.
 const RIGHT_LOGS: [[usize; 2]; 4] = [[0, 4], [1, 5], [2, 6], [3, 7]];
@@ -23,7 +23,7 @@ const RIGHT_LOGS: [[usize; 2]; 4] = [[0, 4], [1, 5], [2, 6], [3, 7]];
 fn keys_keep_their_partitions_during_a_start() {
     // A topic id proves for any time that the topic is the same.
     for (version, time) in [(V4_4, seconds(25)), (V2_3, LONGEST_DOUBT - seconds(1))] {
-        for brokers in [SHORT_LIST, WITH_GAP] {
+        for brokers in [SHORT_LIST, SKIPPING_LIST] {
             println!("{version:?}, {brokers:?}");
             simulate(move || {
                 let cluster = cluster(version, &brokers);
@@ -82,13 +82,13 @@ fn keys_follow_a_smaller_topic_even_with_a_short_timeout() {
 }
 
 #[test]
-fn the_first_keys_wait_for_a_gap_to_close() {
+fn the_first_keys_wait_for_an_omitted_partition() {
     simulate(|| {
-        let cluster = cluster(V4_4, &WITH_GAP);
+        let cluster = cluster(V4_4, &SKIPPING_LIST);
         begin_start(&cluster);
         let mut producer = without_zookeeper(&cluster);
         let sending = spawn(move || producer.send(numbered(0..8)));
-        sleep(GAP_WAIT - seconds(1));
+        sleep(OMITTED_PARTITION_WAIT - seconds(1));
         cluster.finish_start();
         sending.join().unwrap().unwrap();
         assert_eq!(logs(&cluster), RIGHT_LOGS);
@@ -96,35 +96,38 @@ fn the_first_keys_wait_for_a_gap_to_close() {
 }
 
 #[test]
-fn the_first_keys_wait_at_a_gap_that_their_refresh_finds() {
+fn the_first_keys_wait_if_their_refresh_omits_a_partition() {
     simulate(|| {
         let cluster = cluster(V4_4, &[0, 2, 1, 2]);
         begin_start(&cluster);
         let mut producer = without_zookeeper(&cluster);
         cluster.finish_start();
-        let gap = edit_responses(|response: &mut FullMetadata| {
+        let omitting = edit_responses(|response: &mut FullMetadata| {
             for topic in &mut response.basic.topics {
                 topic.partitions.retain(|it| it.partition % 2 == 0);
             }
         });
         sleep(seconds(301));
         let sending = spawn(move || producer.send(numbered(0..8)));
-        sleep(GAP_WAIT - seconds(1));
-        drop(gap);
+        sleep(OMITTED_PARTITION_WAIT - seconds(1));
+        drop(omitting);
         sending.join().unwrap().unwrap();
         assert_eq!(logs(&cluster), RIGHT_LOGS);
     });
 }
 
 #[test]
-fn a_lasting_gap_delays_one_call_and_its_end_is_noticed() {
+fn an_omitted_partition_delays_one_call_and_is_noticed_later() {
     let log = warnings_of(|| {
         simulate(|| {
-            let cluster = cluster(V4_4, &WITH_GAP);
+            let cluster = cluster(V4_4, &SKIPPING_LIST);
             begin_start(&cluster);
             let mut producer = without_zookeeper(&cluster);
             producer.set_timeout(seconds(1));
-            for right in [GAP_WAIT..GAP_WAIT + seconds(1), seconds(0)..millis(100)] {
+            for right in [
+                OMITTED_PARTITION_WAIT..OMITTED_PARTITION_WAIT + seconds(1),
+                seconds(0)..millis(100),
+            ] {
                 let ((), took) = timed(|| producer.send(numbered(0..2)).unwrap());
                 assert!(right.contains(&took), "{took:?}");
             }
@@ -157,7 +160,7 @@ fn messages_without_keys_follow_a_short_list_at_once() {
 #[test]
 fn keys_cause_no_further_lookup_on_a_healthy_cluster() {
     simulate(|| {
-        let cluster = cluster(V4_4, &WITH_GAP);
+        let cluster = cluster(V4_4, &SKIPPING_LIST);
         let [with_keys, without_keys] = [numbered(0..4), keyless(0..4)].map(|messages| {
             let mut producer = without_zookeeper(&cluster);
             cluster.take_requests();
