@@ -145,8 +145,8 @@ impl TopicScan {
         if let Some(since) = self.since
             && let Err(reversed) = until.duration_since(since)
         {
-            let gap = reversed.duration();
-            let reason = format!("the time is {gap:?} before `since`; swap the two times");
+            let difference = reversed.duration();
+            let reason = format!("the time is {difference:?} before `since`; swap the two times");
             return Err(Error::invalid_argument("until", reason));
         }
         if let Err(future) = until.elapsed() {

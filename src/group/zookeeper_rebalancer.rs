@@ -419,9 +419,9 @@ impl ZooKeeperRebalancer {
         self.delivery.lose();
         self.context.events.send(Event::LeaseEnded);
 
-        let max_gap = self.zk.session_timeout().saturating_mul(REPEAT_TIMEOUTS);
+        let max_interval = self.zk.session_timeout().saturating_mul(REPEAT_TIMEOUTS);
         let count = match self.lost_leases {
-            Some(lost) if now.saturating_duration_since(lost.last) < max_gap => {
+            Some(lost) if now.saturating_duration_since(lost.last) < max_interval => {
                 lost.count.saturating_add(1)
             }
             Some(_) | None => 1,

@@ -62,8 +62,8 @@ mod tests {
     #[test]
     fn only_fast_calls_share_a_reading() {
         let mut clock = CheapClock::new();
-        let mut shared_after = |gap| {
-            clock.set(clock.time + gap);
+        let mut shared_after = |interval| {
+            clock.set(clock.time + interval);
             clock.remaining
         };
         let fast = [0; 7].map(|_| shared_after(PRECISION / 2));

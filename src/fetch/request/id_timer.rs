@@ -1,23 +1,23 @@
 //! Decides when a fetcher must check the ids of its topics.
 //!
-//! Before version 13, a fetch names no topic id. So if a topic is deleted and created again in the *gap* between two
-//! requests, the fetcher gets no error, and reads the new log at its old offset. After a long gap, as with a full
-//! queue, it therefore runs a *check*: it requests the ids from the leader, and compares them with the known ones.
+//! Before version 13, a fetch names no topic id. So if a topic is deleted and created again in the *interval* between
+//! two requests, the fetcher gets no error, and reads the new log at its old offset. After a long interval, as with a
+//! full queue, it therefore runs a *check*: it requests the ids from the leader, and compares them with the known ones.
 //!
-//! A gap is long above 200 ms. Slow checks raise that limit, so that they take only 1 % of the time: after a check of
-//! 5 ms it is 500 ms. It never exceeds one second.
+//! An interval is long above 200 ms. Slow checks raise that limit, so that they take only 1 % of the time: after a
+//! check of 5 ms it is 500 ms. It never exceeds one second.
 //!
-//! An *idle* partition is at the end of its log, and is part of every request. So the [`IdTimer`] measures one gap for
-//! all idle partitions. Any other partition can be left out of requests, and uses its own [`LastSeen`].
+//! An *idle* partition is at the end of its log, and is part of every request. So the [`IdTimer`] measures one interval
+//! for all idle partitions. Any other partition can be left out of requests, and uses its own [`LastSeen`].
 
 use std::mem;
 use std::time::{Duration, Instant};
 
 /// We assume that no topic is deleted and created again within this time.
-const MAX_REQUEST_GAP: Duration = Duration::from_millis(200);
+const MAX_REQUEST_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A gap is long only if it also lasts this many times as long as the last check.
-const GAP_TO_CHECK_RATIO: u32 = 100;
+/// An interval is long only if it also lasts this many times as long as the last check.
+const INTERVAL_TO_CHECK_RATIO: u32 = 100;
 
 /// A slower check counts as this long. Otherwise one wait for a connection, a quota or a busy machine would suspend
 /// the checks for a long time.
@@ -34,7 +34,7 @@ pub(super) struct IdTimer {
 /// When a partition was last requested, or its topic id was checked. `None` if it has no id.
 pub(super) struct LastSeen(Option<Instant>);
 
-/// The verdict on the gap before a request.
+/// The verdict on the interval before a request.
 pub(super) struct IdCheck {
     pub(super) is_due: bool,
 }
@@ -53,7 +53,8 @@ impl IdTimer {
         self.check_after(now.duration_since(last))
     }
 
-    /// Excludes from the gap the `time` that the broker has held the last request, which a deletion would have failed.
+    /// Excludes from the interval the `time` that the broker has held the last request, which a deletion would have
+    /// failed.
     pub(super) fn on_wait(&mut self, time: Duration) {
         self.last_request += time;
     }
@@ -85,9 +86,9 @@ impl IdTimer {
         }
     }
 
-    fn check_after(&self, gap: Duration) -> IdCheck {
-        let limit = MAX_REQUEST_GAP.max(self.check_time * GAP_TO_CHECK_RATIO);
-        let is_due = gap > limit;
+    fn check_after(&self, interval: Duration) -> IdCheck {
+        let limit = MAX_REQUEST_INTERVAL.max(self.check_time * INTERVAL_TO_CHECK_RATIO);
+        let is_due = interval > limit;
         IdCheck { is_due }
     }
 }

@@ -41,7 +41,7 @@ pub(in crate::net) struct DeadlineSocket {
 /// How received bytes move a deadline.
 struct DeadlineExtension {
     /// The time from each step to the deadline.
-    gap: Duration,
+    timeout: Duration,
     /// The bytes of a step.
     step: usize,
     /// The bytes since the last step.
@@ -75,10 +75,15 @@ impl DeadlineSocket {
         (self.deadline, self.extension) = (deadline, None);
     }
 
-    /// Moves the deadline to `gap` later whenever `step` more bytes have arrived, but not beyond `end`.
-    pub(crate) fn extend_after_each(&mut self, step: usize, gap: Duration, end: Option<Instant>) {
+    /// Moves the deadline to `timeout` from now whenever `step` more bytes have arrived, but not beyond `end`.
+    pub(crate) fn extend_after_each(
+        &mut self,
+        step: usize,
+        timeout: Duration,
+        end: Option<Instant>,
+    ) {
         self.extension = Some(DeadlineExtension {
-            gap,
+            timeout,
             step,
             received: 0,
             end,
@@ -147,7 +152,7 @@ impl DeadlineSocket {
         };
         extension.received += bytes;
         if extension.received >= extension.step {
-            let deadline = sync::now() + extension.gap;
+            let deadline = sync::now() + extension.timeout;
             self.deadline = extension.end.map_or(deadline, |end| end.min(deadline));
             extension.received = 0;
         }
