@@ -286,7 +286,7 @@ impl Brokers {
             }
             self.stopper
                 .signal()
-                .pause(self.config.offsets_channel_backoff());
+                .wait(self.config.offsets_channel_backoff());
         }
         call()
     }

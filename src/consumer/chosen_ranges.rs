@@ -64,7 +64,7 @@ impl ChosenRanges {
                 Err(error)
                     if error.is_retriable()
                         && sync::now() < deadline
-                        && stop.pause(config.refresh_leader_backoff()) =>
+                        && stop.wait(config.refresh_leader_backoff()) =>
                 {
                     log::debug!("ranges not checked: {}", error.chain());
                 }

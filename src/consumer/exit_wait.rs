@@ -109,7 +109,7 @@ impl ShutdownWait {
         while delivery.state.get() != ConnectorState::ShutDown && sync::now() < deadline {
             let may_acknowledge = drop_wait == DropWait::UnlessMessagesInFlight
                 && delivery.queues().has_messages_in_flight();
-            if may_acknowledge || !finished.pause(CHECK_INTERVAL) {
+            if may_acknowledge || !finished.wait(CHECK_INTERVAL) {
                 return;
             }
         }

@@ -14,7 +14,7 @@ use signal_hook::flag;
 
 use crate::consumer::lifecycle::{Lifecycle, ShutdownCause};
 use crate::error::Error;
-use crate::thread::{ShutdownableThread, ignore_panic, log_in_background, pause};
+use crate::thread::{ShutdownableThread, ignore_panic, log_in_background, wait};
 
 /// Time in which further signals are ignored, because `timeout` sends its signal twice.
 const SIGNAL_PAUSE: Duration = Duration::from_millis(200);
@@ -131,7 +131,7 @@ fn watch_first_signal() -> io::Result<SignalWait> {
     }
     Ok(Box::new(move || {
         while !has_arrived.load(Ordering::SeqCst) {
-            pause(POLL_INTERVAL);
+            wait(POLL_INTERVAL);
         }
         "Ctrl-C"
     }))
@@ -156,7 +156,7 @@ fn on_first_signal(signal: &'static str, next_exits: &AtomicBool) {
             without_thread.push(member);
         }
     }
-    pause(SIGNAL_PAUSE);
+    wait(SIGNAL_PAUSE);
     next_exits.store(true, Ordering::SeqCst);
 
     // These steps come last, because a logger or a shutdown can hang.

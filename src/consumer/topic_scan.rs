@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::protocol::OffsetTime;
 use crate::stream::MessageStream;
 use crate::sync;
-use crate::thread::pause;
+use crate::thread;
 
 /// Pause before a failed request is repeated.
 const BACKOFF: Duration = Duration::from_millis(300);
@@ -102,7 +102,7 @@ impl TopicScan {
         let config = self.job_config(config, until)?;
         if until.is_some_and(|it| it >= sync::unix_millis()) {
             // Rounding has moved the end into the future, for which the job would warn and skip its checks of the log.
-            pause(ROUNDING_WAIT);
+            thread::wait(ROUNDING_WAIT);
         }
 
         let mut wait = LookupWait::new(config.stop_wait());
@@ -261,7 +261,7 @@ impl LookupWait {
                     self.limit.as_millis()
                 );
             }
-            pause(BACKOFF);
+            thread::wait(BACKOFF);
         }
     }
 }

@@ -110,7 +110,7 @@ impl GroupRegistry {
                     if sync::now() >= end {
                         return Err(Error::MemberIdTaken { path, session });
                     }
-                    stop.pause(REGISTRATION_STEP);
+                    stop.wait(REGISTRATION_STEP);
                 }
             }
             if stop.is_stopped() {

@@ -77,7 +77,7 @@ impl OffsetCall {
 
     /// Waits for `time`. Returns `false` at once if the call is cancelled.
     pub fn pause(&self, time: Duration) -> bool {
-        self.call.stop.pause(time)
+        self.call.stop.wait(time)
     }
 
     /// Returns the texts of `commit_offsets_with_metadata`, in the order of the offsets. Empty in other calls.

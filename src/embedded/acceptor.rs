@@ -9,7 +9,7 @@ use socket2::SockRef;
 use crate::embedded::server_socket::ServerSocket;
 use crate::error::Error;
 use crate::sync::{self, TcpListener, TcpStream};
-use crate::thread::{ShutdownableThread, pause};
+use crate::thread::{ShutdownableThread, wait};
 
 /// Pause after a failed accept or connect, e.g. when the process has too many open files.
 const BACKOFF: Duration = Duration::from_millis(50);
@@ -43,7 +43,7 @@ impl Acceptor {
                     accepted.and_then(|(stream, peer)| admit(ServerSocket::new(stream)?, peer));
                 if let Err(error) = admitted {
                     log::warn!("{server} cannot accept a connection: {error}");
-                    stop.pause(BACKOFF);
+                    stop.wait(BACKOFF);
                 }
             }
         })?;
@@ -59,7 +59,7 @@ impl Acceptor {
             if sync::now() >= deadline {
                 return Err(error);
             }
-            pause(BACKOFF);
+            wait(BACKOFF);
         }
         Ok(())
     }

@@ -95,7 +95,7 @@ impl EmbeddedCluster {
         let tick = crate::tests::simulator::in_network(|_| 5 * tick).unwrap_or(tick);
         let ticking = Arc::clone(&controller);
         let ticker = ShutdownableThread::start("embedded-controller", move |stop| {
-            while stop.pause(tick) {
+            while stop.wait(tick) {
                 ticking.tick();
             }
         })?;

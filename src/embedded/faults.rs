@@ -172,7 +172,7 @@ impl BrokerFaults {
         let fault = active.connections;
         drop(active);
         match fault {
-            Some(ConnectionFault::Delay(time)) => stop.pause(time),
+            Some(ConnectionFault::Delay(time)) => stop.wait(time),
             _ => !stop.is_stopped(),
         }
     }

@@ -69,7 +69,7 @@ impl Newcomers {
         let (members, group) = (Arc::clone(&self.members), config.group_id().to_owned());
         let watch = ShutdownableThread::start("member-watch", move |stop| {
             let group = GroupRegistry::new(zk.observing(&stop), &group);
-            while stop.pause(READ_PAUSE) {
+            while stop.wait(READ_PAUSE) {
                 events.try_iter().for_each(drop);
                 if let Ok(ids) = group.watch_members() {
                     members.lock().compare(&ids, sync::now());

@@ -161,7 +161,7 @@ impl ZooKeeperRebalancer {
         match sync::receive_or_stop(&self.zk_events, &[self.shutdown_begun.receiver()], until) {
             Ok(event) => self.on_event(event),
             // A closed client must not cause a busy loop.
-            Err(RecvTimeoutError::Disconnected) => _ = self.shutdown_begun.pause_until(until),
+            Err(RecvTimeoutError::Disconnected) => _ = self.shutdown_begun.wait_until(until),
             Err(RecvTimeoutError::Timeout) => {}
         }
         while let Ok(event) = self.zk_events.try_recv() {
@@ -479,7 +479,7 @@ impl ZooKeeperRebalancer {
     fn leave_after_job(&mut self) {
         let backoff = self.context.config.rebalance_backoff();
         let mut has_left = self.leave();
-        while !has_left && self.shutdown_begun.pause(backoff.max(SHORTEST_BACKOFF)) {
+        while !has_left && self.shutdown_begun.wait(backoff.max(SHORTEST_BACKOFF)) {
             has_left = self.delete_nodes().is_ok();
         }
     }

@@ -103,7 +103,7 @@ impl WindowEnds {
                 break;
             };
             wait.on_blocked(partition, end.found.offset, self.config.stop_wait())?;
-            if !leaders.stop.pause(POLL_INTERVAL) {
+            if !leaders.stop.wait(POLL_INTERVAL) {
                 return Err(Error::Closed);
             }
         }

@@ -143,7 +143,7 @@ impl KafkaOffsets {
                 Err(error) => return Err(error),
             }
             retries -= 1;
-            if !call.stop.pause(self.backoff) {
+            if !call.stop.wait(self.backoff) {
                 return Err(Error::Closed);
             }
         }

@@ -217,7 +217,7 @@ impl<S> ComparedOffsets<S> {
             let failure = failures.into_iter().max_by_key(Error::is_retriable);
             let is_retriable = failure.as_ref().is_some_and(Error::is_retriable);
             let retries = self.would_skip() && is_retriable && sync::now() < deadline;
-            if !retries || !stop.pause(RETRY_BACKOFF) {
+            if !retries || !stop.wait(RETRY_BACKOFF) {
                 return SearchResult { offsets, failure };
             }
         }

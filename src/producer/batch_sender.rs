@@ -207,7 +207,7 @@ impl BatchSender {
         let began = sync::now();
         let mut requested = began;
         while requested < end && is_unclear(&self.leaders.keys) {
-            Stopper::new().signal().pause(BACKOFF);
+            Stopper::new().signal().wait(BACKOFF);
             requested = sync::now();
             let limit = end.saturating_duration_since(requested).max(least_limit);
             if let Err(error) = self.leaders.refresh(limit) {

@@ -100,7 +100,7 @@ impl TopicLeaders {
                 Some(ErrorCode::UnknownTopicOrPartition) if attempt < CREATION_ATTEMPTS => {}
                 Some(code) => return Ok(Some(code)),
             }
-            stop.pause(BACKOFF);
+            stop.wait(BACKOFF);
         }
         Ok(Some(ErrorCode::LeaderNotAvailable))
     }

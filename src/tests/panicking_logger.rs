@@ -212,7 +212,7 @@ fn provoke_log_line(cluster: &EmbeddedCluster, connector: &ConsumerConnector, vi
         wait_until(LIMIT, "the death", || {
             cluster.cut_connections(broker).unwrap();
             let shutdown_begun = &connector.core.delivery.shutdown_begun;
-            !shutdown_begun.pause(Duration::from_millis(150))
+            !shutdown_begun.wait(Duration::from_millis(150))
         });
     };
     match victim {

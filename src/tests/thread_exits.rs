@@ -46,7 +46,7 @@ fn a_hook_can_join_the_thread_that_drops_the_stream() {
     stream.nth(1).unwrap().unwrap();
     let shutdown_begun = connector.core.delivery.shutdown_begun.clone();
     let reader = Mutex::new(Some(thread::spawn(move || {
-        shutdown_begun.pause(LIMIT);
+        shutdown_begun.wait(LIMIT);
         drop(stream);
     })));
     connector.set_commit_hook(move |_| {
@@ -141,6 +141,6 @@ fn connect(config: ConsumerConfigBuilder) -> ConsumerConnector {
 fn begin_shutdown(connector: &ConsumerConnector) -> JoinHandle<()> {
     let handle = connector.clone();
     let shutdown = thread::spawn(move || handle.shutdown());
-    connector.core.delivery.shutdown_begun.pause(LIMIT);
+    connector.core.delivery.shutdown_begun.wait(LIMIT);
     shutdown
 }

@@ -21,7 +21,7 @@ pub(crate) fn log_in_background(wait: Duration, log_line: impl FnOnce() + Send +
     let Ok(mut thread) = started else {
         return;
     };
-    let is_late = logged.pause(wait);
+    let is_late = logged.wait(wait);
     if is_late {
         thread.detach();
     }

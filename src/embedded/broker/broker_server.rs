@@ -195,7 +195,7 @@ fn serve_requests(
             Reaction::RespondAndMute(frame, time) => {
                 responses.write_all(&frame)?;
                 responses.flush()?;
-                stop.pause(time);
+                stop.wait(time);
             }
             Reaction::RespondAndClose(frame) => return responses.write_all(&frame),
             Reaction::Ignore | Reaction::Close => (),

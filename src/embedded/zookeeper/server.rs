@@ -132,7 +132,7 @@ impl Server {
 
     /// Expires sessions until the stop. Runs in the thread `zk-expiry`.
     pub(crate) fn expire_sessions(&self, stop: &StopSignal) {
-        while stop.pause(self.until_expiry()) {
+        while stop.wait(self.until_expiry()) {
             let now = Instant::now();
             let is_overdue =
                 |session: &OpenSession| session.deadline.is_some_and(|deadline| deadline <= now);

@@ -211,7 +211,7 @@ impl BrokerMember {
         let membership = Arc::clone(&self.session.membership);
         let timer = ShutdownableThread::start("join-timer", move |stop| {
             // The coordinator sends an id at once. Without one, it is unreachable, and other members are not the cause.
-            if stop.pause(usual) && membership.has_id() {
+            if stop.wait(usual) && membership.has_id() {
                 context.events.send(Event::SlowJoin { owner: None });
             }
         });

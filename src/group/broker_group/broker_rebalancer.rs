@@ -162,7 +162,7 @@ impl BrokerRebalancer {
     /// Repeats attempts until one succeeds, or the application needs to know of the failure.
     fn retry(&mut self, kind: JoinKind) -> Result<(), Error> {
         while let Some(due) = self.attempts.schedule.next_attempt()
-            && self.delivery.shutdown_begun.pause_until(due)
+            && self.delivery.shutdown_begun.wait_until(due)
         {
             match self.member.rebalance() {
                 Ok(()) => {

@@ -110,7 +110,7 @@ impl GroupSession for BrokerSession {
         let (cancel, deadline) = (self.requests_cancelled.clone(), Arc::clone(&self.deadline));
         let timer = ShutdownableThread::start("shutdown-timer", move |stop| {
             let deadline = || *deadline.lock();
-            while !cancel.signal().is_stopped() && stop.pause_until(deadline()) {
+            while !cancel.signal().is_stopped() && stop.wait_until(deadline()) {
                 if deadline() <= sync::now() {
                     cancel.stop();
                 }
@@ -149,7 +149,7 @@ fn replace(slot: &Mutex<Option<ShutdownableThread>>, next: Option<ShutdownableTh
 
 fn send_heartbeats(membership: &Arc<Membership>, config: &ConsumerConfig, stop: &StopSignal) {
     let mut pause = config.heartbeat_interval();
-    while stop.pause(pause) {
+    while stop.wait(pause) {
         pause = config.heartbeat_interval();
         if let Some(id) = membership.session_id()
             && membership.heartbeat(id, stop).is_err()
@@ -164,7 +164,7 @@ fn confirm_coordinators(membership: &Membership, config: &ConsumerConfig, stop: 
     let pause = config
         .heartbeat_interval()
         .min(config.heartbeat_lease() / 12);
-    while stop.pause(pause) {
+    while stop.wait(pause) {
         if let Err(error) = membership.confirm_coordinator(stop) {
             log::debug!("{}", error.chain());
         }

@@ -265,7 +265,7 @@ impl Membership {
                 Ok(()) => return,
                 Err(Error::Closed) => break String::from("the coordinator did not respond"),
                 Err(error) if !error.is_retriable() => break error.chain(),
-                Err(_) => end.stop.pause(SHORTEST_BACKOFF),
+                Err(_) => end.stop.wait(SHORTEST_BACKOFF),
             };
         };
         log::warn!("cannot leave the group before session.timeout.ms has passed: {reason}");

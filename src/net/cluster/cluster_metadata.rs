@@ -389,7 +389,7 @@ impl ClusterMetadata {
                 }
                 Step::Done(view) => return Ok(view),
                 Step::Pause(until) => {
-                    stop.pause_until(until);
+                    stop.wait_until(until);
                 }
                 Step::Await(finished) => {
                     stop.receive(finished.receiver());

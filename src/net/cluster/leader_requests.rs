@@ -170,7 +170,7 @@ impl<'a> LeaderRequests<'a> {
                         ..
                     }
                 );
-                if is_early && sync::now() < deadline && self.stop.pause(UNAVAILABLE_PAUSE) {
+                if is_early && sync::now() < deadline && self.stop.wait(UNAVAILABLE_PAUSE) {
                     continue;
                 }
                 // After an election, a request without each moved partition in turn would take long.

@@ -39,7 +39,7 @@ pub(in crate::zk) fn connect(config: &ZkConfig) -> Option<(Arc<ZkClient>, Receiv
     let session = Arc::clone(&client);
     let thread = ShutdownableThread::start("zk-session", move |stop| {
         // Replaces the timer of `start_limit`, which runs on the real clock.
-        while stop.pause(Duration::from_millis(250)) {
+        while stop.wait(Duration::from_millis(250)) {
             if session.shutdown_limit.has_passed() {
                 session.cancel();
             }

@@ -100,7 +100,7 @@ impl RequestHandler {
         let mut max_wait = request.max_wait;
         // As in Kafka 3.6 and 3.7: the end of a remote read completes the response, and `max_wait` limits the read.
         if let Some(time) = self.slowest_remote_read(context.version, &fetch.wanted) {
-            context.stop.pause(time.min(max_wait));
+            context.stop.wait(time.min(max_wait));
             max_wait = Duration::ZERO;
         }
         self.shared.wait_for(max_wait, context.stop, |state| {

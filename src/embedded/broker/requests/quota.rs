@@ -51,7 +51,7 @@ impl RequestHandler {
         if self.behaviour().mutes_over_quota && has_response {
             context.muted.set(time);
         } else {
-            context.stop.pause(time);
+            context.stop.wait(time);
         }
         Some(time)
     }
