@@ -236,7 +236,9 @@ impl LookupWait {
 
     /// As `retry`, but a successful `listing` uses none of the time.
     ///
-    /// A listing can wait at a gap for all of `stop.wait.ms`. Otherwise no time would be left for an election after it.
+    /// If the brokers omit a partition, a listing can wait for all of `stop.wait.ms`, and then succeed. So we extend
+    /// our limit by its duration. Otherwise a later lookup would have no time left to retry, and a leader election
+    /// would fail the scan.
     fn retry_listing<T>(&mut self, listing: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
         let (began, found) = self.retry(|| Ok((sync::now(), listing()?)))?;
         self.began += sync::now() - began;
