@@ -3,8 +3,10 @@
 use crate::AutoOffsetReset::Largest;
 use crate::embedded::ResponseFault;
 use crate::error::ErrorCode;
+use crate::protocol::{ListOffsetsRequest, OffsetTime};
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
+use crate::tests::simulator::before_requests;
 
 const SILENCER: &str = "to start at the end without this warning, set auto.offset.reset=largest";
 
@@ -78,10 +80,9 @@ fn a_failed_count_keeps_the_end_that_was_found() {
         simulate(move || {
             let cluster = start(modern(), 1);
             let log = warnings_of(|| {
-                let config = unset(config(&cluster));
-                let (_connector, mut stream) = with_failed_count(&cluster, fault, || join(config));
+                let (_connector, mut stream) =
+                    while_counts_fail(&cluster, fault, || join(unset(config(&cluster))));
                 assert_eq!(take(&mut stream, 1), ["new"]);
-                sleep(seconds(3));
             });
             let line = "the consumer passes over any existing messages, because its group has no offset for orders/0;";
             assert_eq!(log.matches(line).count(), 1, "{log}");
@@ -108,8 +109,8 @@ fn an_old_group_repeats_its_lookup_after_a_failed_count() {
             connect(config(&cluster))
                 .commit_offsets_for([(orders(1), 2)])
                 .unwrap();
-            let config = unset(config(&cluster));
-            let (connector, _stream) = with_failed_count(&cluster, fault, || join(config));
+            let (connector, _stream) =
+                while_counts_fail(&cluster, fault, || join(unset(config(&cluster))));
             sleep(seconds(10));
             let counts = vec![(orders(0), 3)];
             assert!(warnings(&connector).contains(&Event::BacklogSkipped { counts }));
@@ -122,14 +123,14 @@ fn a_new_topic_keeps_its_end_beside_one_that_retries() {
     for fault in FAULTS {
         simulate(move || {
             let cluster = start(modern(), 1);
-            cluster.create_topic("old", 2, 1).unwrap();
-            cluster.produce("old", 0, ["0"]).unwrap();
+            cluster.create_topic("old", 3, 1).unwrap();
             let connector = connect(unset(config(&cluster)));
-            let known = TopicPartition::new("old", 1);
+            let known = TopicPartition::new("old", 0);
             connector.commit_offsets_for([(known, 0)]).unwrap();
-            let member = connector.clone();
-            let mut stream = with_failed_count(&cluster, fault, move || {
-                member.create_message_stream([TOPIC, "old"]).unwrap()
+            // The fetcher can begin with one partition. During that request it gets the others, which share a lookup.
+            network(|it| it.round_trip = millis(100));
+            let mut stream = while_counts_fail(&cluster, fault, || {
+                connector.create_message_stream([TOPIC, "old"]).unwrap()
             });
             assert_eq!(take(&mut stream, 1), ["new"]);
         });
@@ -145,17 +146,14 @@ fn a_job_repeats_a_failed_lookup_of_the_start() {
             let connector = connect(unset(config(&cluster)).stop_at_end(true));
             connector.commit_offsets_for([(orders(0), 0)]).unwrap();
             cluster.set_log_start(TOPIC, 0, 1).unwrap();
-            network(|it| it.round_trip = ROUND_TRIP);
+            // The job notes its ends during this call, and the broker rejects its offset a round trip later.
+            network(|it| it.round_trip = millis(100));
             let mut stream = connector.create_message_stream(TOPIC).unwrap();
-            cluster.take_requests();
-            spoil_second_lookup(&cluster, fault);
+            while_counts_fail(&cluster, fault, || {});
             assert_eq!(take(&mut stream, 1), ["1"]);
-            assert_eq!(cluster.responses_to_spoil(0).unwrap(), 0);
         });
     }
 }
-
-const ROUND_TRIP: Duration = millis(100);
 
 fn unset(mut config: ConsumerConfigBuilder) -> ConsumerConfigBuilder {
     config.remove("auto.offset.reset");
@@ -179,25 +177,24 @@ fn serve(config: ConsumerConfigBuilder, time: Duration) {
     connector.shutdown();
 }
 
-/// Calls `join`, fails the lookup of the log's start, and writes a message after the end that the member has found.
-fn with_failed_count<T: Send + 'static>(
+/// Calls `join`, and fails each lookup of a log's start for some seconds. Writes the message "new" before they end.
+fn while_counts_fail<T>(
     cluster: &SimulatedCluster,
     fault: ResponseFault,
-    join: impl FnOnce() -> T + Send + 'static,
+    join: impl FnOnce() -> T,
 ) -> T {
-    network(|it| it.round_trip = ROUND_TRIP);
-    cluster.take_requests();
-    // The join can return after both lookups.
-    let member = spawn(join);
-    spoil_second_lookup(cluster, fault);
+    let (sender, failures) = unbounded();
+    let _tap = before_requests(move |_, request| {
+        let request = request.downcast_ref::<ListOffsetsRequest>()?;
+        if request.partitions[0].time != OffsetTime::Earliest {
+            return None;
+        }
+        sender.send(()).unwrap();
+        Some(fault)
+    });
+    let member = join();
+    sleep(seconds(3));
+    assert!(!failures.is_empty(), "no lookup has failed");
     cluster.produce(TOPIC, 0, ["new"]).unwrap();
-    member.join().unwrap()
-}
-
-/// Waits until the broker has responded with the end of the log, and spoils its response with the start.
-fn spoil_second_lookup(cluster: &SimulatedCluster, fault: ResponseFault) {
-    while requests(cluster, Api::ListOffsets) == 0 {
-        sleep(ROUND_TRIP / 10);
-    }
-    cluster.spoil_response(0, Api::ListOffsets, fault).unwrap();
+    member
 }
