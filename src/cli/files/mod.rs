@@ -7,7 +7,7 @@
 //! - `text_table`: reads a table as editors and spreadsheets save it
 //! - `table_header`, `table_line`: the columns of such a table, and the kinds of its lines
 //! - `result_file`: replaces a file with the results of a run, in one step
-//! - `summary_file`: the file of `--summary-json`
+//! - `summary_file`: writes the file of `--summary-json` at the start and at the end of a run
 
 pub(crate) mod class_properties;
 pub(crate) mod offsets_export;

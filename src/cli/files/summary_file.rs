@@ -1,4 +1,4 @@
-//! The file of `--summary-json`.
+//! Writes the file of `--summary-json`: at the start of a run with the status `null`, and again at its end.
 //!
 //! A second signal, or one before the run has connected, counts as a kill: the status stays `null`, and `--quiet`
 //! prints nothing.

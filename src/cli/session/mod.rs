@@ -10,9 +10,9 @@
 //! - `lifecycle`: joins the group, starts one thread per stream, and leaves the group at the end
 //! - `subscription`: creates the streams for the selected topics, partitions or ranges
 //! - `missing_topics`: reports all missing topics of a command line in one error
-//! - `readable_partitions`: lets a job without a group continue beside denied or unreachable partitions
+//! - `readable_partitions`: lets a job without a group skip denied or unreachable partitions, and fail at its end
 //! - `start_position`: moves the start to `--offset` or `--from-time`
-//! - `window_wait`: lets the search for the start of a time window outlast an election
+//! - `window_wait`: retries the lookup of `--from-time` during a leader election
 //! - `limits`: the maximum number of messages, and the maximum time without one
 //! - `run_watcher`: reads the connector's events, and updates the progress bar
 //! - `wait_report`: explains why a run prints nothing

@@ -1,6 +1,7 @@
-//! Lets the search for the start of a time window outlast an election.
+//! Retries the search for the start of a time window during a leader election.
 //!
 //! The lookups of the library must fail at once, because programs skip dead partitions or fall back to another start.
+//! So the tool retries them here.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};

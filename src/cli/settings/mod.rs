@@ -5,7 +5,7 @@
 //! ```
 //!
 //! - `consumer_settings`: merges the three sources, of which each overrides the one before it
-//! - `consume_flags`: translates the flags of `consume` into keys
+//! - `consume_flags`: translates the flags of `consume` into keys, and rejects one that contradicts `--property`
 //! - `group_mode`: chooses a named group, a temporary one or none
 //! - `builder_values`: reads the keys of a configuration that is not built yet
 //! - `listed_names`: accepts the names of groups as tables print them

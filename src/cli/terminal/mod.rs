@@ -8,8 +8,8 @@
 //! - `standard_output`: writes results, and reports every failure
 //! - `status_line`: prints notes on standard error
 //! - `message_progress`: the progress bar
-//! - `delayed_lines`: holds the lines for standard error back, for `--quiet`
-//! - `warning_kind`: logs the warnings of the tool, and decides which pass `--quiet`
+//! - `delayed_lines`: with `--quiet`, holds back standard error; `run` prints it if the command fails
+//! - `warning_kind`: logs the warnings of the tool, and decides which are printed despite `--quiet`
 //! - `warnings`: keeps the warnings for `--summary-json`
 //! - `keyboard`: reads keys without echo, and restores the terminal
 //! - `key_decoder`: separates typed characters from escape sequences

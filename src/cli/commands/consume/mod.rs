@@ -9,7 +9,7 @@
 //! - `output`: writes the lines
 //! - `checkpoint`: stores `output_file` and `ranges_out` before each commit
 //! - `incomplete_report`: lists the partitions that a job has not finished
-//! - `summary`: the content of `--summary-json`
+//! - `summary`: the fields that `consume` adds to `--summary-json`
 
 mod checkpoint;
 mod command;
