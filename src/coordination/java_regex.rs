@@ -206,7 +206,8 @@ mod tests {
         for (pattern, name) in [
             (r"(\w+)+-\1", "orders-orders"),
             (r"(?<a>(?:\w|-){1,}){1,}\.\k<a>", "orders.orders"),
-            (r"((\w+)+)+-\2", &format!("{long}-{long}")),
+            (r"((\w+?)*)+\.(?!dlq).*", "orders.eu"),
+            (r"(?!test)(?:(?:\w+?)*)+-x", "orders-x"),
             (r"(\w+?)*\.(?!dlq).*", "orders.eu"),
             (r"(?!test)(.+?)*\.log", &format!("{long}.log")),
         ] {
@@ -214,8 +215,8 @@ mod tests {
             assert_eq!(regex.matches(name), Ok(true), "{pattern}");
             assert_eq!(regex.matches(long), Ok(false), "{pattern}");
         }
-        // An error is better than a result that can miss topics, unless programs already rely on that result.
-        for pattern in [r"(\w+)*-\1", r"(\w+?)+-\1", r"(\w+)+?-\1"] {
+        // A fold could give these a wrong result, so they keep their error.
+        for pattern in [r"((\w+))+-\1", r"(\w+)*-\1", r"(\w+?)+-\1", r"(\w+)+?-\1"] {
             let result = JavaRegex::new(pattern)
                 .unwrap()
                 .matches(&format!("{long}-x"));
