@@ -23,8 +23,8 @@ impl fmt::Display for BacklogText<'_> {
         write!(
             f,
             ", because its group has no offset for {}; to read them, set auto.offset.reset=smallest or pass \
-             --from-beginning; a named group keeps this start once it has committed, so then also use a new group; \
-             or stop the group, and reset these partitions with kzc groups reset-offsets and --to-earliest",
+             --from-beginning; a named group that has committed keeps this start, so also choose a new group; \
+             to keep the name instead, stop the group, and reset these partitions with kzc groups reset-offsets and --to-earliest",
             Truncated(&partitions)
         )
     }

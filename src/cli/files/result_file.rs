@@ -79,7 +79,7 @@ impl ResultFile {
     }
 }
 
-/// Removes the regular file at `path`, unless it is one of the `spared` files. Returns whether it has removed one.
+/// Removes the regular file at `path`, unless it is one of the `spared` files. Returns whether its text is gone.
 ///
 /// A file that only allows a write in place, such as a mount point, becomes empty instead.
 pub(super) fn remove_unless_among<'a>(

@@ -182,7 +182,7 @@ const ROWS: &[Row] = &[
         label: "a new group reads the backlog that a service has passed over",
         setups: EACH_STORAGE,
         cause: skip_as_service,
-        advice: "a named group keeps this start once it has committed, so then also use a new group;",
+        advice: "a named group that has committed keeps this start, so also choose a new group;",
         follow: |scene, _| scene.read("job --group newer --from-beginning"),
         delivers: 0..40,
     },

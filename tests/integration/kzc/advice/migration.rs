@@ -34,7 +34,7 @@ const ROWS: &[Row] = &[
         label: "a group uses ZooKeeper on the new cluster",
         setups: &[Setup::ZooKeeper],
         cause: |_| PAGE.into(),
-        advice: "give `new.properties` its `zookeeper.connect` instead of `bootstrap.servers`,",
+        advice: "write its `zookeeper.connect` in the second `echo` below,",
         follow: |scene, _| {
             let builder = quick_cluster().version(V2_3).topic(TOPIC, 1, 1);
             let new = builder.start().unwrap();
