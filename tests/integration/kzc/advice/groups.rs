@@ -95,7 +95,7 @@ const ROWS: &[Row] = &[
             );
             scene.fail(&format!("{COPY_FROM} kafka --bootstrap-server $BROKERS"))
         },
-        advice: "to copy from Kafka to ZooKeeper, pass --zookeeper instead of --bootstrap-server;",
+        advice: "to copy with --from-storage kafka, pass --zookeeper instead of --bootstrap-server;",
         follow: |scene, _| scene.read(&format!("{COPY_FROM} kafka --zookeeper $ZK >plan; job")),
         delivers: 5..40,
     },
@@ -107,7 +107,7 @@ const ROWS: &[Row] = &[
                 "{COPY_FROM} zookeeper --bootstrap-server $BROKERS"
             ))
         },
-        advice: "to copy from ZooKeeper to Kafka, pass --bootstrap-server, and set zookeeper.connect with --property",
+        advice: "to copy with --from-storage zookeeper, pass --bootstrap-server, and set zookeeper.connect with --property",
         follow: |scene, _| {
             scene.read(&format!(
                 "{COPY_FROM} zookeeper --bootstrap-server $BROKERS --property zookeeper.connect=$ZK >plan
