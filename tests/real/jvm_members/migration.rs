@@ -22,7 +22,10 @@ const PACE: Duration = Duration::from_millis(20);
 /// `dual.commit.enabled=false`, and back.
 #[test]
 fn live_group_migrates_in_both_directions() {
-    let cluster = RealCluster::start(KafkaVersion::V0_8_2_2, 1);
+    // A busy machine can stall the broker for longer than its usual session of 2 s. The broker would then be missing
+    // for the tools, and would load its offsets again, which the watch would report as their loss.
+    let long_session = [("zookeeper.session.timeout.ms", "30000")];
+    let cluster = RealCluster::start_with(KafkaVersion::V0_8_2_2, 1, &long_session);
     cluster.create_topic(TOPIC, PARTITIONS, 1);
     let flow = NumberedProducer::start(&cluster, TOPIC, BUSY, PACE);
     let shell = cluster.shell();
