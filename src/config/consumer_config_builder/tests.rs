@@ -493,6 +493,21 @@ fn addresses_select_the_coordination() {
 }
 
 #[test]
+fn empty_bootstrap_servers_count_as_not_set() {
+    let config = built(&[("bootstrap.servers", " ")]).unwrap();
+    assert_eq!(config.bootstrap_servers(), None);
+    let builder = ConsumerConfig::builder().group_id("g");
+    assert!(builder.bootstrap_servers(" ").build().is_err());
+}
+
+#[test]
+fn a_broker_list_counts_as_bootstrap_servers() {
+    let builder = ConsumerConfig::builder().group_id("g");
+    let config = builder.set("metadata.broker.list", "a:9092").build();
+    assert_eq!(config.unwrap().bootstrap_servers(), Some("a:9092"));
+}
+
+#[test]
 fn times_are_rounded_up_to_milliseconds() {
     let config = minimal().fetch_wait_max(Duration::from_micros(1)).build();
     assert_eq!(config.unwrap().fetch_wait_max(), ms(1));
