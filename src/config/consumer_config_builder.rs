@@ -96,7 +96,6 @@ impl ConsumerConfigBuilder {
             let list = providers.replace(&list);
             self = self.bootstrap_servers(list.map_err(|reason| invalid(BROKER_LIST, reason))?);
         }
-        self.remove_invalid_idle_time();
         let values = if self.is_in_zookeeper() {
             checked_values(&self.properties)?
         } else {
@@ -238,15 +237,6 @@ impl ConsumerConfigBuilder {
             }
         }
         Ok(())
-    }
-
-    /// Drops an invalid value with a warning. Earlier releases accept any value, and their files must keep working.
-    fn remove_invalid_idle_time(&mut self) {
-        let key = "connections.max.idle.ms";
-        if self.get(key).is_some_and(|it| !is_number(it)) {
-            log::warn!("property {key} is ignored; set it to a number of milliseconds");
-            self.properties.remove(key);
-        }
     }
 
     /// Renames the keys of `KafkaConsumer` to ours, and returns the checked values.

@@ -390,8 +390,6 @@ fn dual_commit_is_ignored_with_offsets_in_zookeeper() {
 fn the_first_invalid_key_is_reported() {
     let wrong = KEYS.iter().map(|(key, _)| (*key, "a:/"));
     let mut wrong: Vec<(&str, &str)> = wrong.collect();
-    // This key only causes a warning.
-    wrong.retain(|it| it.0 != "connections.max.idle.ms");
     while let Some((first, _)) = wrong.first().copied() {
         refused(&wrong, first, &[]);
         wrong.remove(0);
