@@ -240,39 +240,9 @@ impl ConsumerConfigBuilder {
     }
 
     /// Renames the keys of `KafkaConsumer` to ours, and returns the checked values.
-    ///
-    /// Java has wider limits for its times and sizes, and none between them. Its files must work here too, so we drop
-    /// a number that breaks one of our limits. To find it, we remove all renamed numbers, and restore them one by one.
     fn apply_java_keys(&mut self) -> Result<Values, Error> {
         let renamed = java_keys::rename(&mut self.properties)?;
-        if let Ok(values) = checked_values(&self.properties) {
-            return Ok(values);
-        }
-        let mut numbers = Vec::new();
-        for key in &renamed {
-            // `enable.auto.commit=0` must stay an error, because dropping it would switch commits on.
-            if key.own != "auto.commit.enable"
-                && self.get(key.own).is_some_and(is_number)
-                && let Some(number) = self.remove(key.own)
-            {
-                numbers.push((key, number));
-            }
-        }
-        let mut values =
-            checked_values(&self.properties).map_err(|error| with_java_name(error, &renamed))?;
-        // A long `fetch.max.wait.ms` is valid only with a longer `request.timeout.ms`, so we must restore the timeout
-        // first. `rename` returns the keys in alphabetical order, so we go backwards.
-        for (RenamedKey { java, own }, number) in numbers.into_iter().rev() {
-            self.properties.insert((*own).to_owned(), number);
-            match checked_values(&self.properties) {
-                Ok(with_number) => values = with_number,
-                Err(error) => {
-                    log::warn!("property {java} is ignored, because it causes an {error}");
-                    self.properties.remove(*own);
-                }
-            }
-        }
-        Ok(values)
+        checked_values(&self.properties).map_err(|error| with_java_name(error, &renamed))
     }
 
     fn warn_of_broker_keys(&self, strategy: PartitionAssignmentStrategy) {
@@ -356,10 +326,6 @@ impl ConsumerConfigBuilder {
 /// Parses each value, and checks the limits between them.
 fn checked_values(properties: &BTreeMap<String, String>) -> Result<Values, Error> {
     Values::parse(properties)?.consistent()
-}
-
-fn is_number(text: &str) -> bool {
-    trimmed(text).parse::<i64>().is_ok()
 }
 
 /// Makes an error name the key that the user has written, instead of our equivalent.

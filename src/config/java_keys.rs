@@ -81,6 +81,15 @@ const KEYS: &[(&str, JavaKey)] = &[
     ("value.deserializer", Harmless),
 ];
 
+/// Keys for which Java accepts 0, each with the value that has the same effect here.
+const RAISED_ZEROS: [(&str, &str); 3] = [
+    // Java commits in each poll, which would be a busy loop in the commit thread.
+    ("auto.commit.interval.ms", "10"),
+    // The broker sends one batch in each response.
+    ("fetch.max.bytes", "1"),
+    ("fetch.message.max.bytes", "1"),
+];
+
 /// Keys that only `KafkaProducer` has. Producers and consumers often share a file.
 pub(super) const PRODUCER_KEYS: &[&str] = &[
     "acks",
@@ -153,7 +162,7 @@ pub(super) fn names<'a>() -> impl Iterator<Item = &'a str> {
 
 /// Moves the values of Java's keys to their equivalents, unless those are set.
 ///
-/// Returns the moved keys in the alphabetical order of the table, on which the builder relies.
+/// Returns the moved keys.
 pub(super) fn rename(properties: &mut BTreeMap<String, String>) -> Result<Vec<RenamedKey>, Error> {
     let mut renamed = Vec::new();
     for &(java, effect) in KEYS {
@@ -176,11 +185,12 @@ pub(super) fn rename(properties: &mut BTreeMap<String, String>) -> Result<Vec<Re
             }
         }
     }
-    // Java commits in each poll with 0, which would be a busy loop in the commit thread.
-    if let Some(interval) = properties.get_mut("auto.commit.interval.ms")
-        && trimmed(interval) == "0"
-    {
-        "10".clone_into(interval);
+    for (key, least) in RAISED_ZEROS {
+        if let Some(value) = properties.get_mut(key)
+            && trimmed(value) == "0"
+        {
+            least.clone_into(value);
+        }
     }
     Ok(renamed)
 }

@@ -483,7 +483,7 @@ fn addresses_select_the_coordination() {
         (brokers.0, ""),
         (brokers.0, "a"),
         ("session.timeout.ms", "3000"),
-        ("rebalance.timeout.ms", "3000"),
+        ("rebalance.timeout.ms", "0"),
     ] {
         let text = build(&[brokers, wrong]).unwrap_err().to_string();
         assert!(text.contains(wrong.0), "{text}");

@@ -78,7 +78,12 @@ fn the_own_key_overrides_the_key_of_java() {
 fn errors_name_the_key_of_java() {
     for line in [
         "enable.auto.commit=no",
+        "enable.auto.commit=0",
         "fetch.max.wait.ms=1s",
+        "fetch.max.wait.ms=-1",
+        "max.partition.fetch.bytes=-1",
+        "max.poll.interval.ms=0",
+        "request.timeout.ms=0",
         "share.acknowledgement.mode=explicit",
     ] {
         let error = built(&format!("{BROKERS} {line}")).unwrap_err();
@@ -87,22 +92,42 @@ fn errors_name_the_key_of_java() {
     }
 }
 
-/// Java accepts these values, although they break a limit between two keys here.
 #[test]
-fn a_contradicting_time_of_java_keeps_the_default() {
-    let text = "fetch.max.wait.ms=60000 request.timeout.ms=20000 enable.auto.commit=false";
+fn a_fetch_wait_above_its_timeout_is_shortened() {
+    for (timeout, wait) in [(20_000, 10_000), (60_000, 60_000)] {
+        let text = format!("{BROKERS} fetch.max.wait.ms=60000 request.timeout.ms={timeout}");
+        let config = built(&text).unwrap();
+        assert_eq!(config.fetch_wait_max().as_millis(), wait);
+        assert_eq!(config.socket_timeout().as_millis(), timeout);
+    }
+}
+
+#[test]
+fn heartbeats_fit_into_each_lease_that_java_accepts() {
+    for (text, rebalance_timeout, heartbeat) in [
+        ("max.poll.interval.ms=2000", 2000, 600),
+        ("max.poll.interval.ms=1", 1000, 300),
+        ("max.poll.interval.ms=4000", 4000, 3000),
+        (
+            "session.timeout.ms=10000 heartbeat.interval.ms=9500",
+            60_000,
+            3000,
+        ),
+    ] {
+        println!("{text}");
+        let config = built(&format!("{BROKERS} {text}")).unwrap();
+        assert_eq!(config.rebalance_timeout().as_millis(), rebalance_timeout);
+        assert_eq!(config.heartbeat_interval().as_millis(), heartbeat);
+    }
+}
+
+#[test]
+fn a_zero_of_java_becomes_the_least_value() {
+    let text = "auto.commit.interval.ms=0 max.partition.fetch.bytes=0 fetch.max.bytes=0";
     let config = built(&format!("{BROKERS} {text}")).unwrap();
-    assert_eq!(config.fetch_wait_max(), Duration::from_millis(100));
-    assert_eq!(config.socket_timeout(), Duration::from_secs(20));
-    assert!(!config.auto_commit_enable());
-    let text = "max.poll.interval.ms=1000 auto.commit.interval.ms=0";
-    let config = built(&format!("{BROKERS} {text}")).unwrap();
-    assert_eq!(config.rebalance_timeout(), Duration::from_secs(60));
     assert_eq!(config.auto_commit_interval(), Duration::from_millis(10));
-    let text = "max.poll.interval.ms=1000 max.partition.fetch.bytes=0 fetch.max.wait.ms=40000 request.timeout.ms=50000";
-    let config = built(&format!("{BROKERS} {text}")).unwrap();
-    assert_eq!(config.fetch_wait_max(), Duration::from_secs(40));
-    assert!(config.fixed_fetch_size().is_none());
+    assert_eq!(config.fetch_message_max_bytes(), 1);
+    assert_eq!(config.fetch_max_bytes(), 1);
 }
 
 #[test]
