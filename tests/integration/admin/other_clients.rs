@@ -38,7 +38,7 @@ fn a_connect_group_is_listed_but_fails_no_check_of_all() {
     let kzc = Operator::of_brokers(&cluster.servers());
     let _member = join(broker_config(&cluster.servers(), GROUP));
     kzc.groups("check g --wait 60");
-    assert!(!kzc.groups("list").contains("TYPE"));
+    assert_eq!(columns(&kzc.groups("list"), &[0, 6]), ["g classic"]);
     let mut worker = BrokerConnection::open(&cluster.servers()[0]).unwrap();
     worker.join_group("workers", "connect").unwrap();
     let table = kzc.groups("list");

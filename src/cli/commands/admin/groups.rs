@@ -23,7 +23,7 @@ use crate::cli::printable::printable;
 use crate::cli::session::missing_topics::find_topics;
 use crate::cli::terminal::standard_output::write;
 
-const LIST: &str = "group members partitions unowned lag last_commit";
+const LIST: &str = "group members partitions unowned lag last_commit type";
 const DESCRIBE: &str =
     "group topic partition offset=CURRENT-OFFSET log_end_offset lag owner=CONSUMER-ID last_commit";
 const MEMBERS: &str = "group member=CONSUMER-ID host name partitions assignment";
@@ -116,24 +116,8 @@ fn list(arguments: &GroupArguments, only_names: bool, format: Format) -> Result<
 }
 
 fn print_summaries(groups: &[GroupDescription], format: Format) -> Result<(), ExitError> {
-    // Scripts count the columns of consumer groups.
-    let is_usual = |it: &GroupDescription| {
-        matches!(
-            it.group_type,
-            GroupType::ZooKeeper | GroupType::Classic | GroupType::Consumer
-        )
-    };
-    let last = if groups.iter().all(is_usual) {
-        ""
-    } else {
-        " type"
-    };
     groups.iter().for_each(note_omitted_lag);
-    print_table(
-        &format!("{LIST}{last}"),
-        &Vec::from_iter(groups.iter().map(summary)),
-        format,
-    )
+    print_table(LIST, &Vec::from_iter(groups.iter().map(summary)), format)
 }
 
 fn list_names(config: &ConsumerConfig, names: &[String]) -> Result<(), ExitError> {
