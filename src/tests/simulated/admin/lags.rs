@@ -31,9 +31,9 @@ fn only_the_current_lag_grows_in_a_pause() {
             sleep(FRESH);
             assert_eq!(lags(&connector), [10, 10], "{version:?}");
             let stats = connector.stats();
-            // A watchdog can compare two snapshots to find a member that does not advance.
-            assert_eq!(stats.partitions, before.partitions);
             let first = &stats.partitions[0];
+            assert_eq!(first.consumed, before.partitions[0].consumed);
+            assert_ne!(first, &before.partitions[0]);
             assert_eq!((first.lag(), first.consumed_lag()), (Some(0), Some(0)));
             let line = format!("kzc_lag{{topic=\"{TOPIC}\",partition=\"0\"}} 10\n");
             assert!(prometheus_text(&[(&[], &stats)]).contains(&line));
@@ -410,7 +410,9 @@ fn lags(connector: &ConsumerConnector) -> Vec<u64> {
 fn assert_no_effect(connector: &ConsumerConnector, faults: impl FnOnce()) {
     let state = || {
         let mut stats = connector.stats();
-        let partitions = std::mem::take(&mut stats.partitions);
+        let mut partitions = std::mem::take(&mut stats.partitions);
+        // The lookups exist to change this field.
+        partitions.iter_mut().for_each(|it| it.listed_end = None);
         (partitions, format!("{stats:?}"))
     };
     let before = state();
