@@ -1,6 +1,5 @@
 //! The differences between the emulated Kafka versions.
 
-use std::cmp::Ordering;
 use std::fmt;
 
 use crate::embedded::access_right::AccessRight;
@@ -35,7 +34,7 @@ use crate::protocol::{
 /// | 1.1 | 2 | 0 to 5 | 0 to 7 | 0 to 2 | 0 to 2 | 0 to 3 | 0 to 3 | 0 |
 /// | 2.3 | 2, with zstd | 0 to 7 | 0 to 11 | 0 to 2 | 0 to 2 | 0 to 6 | 0 to 5 | 0 to 3 |
 /// | 4.4 | 2, with zstd | 3 to 7 | 4 to 13 | 1 to 8 | 0 to 10 | 2 to 6 | 1 to 7 | 2 to 3 |
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum BrokerVersion {
     /// 0.8.2: closes the connection after an unknown request, and responds to newer versions in its own layout.
@@ -43,8 +42,14 @@ pub enum BrokerVersion {
     V0_8_2,
     /// 0.9.0: ignores unknown requests. Fetch and Produce have a version 1.
     V0_9_0,
+    /// 0.10.0: like 0.10.2, but without limits of whole responses and offsets by message time.
+    V0_10_0,
     /// 0.10.2: lists the supported requests (KIP-35), and stores timestamps of messages (KIP-32, KIP-79).
     V0_10_2,
+    /// 0.11.0: like 2.3, but without fetch sessions and zstd.
+    V0_11_0,
+    /// 1.1: like 2.3, but without zstd.
+    V1_1,
     /// 2.3: stores record batches with headers (KIP-98, KIP-82), and has fetch sessions (KIP-227) and zstd (KIP-110).
     V2_3,
     /// 4.4: coordinates groups, has no ZooKeeper, and rejects the oldest versions of requests (KIP-896).
@@ -55,13 +60,6 @@ pub enum BrokerVersion {
     /// - The brokers list, describe and delete groups, but report no hosts of members.
     /// - Followers serve Fetch 11 and later. A topic has an id, unless version 0.3.0 or earlier has stored it.
     V4_4,
-    // New variants go last, because programs can cast a version to an integer.
-    /// 0.10.0: like 0.10.2, but without limits of whole responses and offsets by message time.
-    V0_10_0,
-    /// 0.11.0: like 2.3, but without fetch sessions and zstd.
-    V0_11_0,
-    /// 1.1: like 2.3, but without zstd.
-    V1_1,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -267,15 +265,6 @@ impl BrokerVersion {
         Self::V4_4,
     ];
 
-    /// The five main versions, oldest first. The other [`VARIANTS`](Self::VARIANTS) are subsets of them.
-    pub const ALL: [Self; 5] = [
-        Self::V0_8_2,
-        Self::V0_9_0,
-        Self::V0_10_2,
-        Self::V2_3,
-        Self::V4_4,
-    ];
-
     pub(crate) const fn behaviour(self) -> &'static Behaviour {
         match self {
             Self::V0_8_2 => &V0_8_2,
@@ -287,19 +276,6 @@ impl BrokerVersion {
             Self::V2_3 => &V2_3,
             Self::V4_4 => &V4_4,
         }
-    }
-}
-
-impl Ord for BrokerVersion {
-    fn cmp(&self, other: &Self) -> Ordering {
-        let position = |version| Self::VARIANTS.iter().position(|it| it == version);
-        position(self).cmp(&position(other))
-    }
-}
-
-impl PartialOrd for BrokerVersion {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
     }
 }
 
@@ -403,11 +379,6 @@ mod tests {
                 assert!(api.max_version <= later.max_version, "{pair:?} {api:?}");
             }
         }
-    }
-
-    #[test]
-    fn released_versions_keep_their_discriminants() {
-        assert_eq!(BrokerVersion::ALL.map(|it| it as u8), [0, 1, 2, 3, 4]);
     }
 
     #[test]

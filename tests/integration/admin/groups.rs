@@ -23,7 +23,7 @@ fn manages_a_group_without_zookeeper() {
 
 #[test]
 fn topics_needs_only_a_broker_of_any_version() {
-    for version in BrokerVersion::ALL {
+    for &version in BrokerVersion::VARIANTS {
         let cluster = quick_cluster().version(version).brokers(2);
         let cluster = cluster.topic(TOPIC, 2, 1).start().unwrap();
         cluster.produce(TOPIC, 1, ["a"; 3]).unwrap();

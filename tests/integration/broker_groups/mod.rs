@@ -43,7 +43,10 @@ fn live_group_migrates_from_zookeeper() {
 
 #[test]
 fn rejects_brokers_before_2_4() {
-    for version in &BrokerVersion::ALL[..4] {
+    for version in BrokerVersion::VARIANTS
+        .iter()
+        .filter(|it| **it < BrokerVersion::V4_4)
+    {
         let cluster = version.start(1);
         let config = broker_config(&cluster.servers(), GROUP).build().unwrap();
         let error = ConsumerConnector::connect(config).unwrap_err();

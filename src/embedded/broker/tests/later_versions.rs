@@ -603,8 +603,9 @@ fn a_fetch_session_accepts_40_000_partitions() {
 
 #[test]
 fn only_0_8_2_accepts_any_number_of_acks() {
-    for version in BrokerVersion::ALL
-        .into_iter()
+    for version in BrokerVersion::VARIANTS
+        .iter()
+        .copied()
         .filter(|it| *it < BrokerVersion::V4_4)
     {
         let cluster = start(version);

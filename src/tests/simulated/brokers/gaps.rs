@@ -13,7 +13,7 @@ const ENDLESS: Duration = seconds(3600);
 #[test]
 fn job_ends_at_a_gap_on_every_version() {
     simulate(|| {
-        for version in BrokerVersion::ALL {
+        for &version in BrokerVersion::VARIANTS {
             let cluster = cluster_of(version, 3);
             for (partition, offsets) in [(0, 6..10), (1, 0..10), (2, 3..9)] {
                 cluster.compact("orders", partition, offsets).unwrap();
