@@ -145,7 +145,7 @@ impl JaasLogin {
     fn from_file(text: &str, section: &str) -> Result<Option<Self>, &'static str> {
         let tokens = tokenize(text)?;
         let body = find_section(&tokens, section)?.filter(|body| !body.is_empty());
-        body.map(|body| Self::parse(JAAS_FILE, body).map(Self::expanded))
+        body.map(|body| Self::parse(JAAS_FILE, body)?.expanded())
             .transpose()
     }
 
@@ -182,11 +182,11 @@ impl JaasLogin {
     }
 
     /// Replaces system properties in the options. Java does so in a file, but not in `sasl.jaas.config`.
-    fn expanded(mut self) -> Self {
+    fn expanded(mut self) -> Result<Self, &'static str> {
         for value in self.options.values_mut() {
-            *value = Secret::new(expand(value.expose()));
+            *value = Secret::new(expand(value.expose())?);
         }
-        self
+        Ok(self)
     }
 }
 
@@ -212,8 +212,8 @@ fn find_section<'a>(
 
 /// Replaces `${user.home}` and the other system properties that exist without a JVM.
 ///
-/// Another name stays as it is, because it can be a part of a password.
-fn expand(value: &str) -> String {
+/// Another name is an error, as in Java. If it stayed as text, each login would send a wrong password.
+fn expand(value: &str) -> Result<String, &'static str> {
     let mut expanded = String::new();
     let mut rest = value;
     while let Some((before, after)) = rest.split_once("${")
@@ -230,17 +230,14 @@ fn expand(value: &str) -> String {
                 .map(Into::into),
             _ => None,
         };
-        if let Some(value) = value {
-            expanded.extend([before, &value.to_string_lossy()]);
-        } else {
-            log::warn!(
-                "an option in the JAAS file contains `${{...}}` with an unknown system property, which stays as text"
-            );
-            expanded.extend([before, "${", name, "}"]);
-        }
+        let value = value.ok_or(
+            "an option contains `${...}` with an unknown system property; \
+             write its value, or use sasl.jaas.config with config.providers",
+        )?;
+        expanded.extend([before, &value.to_string_lossy()]);
         rest = after;
     }
-    expanded + rest
+    Ok(expanded + rest)
 }
 
 /// Splits a text like Java's `StreamTokenizer`, except that a number is a word.
@@ -367,8 +364,9 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn an_unknown_system_property_stays_in_a_password() {
+    fn an_unknown_system_property_is_an_error() {
         let login = JaasLogin::from_file("A { M required password=\"x${a}y\"; };", "A");
-        assert_eq!(login.unwrap().unwrap().option("password"), Some("x${a}y"));
+        let error = login.err().unwrap();
+        assert!(error.contains("unknown system property"), "{error}");
     }
 }
