@@ -21,7 +21,7 @@ pub(crate) fn seek(
     until: Option<i64>,
     wait: &WindowWait<'_>,
 ) -> Result<(), ExitError> {
-    let starts = match (arguments.from_time, arguments.offset()) {
+    let starts = match (arguments.from_time, arguments.offset) {
         (Some(time), _) => {
             let partitions = partitions(connector)?.into_iter();
             let times = partitions.map(|it| (it, OffsetTime::Timestamp(time)));
@@ -57,7 +57,7 @@ pub(crate) fn seek(
 
 /// Returns whether [`seek`] needs the leaders of all partitions.
 pub(crate) fn seeks(arguments: &ConsumeArguments) -> bool {
-    arguments.from_time.is_some() || matches!(arguments.offset(), Some(OffsetArgument::Last(_)))
+    arguments.from_time.is_some() || matches!(arguments.offset, Some(OffsetArgument::Last(_)))
 }
 
 fn offsets_at(connector: &ConsumerConnector, time: OffsetTime) -> Result<Offsets, ExitError> {
