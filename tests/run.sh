@@ -54,7 +54,7 @@ build() {
 common_tests() {
     step cargo test "${features[@]}" --lib --bins -- --test-threads=8 "${simulated[@]/#/--skip=}"
     step cargo test "${features[@]}" --test integration -- --test-threads=8
-    step cargo test "${features[@]}" --test released -- --test-threads=4
+    step cargo test "${features[@]}" --test stored_formats -- --test-threads=4
     step cargo test "${features[@]}" --example service
     step examples
 }

@@ -13,7 +13,6 @@
 #[cfg(feature = "zstd")]
 #[path = "../support/kit/archived.rs"]
 mod archived;
-mod listing;
 mod metrics;
 #[path = "../support/runtime.rs"]
 mod runtime;

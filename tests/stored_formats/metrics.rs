@@ -1,4 +1,4 @@
-//! The metrics of a release, with their types and labels.
+//! The metrics with their types and labels, on which dashboards and stored time series depend.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,11 +7,10 @@ use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::monitoring::{StatsSnapshot, prometheus_text};
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector};
 
-use crate::listing::assert_nothing_removed;
 use crate::wait::{LIMIT, wait_for};
 
 #[test]
-fn released_metrics_keep_their_types_and_labels() {
+fn metrics_keep_their_names_types_and_labels() {
     let text = prometheus_text(&[(&[], &snapshot_with_all_values())]);
     let mut lines = BTreeSet::new();
     for family in text.lines().filter_map(|it| it.strip_prefix("# TYPE ")) {
@@ -23,7 +22,12 @@ fn released_metrics_keep_their_types_and_labels() {
             lines.insert(format!("{name}: {kind} by {labels}"));
         }
     }
-    assert_nothing_removed("metrics.txt", &lines);
+    let listed = BTreeSet::from_iter(include_str!("metrics.txt").lines().map(String::from));
+    let differences = Vec::from_iter(lines.symmetric_difference(&listed));
+    assert!(
+        differences.is_empty(),
+        "add a new metric to metrics.txt, and restore a changed one: {differences:?}"
+    );
 }
 
 fn label_names<'a>(text: &'a str, metric: &str) -> Vec<&'a str> {
