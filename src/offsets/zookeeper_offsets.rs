@@ -16,7 +16,6 @@ use std::collections::HashMap;
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
-use crate::config::AutoOffsetReset;
 use crate::context::Context;
 use crate::coordination::{OffsetRegistry, OwnedOffset, SeenNode, SeenOffset};
 use crate::error::Error;
@@ -230,16 +229,12 @@ impl OffsetStore for ZooKeeperOffsets {
             stored.offsets.extend(start.map(|start| (partition, start)));
         }
         // Find the partitions that were added after the first commit in their topic. The group expects all their
-        // messages, so they must not start at the end of the log.
-        let config = &self.context.config;
-        if config.auto_offset_reset() == AutoOffsetReset::Largest || config.stop_at_end() {
-            let missing = partitions
-                .iter()
-                .filter(|it| !stored.offsets.contains_key(it));
-            stored
-                .added
-                .extend(self.nodes.added(missing.cloned().collect())?);
-        }
+        // messages, so they must not start at the end of the log, and any that have expired are a loss.
+        let missing = partitions
+            .iter()
+            .filter(|it| !stored.offsets.contains_key(it));
+        let added = self.nodes.added(missing.cloned().collect())?;
+        stored.added.extend(added);
         // Forget the partitions of earlier assignments, which are not committed any more.
         *self.known.lock() = all_known;
         *self.unchecked.lock() = UncheckedWrites::default();

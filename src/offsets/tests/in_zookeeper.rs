@@ -184,7 +184,11 @@ fn an_offset_after_0_shows_that_the_present_topic_was_read() {
 
 #[test]
 fn a_partition_counts_as_added_until_it_has_an_offset() {
-    for (reset, is_job) in [("largest", "false"), ("smallest", "true")] {
+    for (reset, is_job) in [
+        ("largest", "false"),
+        ("smallest", "false"),
+        ("smallest", "true"),
+    ] {
         simulate(move || {
             let store = started_at_5(&[("auto.offset.reset", reset), ("stop.at.end", is_job)]);
             store.cluster.add_partitions("orders", 2).unwrap();
