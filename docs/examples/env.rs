@@ -34,8 +34,6 @@ fn start_cluster() -> Result<(EmbeddedCluster, NamedTempFile), Box<dyn Error>> {
     let mut file = NamedTempFile::new()?;
     writeln!(file, "zookeeper.connect={}", cluster.connect_string())?;
     writeln!(file, "group.id=readers")?;
-    writeln!(file, "auto.offset.reset=smallest")?;
     writeln!(file, "stop.at.end=true")?;
-    writeln!(file, "fail.on.data.loss=true")?;
     Ok((cluster, file))
 }

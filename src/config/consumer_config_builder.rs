@@ -47,9 +47,8 @@ pub struct ConsumerConfigBuilder {
 /// # Common methods
 ///
 /// The common setters are [`zookeeper_connect`](Self::zookeeper_connect) or
-/// [`bootstrap_servers`](Self::bootstrap_servers), [`group_id`](Self::group_id) and
-/// [`auto_offset_reset`](Self::auto_offset_reset). A job adds [`stop_at_end`](Self::stop_at_end) and
-/// [`fail_on_data_loss`](Self::fail_on_data_loss).
+/// [`bootstrap_servers`](Self::bootstrap_servers), and [`group_id`](Self::group_id). A job adds
+/// [`stop_at_end`](Self::stop_at_end).
 impl ConsumerConfigBuilder {
     /// Sets all properties of a Java `.properties` file, in UTF-16, UTF-8 or else ISO 8859-1.
     ///

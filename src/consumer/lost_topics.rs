@@ -21,7 +21,7 @@ pub(super) fn report_lost_topics(
 ) -> Result<(), Error> {
     let (config, stop) = (&delivery.context.config, &delivery.shutdown_begun);
     let (GroupBackend::ZooKeeper(zk, _), Some(_), true) =
-        (backend, filter.regex(), config.fail_on_data_loss())
+        (backend, filter.regex(), config.stop_at_end())
     else {
         return Ok(());
     };

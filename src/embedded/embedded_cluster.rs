@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use crate::cluster::{BrokerAddress, OFFSETS_TOPIC, TopicPartition};
-use crate::config::{AutoOffsetReset, ConsumerConfig, ConsumerConfigBuilder};
+use crate::config::{ConsumerConfig, ConsumerConfigBuilder};
 use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::broker_server::BrokerServer;
 use crate::embedded::broker::control::cluster_state::{
@@ -121,11 +121,9 @@ impl EmbeddedCluster {
     /// Returns the configuration for a member of `group`, to which a test can add its own keys.
     ///
     /// It has the address of ZooKeeper, or with [`BrokerVersion::V4_4`] those of the brokers, and the keys for TLS and
-    /// the login. It also sets `auto.offset.reset=smallest`, because most tests produce before they read.
+    /// the login.
     pub fn consumer_config(&self, group: &str) -> ConsumerConfigBuilder {
-        let config = ConsumerConfig::builder()
-            .group_id(group)
-            .auto_offset_reset(AutoOffsetReset::Smallest);
+        let config = ConsumerConfig::builder().group_id(group);
         #[cfg(feature = "security")]
         let config = config.properties(self.client_properties());
         if self.shared.read(|state| state.settings.hides_zookeeper) {

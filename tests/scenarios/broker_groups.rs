@@ -109,7 +109,8 @@ pub(crate) fn next_job_reads_an_added_partition_from_its_start(cluster: &mut imp
     produce_batches(cluster.servers(), "grown", 0, 0..3);
     let config = ConsumerConfig::builder()
         .bootstrap_servers(cluster.servers().join(","))
-        .group_id("grown");
+        .group_id("grown")
+        .auto_offset_reset(AutoOffsetReset::Largest);
     assert_eq!(run_job_on(config.clone(), "grown").0, [""; 0]);
     cluster.grow("grown", 2);
     produce_batches(cluster.servers(), "grown", 1, 0..5);

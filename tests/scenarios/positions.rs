@@ -107,24 +107,19 @@ pub(crate) fn resets_the_offset_when_the_log_start_moves_past_it(version: impl V
         }
     }
 
-    let end = zookeeper_config(&cluster.connect_string(), "largest")
+    // A jump to the end would also skip the messages that still exist.
+    let largest = zookeeper_config(&cluster.connect_string(), "largest")
         .auto_offset_reset(AutoOffsetReset::Largest);
-    let end = connect(end);
-    let mut stream = only_stream(&end, "orders");
-    find_event(&end.events(), "a reported reset", |event| {
-        matches!(
-            event,
-            Event::OffsetReset {
-                from: 1,
-                to: 1220,
-                ..
-            }
-        )
-        .then_some(())
+    let largest = connect(largest);
+    let mut stream = only_stream(&largest, "orders");
+    let to = find_event(&largest.events(), "a reported reset", |event| match event {
+        Event::OffsetReset { from: 1, to, .. } => Some(*to),
+        _ => None,
     });
+    let first = take(&mut stream, 1)[0];
+    assert!(start <= to && to <= first && first < 1220, "{to} {first}");
     produce_to(&cluster, "orders", 0, 1220..1225);
-    assert_eq!(take(&mut stream, 5), [1220, 1221, 1222, 1223, 1224]);
-    shut_down(&end);
+    shut_down(&largest);
 
     // Delivers the queued messages, then the log from its new start.
     let mut numbers = vec![0];

@@ -100,7 +100,7 @@ fn partitions(connector: &ConsumerConnector) -> Result<Vec<TopicPartition>, Exit
     }
 }
 
-/// Replaces the starts at the ends of the logs. Otherwise the shutdown of a refused job reports a skipped backlog.
+/// Replaces the starts that `largest` has chosen. Otherwise the shutdown of a refused job reports a skipped backlog.
 fn cancel_default_starts(connector: &ConsumerConnector) {
     let partitions = connector.owned_partitions();
     // Without the pause, a fetch could report that offset 0 has expired. The run fails anyway, so errors do not matter.

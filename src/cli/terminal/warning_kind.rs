@@ -46,7 +46,7 @@ pub(crate) enum WarningKind {
     OutdatedOffset,
     /// An archive starts at a time before the log, or at the offset in a storage that its group does not use.
     LateStart,
-    /// A window ends at its start, or a job without a named group starts at its end. The run reads nothing.
+    /// A window ends at its start, so the run reads nothing.
     EmptyWindow,
     /// The run has reached no leader.
     Outage,
@@ -64,25 +64,24 @@ impl WarningKind {
     /// Calls `log`, and lets its line pass `--quiet` if this kind does.
     pub(crate) fn report(self, log: impl FnOnce()) {
         static MISSING_OUTPUTS: AtomicUsize = AtomicUsize::new(0);
-        let reports_losses = delayed_lines::passes_losses();
         let passes = match self {
             Self::Setting | Self::Retry | Self::Remnant | Self::Content | Self::MovedFiles => false,
             // Python's `subprocess.DEVNULL` looks the same, and is intended.
             Self::DiscardedOutput => false,
-            // A run without an end cannot have `--fail-on-data-loss`.
-            Self::DeletedOutput | Self::OverwrittenOutput => true,
             // A busy producer nearly always has an open transaction.
             Self::OpenTransaction { is_stuck } => is_stuck,
             Self::MissingOutput => {
-                let earlier = MISSING_OUTPUTS.fetch_add(1, Ordering::Relaxed);
-                reports_losses && earlier < LISTED_MISSING_OUTPUTS
+                MISSING_OUTPUTS.fetch_add(1, Ordering::Relaxed) < LISTED_MISSING_OUTPUTS
             }
             Self::MissingOutputCount
+            | Self::DeletedOutput
+            | Self::OverwrittenOutput
             | Self::DeletedTopic
+            | Self::RestartedTopic
             | Self::OutdatedOffset
             | Self::LateStart
-            | Self::EmptyWindow => reports_losses,
-            Self::RestartedTopic | Self::Outage => true,
+            | Self::EmptyWindow
+            | Self::Outage => true,
         };
         delayed_lines::pass_if(passes, log);
     }

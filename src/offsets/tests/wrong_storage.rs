@@ -91,7 +91,8 @@ fn a_failed_search_matters_only_if_messages_could_be_skipped() {
 #[test]
 fn a_denied_topic_hides_no_offset_of_another_one() {
     simulate(|| {
-        let store = Store::on(BrokerVersion::V2_3, IN_KAFKA);
+        let properties = [IN_KAFKA, &[("auto.offset.reset", "largest")]].concat();
+        let store = Store::on(BrokerVersion::V2_3, &properties);
         store.cluster.create_topic("bills", 1, 1).unwrap();
         store.put("5");
         store

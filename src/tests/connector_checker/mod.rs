@@ -48,7 +48,7 @@
 //! The whole `ConsumerConnector` is real, with all its threads, TLS and logins. So is the embedded cluster, which
 //! emulates Kafka 2.3 with ZooKeeper and 4.4 without.
 //! The application, the sockets and the supervisor of a ZooKeeper session are models.
-//! Only `old_logs` has transactions, and `auto.offset.reset` is `smallest`.
+//! Only `old_logs` has transactions, and `auto.offset.reset` is not set.
 //! With ZooKeeper, no topic is replaced faster than `History::replacement_time`, or `limit` and `success` would fail.
 //!
 //! Each search draws its own kind of history:

@@ -261,9 +261,10 @@ impl OldWorld {
 
     fn config(&self) -> ConsumerConfigBuilder {
         let config = self.cluster.consumer_config(GROUP).stop_at_end(true);
+        let accepts_losses = !self.topic.fails_on_loss;
         config
             .isolation_level(self.topic.isolation)
-            .fail_on_data_loss(self.topic.fails_on_loss)
+            .properties(accepts_losses.then_some(("fail.on.data.loss", "false")))
     }
 
     /// Returns the right result of a job without a group.

@@ -461,7 +461,6 @@ impl Worker {
                 "stop.wait.ms",
                 &history.layout.stop_wait().as_millis().to_string(),
             ),
-            ("auto.offset.reset", "smallest"),
             ("auto.commit.enable", &history.auto_commits.to_string()),
             (
                 "auto.commit.interval.ms",
@@ -469,10 +468,11 @@ impl Worker {
             ),
             ("partition.assignment.strategy", strategy),
             ("roundrobin.version", version),
-            ("fail.on.data.loss", &history.fails_on_loss.to_string()),
             ("rebalance.max.retries", "1000"),
             ("offsets.commit.max.retries", "2"),
         ];
+        // All other histories leave the key unset, so that they check its default.
+        let accepts_losses = history.is_job && !history.fails_on_loss;
         let sizes = match history.load {
             Some(load) => vec![
                 ("fetch.max.bytes", load.response * FETCH),
@@ -504,6 +504,7 @@ impl Worker {
         ConsumerConfig::builder()
             .properties(servers.properties.clone())
             .properties(properties)
+            .properties(accepts_losses.then_some(("fail.on.data.loss", "false")))
             .properties(
                 sizes
                     .into_iter()

@@ -82,11 +82,8 @@ impl Process {
     /// Creates the real parts, as a connector does.
     fn create_member(self: &Arc<Self>, history: &History) -> (Member, StreamQueues) {
         let either = |condition, yes, no| if condition { yes } else { no };
-        let (context, events) = Context::with(&[
-            (
-                "auto.offset.reset",
-                either(history.is_manual, "largest", "smallest"),
-            ),
+        let backoff = history.backoff.to_string();
+        let mut properties = vec![
             (
                 "auto.commit.enable",
                 either(history.is_manual, "false", "true"),
@@ -101,10 +98,14 @@ impl Process {
                 "partition.assignment.strategy",
                 either(history.is_round_robin, "roundrobin", "range"),
             ),
-            ("rebalance.backoff.ms", &history.backoff.to_string()),
+            ("rebalance.backoff.ms", &backoff),
             ("offsets.channel.backoff.ms", "50"),
             ("offsets.commit.max.retries", "2"),
-        ]);
+        ];
+        if history.is_manual {
+            properties.push(("auto.offset.reset", "largest"));
+        }
+        let (context, events) = Context::with(&properties);
         let _ = self.events.set(events);
         // With two streams, a partition can move within a member.
         let streams = if self.member == 1 && !history.is_round_robin {

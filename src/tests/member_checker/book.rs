@@ -88,6 +88,8 @@ pub(super) struct Book {
     pub(super) job: Option<Range<i64>>,
     /// Whether a stream of the job has reported the partition as incomplete.
     pub(super) is_incomplete: bool,
+    /// Whether a reset has passed unread offsets that had expired, for which a job fails by default.
+    pub(super) has_passed_expired: bool,
     /// Whether `auto.offset.reset` must still choose the first position.
     pub(super) lacks_start: bool,
     /// Increases when returned messages stop counting: at a seek and at a release.
@@ -151,6 +153,7 @@ impl Book {
             .filter(|_| self.recreations == 0)
             .unwrap_or(0..0);
         self.skip(offsets.clone());
+        self.has_passed_expired = true;
         if offsets.start.max(job.start) < offsets.end.min(job.end) && !self.is_disturbed {
             return Err(format!("gap: a job of {job:?} skips {offsets:?}"));
         }

@@ -10,6 +10,9 @@ use crate::partition::OffsetRanges;
 use crate::protocol::MessageFormat;
 use crate::support::Random;
 
+/// Stands for a key that is not set.
+const UNSET: &str = "unset";
+
 /// `fetch.message.max.bytes`.
 pub(super) const FETCH_SIZE: usize = 1000;
 
@@ -74,7 +77,7 @@ impl Setup {
         Self {
             settings: Settings {
                 consumed_on: ["next", "next", "ack", "ack", "return"][random.below(5)],
-                reset: ["smallest", "smallest", "largest"][random.below(3)],
+                reset: [UNSET, "smallest", "largest"][random.below(3)],
                 on_bad: ["fail", "skip"][random.below(2)],
                 chunks: [1, 2, 10][random.below(3)],
                 bytes: [1000, 100_000, 100_000][random.below(3)],
@@ -206,7 +209,7 @@ impl Settings {
         } else {
             "zookeeper"
         };
-        let (context, _) = Context::with(&[
+        let properties: &[(&str, &str)] = &[
             ("offsets.storage", storage),
             ("consumed.on", self.consumed_on),
             ("auto.offset.reset", self.reset),
@@ -227,7 +230,9 @@ impl Settings {
             ("isolation.level", "read_committed"),
             ("drain.timeout.ms", "300"),
             ("offsets.commit.max.retries", "1"),
-        ]);
+        ];
+        let properties = properties.iter().copied();
+        let (context, _) = Context::with(&Vec::from_iter(properties.filter(|it| it.1 != UNSET)));
         context.config
     }
 }

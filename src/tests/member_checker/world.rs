@@ -617,8 +617,8 @@ impl World {
             };
             let mut book = servers.book(topic_partition);
             let is_missing = error.incomplete_reason() == Some(IncompleteReason::MissingMessages);
-            let has_cause =
-                book.may_be_bad() || book.recreations > 0 || (is_missing && book.has_shrunk());
+            let has_loss = book.has_shrunk() || book.has_passed_expired;
+            let has_cause = book.may_be_bad() || book.recreations > 0 || (is_missing && has_loss);
             if !has_cause && !is_shut_down {
                 servers.check(Err(format!("end: there is no cause for {error}")));
             }

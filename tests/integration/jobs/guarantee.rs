@@ -122,7 +122,8 @@ fn the_commit_of_a_finished_partition_omits_the_others() {
 #[test]
 fn an_expired_offset_continues_at_the_start_of_the_log() {
     in_both_modes(1, 10, |cluster| {
-        let connector = connect(cluster.config().auto_offset_reset(AutoOffsetReset::Largest));
+        let config = cluster.config().fail_on_data_loss(false);
+        let connector = connect(config.auto_offset_reset(AutoOffsetReset::Largest));
         connector.commit_offsets_for([(orders(0), 2)]).unwrap();
         cluster.servers.set_log_start(TOPIC, 0, 6).unwrap();
         let reader = read_all([only_stream(&connector, TOPIC)]);

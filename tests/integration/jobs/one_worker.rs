@@ -88,7 +88,8 @@ fn resets_a_position_after_the_log_as_configured() {
         ("large", AutoOffsetReset::Largest, 0),
     ] {
         println!("group {group:?}, choice {choice:?}");
-        let connector = connect(config(&cluster, group).auto_offset_reset(choice));
+        let config = config(&cluster, group).fail_on_data_loss(false);
+        let connector = connect(config.auto_offset_reset(choice));
         connector.commit_offsets_for([(orders(0), 15)]).unwrap();
         let job = read_all(streams(&connector, "orders", 1));
         assert_eq!(job.all_values(), values(0, 0..read), "{group}");

@@ -283,7 +283,8 @@ impl TimedLog {
     /// Reads a window without a group. Returns its offsets, and the warnings about times.
     #[track_caller]
     fn read(&self, from: i64, until: i64) -> (Vec<i64>, Vec<Event>) {
-        let config = self.config().stop_at_time(Some(until)).build().unwrap();
+        let config = self.config().stop_at_time(Some(until));
+        let config = config.fail_on_data_loss(false).build().unwrap();
         let connector = ConsumerConnector::connect_without_group(config).unwrap();
         let streams = connector
             .create_message_streams_for([orders(0)], 1)

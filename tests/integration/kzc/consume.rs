@@ -158,7 +158,7 @@ fn consume_reports_each_offset_reset() {
     for partition in 0..3 {
         fill(&cluster, partition, "", 50);
     }
-    let group = ["--group", "g", "--property", "auto.offset.reset=smallest"];
+    let group = ["--group", "g", "--fail-on-data-loss=false"];
     read_to_the_end(&cluster, &group);
     for (partition, start) in [(0, 70), (1, 90)] {
         fill(&cluster, partition, "", 50);
@@ -197,8 +197,8 @@ fn exit_at_end_continues_there_in_the_next_run() {
     assert_eq!(read_to_the_end(&cluster, &group).0.len(), 100);
     cluster.produce("orders", 2, ["new"]).unwrap();
     assert_eq!(read_to_the_end(&cluster, &group).0, ["new"]);
-    // A new group starts after the newest message.
-    assert_eq!(read_to_the_end(&cluster, &[]).0, [""; 0]);
+    // A new group starts at the oldest message.
+    assert_eq!(read_to_the_end(&cluster, &[]).0.len(), 101);
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn reads_a_partition_from_an_offset_without_the_group() {
         ),
         (&["--from-beginning"], &values),
         (&["--offset", "latest"], &[]),
-        (&[], &[]),
+        (&[], &values),
     ] {
         let more = [&["--partition", "1"], &group[..], more].concat();
         assert_eq!(read_to_the_end(&cluster, &more).0, expected, "{more:?}");

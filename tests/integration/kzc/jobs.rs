@@ -49,7 +49,8 @@ fn a_window_before_the_log_warns_or_fails() {
         let cluster = three_days(version);
         cluster.set_log_start("orders", 0, 3).unwrap();
         for (from, until, flag, status, lines) in [
-            (24, 25, "", 0, 3),
+            (24, 25, "", 1, 3),
+            (24, 25, " --fail-on-data-loss=false", 0, 3),
             (24, 25, " --fail-on-data-loss", 1, 3),
             (23, 24, " --fail-on-data-loss --partition 0", 1, 0),
             (25, 26, " --fail-on-data-loss", 0, 4),
@@ -493,7 +494,8 @@ fn a_quiet_job_warns_if_a_denial_hides_its_other_offsets() {
     let cluster = cluster.topic(TOPIC, 1, 1).topic("open", 1, 1);
     let cluster = cluster.topic("__consumer_offsets", 1, 1).start().unwrap();
     cluster.set_denied(AccessRight::DescribeTopic, TOPIC, true);
-    let job = "--whitelist o.* --group g --exit-at-end --fail-on-data-loss --quiet --property stop.wait.ms=1000";
+    let job = "--whitelist o.* --group g --exit-at-end --quiet --property stop.wait.ms=1000 \
+               --property auto.offset.reset=largest";
     let (_, _, text) = run_words(&cluster, job);
     // The other warning is older, but `--quiet` holds it back until the run fails.
     assert!(
@@ -517,7 +519,8 @@ fn from_beginning_at_the_end_is_explained_except_in_a_job() {
 #[test]
 fn warns_once_of_the_messages_that_a_first_run_passes_over() {
     let cluster = three_days(BrokerVersion::V2_3);
-    let run = || run_words(&cluster, "--whitelist .* --group g --exit-at-end");
+    let job = "--whitelist .* --group g --exit-at-end --property auto.offset.reset=largest";
+    let run = || run_words(&cluster, job);
     let warnings = |(status, _, text): (i32, String, String)| {
         assert_eq!(status, 0, "{text}");
         let lines = text.lines().filter(|it| it.contains("--from-beginning"));

@@ -153,7 +153,8 @@ fn only_an_older_file_silences_an_emptied_partition() {
             stderr.matches("before the log of orders/1").count(),
             warnings
         );
-        assert_eq!(read(&cluster, RECENT[2], Some(PRESENT), "--quiet").2, "");
+        let lax = "--fail-on-data-loss=false --quiet";
+        assert_eq!(read(&cluster, RECENT[2], Some(PRESENT), lax).2, "");
     }
 }
 
@@ -175,10 +176,10 @@ fn any_other_late_log_fails_a_window() {
             it.to_string()
         });
         let (status, _, stderr) = read(&cluster, from, Some(PRESENT), &format!("{STRICT} {more}"));
-        // It must not advise omitting the flag, because a window that has really expired gets this error too.
+        // The way out needs its condition, because a window that has really expired gets this error too.
         let is_named = stderr.contains(
             "begins after the start time, so messages may be lost; \
-             if the retention covers your window, see docs/reference/times.md#deleted-messages\n",
+             if the retention covers your window, pass --fail-on-data-loss=false to kzc,",
         );
         assert_eq!((status, is_named), (1, true), "{pasts:?}: {stderr}");
     }

@@ -1,4 +1,4 @@
-//! A quiet job with `--fail-on-data-loss` reports all that it has left out, and nothing else.
+//! A quiet job reports all that it has left out, and nothing else.
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, TransactionId};
 use kafka_zk_consumer::protocol::NewMessage;
@@ -9,6 +9,8 @@ use crate::support::{LIMIT, epoch_millis};
 
 const COMMITTED: &str = "--group g --from-beginning --property isolation.level=read_committed";
 const STRICT: &str = "--fail-on-data-loss";
+const LAX: &str = "--fail-on-data-loss=false";
+const LARGEST: &str = "--property auto.offset.reset=largest";
 
 /// The timestamp of a transaction that hangs, in November 2023.
 const LONG_AGO: i64 = 1_700_000_000_000;
@@ -29,8 +31,7 @@ fn a_wrong_timestamp_is_reported_if_it_ends_a_window() {
         ("--from-time 2023-01-01", 2, 0),
     ] {
         println!("window {window:?}");
-        assert_eq!(job(&kzc, window), (messages, vec![]));
-        let (count, lines) = job(&kzc, &format!("{window} {STRICT}"));
+        let (count, lines) = job(&kzc, &format!("{window} {LAX}"));
         assert_eq!((count, lines.len()), (messages, warnings), "{lines:?}");
         assert!(lines.iter().all(|it| it.contains("offset 1 of orders/0")));
     }
@@ -45,7 +46,7 @@ fn a_refused_offset_reports_no_skipped_backlog() {
     }
     cluster.set_log_start(TOPIC, 0, 5).unwrap();
     let kzc = Operator::of(&cluster);
-    let job = "consume --topic orders --partition 0 --exit-at-end";
+    let job = &format!("consume --topic orders --partition 0 --exit-at-end {LARGEST}");
     for start in [
         "--offset 2",
         "--offset 10",
@@ -80,8 +81,8 @@ fn unprintable_messages_make_a_few_lines_and_a_count() {
     let kzc = Operator::of(&cluster);
     let options = "--from-beginning --skip-message-on-error \
                    --value-deserializer org.apache.kafka.common.serialization.LongDeserializer";
-    assert_eq!(job(&kzc, options), (0, vec![]));
-    let (count, lines) = job(&kzc, &format!("{options} {STRICT}"));
+    let (count, lines) = job(&kzc, options);
+    assert_eq!(job(&kzc, &format!("{options} {LAX}")).1, lines);
     assert_eq!((count, lines.len()), (0, 6), "{lines:?}");
     assert!(lines[0].contains("cannot print offset 0"), "{lines:?}");
     assert!(lines[5].contains("skipped 900 bad messages"), "{lines:?}");
@@ -108,7 +109,7 @@ fn an_old_group_reports_a_partition_without_an_offset() {
     let kzc = Operator::of(&cluster);
     kzc.import("g", "orders,1,1");
     for options in ["--group g --no-commit", "--group g"] {
-        let (count, lines) = job(&kzc, &format!("{options} {STRICT}"));
+        let (count, lines) = job(&kzc, &format!("{options} {LARGEST}"));
         assert_eq!((count, lines.len()), (2, 1), "{options}: {lines:?}");
         assert!(lines[0].contains("passes over 3 messages"), "{lines:?}");
     }
@@ -120,39 +121,6 @@ fn a_new_group_in_zookeeper_can_choose_the_end_silently() {
     for options in ["--group g --no-commit", "--group g"] {
         let options = format!("{options} {STRICT} --property auto.offset.reset=largest");
         assert_eq!(job(&Operator::of(&cluster), &options), (0, vec![]));
-    }
-}
-
-#[test]
-fn a_strict_job_reports_a_skip_that_is_only_the_default() {
-    let cluster = cluster_with_orders(1, 3);
-    for (options, warnings) in [
-        ("--group lax", 0),
-        ("--group g --no-commit --fail-on-data-loss", 1),
-        ("--group g --fail-on-data-loss", 1),
-        // The run before has committed its start.
-        ("--group g --fail-on-data-loss", 0),
-    ] {
-        println!("{options}");
-        let (count, lines) = job(&Operator::of(&cluster), options);
-        assert_eq!((count, lines.len()), (0, warnings), "{lines:?}");
-        assert!(lines.iter().all(|it| it.contains("passes over 3 messages")));
-    }
-}
-
-#[test]
-fn a_service_reports_its_skip_only_in_a_named_group() {
-    let cluster = cluster_with_orders(1, 3);
-    for (options, warns) in [
-        ("--group g", true),
-        ("--group quiet --quiet", false),
-        ("--partition 0", false),
-        ("", false),
-    ] {
-        println!("{options}");
-        let line = format!("consume --topic orders --timeout-ms 2000 {options}");
-        let (_, stderr) = Operator::of(&cluster).run(line.trim(), "", 0);
-        assert_eq!(stderr.contains("passes over 3 messages"), warns, "{stderr}");
     }
 }
 
@@ -178,47 +146,13 @@ fn a_window_that_ends_at_its_start_is_reported() {
             );
             let (stdout, stderr) = kzc.run(&format!("consume --topic orders {empty}"), "", 0);
             assert!(stdout.is_empty() && stderr.contains(&warning), "{stderr}");
-            assert_eq!(job(&kzc, &format!("{empty} {STRICT}")), (0, vec![warning]));
-            assert_eq!(job(&kzc, &empty), (0, vec![]));
+            assert_eq!(job(&kzc, &empty), (0, vec![warning.clone()]));
+            assert_eq!(job(&kzc, &format!("{empty} {LAX}")), (0, vec![warning]));
             let without_messages = window(LONG_AGO + 1, LONG_AGO + 2);
             let result = job(&kzc, &format!("{without_messages} {STRICT}"));
             assert_eq!(result, (0, vec![]));
         }
     }
-}
-
-#[test]
-fn a_job_without_a_group_reports_its_start_at_the_end() {
-    let cluster = empty_cluster(BrokerVersion::V2_3);
-    cluster.produce(TOPIC, 0, ["old"]).unwrap();
-    let kzc = Operator::of(&cluster);
-    let note = "kzc: the run began after the newest message; --from-beginning reads the old ones; \
-                add --group too, so that the next run continues";
-    assert_eq!(job(&kzc, STRICT), (0, vec![note.to_owned()]));
-    assert_eq!(job(&kzc, ""), (0, vec![]));
-    for (options, messages) in [
-        ("--group new --property auto.offset.reset=largest", 0),
-        ("--partition 0", 0),
-        ("--partition 0 --offset latest", 0),
-        ("--from-beginning", 1),
-        ("--group advised --from-beginning", 1),
-        ("--group advised --from-beginning", 0),
-    ] {
-        println!("{options}");
-        assert_eq!(
-            job(&kzc, &format!("{options} {STRICT}")),
-            (messages, vec![])
-        );
-    }
-}
-
-#[test]
-fn a_run_of_one_partition_gets_no_advice_of_a_group() {
-    let cluster = empty_cluster(BrokerVersion::V2_3);
-    let words = "consume --topic orders --partition 0 --exit-at-end";
-    let (_, stderr) = Operator::of(&cluster).run(words, "", 0);
-    let end = "--from-beginning reads the old ones\nProcessed a total of 0 messages\n";
-    assert!(stderr.ends_with(end), "{stderr}");
 }
 
 #[test]
@@ -245,7 +179,7 @@ fn an_old_transaction_is_reported_once_the_group_reaches_it() {
             lines[0].contains("ends at offset 2 of orders/0"),
             "{lines:?}"
         );
-        assert_eq!(job(&kzc, COMMITTED), (0, vec![]));
+        assert_eq!(job(&kzc, &format!("{COMMITTED} {LAX}")), (0, lines));
         let window = "--until-time 2020-01-01 --property stop.await.transactions=true";
         assert_eq!(job(&kzc, &format!("{strict} {window}")), (0, vec![]));
 
@@ -284,7 +218,7 @@ fn a_worker_beside_the_owner_reports_only_an_old_transaction() {
         cluster.produce(TOPIC, 0, ["a"]).unwrap();
         open_transaction(&cluster, time);
         let kzc = Operator::of(&cluster);
-        assert_eq!(job(&kzc, COMMITTED), (1, vec![]));
+        assert_eq!(job(&kzc, COMMITTED).0, 1);
         let other = connect(steady_config(&cluster, "g").set("consumer.id", "a"));
         let _stream = only_stream(&other, TOPIC);
         // With commits, the job need not join.

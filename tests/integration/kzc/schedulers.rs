@@ -27,7 +27,14 @@ fn quiet_prints_warnings_only_after_a_failure() {
     }
     let more = [&JOB[..], &["-q", "-v", "--skip-message-on-error"]].concat();
     let (status, stdout, stderr) = run(&cluster, "consume", &more);
-    assert_eq!((status, stdout.lines().count(), &*stderr), (0, 1, ""));
+    assert_eq!((status, stdout.lines().count()), (0, 1));
+    // Only the loss and its total pass, and no line of `-v`.
+    let is_loss = |line: &str| line.contains("on.bad.message=skip");
+    assert_eq!(
+        Vec::from_iter(stderr.lines().map(is_loss)),
+        [true; 2],
+        "{stderr}"
+    );
 }
 
 #[test]
@@ -78,12 +85,12 @@ fn damage_before_a_window_is_a_possible_loss() {
         cluster.produce_messages(TOPIC, 0, [message]).unwrap();
     }
     cluster.corrupt(TOPIC, 0, 0).unwrap();
-    for (more, warnings) in [("", 0), ("--fail-on-data-loss", 1)] {
+    for more in ["", "--fail-on-data-loss=false"] {
         let job = format!("--from-time 2022-01-01 --exit-at-end --quiet {more}");
         let (status, stdout, stderr) =
             run(&cluster, "consume", &Vec::from_iter(job.split_whitespace()));
         let count = stderr.matches("cannot check for messages without").count();
-        assert_eq!((status, &*stdout, count), (0, "a\n", warnings), "{stderr}");
+        assert_eq!((status, &*stdout, count), (0, "a\n", 1), "{stderr}");
     }
 }
 

@@ -188,7 +188,11 @@ fn consume_reports_why_it_waits() {
             "group g has offsets, where it continues",
         ),
         ("orders", "--group g --no-commit", "group g has offsets"),
-        ("orders", "--group new --no-commit", "--from-beginning also"),
+        (
+            "orders",
+            "--group new --no-commit --property auto.offset.reset=largest",
+            "--from-beginning also",
+        ),
         ("orders", "", "--from-beginning also reads old ones"),
     ] {
         println!("topic {topic:?}, more {more:?}");

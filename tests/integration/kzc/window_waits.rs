@@ -89,7 +89,7 @@ fn a_strict_window_fails_for_the_messages_of_a_late_partition() {
         ("no message", strict, |it| grow(it, None), false),
         (
             "not strict",
-            "--topic orders",
+            "--topic orders --fail-on-data-loss=false",
             |it| grow(it, Some(30)),
             false,
         ),

@@ -2,7 +2,7 @@
 //!
 //! - After status 0, every message of the job was written to an output or reported as lost, and is committed.
 //!   A message that is deleted after the start of a worker fails that worker, if it meets the gap.
-//!   With `--fail-on-data-loss`, every loss fails the workers that start before a commit has passed it.
+//!   Without `--fail-on-data-loss=false`, every loss fails the workers that start before a commit has passed it.
 //! - A worker prints whole lines, and only messages of its job: none that is newer than its ends, or aborted.
 //!   Only a worker that fails may print a recreated topic, and only at its position in the old one.
 //! - No committed offset is ahead of the messages that were written or reported.

@@ -167,10 +167,12 @@ fn arguments(setup: &Setup, options: &Options) -> Vec<String> {
         Some(time) => format!("--until-time={time}"),
         None => String::from("--exit-at-end"),
     });
-    if options.from_time.is_none() && !setup.starts_at_end {
-        words.push(String::from("--from-beginning"));
+    if options.from_time.is_none() && setup.starts_at_end {
+        words.push(String::from("--property=auto.offset.reset=largest"));
     }
-    words.extend(setup.fails_on_loss.then(|| "--fail-on-data-loss".into()));
+    if !setup.fails_on_loss {
+        words.push(String::from("--fail-on-data-loss=false"));
+    }
     words
 }
 

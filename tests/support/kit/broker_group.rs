@@ -6,8 +6,7 @@ use crossbeam_channel::{RecvTimeoutError, Sender, unbounded};
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::protocol::{MessageSet, RequiredAcks};
 use kafka_zk_consumer::{
-    AutoOffsetReset, ConnectorState, ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector,
-    TopicPartition,
+    ConnectorState, ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, TopicPartition,
 };
 
 use super::{Journal, Member, NumberedProducer, PAUSE, connect, streams};
@@ -118,7 +117,6 @@ pub(crate) fn broker_config(servers: &[String], group: &str) -> ConsumerConfigBu
         .refresh_leader_backoff(Duration::from_millis(50))
         .drain_timeout(LIMIT)
         .consumer_timeout(Some(3 * LIMIT))
-        .auto_offset_reset(AutoOffsetReset::Smallest)
 }
 
 /// Returns the offsets of a group from its coordinator.

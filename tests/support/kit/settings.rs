@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::{
-    AutoOffsetReset, ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, OffsetsStorage,
-};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, OffsetsStorage};
 
 use crate::support::{LIMIT, init_logger};
 
@@ -30,7 +28,6 @@ pub(crate) fn zookeeper_config(zookeeper: &str, group: &str) -> ConsumerConfigBu
         .rebalance_backoff(Duration::from_millis(500))
         .rebalance_max_retries(20)
         .refresh_leader_backoff(Duration::from_millis(100))
-        .auto_offset_reset(AutoOffsetReset::Smallest)
         .consumer_timeout(Some(LIMIT))
 }
 

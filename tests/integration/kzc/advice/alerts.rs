@@ -41,10 +41,10 @@ const ROWS: &[Row] = &[
         delivers: 10..40,
     },
     Row {
-        label: "retention has passed the offset of a service",
+        label: "the log of a service with `largest` has lost its end",
         setups: EACH_STORAGE,
         cause: |scene| {
-            scene.cluster.set_log_start(TOPIC, 0, 20).unwrap();
+            scene.lose_the_end();
             skip_to_the_end(scene);
             summary("has lost messages")
         },
@@ -78,15 +78,16 @@ fn summary(part: &str) -> String {
     summaries.find(|it| it.contains(part)).unwrap().to_owned()
 }
 
-/// Runs a service whose group has no valid offset, until it has stored the end of the log.
+/// Runs a service with `largest` whose group has no valid offset, until it has stored the end of the log.
 fn skip_to_the_end(scene: &mut Scene) {
+    scene.with_largest();
     scene.join(TOPIC);
     scene.wait_for_position(40);
     scene.leave();
     assert_eq!(scene.run("job"), "");
 }
 
-/// The first messages expire between the reset and the restart, so the reset alone would skip to the end again.
+/// The first messages expire between the reset and the restart, which must not skip the others.
 fn reset_while_retention_continues(scene: &mut Scene, _: &str) -> Vec<i64> {
     scene.run(
         "echo auto.offset.reset=smallest >>consumer.properties

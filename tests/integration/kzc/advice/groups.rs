@@ -119,7 +119,7 @@ const ROWS: &[Row] = &[
     Row {
         label: "ignore the offsets in the other storage",
         setups: &[Setup::ZooKeeper],
-        cause: |scene| scene.fail(&format!("job --fail-on-data-loss {ONLY_IN_KAFKA}")),
+        cause: |scene| scene.with_largest().fail(&format!("job {ONLY_IN_KAFKA}")),
         advice: "to ignore them and start at the oldest message, set auto.offset.reset=smallest",
         follow: |scene, _| {
             scene.read(&format!(
@@ -160,11 +160,38 @@ const ROWS: &[Row] = &[
         delivers: 20..40,
     },
     Row {
+        label: "a job has committed the rest after expired messages",
+        setups: EACH_STORAGE,
+        cause: |scene| {
+            scene.cluster.set_log_start(TOPIC, 0, 20).unwrap();
+            scene.fail("job")
+        },
+        advice: "if the program has discarded those results, read again from offset 20",
+        follow: |scene, _| {
+            scene.read(
+                "kzc groups reset-offsets --config consumer.properties --topic orders:0 --to-offset 20 --execute >plan
+                job",
+            )
+        },
+        delivers: 20..40,
+    },
+    Row {
+        label: "a job has not committed the rest after expired messages",
+        setups: EACH_STORAGE,
+        cause: |scene| {
+            scene.cluster.set_log_start(TOPIC, 0, 20).unwrap();
+            scene.fail("job --no-commit")
+        },
+        advice: "run once with fail.on.data.loss=false (kzc: --fail-on-data-loss=false)",
+        follow: |scene, _| scene.read("job --no-commit --fail-on-data-loss=false"),
+        delivers: 20..40,
+    },
+    Row {
         label: "a job has passed over a log that has lost its end",
         setups: &[Setup::ZooKeeper],
         cause: |scene| {
             scene.lose_the_end();
-            scene.fail("job --fail-on-data-loss")
+            scene.with_largest().fail("job")
         },
         advice: "to read them, reset this partition with kzc groups reset-offsets and --to-earliest",
         follow: |scene, _| reset_and_read(scene),
@@ -173,40 +200,27 @@ const ROWS: &[Row] = &[
     Row {
         label: "a group without an offset has passed over the backlog",
         setups: EACH_STORAGE,
-        cause: |scene| scene.run("sed -i s/readers/new/ consumer.properties; job 2>&1"),
+        cause: skip_as_new_group,
         advice: "stop the group, and reset these partitions with kzc groups reset-offsets and --to-earliest",
         follow: |scene, _| reset_and_read(scene),
         delivers: 0..40,
     },
     Row {
-        label: "a new group reads the backlog that a service has passed over",
+        label: "a new group reads the backlog that another has passed over",
         setups: EACH_STORAGE,
-        cause: skip_as_service,
+        cause: skip_as_new_group,
         advice: "a named group that has committed keeps this start, so also choose a new group;",
         follow: |scene, _| scene.read("job --group newer --from-beginning"),
         delivers: 0..40,
     },
     Row {
-        label: "a service silences its start at the end",
-        setups: EACH_STORAGE,
-        cause: skip_as_service,
-        advice: "to start at the end without this warning, set auto.offset.reset=largest",
-        follow: |scene, _| {
-            let log = scene.run(
-                "sed -i s/=new$/=newer/ consumer.properties
-                echo auto.offset.reset=largest >>consumer.properties
-                consume --timeout-ms 2000 2>&1",
-            );
-            assert!(!log.contains("passes over"), "{log}");
-            scene.produce(0, 40..50);
-            scene.read("job")
-        },
-        delivers: 40..50,
-    },
-    Row {
         label: "a run without a group has passed over the backlog",
         setups: EACH_STORAGE,
-        cause: |scene| scene.run("sed -i /^group.id/d consumer.properties; job 2>&1"),
+        cause: |scene| {
+            scene
+                .with_largest()
+                .run("sed -i /^group.id/d consumer.properties; job 2>&1")
+        },
         advice: "to read them, set auto.offset.reset=smallest or pass --from-beginning;",
         follow: |scene, _| scene.read("job --from-beginning"),
         delivers: 0..40,
@@ -214,7 +228,7 @@ const ROWS: &[Row] = &[
     Row {
         label: "a chosen partition has passed over the backlog",
         setups: EACH_STORAGE,
-        cause: |scene| scene.run("job --partition 0 2>&1"),
+        cause: |scene| scene.with_largest().run("job --partition 0 2>&1"),
         advice: "to read them, set auto.offset.reset=smallest or pass --from-beginning;",
         follow: |scene, _| scene.read("job --partition 0 --property auto.offset.reset=smallest"),
         delivers: 0..40,
@@ -222,7 +236,7 @@ const ROWS: &[Row] = &[
     Row {
         label: "a group that commits nothing has passed over the backlog",
         setups: EACH_STORAGE,
-        cause: |scene| scene.run("job --group new --no-commit 2>&1"),
+        cause: |scene| scene.with_largest().run("job --group new --no-commit 2>&1"),
         advice: "to read them, set auto.offset.reset=smallest or pass --from-beginning;",
         follow: |scene, _| scene.read("job --group new --no-commit --from-beginning"),
         delivers: 0..40,
@@ -366,9 +380,11 @@ fn add_bootstrap_servers(scene: &mut Scene) -> String {
         .run("echo bootstrap.servers=$BROKERS >>consumer.properties; consume --max-messages 5 2>&1")
 }
 
-/// Starts a new group without an end, and stops it after its warning.
-fn skip_as_service(scene: &mut Scene) -> String {
-    scene.run("sed -i s/readers/new/ consumer.properties; consume --timeout-ms 2000 2>&1")
+/// Runs the first job of a new group with `largest`, and returns its log.
+fn skip_as_new_group(scene: &mut Scene) -> String {
+    scene
+        .with_largest()
+        .run("sed -i s/readers/new/ consumer.properties; job 2>&1")
 }
 
 fn reset_and_read(scene: &Scene) -> Vec<i64> {

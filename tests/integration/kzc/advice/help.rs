@@ -26,21 +26,21 @@ const ROWS: &[Row] = &[
         delivers: 0..40,
     },
     Row {
-        label: "a service keeps --from-beginning",
+        label: "a service of a group needs no --from-beginning",
         setups: EACH_STORAGE,
         cause: |scene| {
             scene.cluster.set_log_start(TOPIC, 0, 20).unwrap();
             help(scene)
         },
-        advice: "Keep the option for later runs: if retention deletes unread messages",
-        follow: |scene, _| scene.read("consume --from-beginning --max-messages 20"),
+        advice: "That is the default with --group or --exit-at-end.",
+        follow: |scene, _| scene.read("consume --max-messages 20"),
         delivers: 20..40,
     },
     Row {
         label: "a preview in a group with offsets",
         setups: EACH_STORAGE,
         cause: |scene| scene.run("consume --no-commit --max-messages 5; kzc consume --help"),
-        advice: "The next run reads the same messages again if the group has offsets,",
+        advice: "The next run reads the same messages again,",
         follow: |scene, _| scene.read("job"),
         delivers: 10..40,
     },
@@ -48,12 +48,10 @@ const ROWS: &[Row] = &[
         label: "a preview in a new group",
         setups: EACH_STORAGE,
         cause: |scene| {
-            scene.run(
-                "consume --group new --from-beginning --no-commit --max-messages 5; kzc consume --help",
-            )
+            scene.run("consume --group new --no-commit --max-messages 5; kzc consume --help")
         },
-        advice: "or if that run has --from-beginning.",
-        follow: |scene, _| scene.read("job --group new --from-beginning"),
+        advice: "The next run reads the same messages again,",
+        follow: |scene, _| scene.read("job --group new"),
         delivers: 0..40,
     },
 ];

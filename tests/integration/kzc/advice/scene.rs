@@ -37,7 +37,7 @@ const FUNCTIONS: &str = r#"
 
 /// The topic `orders` has one partition with the numbers 0 to 39. The group `readers` has read the first ten.
 ///
-/// The file `consumer.properties` has only the address, the group and its storage, so `largest` applies.
+/// The file `consumer.properties` has only the address, the group and its storage, so the defaults apply.
 pub(super) struct Scene {
     /// Another member of the group, which consumes nothing.
     member: Option<(ConsumerConnector, MessageStream)>,
@@ -75,6 +75,12 @@ impl Scene {
             "printf '%s\\n' group.id=readers {address} >consumer.properties
             kzc groups reset-offsets --config consumer.properties --topic orders --to-offset 10 --execute"
         ));
+    }
+
+    /// Sets `auto.offset.reset=largest` in the file of the group.
+    pub(super) fn with_largest(&self) -> &Self {
+        self.run("echo auto.offset.reset=largest >>consumer.properties");
+        self
     }
 
     /// Lets the group read up to 50, and then cuts the log at 40, as a power cut can.
