@@ -10,8 +10,9 @@ use super::{ARCHIVE, JOBS, KZC, REST, STOPPED};
 const ONLY_IN_KAFKA: &str =
     "printf '%s\\n' offsets.storage=kafka dual.commit.enabled=false >>consumer.properties";
 
-/// Reads the rest of a group's messages. With the default `largest`, it prints nothing if the group has no offsets.
-const CONTINUE: &str = "kzc consume --config consumer.properties --topic orders --exit-at-end";
+/// Reads the rest of a group's messages. With `largest`, it prints nothing if the group has no offsets.
+const CONTINUE: &str = "kzc consume --config consumer.properties --topic orders --exit-at-end \
+                        --property auto.offset.reset=largest";
 
 /// Runs an export whose sync prints the file that it gets, and then fails.
 const UNSYNCED_EXPORT: &str = "rm data/*
