@@ -7,7 +7,10 @@ use crate::cluster::BrokerAddress;
 use crate::config::consumer_config_builder::ConsumerConfigBuilder;
 use crate::config::keys::Values;
 use crate::config::limits::broker_addresses;
-use crate::config::{GroupCoordination, OffsetsStorage, PartitionAssignmentStrategy, assignors};
+use crate::config::value::invalid;
+use crate::config::{
+    GroupCoordination, OffsetsStorage, PartitionAssignmentStrategy, assignors, nearest_key,
+};
 use crate::error::Error;
 use crate::security::Security;
 
@@ -69,6 +72,16 @@ impl ConsumerConfig {
     /// Returns the supported entries of `partition.assignment.strategy`, the preferred one first.
     pub(crate) fn assignors(&self) -> Vec<PartitionAssignmentStrategy> {
         assignors::supported(&self.assignors)
+    }
+
+    /// Fails without a `group.id`.
+    pub(crate) fn check_group_id(&self) -> Result<(), Error> {
+        if !self.group_id().is_empty() {
+            return Ok(());
+        }
+        let hint = nearest_key::typo_hint("group.id", self.unrecognised_keys.iter());
+        let reason = format!("is required in a group, but missing{hint}");
+        Err(invalid("group.id", reason))
     }
 
     /// Fails if a member could offer its group no assignor.

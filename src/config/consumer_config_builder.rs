@@ -18,7 +18,7 @@ use crate::config::keys::{KEYS, Values};
 use crate::config::pipe_cache::PipeCache;
 use crate::config::providers::ConfigProviders;
 use crate::config::value::invalid;
-use crate::config::{java_keys, nearest_key, property_file, reset_duration, unknown_keys};
+use crate::config::{java_keys, limits, nearest_key, property_file, reset_duration, unknown_keys};
 use crate::error::{Error, did_you_mean};
 #[cfg(feature = "security")]
 use crate::security::OauthToken;
@@ -94,6 +94,10 @@ impl ConsumerConfigBuilder {
         {
             let list = providers.replace(&list);
             self = self.bootstrap_servers(list.map_err(|reason| invalid(BROKER_LIST, reason))?);
+        }
+        if let Some(group) = self.get("group.id") {
+            // An empty value stands for a missing key, so the table of keys must accept it.
+            limits::not_empty("group.id", trimmed(group).to_owned())?;
         }
         let values = if self.is_in_zookeeper() {
             checked_values(&self.properties)?

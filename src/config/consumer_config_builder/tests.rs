@@ -149,7 +149,11 @@ fn a_missing_or_empty_required_key_is_named() {
         "{error}"
     );
     let builder = ConsumerConfig::builder().zookeeper_connect("h:1");
-    let error = builder.build().unwrap_err().to_string();
+    let config = builder.build().unwrap();
+    assert_eq!(config.client_id(), "no-group");
+    let error = crate::ConsumerConnector::connect(config)
+        .unwrap_err()
+        .to_string();
     assert!(
         error.contains("`group.id`") && error.contains("missing"),
         "{error}"
@@ -445,7 +449,8 @@ fn the_error_for_a_missing_key_names_a_mistyped_one() {
         let given =
             given.map(|(known, value)| (if known == key { mistyped } else { known }, value));
         let builder = ConsumerConfig::builder().properties(given);
-        let text = builder.build().unwrap_err().to_string();
+        let checked = builder.build().and_then(|it| it.check_group_id());
+        let text = checked.unwrap_err().to_string();
         let expected = format!("missing; is `{mistyped}` a typo?");
         assert!(text.contains(&format!("`{key}`: is required")), "{text}");
         assert!(text.ends_with(&expected), "{text}");
