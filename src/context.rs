@@ -1,8 +1,9 @@
 //! The handles that all parts of a connector share.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crate::config::ConsumerConfig;
+use crate::error::StreamError;
 use crate::events::{EventSender, Events, event_channel};
 use crate::stats::Stats;
 use crate::thread::ThreadFailure;
@@ -14,6 +15,8 @@ pub(crate) struct Context {
     pub(crate) stats: Arc<Stats>,
     pub(crate) events: EventSender,
     pub(crate) failure: ThreadFailure,
+    /// Why the member has shut itself down, although its threads are alive. Each stream returns it before it ends.
+    pub(crate) final_error: Arc<OnceLock<StreamError>>,
 }
 
 impl Context {
@@ -26,6 +29,7 @@ impl Context {
             stats,
             events: sender,
             failure: ThreadFailure::default(),
+            final_error: Arc::default(),
         };
         (context, events)
     }

@@ -8,7 +8,7 @@ use crate::error::{ArgumentFault, Error};
 use crate::group::ThreadPartition;
 use crate::offsets::GroupSession;
 use crate::thread::StopSignal;
-use crate::topics::Sighting;
+use crate::topics::{Sighting, Sightings};
 
 /// A valid choice of partitions.
 pub(crate) struct ChosenPartitions {
@@ -68,7 +68,7 @@ impl ChosenPartitions {
         })
     }
 
-    /// Fails if a partition does not exist, because that is usually a typing error.
+    /// Returns the topics. Fails if a partition does not exist, because that is usually a typing error.
     ///
     /// `on_missing` gets the error of each missing topic, and whether any other one exists.
     pub(super) fn check_existence(
@@ -76,7 +76,7 @@ impl ChosenPartitions {
         session: &dyn GroupSession,
         stop: &StopSignal,
         on_missing: impl Fn(Error, bool) -> Result<(), Error>,
-    ) -> Result<(), Error> {
+    ) -> Result<Sightings, Error> {
         let topics = topic_names(&self.partitions);
         let found = session.partitions(&topics, stop)?;
         for (topic, _) in found.iter().filter(|(_, it)| !it.exists()) {
@@ -105,7 +105,7 @@ impl ChosenPartitions {
             };
             return Err(Error::invalid_argument(self.name, reason));
         }
-        Ok(())
+        Ok(found)
     }
 
     /// Assigns the partitions to the streams round-robin.

@@ -28,7 +28,7 @@
 //! - `job_release`: when a worker of a job releases its topics
 //! - `reported_problems`: reports each problem of an assignment once
 //! - `broker_group`: replaces the first two steps on clusters without ZooKeeper
-//! - `fixed_assignment`: replaces them for partitions that the application chooses
+//! - `ungrouped_assignment`: replaces them outside a group, and follows the topics
 //!
 //! The layers `offsets`, `job` and `topics` define their own terms, such as *share* and *stamp*.
 //!
@@ -67,7 +67,6 @@ mod broker_group;
 mod caught_up;
 mod connector_state;
 mod delivery;
-mod fixed_assignment;
 mod job_release;
 mod listener_calls;
 mod member;
@@ -79,6 +78,7 @@ mod reported_problems;
 mod settled_assignment;
 mod topic_checks;
 mod topic_tracker;
+mod ungrouped_assignment;
 mod zookeeper_rebalancer;
 
 #[cfg(test)]
@@ -89,10 +89,10 @@ pub(crate) use caught_up::has_caught_up;
 pub use connector_state::ConnectorState;
 pub(crate) use delivery::shutdown::MemberShutdown;
 pub(crate) use delivery::{Delivery, ThreadPartition};
-pub(crate) use fixed_assignment::FixedAssignment;
 pub use listener_calls::ListenerResult;
 pub(crate) use listener_calls::{Listener, ListenerMethod, guarded};
 pub(crate) use member::Member;
 pub(crate) use rebalancer::Rebalancer;
 pub(crate) use topic_checks::{check_job_topics, has_denial};
+pub(crate) use ungrouped_assignment::{UngroupedAssignment, UngroupedStart, threads_of};
 pub(crate) use zookeeper_rebalancer::ZooKeeperRebalancer;

@@ -32,7 +32,7 @@ impl Subscription {
         }
     }
 
-    /// Creates the streams. Without a group, they read the partitions that exist now.
+    /// Creates the streams. A job without a group lists its partitions first, to omit those that it cannot read.
     pub(crate) fn create_streams(
         &self,
         connector: &ConsumerConnector,
@@ -40,8 +40,9 @@ impl Subscription {
         group: GroupMode,
         readable: &mut ReadablePartitions<'_>,
     ) -> Result<Vec<MessageStream>, ExitError> {
+        let lists_partitions = group == GroupMode::NoGroup && config.stop_at_end();
         Ok(match self {
-            Self::Topics(topics, streams) if group == GroupMode::NoGroup => {
+            Self::Topics(topics, streams) if lists_partitions => {
                 let visible = readable.omit_denied(connector, topics.clone());
                 let visible =
                     visible.map_err(|error| with_missing_topics(&error, topics, config))?;
@@ -51,7 +52,7 @@ impl Subscription {
                     streams,
                 )?
             }
-            Self::Filter(filter, streams) if group == GroupMode::NoGroup => {
+            Self::Filter(filter, streams) if lists_partitions => {
                 let all = readable.list(connector, &filter.into())?;
                 connector.create_message_streams_for(
                     readable.omit_unreachable(connector, all)?,

@@ -20,7 +20,7 @@ pub(crate) enum GroupMode {
     Named,
     /// A group with a random name, which is deleted after the run. Its rebalances find new partitions.
     Temporary,
-    /// The run reads the partitions that exist at its start, and stores nothing. Its random `group.id` is not joined.
+    /// The run stores nothing, and does not join its random `group.id`. A topic that is created again ends it.
     NoGroup,
 }
 

@@ -241,7 +241,9 @@ impl<'a> Consumption<'a> {
                 log::info!("{error}");
                 self.incomplete.lock().push(error);
             }
-            StreamError::ThreadFailed { .. } => self.fail(ExitError::stream(&error)),
+            StreamError::ThreadFailed { .. } | StreamError::TopicRecreated { .. } => {
+                self.fail(ExitError::stream(&error))
+            }
             // The stream reads the other partitions, and reports this one at the end.
             _ if self.stop_at_end => {}
             StreamError::NoOffset { .. } => self.fail(ExitError::stream(&error)),

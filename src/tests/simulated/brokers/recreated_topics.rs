@@ -23,7 +23,11 @@ fn a_long_fetch_wait_does_not_hide_a_new_topic() {
             sleep(if by_name { seconds(1) } else { millis(1) });
             recreate(&cluster);
             connector.resume(&[orders(0)]).unwrap();
-            assert_eq!(take(&mut stream, 3), NEW);
+            if is_chosen {
+                assert_ends_at_new_topic(&mut stream);
+            } else {
+                assert_eq!(take(&mut stream, 3), NEW);
+            }
         });
     }
 }
@@ -121,7 +125,7 @@ fn fetches_by_name_while_the_leader_reports_no_id() {
         sleep(seconds(2));
         recreate(&cluster);
         connector.resume(&[orders(0)]).unwrap();
-        assert_eq!(take(&mut stream, 3), NEW);
+        assert_ends_at_new_topic(&mut stream);
     });
 }
 
@@ -358,6 +362,16 @@ fn paused_beside_backlog(cluster: &EmbeddedCluster) -> (ConsumerConnector, Messa
 /// Reads until the first error, at a pace that keeps the queue full, but causes no check of ids.
 fn slowly(stream: &mut MessageStream) -> impl Iterator<Item = Message> {
     stream.map_while(Result::ok).inspect(|_| sleep(millis(20)))
+}
+
+/// Asserts that a stream of chosen partitions ends before any message of the new topic.
+#[track_caller]
+fn assert_ends_at_new_topic(stream: &mut MessageStream) {
+    let error = next(stream).unwrap_err();
+    assert!(
+        matches!(error, crate::StreamError::TopicRecreated { .. }),
+        "{error}"
+    );
 }
 
 fn recreate(cluster: &EmbeddedCluster) {

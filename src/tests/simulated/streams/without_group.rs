@@ -1,146 +1,227 @@
-//! Readers that keep their offsets in a topic that was created again, and only warn.
+//! Streams outside a group, whose topics get partitions or are created again.
 
-use crate::StreamError;
-use crate::config::{AutoOffsetReset, GroupCoordination, OffsetsStorage};
+use crate::config::{AutoOffsetReset, ConsumedOn, GroupCoordination, OffsetsStorage};
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
+use crate::tests::simulator::StartPhase;
+use crate::{Error, StreamError, TopicFilter};
+use BrokerVersion::{V0_8_2, V2_3, V4_4};
 
 const MAX_AGE: Duration = seconds(20);
-const WARNING: &str = "topic orders was deleted and created again, but this reader";
 
 #[test]
-fn a_reader_without_a_group_warns_once_and_keeps_its_offset() {
+fn an_added_partition_is_read_from_its_oldest_message() {
+    // With ZooKeeper, a watch reports the partition.
+    for (version, limit) in [(V0_8_2, seconds(2)), (V4_4, MAX_AGE + seconds(2))] {
+        println!("{version}");
+        simulate(move || {
+            let cluster = start(modern().version(version), 1);
+            let connector = without_group(reader(&cluster).set("auto.offset.reset", "largest"));
+            let mut stream = connector.create_message_stream(TOPIC).unwrap();
+            sleep(seconds(2));
+            for total in [2, 3] {
+                cluster.add_partitions(TOPIC, total).unwrap();
+                cluster.produce(TOPIC, total - 1, ["a", "b"]).unwrap();
+                let (values, took) = timed(|| take(&mut stream, 2));
+                assert_eq!(values, ["a", "b"]);
+                assert!(took < limit, "{took:?}");
+            }
+            assert_no_warning(&connector);
+        });
+    }
+}
+
+#[test]
+fn an_added_partition_repeats_no_unfinished_message() {
     simulate(|| {
         let cluster = start(modern(), 2);
-        let log = warnings_of(|| {
-            let connector = without_group(&cluster);
-            let mut stream = choose(&connector, &[orders(0), orders(1)]);
-            take(&mut stream, 4);
-            replace_during_pause(&cluster, &connector, 2);
-            assert_eq!(take(&mut stream, 1), ["c"]);
-        });
-        assert_eq!(
-            (log.matches(WARNING).count(), log.lines().count()),
-            (1, 1),
-            "{log}"
-        );
-    });
-}
-
-#[test]
-fn the_warning_keeps_queued_messages_and_needs_no_request() {
-    simulate(|| {
-        let [usual, with_new_topic] = [false, true].map(|is_replaced| {
-            let cluster = start(modern(), 1);
-            let connector = without_group(&cluster);
-            let mut stream = choose(&connector, &[orders(0)]);
-            sleep(seconds(1));
-            connector.pause(&[orders(0)]).unwrap();
-            sleep(seconds(2));
-            if is_replaced {
-                recreate(&cluster, 1);
+        let config = reader(&cluster).consumed_on(ConsumedOn::Ack);
+        let connector = without_group(config.auto_commit_enable(false));
+        let mut stream = connector.create_message_stream(TOPIC).unwrap();
+        connector.pause(&[orders(1)]).unwrap();
+        // One message is unacknowledged, and another one is queued.
+        let held = next(&mut stream).unwrap();
+        cluster.add_partitions(TOPIC, 3).unwrap();
+        cluster.produce(TOPIC, 2, ["a"]).unwrap();
+        sleep(MAX_AGE + seconds(2));
+        assert!(!connector.stats().has_caught_up());
+        cluster.produce(TOPIC, 0, ["2"]).unwrap();
+        held.ack();
+        let mut acknowledged = |count| {
+            let messages = (0..count).map(|_| next(&mut stream).unwrap());
+            let mut places = Vec::new();
+            for message in messages {
+                message.ack();
+                places.push((message.partition(), message.offset()));
             }
-            let log = warnings_of(|| sleep(2 * MAX_AGE));
-            assert_eq!(log.contains(WARNING), is_replaced, "{log}");
-            connector.resume(&[orders(0)]).unwrap();
-            sleep(seconds(1));
-            let count = requests(&cluster, Api::Metadata);
-            (take(&mut stream, 2), count)
-        });
-        assert_eq!(with_new_topic, usual);
+            places.sort_unstable();
+            places
+        };
+        assert_eq!(acknowledged(3), [(0, 1), (0, 2), (2, 0)]);
+        connector.resume(&[orders(1)]).unwrap();
+        assert_eq!(acknowledged(2), [(1, 0), (1, 1)]);
+        assert_silent(&mut stream);
+        assert!(connector.stats().has_caught_up());
     });
 }
 
 #[test]
-fn a_seek_into_the_new_topic_outlasts_the_warning() {
-    simulate(|| {
-        let cluster = start(modern(), 1);
-        let connector = without_group(&cluster);
-        let mut stream = choose(&connector, &[orders(0)]);
-        take(&mut stream, 2);
-        connector.pause(&[orders(0)]).unwrap();
-        sleep(seconds(2));
-        recreate(&cluster, 1);
-        connector.seek(&orders(0), 1).unwrap();
-        connector.resume(&[orders(0)]).unwrap();
-        assert!(warnings_of(|| sleep(2 * MAX_AGE)).contains(WARNING));
-        assert_eq!(take(&mut stream, 2), ["b", "c"]);
-    });
-}
-
-#[test]
-fn a_shorter_new_topic_still_fails_a_reader_without_resets() {
-    simulate(|| {
-        let cluster = start(modern(), 1);
-        cluster.produce(TOPIC, 0, ["2", "3"]).unwrap();
-        let config = reader(&cluster).auto_offset_reset(AutoOffsetReset::None);
-        let connector = ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap();
-        let mut stream = choose(&connector, &[orders(0)]);
-        connector.seek(&orders(0), 0).unwrap();
-        take(&mut stream, 4);
-        let log = warnings_of(|| replace_during_pause(&cluster, &connector, 1));
-        assert!(log.contains(WARNING), "{log}");
-        let error = stream.next().unwrap().unwrap_err();
-        assert!(
-            matches!(
-                error,
-                StreamError::NoOffset {
-                    offset: Some(4),
-                    ..
+fn a_filter_gets_later_topics_in_all_its_streams() {
+    for version in [V0_8_2, V4_4] {
+        println!("{version}");
+        simulate(move || {
+            let cluster = start(modern().version(version), 1);
+            let connector = without_group(reader(&cluster));
+            let filter = TopicFilter::whitelist("o.*").unwrap();
+            let mut streams = connector
+                .create_message_streams_by_filter(&filter, 2)
+                .unwrap();
+            take(&mut streams[0], 2);
+            for topic in ["bills", "offers"] {
+                cluster.create_topic(topic, 2, 1).unwrap();
+                for partition in 0..2 {
+                    let value = format!("{topic}/{partition}");
+                    cluster.produce(topic, partition, [value]).unwrap();
                 }
-            ),
-            "{error}"
-        );
+            }
+            assert_eq!(take(&mut streams[0], 1), ["offers/0"]);
+            assert_eq!(take(&mut streams[1], 1), ["offers/1"]);
+            streams.iter_mut().for_each(assert_silent);
+        });
+    }
+}
+
+#[test]
+fn has_not_caught_up_while_a_partition_is_omitted() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(modern().brokers(2));
+        let replicas = [vec![0], vec![1], vec![0]];
+        cluster.create_assigned_topic(TOPIC, &replicas).unwrap();
+        for partition in 0..3 {
+            cluster.produce(TOPIC, partition, ["old", "kept"]).unwrap();
+            cluster.set_log_start(TOPIC, partition, 1).unwrap();
+        }
+        cluster.cut_power();
+        cluster.start_alone(0, StartPhase::OwnPartitions);
+        let log = warnings_of(|| {
+            let connector = without_group(reader(&cluster));
+            let mut stream = connector.create_message_stream(TOPIC).unwrap();
+            take(&mut stream, 2);
+            assert_silent(&mut stream);
+            assert!(!connector.stats().has_caught_up());
+            cluster.finish_start();
+            assert_eq!(take(&mut stream, 1), ["kept"]);
+            assert_silent(&mut stream);
+            assert!(connector.stats().has_caught_up());
+            // The shortened log of the omitted partition is no loss.
+            assert_eq!(connector.stats().losses, 0);
+        });
+        assert_eq!(log.matches("omit the partition").count(), 1, "{log}");
     });
 }
 
 #[test]
-fn a_reader_of_chosen_partitions_warns_with_zookeeper() {
-    for storage in [OffsetsStorage::ZooKeeper, OffsetsStorage::Kafka] {
-        simulate(move || {
-            let cluster = start(modern(), 1);
-            let log = warnings_of(|| {
-                let connector = connect(with_zookeeper(&cluster, storage));
-                let mut stream = choose(&connector, &[orders(0)]);
+fn a_job_reads_the_partitions_of_its_start_and_ends() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let connector = without_group(reader(&cluster).stop_at_end(true));
+        let stream = connector.create_message_stream(TOPIC).unwrap();
+        assert_eq!(stream.map(Result::unwrap).count(), 4);
+    });
+}
+
+#[test]
+fn a_missing_topic_fails_the_call_which_can_be_repeated() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let connector = without_group(reader(&cluster));
+        let create = || connector.create_message_stream([TOPIC, "bills"]);
+        let error = create().unwrap_err();
+        assert!(matches!(error, Error::UnknownTopic { .. }), "{error}");
+        cluster.create_topic("bills", 1, 1).unwrap();
+        assert_eq!(take(&mut create().unwrap(), 2), ["0", "1"]);
+    });
+}
+
+#[test]
+fn a_recreated_topic_ends_each_kind_of_stream() {
+    type Create = fn(&ConsumerConnector) -> MessageStream;
+    let kinds: [(&str, Create); 3] = [
+        ("a topic", |it| it.create_message_stream(TOPIC).unwrap()),
+        ("a filter", |it| {
+            let filter = TopicFilter::whitelist("o.*").unwrap();
+            it.create_message_stream(filter).unwrap()
+        }),
+        ("chosen partitions", |it| choose(it, &[orders(0)])),
+    ];
+    for version in [V0_8_2, V2_3, V4_4] {
+        for (label, create) in kinds {
+            println!("{version}, {label}");
+            simulate(move || {
+                let cluster = start(modern().version(version), 1);
+                // Neither a watch nor a fetch by id depends on this timer.
+                let connector = without_group(reader(&cluster).metadata_max_age(seconds(300)));
+                let mut stream = create(&connector);
                 take(&mut stream, 2);
                 replace_during_pause(&cluster, &connector, 1);
-                assert_eq!(take(&mut stream, 1), ["c"]);
+                assert_ends_at_recreation(&mut stream);
+                assert!(!connector.stats().has_caught_up());
             });
-            assert_eq!(log.matches(WARNING).count(), 1, "{storage}: {log}");
-        });
+        }
     }
 }
 
 #[test]
-fn a_member_that_follows_the_topic_gets_no_such_warning() {
-    for storage in [
-        None,
-        Some(OffsetsStorage::ZooKeeper),
-        Some(OffsetsStorage::Kafka),
+fn a_new_topic_without_the_chosen_partition_ends_the_stream() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let connector = without_group(reader(&cluster).metadata_max_age(seconds(300)));
+        let mut stream = choose(&connector, &[orders(1)]);
+        take(&mut stream, 2);
+        recreate(&cluster, 1);
+        assert_ends_at_recreation(&mut stream);
+    });
+}
+
+#[test]
+fn a_reader_of_chosen_partitions_commits_no_old_offset() {
+    for (coordination, storage) in [
+        (GroupCoordination::ZooKeeper, OffsetsStorage::ZooKeeper),
+        (GroupCoordination::ZooKeeper, OffsetsStorage::Kafka),
+        (GroupCoordination::Kafka, OffsetsStorage::Kafka),
     ] {
+        println!("members in {coordination}, offsets in {storage}");
         simulate(move || {
             let cluster = start(modern(), 1);
-            let log = warnings_of(|| {
-                let (connector, mut stream) = join(match storage {
-                    Some(storage) => with_zookeeper(&cluster, storage),
-                    None => reader(&cluster),
-                });
-                take(&mut stream, 2);
-                replace_during_pause(&cluster, &connector, 1);
-                assert_eq!(take(&mut stream, 3), ["a", "b", "c"]);
-            });
-            assert!(!log.contains(WARNING), "{storage:?}: {log}");
+            let config = in_group(&cluster, coordination, storage);
+            let connector = connect(config.clone());
+            let mut stream = choose(&connector, &[orders(0)]);
+            take(&mut stream, 2);
+            replace_during_pause(&cluster, &connector, 1);
+            assert_ends_at_recreation(&mut stream);
+            let mut restarted = choose(&connect(config), &[orders(0)]);
+            assert_eq!(take(&mut restarted, 3), ["a", "b", "c"]);
         });
     }
 }
 
 #[test]
-fn a_new_leader_or_a_shorter_log_causes_no_warning() {
+fn a_member_of_a_group_continues_in_the_new_topic() {
+    in_each_kind_of_group(|cluster, config| {
+        let (connector, mut stream) = join(config);
+        take(&mut stream, 2);
+        replace_during_pause(cluster, &connector, 1);
+        assert_eq!(take(&mut stream, 3), ["a", "b", "c"]);
+    });
+}
+
+#[test]
+fn a_new_leader_or_a_shorter_log_ends_no_stream() {
     simulate(|| {
         let cluster = SimulatedCluster::start(modern().brokers(2).topic(TOPIC, 1, 2));
         cluster.produce(TOPIC, 0, ["0", "1"]).unwrap();
         let log = warnings_of(|| {
-            let connector = without_group(&cluster);
+            let connector = without_group(reader(&cluster));
             let mut stream = choose(&connector, &[orders(0)]);
             take(&mut stream, 2);
             cluster.set_log_start(TOPIC, 0, 2).unwrap();
@@ -156,38 +237,82 @@ fn a_new_leader_or_a_shorter_log_causes_no_warning() {
 }
 
 #[test]
+fn a_restart_of_the_cluster_ends_no_stream() {
+    for version in [V2_3, V4_4] {
+        println!("{version}");
+        simulate(move || {
+            let cluster = start(modern().version(version), 1);
+            let servers = cluster.bootstrap()[0].to_string();
+            let mut config = reader(&cluster).bootstrap_servers(servers);
+            config.remove("zookeeper.connect");
+            let connector = without_group(config);
+            let mut stream = connector.create_message_stream(TOPIC).unwrap();
+            take(&mut stream, 2);
+            cluster.cut_power();
+            sleep(seconds(3));
+            // A check of the topics finds none.
+            cluster.start_slowly(0, MAX_AGE);
+            cluster.produce(TOPIC, 0, ["2"]).unwrap();
+            assert_eq!(take(&mut stream, 1), ["2"]);
+        });
+    }
+}
+
+#[test]
+fn an_expired_session_does_not_end_the_watch_of_the_topics() {
+    simulate(|| {
+        let cluster = start(modern().version(V0_8_2), 1);
+        let connector = without_group(reader(&cluster).metadata_max_age(seconds(3000)));
+        let mut stream = connector.create_message_stream(TOPIC).unwrap();
+        take(&mut stream, 2);
+        during_outage(&cluster, || cluster.add_partitions(TOPIC, 2).unwrap());
+        cluster.produce(TOPIC, 1, ["a"]).unwrap();
+        assert_eq!(take(&mut stream, 1), ["a"]);
+        recreate(&cluster, 1);
+        sleep(seconds(2));
+        assert_ends_at_recreation(&mut stream);
+    });
+}
+
+#[test]
 fn a_topic_that_was_replaced_before_the_start_is_not_new() {
     simulate(|| {
         let cluster = start(modern(), 1);
         let log = warnings_of(|| {
-            let connector = without_group(&cluster);
+            let connector = without_group(reader(&cluster));
             // The metadata of this call stays in the connector.
             connector.log_ranges([orders(0)]).unwrap();
             recreate(&cluster, 1);
-            sleep(2 * MAX_AGE);
             let mut stream = choose(&connector, &[orders(0)]);
             assert_eq!(take(&mut stream, 3), ["a", "b", "c"]);
             sleep(2 * MAX_AGE);
+            assert_silent(&mut stream);
         });
         assert_eq!(log, "");
     });
 }
 
+/// Returns a configuration without `group.id`.
 fn reader(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    config(cluster).metadata_max_age(MAX_AGE)
+    let mut config = config(cluster).metadata_max_age(MAX_AGE);
+    config.remove("group.id");
+    config.auto_offset_reset(AutoOffsetReset::Smallest)
 }
 
-/// Topic ids and ZooKeeper, as from Kafka 2.8 to 3.9.
-fn with_zookeeper(cluster: &EmbeddedCluster, storage: OffsetsStorage) -> ConsumerConfigBuilder {
-    reader(cluster)
+fn in_group(
+    cluster: &EmbeddedCluster,
+    coordination: GroupCoordination,
+    storage: OffsetsStorage,
+) -> ConsumerConfigBuilder {
+    config(cluster)
         .zookeeper_connect(cluster.connect_string())
-        .group_coordination(GroupCoordination::ZooKeeper)
+        .group_coordination(coordination)
         .offsets_storage(storage)
-        .auto_commit_enable(false)
+        .dual_commit_enabled(false)
 }
 
-fn without_group(cluster: &EmbeddedCluster) -> ConsumerConnector {
-    ConsumerConnector::connect_without_group(reader(cluster).build().unwrap()).unwrap()
+fn without_group(config: ConsumerConfigBuilder) -> ConsumerConnector {
+    ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap()
 }
 
 fn choose(connector: &ConsumerConnector, partitions: &[TopicPartition]) -> MessageStream {
@@ -195,22 +320,30 @@ fn choose(connector: &ConsumerConnector, partitions: &[TopicPartition]) -> Messa
     streams.unwrap().remove(0)
 }
 
-/// Replaces the topic while no fetch can fail. Then waits until the reader has confirmed its leaders several times.
+#[track_caller]
+fn assert_ends_at_recreation(stream: &mut MessageStream) {
+    let topic = String::from(TOPIC);
+    let result = stream.next().unwrap().map(|it| it.offset());
+    assert_eq!(result, Err(StreamError::TopicRecreated { topic }));
+    assert!(stream.next().is_none());
+}
+
+/// Replaces the topic while no fetch can fail.
 fn replace_during_pause(cluster: &EmbeddedCluster, connector: &ConsumerConnector, count: i32) {
     let partitions = connector.owned_partitions();
     connector.pause(&partitions).unwrap();
     sleep(seconds(2));
     recreate(cluster, count);
     sleep(seconds(2));
-    connector.resume(&partitions).unwrap();
-    sleep(3 * MAX_AGE);
+    // This fails if a watch has reported the new topic, and the connector has shut down.
+    let _ = connector.resume(&partitions);
 }
 
 fn recreate(cluster: &EmbeddedCluster, partitions: i32) {
     cluster.delete_topic(TOPIC).unwrap();
     cluster.create_topic(TOPIC, partitions, 1).unwrap();
     for partition in 0..partitions {
-        // A batch begins at the old position, so nothing reveals the new log.
+        // A batch begins at the old position, so no offset reveals the new log.
         cluster.produce(TOPIC, partition, ["a", "b"]).unwrap();
         cluster.produce(TOPIC, partition, ["c"]).unwrap();
     }

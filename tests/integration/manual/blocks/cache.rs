@@ -11,9 +11,7 @@ fn run(mut update: impl FnMut(&Message), on_full: impl FnOnce()) -> Result<(), E
         .fail_on_data_loss(false)
         .build()?;
     let connector = ConsumerConnector::connect_without_group(config)?;
-    let topics = connector.describe_topics("orders")?;
-    let partitions = topics.into_values().flat_map(|topic| topic.partitions);
-    let mut stream = connector.create_message_streams_for(partitions, 1)?.remove(0);
+    let mut stream = connector.create_message_stream("orders")?;
     let mut read_batch = |wait: Duration| {
         let count = stream.process_batch(wait, |batch| -> Result<(), Error> {
             batch.iter().for_each(&mut update);
