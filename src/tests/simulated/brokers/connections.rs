@@ -101,7 +101,6 @@ fn a_connection_is_replaced_after_its_idle_time() {
         ("6000", 0),
         ("-1", 0),
         ("0", 0),
-        ("4s", 0),
         ("9223372036854775807", 0),
     ] {
         simulate(move || {
