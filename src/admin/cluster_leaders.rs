@@ -1,5 +1,6 @@
 //! Finds the leaders of a topic for a producer.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use parking_lot::Mutex;
 
 use crate::cluster::BrokerAddress;
 use crate::config::{ConsumerConfig, GroupCoordination};
+use crate::coordination::TopicRegistry;
 use crate::error::Error;
 use crate::net::{
     BootstrapDirectory, BrokerDirectory, ClusterMetadata, ClusterMetadataOptions, ConnectionPool,
@@ -17,6 +19,9 @@ use crate::offsets::ZooKeeperDirectory;
 use crate::protocol::{FullMetadata, MetadataResponse};
 use crate::thread::{StopSignal, Stopper};
 use crate::zk::ZkClient;
+
+/// The longest wait for the node of a topic.
+const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Finds the leaders in one cluster, and creates producers for them.
 ///
@@ -37,6 +42,14 @@ use crate::zk::ZkClient;
 pub struct ClusterLeaders {
     metadata: ClusterMetadata,
     options: SimpleConsumerOptions,
+    zk: Option<Arc<ZkClient>>,
+}
+
+/// What the brokers and ZooKeeper report of one topic.
+pub(crate) struct TopicListing {
+    pub(crate) metadata: FullMetadata,
+    /// The replicas of each partition, even if the brokers omit it. `None` unless ZooKeeper has returned them.
+    pub(crate) assignment: Option<BTreeMap<i32, Vec<i32>>>,
 }
 
 impl ClusterLeaders {
@@ -54,12 +67,14 @@ impl ClusterLeaders {
         config: &ConsumerConfig,
         options: SimpleConsumerOptions,
     ) -> Result<Self, Error> {
+        let mut session = None;
         let directory: Arc<dyn BrokerDirectory> = match config.group_coordination() {
             GroupCoordination::Kafka => {
                 Arc::new(BootstrapDirectory::connect_with(config, &options, false)?)
             }
             GroupCoordination::ZooKeeper => {
                 let (directory, zk) = ZooKeeperDirectory::connect(config)?;
+                session = Some(Arc::clone(&zk));
                 Arc::new(LastRegistered {
                     directory,
                     zk,
@@ -72,7 +87,11 @@ impl ClusterLeaders {
             ..ClusterMetadataOptions::of(config)
         };
         let metadata = ClusterMetadata::new(directory, of_metadata);
-        Ok(Self { metadata, options })
+        Ok(Self {
+            metadata,
+            options,
+            zk: session,
+        })
     }
 
     /// Requests the metadata of `topic`, and confirms it with a second broker if one responds.
@@ -84,20 +103,49 @@ impl ClusterLeaders {
     /// [`Error::Metadata`] if no broker of the cluster responds. The response contains the topic's error.
     pub fn topic_metadata(&self, topic: &str) -> Result<MetadataResponse, Error> {
         let never = Stopper::new();
-        let full = self.find_or_create(topic, 0, Duration::MAX, &never.signal())?;
+        let full = self
+            .metadata
+            .find_or_create(topic, 0, Duration::MAX, &never.signal())?;
         Ok(full.basic)
     }
 
-    /// See [`ClusterMetadata::find_or_create`].
+    /// As [`ClusterMetadata::find_or_create`], and also reads the topic's partitions from ZooKeeper.
     pub(crate) fn find_or_create(
         &self,
         topic: &str,
         known_partitions: usize,
         first_timeout: Duration,
         stop: &StopSignal,
-    ) -> Result<FullMetadata, Error> {
-        self.metadata
-            .find_or_create(topic, known_partitions, first_timeout, stop)
+    ) -> Result<TopicListing, Error> {
+        let metadata =
+            self.metadata
+                .find_or_create(topic, known_partitions, first_timeout, stop)?;
+        let assignment = self.assignment(topic, first_timeout, stop);
+        Ok(TopicListing {
+            metadata,
+            assignment,
+        })
+    }
+
+    /// Returns the replicas in the topic's node. A producer must work without ZooKeeper too, so a failure is no error.
+    fn assignment(
+        &self,
+        topic: &str,
+        timeout: Duration,
+        stop: &StopSignal,
+    ) -> Option<BTreeMap<i32, Vec<i32>>> {
+        let zk = self.zk.as_ref()?;
+        if !zk.is_connected() {
+            return None;
+        }
+        let zk = zk
+            .observing(stop)
+            .with_timeout(timeout.min(ASSIGNMENT_TIMEOUT));
+        let replicas = TopicRegistry::new(zk)
+            .replicas(&[topic.to_owned()])
+            .into_iter();
+        let replicas = BTreeMap::from_iter(replicas.map(|(it, brokers)| (it.partition(), brokers)));
+        (!replicas.is_empty()).then_some(replicas)
     }
 
     /// Creates an unconnected producer.

@@ -57,6 +57,7 @@ mod zookeeper_groups;
 
 pub use brokers::PartitionLog;
 pub use cluster_leaders::ClusterLeaders;
+pub(crate) use cluster_leaders::TopicListing;
 pub use group_admin::GroupAdmin;
 pub use group_description::{GroupDescription, GroupMember, GroupPartition};
 pub use group_monitor::{GroupMonitor, PartitionHealth, PartitionStatus};

@@ -1,11 +1,10 @@
 //! Sends a batch until the leaders have acknowledged all of it.
 
 use std::collections::{BTreeMap, HashSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{iter, mem};
 
 use crate::error::Error;
-use crate::producer::key_partitions::KeyPartitions;
 use crate::producer::message_batch::{EncodedSet, MessageBatch, SizeLimits};
 use crate::producer::send_deadline::SendDeadline;
 use crate::producer::send_failure::{FailureKind, SendFailure};
@@ -17,12 +16,6 @@ use crate::thread::Stopper;
 
 /// Maximum bytes of a message set. The lowest default of `message.max.bytes` is 1,000,000.
 const LARGEST_SET: usize = 990_000;
-
-/// How long the first keys of a producer wait for a partition that the brokers omit.
-pub(crate) const OMITTED_PARTITION_WAIT: Duration = Duration::from_secs(3);
-
-/// The least time for a lookup during that wait. The keys are sent even if it fails.
-const OMITTED_PARTITION_LOOKUP: Duration = Duration::from_secs(1);
 
 /// The least time for a lookup during a doubt. Only a response ends the doubt, so this must suit a slow cluster.
 const DOUBT_LOOKUP: Duration = Duration::from_secs(6);
@@ -94,8 +87,7 @@ impl BatchSender {
         batch: &mut MessageBatch<'_>,
         observer: &mut dyn SendObserver,
     ) -> Result<(), BatchError> {
-        let has_first_keys = batch.hashes_keys() && !self.leaders.keys.is_used();
-        if has_first_keys {
+        if batch.hashes_keys() {
             self.leaders.keys.set_used();
         }
         let mut deadline = SendDeadline::new(sync::now(), self.timeout);
@@ -105,10 +97,7 @@ impl BatchSender {
         {
             log::debug!("cannot find the leaders: {}", error.chain());
         }
-        if has_first_keys {
-            self.await_omitted_partitions(&mut deadline, observer);
-        }
-        self.await_doubt(batch, &mut deadline);
+        self.await_key_partitions(batch, &mut deadline, observer)?;
         batch.set_partitions(self.leaders.partitions(), self.leaders.keyless_partitions());
         let (mut retries, mut reported) = (0, HashSet::new());
         while !batch.is_empty() {
@@ -124,7 +113,7 @@ impl BatchSender {
                 return Err(BatchError::Failed(failure));
             }
             let lookup = self.leaders.refresh(deadline.remaining(sync::now())).err();
-            self.await_doubt(batch, &mut deadline);
+            self.await_key_partitions(batch, &mut deadline, observer)?;
             // A request that the deadline ends at once would hide the cause of the failures.
             let remaining = deadline.remaining(sync::now());
             if remaining < BACKOFF {
@@ -157,64 +146,61 @@ impl BatchSender {
         }
     }
 
-    /// Waits briefly for omitted partitions. A starting cluster lists them soon, but they can also stay omitted.
-    fn await_omitted_partitions(
+    /// Waits until the partitions of keys are known. Fails at the deadline if the brokers still omit one.
+    ///
+    /// A list such as 0 and 2 does not show the number of partitions, and a hash over it would misplace most keys.
+    fn await_key_partitions(
         &mut self,
+        batch: &MessageBatch<'_>,
         deadline: &mut SendDeadline,
         observer: &dyn SendObserver,
-    ) {
-        let end = sync::now() + OMITTED_PARTITION_WAIT;
-        self.refresh_while(
-            |keys| keys.first_omitted().is_some(),
-            end,
-            OMITTED_PARTITION_LOOKUP,
-            deadline,
-        );
-        if let Some(omitted) = self.leaders.keys.first_omitted() {
-            observer.warn(&format!(
-                "the brokers omit {}/{omitted}, so keys select among the listed partitions, \
-                 and move once the list is complete; start the missing brokers",
+    ) -> Result<(), BatchError> {
+        if !batch.hashes_keys() {
+            return Ok(());
+        }
+        let mut has_warned = false;
+        loop {
+            self.await_doubt(deadline);
+            let Some(omitted) = self.leaders.keys.first_omitted() else {
+                return Ok(());
+            };
+            let reason = format!(
+                "the brokers omit {}/{omitted}, so the partitions of keys are unknown; start the missing brokers",
                 self.leaders.topic()
-            ));
-        }
-    }
-
-    /// Waits until a shorter list of partitions is believed or disproved, because keys have no partition until then.
-    fn await_doubt(&mut self, batch: &MessageBatch<'_>, deadline: &mut SendDeadline) {
-        if batch.hashes_keys()
-            && let Some(end) = self.leaders.keys.doubt_end()
-        {
-            self.refresh_while(
-                |keys| keys.doubt_end().is_some(),
-                end,
-                DOUBT_LOOKUP,
-                deadline,
             );
+            if !self.await_retry(deadline, observer) {
+                let failure = SendFailure::new(FailureKind::Temporary, reason);
+                return Err(BatchError::Failed(failure));
+            }
+            if !mem::replace(&mut has_warned, true) {
+                observer.warn(&format!("retrying: {reason}"));
+            }
+            self.find_partitions(deadline.remaining(sync::now()));
         }
     }
 
-    /// Requests the partitions while `is_unclear` holds. The last request begins after `end`.
+    /// Waits until a shorter list of partitions is believed or disproved. The last request begins after the doubt.
     ///
     /// This uses up neither the timeout nor a retry, and the observer cannot interrupt it. Otherwise a topic that is
     /// really smaller could fail the batch.
-    fn refresh_while(
-        &mut self,
-        is_unclear: fn(&KeyPartitions) -> bool,
-        end: Instant,
-        least_limit: Duration,
-        deadline: &mut SendDeadline,
-    ) {
+    fn await_doubt(&mut self, deadline: &mut SendDeadline) {
+        let Some(end) = self.leaders.keys.doubt_end() else {
+            return;
+        };
         let began = sync::now();
         let mut requested = began;
-        while requested < end && is_unclear(&self.leaders.keys) {
+        while requested < end && self.leaders.keys.doubt_end().is_some() {
             Stopper::new().signal().wait(BACKOFF);
             requested = sync::now();
-            let limit = end.saturating_duration_since(requested).max(least_limit);
-            if let Err(error) = self.leaders.refresh(limit) {
-                log::debug!("cannot find the partitions: {}", error.chain());
-            }
+            self.find_partitions(end.saturating_duration_since(requested).max(DOUBT_LOOKUP));
         }
         deadline.postpone(sync::now() - began);
+    }
+
+    fn find_partitions(&mut self, limit: Duration) {
+        if let Err(error) = self.leaders.refresh(limit) {
+            log::debug!("cannot find the partitions: {}", error.chain());
+        }
     }
 
     /// Waits for the backoff. Returns `false` at the deadline, or if the observer ends the wait.

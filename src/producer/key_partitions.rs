@@ -7,6 +7,8 @@
 //!   reach another partition, and lose their order.
 //!
 //! The topic's id shows the cause, from Kafka 2.8 on. Without it, we *doubt* the shorter list for some seconds.
+//!
+//! A producer with ZooKeeper needs neither, because the topic's node has all partitions at any time.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -26,6 +28,8 @@ pub(super) struct KeyPartitions {
     stamp: TopicStamp,
     /// Whether a key has ever selected a partition. Until then, we believe each list.
     is_used: bool,
+    /// Whether these are the partitions that ZooKeeper has, so that a skipped number is no omitted partition.
+    is_assigned: bool,
     doubt_end: Option<Instant>,
 }
 
@@ -35,12 +39,12 @@ impl KeyPartitions {
         self.replicas.keys().copied()
     }
 
+    /// Returns the first partition that must exist, and that no list has had.
     pub(super) fn first_omitted(&self) -> Option<i32> {
+        if self.is_assigned {
+            return None;
+        }
         first_omitted(self.numbers())
-    }
-
-    pub(super) fn is_used(&self) -> bool {
-        self.is_used
     }
 
     pub(super) fn set_used(&mut self) {
@@ -73,15 +77,28 @@ impl KeyPartitions {
                 ListVerdict::Doubted { until } => self.doubt_end = Some(until),
             }
         }
-        let listed = topic.partitions.iter();
-        self.replicas
-            .extend(listed.map(|it| (it.partition, it.replicas.clone())));
+        for listed in &topic.partitions {
+            let known = self
+                .replicas
+                .insert(listed.partition, listed.replicas.clone());
+            self.is_assigned &= known.is_some();
+        }
+    }
+
+    /// Applies the `replicas` of all partitions from ZooKeeper, which overrule the lists of the brokers.
+    pub(super) fn on_assignment(&mut self, replicas: BTreeMap<i32, Vec<i32>>, stamp: TopicStamp) {
+        self.replicas = replicas;
+        if stamp.is_known() {
+            self.stamp = stamp;
+        }
+        (self.is_assigned, self.doubt_end) = (true, None);
     }
 
     /// Judges a list that ends with the partition `last`.
     fn judge(&self, last: i32, stamp: TopicStamp, live: &[i32], now: Instant) -> ListVerdict {
         let omitted = || self.replicas.iter().filter(|(it, _)| **it > last);
-        if !self.is_used || omitted().next().is_none() {
+        let believes_all = !self.is_used && !self.is_assigned;
+        if believes_all || omitted().next().is_none() {
             return ListVerdict::Believed;
         }
         match stamp.compare(self.stamp) {

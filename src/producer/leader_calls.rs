@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use crossbeam_channel::bounded;
 
-use crate::admin::ClusterLeaders;
+use crate::admin::{ClusterLeaders, TopicListing};
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
 use crate::net::SyncProducer;
 use crate::producer::send_deadline::SendDeadline;
 use crate::producer::send_failure::SendFailure;
 use crate::protocol::{
-    FullMetadata, MessageFormat, ProducePartition, ProduceRequest, ProduceResponse, RequiredAcks,
+    MessageFormat, ProducePartition, ProduceRequest, ProduceResponse, RequiredAcks,
 };
 use crate::sync;
 use crate::thread::{ShutdownableThread, StopSignal, Stopper};
@@ -104,7 +104,7 @@ pub(super) fn request_metadata(
     topic: &str,
     known_partitions: usize,
     limit: Duration,
-) -> Option<Result<FullMetadata, Error>> {
+) -> Option<Result<TopicListing, Error>> {
     let (cluster, topic) = (Arc::clone(cluster), topic.to_owned());
     let (sender, receiver) = bounded(1);
     // A silent broker must leave time for the others.

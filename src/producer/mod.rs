@@ -38,7 +38,7 @@ mod topic_leaders;
 mod topic_producer;
 
 #[cfg(all(test, feature = "embedded"))]
-pub(crate) use {batch_sender::OMITTED_PARTITION_WAIT, key_partitions::LONGEST_DOUBT};
+pub(crate) use key_partitions::LONGEST_DOUBT;
 
 pub use outgoing_message::OutgoingMessage;
 pub use partitioner::Partitioner;

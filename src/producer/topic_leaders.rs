@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::admin::ClusterLeaders;
+use crate::admin::{ClusterLeaders, TopicListing};
 use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::config::ConsumerConfig;
 use crate::error::{Error, ErrorCode};
@@ -13,7 +13,7 @@ use crate::producer::key_partitions::KeyPartitions;
 use crate::producer::leader_calls::{LeaderCall, LeaderReply, call_all, request_metadata};
 use crate::producer::send_deadline::SendDeadline;
 use crate::producer::send_failure::{FailureKind, SendFailure};
-use crate::protocol::{FullMetadata, MessageFormat, MessageSet, ProducePartition};
+use crate::protocol::{MessageFormat, MessageSet, ProducePartition};
 use crate::sync;
 use crate::thread::Stopper;
 use crate::topics::TopicStamp;
@@ -143,13 +143,11 @@ impl TopicLeaders {
     /// Returns whether the metadata is too old, or a request has failed since.
     ///
     /// Only a producer that `has_keyless` messages avoids partitions without a leader, and needs to notice their
-    /// return. A producer of keys needs to notice when an omitted partition appears, because its keys use the wrong
-    /// partitions until then.
+    /// return.
     pub(super) fn is_stale(&self, has_keyless: bool) -> bool {
         let avoids_some = has_keyless && self.leaders.values().any(Option::is_none);
         let omits_last = self.leaders.len() < self.keys.numbers().len();
-        let omits_earlier = self.keys.is_used() && self.keys.first_omitted().is_some();
-        let max_age = if avoids_some || omits_last || omits_earlier {
+        let max_age = if avoids_some || omits_last {
             self.max_age.min(INCOMPLETE_MAX_AGE)
         } else {
             self.max_age
@@ -238,7 +236,8 @@ impl TopicLeaders {
     }
 
     /// Returns the error code of the topic, if it has one.
-    fn update_leaders(&mut self, full: FullMetadata) -> Option<ErrorCode> {
+    fn update_leaders(&mut self, listing: TopicListing) -> Option<ErrorCode> {
+        let full = listing.metadata;
         let stamp = TopicStamp::from(full.topic_ids.get(&self.topic).copied());
         let response = full.basic;
         let brokers: HashMap<i32, BrokerAddress> = response
@@ -251,7 +250,10 @@ impl TopicLeaders {
             return Some(ErrorCode::UnknownTopicOrPartition);
         };
         let live_brokers = Vec::from_iter(brokers.keys().copied());
-        self.keys.on_list(&topic, stamp, &live_brokers, sync::now());
+        match listing.assignment {
+            Some(replicas) => self.keys.on_assignment(replicas, stamp),
+            None => self.keys.on_list(&topic, stamp, &live_brokers, sync::now()),
+        }
         // A topic that is created again can have fewer partitions.
         if topic.error.is_none()
             && let Some(last) = topic.partitions.iter().map(|it| it.partition).max()

@@ -1,6 +1,6 @@
 //! Keys while the brokers list fewer partitions, because they start, or because the topic was created again.
 
-use crate::producer::{LONGEST_DOUBT, OMITTED_PARTITION_WAIT};
+use crate::producer::LONGEST_DOUBT;
 use crate::protocol::FullMetadata;
 use crate::support::Random;
 use crate::tests::logged_warnings::warnings_of;
@@ -88,7 +88,7 @@ fn the_first_keys_wait_for_an_omitted_partition() {
         begin_start(&cluster);
         let mut producer = without_zookeeper(&cluster);
         let sending = spawn(move || producer.send(numbered(0..8)));
-        sleep(OMITTED_PARTITION_WAIT - seconds(1));
+        sleep(seconds(12));
         cluster.finish_start();
         sending.join().unwrap().unwrap();
         assert_eq!(logs(&cluster), RIGHT_LOGS);
@@ -109,7 +109,7 @@ fn the_first_keys_wait_if_their_refresh_omits_a_partition() {
         });
         sleep(seconds(301));
         let sending = spawn(move || producer.send(numbered(0..8)));
-        sleep(OMITTED_PARTITION_WAIT - seconds(1));
+        sleep(seconds(12));
         drop(omitting);
         sending.join().unwrap().unwrap();
         assert_eq!(logs(&cluster), RIGHT_LOGS);
@@ -117,27 +117,58 @@ fn the_first_keys_wait_if_their_refresh_omits_a_partition() {
 }
 
 #[test]
-fn an_omitted_partition_delays_one_call_and_is_noticed_later() {
+fn keys_fail_at_the_timeout_while_a_partition_is_omitted() {
     let log = warnings_of(|| {
         simulate(|| {
             let cluster = cluster(V4_4, &SKIPPING_LIST);
             begin_start(&cluster);
             let mut producer = without_zookeeper(&cluster);
-            producer.set_timeout(seconds(1));
-            for right in [
-                OMITTED_PARTITION_WAIT..OMITTED_PARTITION_WAIT + seconds(1),
-                seconds(0)..millis(100),
-            ] {
-                let ((), took) = timed(|| producer.send(numbered(0..2)).unwrap());
-                assert!(right.contains(&took), "{took:?}");
+            producer.set_timeout(seconds(5));
+            for _ in 0..2 {
+                let (error, took) = timed(|| producer.send(numbered(0..4)).unwrap_err());
+                assert!(error.is_retriable(), "{error}");
+                assert!(error.to_string().contains("omit orders/1"), "{error}");
+                assert!((seconds(5)..seconds(6)).contains(&took), "{took:?}");
             }
             cluster.finish_start();
-            sleep(seconds(10));
-            producer.send(numbered(5..8)).unwrap();
-            assert_eq!(logs(&cluster), [&[0, 0][..], &[5], &[1, 1, 6], &[7]]);
+            producer.send(numbered(0..8)).unwrap();
+            assert_eq!(logs(&cluster), RIGHT_LOGS);
         });
     });
     assert!(log.contains("the brokers omit orders/1"), "{log}");
+}
+
+#[test]
+fn a_new_producer_takes_the_partitions_from_zookeeper() {
+    for brokers in [SHORT_LIST, SKIPPING_LIST] {
+        println!("{brokers:?}");
+        simulate(move || {
+            let cluster = cluster(V2_3, &brokers);
+            begin_start(&cluster);
+            let mut producer = producer(&cluster);
+            // The partition of these keys is listed, so they need not wait.
+            producer.send(numbered(0..1)).unwrap();
+            producer.set_timeout(seconds(60));
+            let sending = spawn(move || producer.send(numbered(1..8)));
+            sleep(LONGEST_DOUBT * 3);
+            cluster.finish_start();
+            sending.join().unwrap().unwrap();
+            assert_eq!(logs(&cluster), RIGHT_LOGS);
+        });
+    }
+}
+
+#[test]
+fn a_new_producer_sends_messages_without_keys_at_once() {
+    for connect in [producer, without_zookeeper] {
+        simulate(move || {
+            let cluster = cluster(V2_3, &SKIPPING_LIST);
+            begin_start(&cluster);
+            let mut producer = connect(&cluster);
+            let ((), took) = timed(|| producer.send(keyless(0..8)).unwrap());
+            assert!(took < seconds(2), "{took:?}");
+        });
+    }
 }
 
 #[test]
@@ -179,8 +210,16 @@ fn cut_power_while_sending(mut random: Random) {
     let version = *random.choice(&[V2_3, V4_4]).unwrap();
     let brokers = [0; 4].map(|_| i32::try_from(random.below(3)).unwrap());
     let cluster = cluster(version, &brokers);
-    let mut producer = without_zookeeper(&cluster);
-    producer.send(numbered(0..8)).unwrap();
+    let mut producer = if version == V2_3 && random.is_one_in(2) {
+        // Only ZooKeeper shows a new producer that a list lacks its last partitions.
+        cluster.cut_power();
+        cluster.start_alone(brokers[0], StartPhase::OwnPartitions);
+        producer(&cluster)
+    } else {
+        let mut producer = without_zookeeper(&cluster);
+        producer.send(numbered(0..8)).unwrap();
+        producer
+    };
     let pause = random.millis(100, 2_000);
     let sending = spawn(move || {
         for _ in 0..20 {
