@@ -36,6 +36,8 @@ pub struct ConsumerConfig {
     pub(super) assignors: String,
     pub(super) reset_duration: Option<Duration>,
     pub(super) unrecognised_keys: Vec<String>,
+    /// A key that is meant to switch automatic commits off, and has no effect.
+    pub(super) ignored_commit_key: Option<&'static str>,
 }
 
 impl ConsumerConfig {
@@ -90,6 +92,20 @@ impl ConsumerConfig {
             return Err(assignors::unsupported(&self.assignors));
         }
         Ok(())
+    }
+
+    /// Fails if a member would commit automatically although a key is meant to prevent that.
+    ///
+    /// We do not apply such a key. A JVM member has ignored it, so its program may rely on the automatic commits.
+    pub(crate) fn check_commit_keys(&self) -> Result<(), Error> {
+        match self.ignored_commit_key {
+            Some(key) => Err(invalid(
+                key,
+                "has no effect in this group, so the member would commit automatically; \
+                 set auto.commit.enable=false to stop those commits, or auto.commit.enable=true to keep them",
+            )),
+            None => Ok(()),
+        }
     }
 
     /// Returns the duration of `auto.offset.reset=by_duration`.

@@ -122,6 +122,7 @@ impl ConsumerConfigBuilder {
                 .get("auto.offset.reset")
                 .and_then(|it| reset_duration::parse(reset_duration::duration_text(it.trim())?)),
             unrecognised_keys,
+            ignored_commit_key: self.ignored_commit_key(),
         };
         if self.is_in_zookeeper() {
             self.warn_of_broker_keys(config.partition_assignment_strategy());
@@ -246,6 +247,16 @@ impl ConsumerConfigBuilder {
     fn apply_java_keys(&mut self) -> Result<Values, Error> {
         let renamed = java_keys::rename(&mut self.properties)?;
         checked_values(&self.properties).map_err(|error| with_java_name(error, &renamed))
+    }
+
+    /// Returns a key that is meant to switch automatic commits off. Call after the keys of Java are renamed.
+    fn ignored_commit_key(&self) -> Option<&'static str> {
+        if self.get("auto.commit.enable").is_some() {
+            return None;
+        }
+        let is_off = |value| !trimmed(value).eq_ignore_ascii_case("true");
+        let mut keys = ["enable.auto.commit", "auto.commit.enabled"].into_iter();
+        keys.find(|key| self.get(key).is_some_and(is_off))
     }
 
     fn warn_of_broker_keys(&self, strategy: PartitionAssignmentStrategy) {

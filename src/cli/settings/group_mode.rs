@@ -94,6 +94,7 @@ pub(crate) fn with_reading_group(
 /// Without offsets, a rebalance of a temporary group would repeat or skip messages.
 pub(crate) fn with_commits(mut builder: ConsumerConfigBuilder) -> ConsumerConfigBuilder {
     builder.remove("enable.auto.commit");
+    builder.remove("auto.commit.enabled");
     if matches!(parsed_value(&builder, AUTO_COMMIT), Ok(Some(false))) {
         builder.remove(AUTO_COMMIT);
         // An interval of 0 is valid without commits, but can be an error with them.

@@ -2,6 +2,7 @@
 //!
 //! - `dead_threads`: the shutdown after the death of a thread
 //! - `destructors`: listeners and hooks that call `shutdown` when they are dropped
+//! - `ignored_keys`: keys that are meant to switch commits off, but have no effect
 //! - `in_flight`: rebalances and shutdowns while the application is processing messages
 //! - `large_commits`: a last commit that takes many round trips
 //! - `large_groups`: the requests to ZooKeeper, and the warnings while a group grows
@@ -17,6 +18,7 @@
 
 mod dead_threads;
 mod destructors;
+mod ignored_keys;
 mod in_flight;
 mod large_commits;
 mod large_groups;
