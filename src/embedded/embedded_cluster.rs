@@ -584,6 +584,12 @@ impl EmbeddedCluster {
         self.change(topic, partition, |it| it.truncate(offset))
     }
 
+    /// As [`truncate`](Self::truncate), but without an election, as when a sole broker returns after a power cut.
+    #[cfg(test)]
+    pub(crate) fn lose_end(&self, topic: &str, partition: i32, offset: i64) -> Result<(), Error> {
+        self.change(topic, partition, |it| it.lose_end(offset))
+    }
+
     /// Deletes all messages before `offset`, as retention does.
     ///
     /// If `offset` is past the end, the log becomes empty and continues there.

@@ -19,6 +19,8 @@ pub(crate) struct UnverifiedPosition {
     pub(crate) last_epoch: EpochStart,
     /// Whether the position and its epoch come from a commit, which does not show where that epoch began.
     pub(super) is_stored: bool,
+    /// Whether there was an election after that epoch. `None` if only the leader knows, as often before Kafka 2.4.
+    pub(crate) follows_election: Option<bool>,
 }
 
 /// A leader epoch, and the first offset at which we have seen it.
@@ -71,6 +73,7 @@ mod tests {
                 first_offset: 80,
             },
             is_stored: false,
+            follows_election: None,
         };
         for (leader_epoch, end_offset, diverges_at) in [
             (Some(5), Some(100), None),
@@ -111,6 +114,7 @@ mod tests {
                     first_offset: offset,
                 },
                 is_stored,
+                follows_election: None,
             };
             assert_eq!(
                 position.lacks_stored_epoch(Some(epoch_in_log)),

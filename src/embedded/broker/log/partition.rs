@@ -281,10 +281,15 @@ impl Partition {
     }
 
     pub(crate) fn truncate(&mut self, offset: i64) {
+        self.lose_end(offset);
+        self.leader_epoch = self.leader_epoch.saturating_add(1);
+    }
+
+    /// Deletes all messages from `offset` on, and keeps the leader epoch.
+    pub(crate) fn lose_end(&mut self, offset: i64) {
         self.logs.values_mut().for_each(|log| log.truncate(offset));
         self.high_watermark = self.high_watermark.min(offset);
         self.local_start = self.local_start.min(offset);
-        self.leader_epoch = self.leader_epoch.saturating_add(1);
     }
 
     pub(crate) fn set_log_start(&mut self, offset: i64) {
