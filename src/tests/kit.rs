@@ -86,6 +86,32 @@ pub(crate) fn stored(cluster: &SimulatedCluster, partition: i32) -> Option<i64> 
     node(cluster, &offset_path(GROUP, TOPIC, partition)).map(|it| it.parse().unwrap())
 }
 
+/// Returns the offset at which the next owner of a partition of `orders` would start, in any storage.
+pub(crate) fn next_start(connector: &ConsumerConnector, partition: i32) -> Option<i64> {
+    let (delivery, partition) = (&connector.core.delivery, orders(partition));
+    let stored = delivery
+        .committer
+        .peek(std::slice::from_ref(&partition), &delivery.shutdown_begun);
+    // The offset of a deleted topic has no number, and means the first message.
+    Some(
+        stored
+            .unwrap()
+            .offsets
+            .get(&partition)?
+            .number()
+            .unwrap_or(0),
+    )
+}
+
+/// Makes the brokers refuse commits until the result is dropped.
+#[must_use]
+pub(crate) fn refuse_commits() -> impl Sized {
+    let refusal = crate::error::ErrorCode::CoordinatorLoadInProgress;
+    crate::tests::simulator::before_requests(move |api, _| {
+        (api == Api::OffsetCommit).then_some(crate::embedded::ResponseFault::Error(refusal))
+    })
+}
+
 /// Runs a test on one partition, with each place for the members and the offsets of the group.
 pub(crate) fn in_each_kind_of_group(test: fn(&SimulatedCluster, ConsumerConfigBuilder)) {
     for (coordination, storage) in [

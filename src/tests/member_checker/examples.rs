@@ -241,3 +241,13 @@ fn a_seek_back_in_on_assign_keeps_a_finished_job_open() {
     let listener = [WaitAt(Point::Listener), Rebalance, Seek(0, 1), Next(0)];
     assert_eq!(run(JOB, &[read, listener].concat()), Ok(()));
 }
+
+#[test]
+fn a_commit_stores_no_start_that_a_lost_seek_has_set() {
+    let setup = Setup {
+        stored: None,
+        ..Setup::PLAIN
+    };
+    let ops = [Seek(0, 1), Lose, Rebalance, StreamCommit(0)];
+    assert_eq!(run(setup, &ops), Ok(()));
+}
