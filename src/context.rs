@@ -2,6 +2,8 @@
 
 use std::sync::{Arc, OnceLock};
 
+use crossbeam_channel::{Receiver, Sender, bounded};
+
 use crate::config::ConsumerConfig;
 use crate::error::StreamError;
 use crate::events::{EventSender, Events, event_channel};
@@ -17,6 +19,21 @@ pub(crate) struct Context {
     pub(crate) failure: ThreadFailure,
     /// Why the member has shut itself down, although its threads are alive. Each stream returns it before it ends.
     pub(crate) final_error: Arc<OnceLock<StreamError>>,
+    pub(crate) commit_requests: CommitRequests,
+}
+
+/// Wakes the thread `auto-commit` when a position has moved, and the next owner could not find it without a commit.
+#[derive(Clone)]
+pub(crate) struct CommitRequests {
+    sender: Sender<()>,
+    pub(crate) receiver: Receiver<()>,
+}
+
+impl CommitRequests {
+    pub(crate) fn send(&self) {
+        // A full channel has a request already.
+        let _ = self.sender.try_send(());
+    }
 }
 
 impl Context {
@@ -24,12 +41,17 @@ impl Context {
     pub(crate) fn new(config: Arc<ConsumerConfig>) -> (Self, Events) {
         let stats = Arc::default();
         let (sender, events) = event_channel(Arc::clone(&config), Arc::clone(&stats));
+        let (requests, receiver) = bounded(1);
         let context = Self {
             config,
             stats,
             events: sender,
             failure: ThreadFailure::default(),
             final_error: Arc::default(),
+            commit_requests: CommitRequests {
+                sender: requests,
+                receiver,
+            },
         };
         (context, events)
     }

@@ -24,15 +24,14 @@ impl MemberThreads {
     /// Starts the threads. The thread `rebalance` waits until the first rebalance has succeeded.
     pub(super) fn start(
         delivery: &Delivery,
-        positions_found: &Receiver<()>,
         rebalancer: Box<dyn Rebalancer>,
         job: Option<JobStart>,
     ) -> Result<(Self, FirstRebalance), Error> {
         let (thread, handed_over) = bounded(1);
-        let mut threads = vec![start_rebalance(delivery, handed_over)?];
-        if delivery.commits_automatically() {
-            threads.push(start_auto_commit(delivery, positions_found)?);
-        }
+        let mut threads = vec![
+            start_rebalance(delivery, handed_over)?,
+            start_auto_commit(delivery)?,
+        ];
         if let Some(job) = job {
             threads.extend(job.start_threads()?);
         }
@@ -75,16 +74,13 @@ fn start_rebalance(
     })
 }
 
-fn start_auto_commit(
-    delivery: &Delivery,
-    positions_found: &Receiver<()>,
-) -> Result<ShutdownableThread, Error> {
+fn start_auto_commit(delivery: &Delivery) -> Result<ShutdownableThread, Error> {
     let context = &delivery.context;
+    let interval = context.config.auto_commit_interval();
     let commits = AutoCommit {
+        context: context.clone(),
         committer: Arc::clone(&delivery.committer),
-        interval: context.config.auto_commit_interval(),
-        all_attempts: context.config.commit_attempts(),
-        positions_found: positions_found.clone(),
+        interval: delivery.commits_automatically().then_some(interval),
     };
     ShutdownableThread::start_vital("auto-commit", &context.failure, move |stop| {
         commits.run(&stop)

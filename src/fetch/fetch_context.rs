@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use crossbeam_channel::Sender;
-
 use crate::cluster::Broker;
 use crate::config::ConsumerConfig;
 use crate::context::Context;
@@ -26,8 +24,6 @@ pub(crate) struct FetchContext {
     pub(crate) metadata: Arc<ClusterMetadata>,
     pub(crate) leaderless: Arc<LeaderlessPartitions>,
     pub(crate) quiet_leaders: Arc<QuietLeaders>,
-    /// Receives a message whenever start offsets were found, or a log was truncated.
-    pub(crate) positions_found: Sender<()>,
 }
 
 impl FetchContext {
@@ -86,8 +82,7 @@ impl FetchContext {
         infos: impl IntoIterator<Item = &'a Arc<PartitionTopicInfo>>,
     ) {
         report_jumps(infos, &self.connector);
-        // A full channel has a message already.
-        let _ = self.positions_found.try_send(());
+        self.connector.commit_requests.send();
     }
 
     pub(super) fn report(&self, event: Event) {

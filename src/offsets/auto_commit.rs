@@ -1,52 +1,53 @@
-//! Commits at regular intervals.
+//! Commits at regular intervals, and at once if the next owner would otherwise skip messages.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, RecvTimeoutError};
-
+use crate::context::Context;
+use crate::error::Error;
 use crate::events::ReportedReasons;
-use crate::offsets::committer::Committer;
+use crate::offsets::committer::{Committer, Offsets};
 use crate::sync;
 use crate::thread::StopSignal;
 
-/// Commits once per interval, in the thread `auto-commit`.
+/// The shortest pause before a retry. `offsets.channel.backoff.ms` can be 0, which must not start a busy loop.
+const SHORTEST_BACKOFF: Duration = Duration::from_millis(100);
+
+/// The commits that the member starts by itself, in the thread `auto-commit`.
 ///
 /// The interval starts at the end of the previous commit, so that no burst follows a slow one. A failed commit is
-/// not retried, because the next one covers it.
+/// retried only while the stored offset is too high. In any other case the next periodic commit covers it.
 pub(crate) struct AutoCommit {
+    pub(crate) context: Context,
     pub(crate) committer: Arc<Committer>,
-    pub(crate) interval: Duration,
-    /// Number of attempts for a commit that cannot wait for the next interval.
-    pub(crate) all_attempts: u32,
-    /// Requests a commit of positions that `auto.offset.reset` or a truncation has set. If the member were killed
-    /// before it, the next owner could skip messages.
-    pub(crate) positions_found: Receiver<()>,
+    /// `None` with manual commits. The thread then only lowers void offsets.
+    pub(crate) interval: Option<Duration>,
 }
 
 impl AutoCommit {
     pub(crate) fn run(&self, stop: &StopSignal) {
+        let backoff = self
+            .context
+            .config
+            .offsets_channel_backoff()
+            .max(SHORTEST_BACKOFF);
+        let next_due = || Some(sync::now() + self.interval?);
         let mut reported = ReportedReasons::default();
-        let mut due = sync::now() + self.interval;
+        let mut due = next_due();
+        let mut retry = None;
         loop {
-            let found = sync::receive_or_stop(&self.positions_found, &[stop.receiver()], due);
+            let is_requested = self.wait([due, retry].into_iter().flatten().min(), stop);
             if stop.is_stopped() {
                 return;
             }
-            let is_periodic = found == Err(RecvTimeoutError::Timeout);
+            let is_periodic = !is_requested && due.is_some_and(|it| it <= sync::now());
             let owned = self.committer.owned();
-            // A periodic commit is complete, because old brokers expire single offsets.
-            let outcome = if is_periodic {
-                // Revoked partitions are left to the commit after `on_revoke`.
-                self.committer
-                    .commit_consumed(1, stop, |it| !it.is_revoked())
-            } else {
-                self.committer
-                    .commit_changed(self.all_attempts, stop, |_| true)
-            };
+            let outcome = self.commit(is_periodic, stop);
             if is_periodic {
-                due = sync::now() + self.interval;
+                due = next_due();
             }
+            let must_retry = outcome.is_err() && self.is_stored_too_high();
+            retry = must_retry.then(|| sync::now() + backoff);
             // The last commit of a shutdown reports its own outcome.
             match &outcome {
                 Ok(_) => reported = ReportedReasons::default(),
@@ -56,5 +57,33 @@ impl AutoCommit {
                 Err(_) => {}
             }
         }
+    }
+
+    /// Waits for a request, and returns whether one has come.
+    fn wait(&self, deadline: Option<Instant>, stop: &StopSignal) -> bool {
+        let requests = &self.context.commit_requests.receiver;
+        match deadline {
+            Some(deadline) => sync::receive_or_stop(requests, &[stop.receiver()], deadline).is_ok(),
+            None => stop.receive(requests).is_some(),
+        }
+    }
+
+    fn commit(&self, is_periodic: bool, stop: &StopSignal) -> Result<Offsets, Error> {
+        let attempts = self.context.config.commit_attempts();
+        if is_periodic {
+            // A periodic commit is complete, because old brokers expire single offsets. Revoked partitions are left to
+            // the commit after `on_revoke`.
+            self.committer
+                .commit_consumed(1, stop, |it| !it.is_revoked())?;
+        } else if self.interval.is_some() {
+            self.committer.commit_changed(attempts, stop, |_| true)?;
+        }
+        // The commits above omit a partition whose position in a new topic is still unknown.
+        self.committer.lower_void_offsets(attempts, stop)
+    }
+
+    /// Whether the next owner would start after messages that this member has yet to deliver.
+    fn is_stored_too_high(&self) -> bool {
+        self.committer.owned().has_void_offset()
     }
 }

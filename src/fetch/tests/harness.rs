@@ -119,7 +119,6 @@ impl FetchHarness {
             metadata: Arc::new(metadata),
             leaderless: LeaderlessPartitions::new(),
             quiet_leaders: Arc::default(),
-            positions_found: bounded(1).0,
             connector,
         };
         let new_queue = |bytes| ChunkQueue::without_acks(config.queued_max_message_chunks(), bytes);

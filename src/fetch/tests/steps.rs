@@ -170,6 +170,5 @@ pub(crate) fn unconnected_context(connector: Context) -> FetchContext {
         metadata: Arc::new(ClusterMetadata::new(directory, options)),
         leaderless: LeaderlessPartitions::new(),
         quiet_leaders: Arc::default(),
-        positions_found: bounded(1).0,
     }
 }

@@ -206,9 +206,8 @@ fn a_release_waits_for_the_end_of_a_commit() {
 fn auto_commit(bench: &CommitHarness, interval: Duration) -> AutoCommit {
     AutoCommit {
         committer: Arc::clone(&bench.committer),
-        interval,
-        all_attempts: 1,
-        positions_found: crossbeam_channel::never(),
+        context: bench.committer.context.clone(),
+        interval: Some(interval),
     }
 }
 

@@ -100,17 +100,26 @@ fn skip_to(state: &mut PartitionState, resume: i64) {
 }
 
 #[test]
-fn an_unanswered_commit_from_a_truncated_log_is_overwritten() {
-    // The store may have 10, which would skip the new messages 6 to 9.
-    let position = Some(6);
-    let mut commits = crate::partition::commits::CommitHistory::new(position);
-    commits.replace_until(Some(10));
-    assert!(commits.covers(position));
-    commits
-        .begin_explicit_commit(&partition(), 10, position, position)
-        .unwrap();
-    assert!(!commits.covers(position));
-    assert_eq!(commits.begin_commit(position), position);
-    commits.set_stored(6);
-    assert!(commits.covers(position));
+fn a_commit_that_began_before_a_truncation_is_void() {
+    let mut state = PartitionState::new(Some(5));
+    receive(&mut state, 10);
+    state.on_marks(Some(10), Some(10));
+    assert_eq!(state.begin_commit(), Some(10));
+    assert!(state.on_truncation(state.ticket().at(10), 7));
+    state.commits.set_stored(10);
+    assert_eq!(state.commits.begin_lowering(), Some(5));
+    state.commits.set_stored_start(5);
+    assert_eq!(state.commits.lowered(), None);
+}
+
+#[test]
+fn a_lowered_offset_does_not_undo_a_failed_commit() {
+    // The application may discard its results after that commit, so its messages must come again after a loss.
+    let mut state = PartitionState::new(Some(10));
+    assert!(state.on_start(state.ticket(), 0));
+    state.on_manual_commit(false);
+    assert_eq!(state.commits.begin_lowering(), Some(0));
+    state.commits.set_stored_start(0);
+    state.commits.on_loss();
+    assert!(state.commits.must_repeat());
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, bounded};
 use parking_lot::Mutex;
 
 use crate::cluster::{Broker, TopicPartition};
@@ -31,8 +30,6 @@ pub(super) struct Rig {
     pub(super) delivery: Delivery,
     pub(super) fetchers: Arc<ModelFetchers>,
     pub(super) events: Events,
-    /// Receives the requests for the thread `auto-commit`.
-    pub(super) positions_found: Receiver<()>,
     /// `None` without a job, during a call, and while it has a thread.
     watcher: Mutex<Option<(EndFinder, JobWatcher)>>,
     watcher_thread: Mutex<Option<JoinHandle<()>>>,
@@ -43,10 +40,8 @@ impl Rig {
     pub(super) fn new(servers: Servers, has_threads: bool) -> (Self, Vec<MessageStream>) {
         let servers = Arc::new(servers);
         let (context, events) = Context::new(servers.setup.settings.config());
-        let (found, positions_found) = bounded(1);
         let fetchers = Arc::new(ModelFetchers {
             context: FetchContext {
-                positions_found: found,
                 offers: Offers::from_size(1),
                 ..unconnected_context(context.clone())
             },
@@ -77,7 +72,6 @@ impl Rig {
             delivery,
             fetchers,
             events,
-            positions_found,
             watcher: Mutex::new(watcher),
             watcher_thread: Mutex::default(),
         };

@@ -264,7 +264,8 @@ impl World {
         self.follow_events();
         self.follow_topic();
         // As the thread `auto-commit` does.
-        if self.allows(Op::Commit) && self.rig.positions_found.try_recv().is_ok() {
+        let requests = &self.rig.delivery.context.commit_requests.receiver;
+        if self.allows(Op::Commit) && requests.try_recv().is_ok() {
             self.rig.commit();
         }
     }

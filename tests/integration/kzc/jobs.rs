@@ -474,6 +474,34 @@ fn a_shortened_log_alone_causes_no_warning() {
 }
 
 #[test]
+fn a_run_without_commits_keeps_an_offset_after_the_log() {
+    let cluster = cluster_with_orders(1, 3);
+    let job = "--topic orders --group g --from-beginning --exit-at-end";
+    printed(&cluster, job);
+    cluster.truncate(TOPIC, 0, 1).unwrap();
+    for flag in ["--no-commit", "--property auto.commit.enable=false"] {
+        assert_eq!(printed(&cluster, &format!("{job} {flag}")), "0/0", "{flag}");
+        assert_eq!(stored(&cluster, 0), Some(3), "{flag}");
+    }
+}
+
+#[test]
+fn only_a_named_group_refuses_an_ignored_key_for_commits() {
+    let cluster = cluster_with_orders(1, 1);
+    for key in ["enable.auto.commit", "auto.commit.enabled"] {
+        let job = format!("--topic orders --from-beginning --exit-at-end --property {key}=false");
+        assert_eq!(printed(&cluster, &job), "0/0");
+        assert_eq!(
+            printed(&cluster, &format!("{job} --group g --no-commit")),
+            "0/0"
+        );
+        let (status, stdout, stderr) = run_words(&cluster, &format!("{job} --group g"));
+        assert!(status != 0 && stdout.is_empty(), "{stderr}");
+        assert!(stderr.contains("auto.commit.enable=false"), "{stderr}");
+    }
+}
+
+#[test]
 fn a_quiet_job_warns_if_an_old_group_skips_a_new_topic() {
     let cluster = cluster_with_orders(1, 3);
     let job = "--whitelist o.* --group g --exit-at-end --fail-on-data-loss --quiet \

@@ -10,7 +10,7 @@ const DISK_FULL: &str = "the disk is full";
 #[test]
 fn a_refused_commit_fails_the_job_with_its_cause() {
     in_each_kind_of_group(|_, config| {
-        let (connector, mut stream) = join(job(config));
+        let (connector, mut stream) = start_job(config);
         refuse_commits(&connector);
         consume_one(&mut stream);
         connector.shutdown();
@@ -23,7 +23,7 @@ fn a_refused_commit_fails_the_job_with_its_cause() {
 #[test]
 fn an_outage_at_the_shutdown_fails_the_job() {
     in_each_kind_of_group(|cluster, config| {
-        let (connector, mut stream) = join(job(config));
+        let (connector, mut stream) = start_job(config);
         consume_one(&mut stream);
         cut_off(cluster);
         connector.shutdown();
@@ -34,7 +34,7 @@ fn an_outage_at_the_shutdown_fails_the_job() {
 #[test]
 fn a_session_lost_before_the_shutdown_fails_the_job() {
     in_each_kind_of_group(|cluster, config| {
-        let (connector, mut stream) = join(job(config));
+        let (connector, mut stream) = start_job(config);
         consume_one(&mut stream);
         during_outage(cluster, || connector.shutdown());
         assert_eq!(reasons(stream), [CommitFailed]);
@@ -96,7 +96,7 @@ fn a_deleted_topic_remains_the_only_error() {
 fn a_handler_that_outlasts_the_shutdown_is_no_failure() {
     in_each_kind_of_group(|cluster, config| {
         cluster.produce(TOPIC, 0, ["2"]).unwrap();
-        let (connector, mut stream) = join(job(config));
+        let (connector, mut stream) = start_job(config);
         take(&mut stream, 2);
         let handle = connector.clone();
         let shutdown = spawn(move || handle.shutdown());
@@ -110,7 +110,7 @@ fn a_handler_that_outlasts_the_shutdown_is_no_failure() {
 fn a_handler_that_outlasts_its_session_is_no_failure() {
     in_each_kind_of_group(|cluster, config| {
         cluster.produce(TOPIC, 0, ["2"]).unwrap();
-        let (connector, mut stream) = join(job(config));
+        let (connector, mut stream) = start_job(config);
         take(&mut stream, 2);
         assert_eq!(connector.commit_offsets().unwrap(), [(orders(0), 1)]);
         during_outage(cluster, || connector.shutdown());
@@ -121,7 +121,7 @@ fn a_handler_that_outlasts_its_session_is_no_failure() {
 #[test]
 fn a_rebalance_does_not_hide_refused_commits() {
     in_each_kind_of_group(|cluster, config| {
-        let (connector, mut stream) = join(job(config));
+        let (connector, mut stream) = start_job(config);
         connector.commit_offsets_for([(orders(0), 0)]).unwrap();
         refuse_commits(&connector);
         consume_one(&mut stream);
@@ -134,7 +134,7 @@ fn a_rebalance_does_not_hide_refused_commits() {
 #[test]
 fn an_outage_after_a_complete_commit_is_no_failure() {
     in_each_kind_of_group(|cluster, config| {
-        let (connector, mut stream) = join(job(config));
+        let (connector, mut stream) = start_job(config);
         consume_one(&mut stream);
         stream.commit().unwrap();
         cut_off(cluster);
@@ -147,7 +147,7 @@ fn an_outage_after_a_complete_commit_is_no_failure() {
 fn a_committed_seek_back_revives_no_earlier_failure() {
     in_each_kind_of_group(|cluster, config| {
         cluster.produce(TOPIC, 0, ["2"]).unwrap();
-        let (connector, mut stream) = join(job(config));
+        let (connector, mut stream) = start_job(config);
         take(&mut stream, 1);
         consume_one(&mut stream);
         during_outage(cluster, || ());
@@ -196,6 +196,13 @@ impl RebalanceListener for FailingStore {
 /// Configures a job whose periodic commit never comes.
 fn job(config: ConsumerConfigBuilder) -> ConsumerConfigBuilder {
     config.stop_at_end(true).auto_commit_interval(seconds(600))
+}
+
+/// Starts a job, and waits until it has stored its start. That commit could otherwise cover the first message.
+fn start_job(config: ConsumerConfigBuilder) -> (ConsumerConnector, MessageStream) {
+    let started = join(job(config));
+    sleep(seconds(1));
+    started
 }
 
 /// Starts a job with one stream for the usual topic, and one for the new topic `bills`.
