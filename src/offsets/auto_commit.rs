@@ -7,6 +7,7 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::events::ReportedReasons;
 use crate::offsets::committer::{Committer, Offsets};
+use crate::queue::PartitionTopicInfo;
 use crate::sync;
 use crate::thread::StopSignal;
 
@@ -84,6 +85,10 @@ impl AutoCommit {
 
     /// Whether the next owner would start after messages that this member has yet to deliver.
     fn is_stored_too_high(&self) -> bool {
-        self.committer.owned().has_void_offset()
+        let owned = self.committer.owned();
+        let goes_back = |info: &Arc<PartitionTopicInfo>| {
+            info.with_state(|it| it.commits.goes_back(it.committable()))
+        };
+        owned.has_void_offset() || (self.interval.is_some() && owned.infos().any(goes_back))
     }
 }

@@ -316,7 +316,7 @@ fn a_lookup_never_takes_the_connection_of_the_last_commit() {
         cluster.disturb(0, ConnectionFault::Silence).unwrap();
         sleep(2 * FRESH);
         cluster.heal(0).unwrap();
-        connector.seek(&orders(0), 1).unwrap();
+        connector.seek(&orders(0), 3).unwrap();
         let commits = connector.stats().kafka_commits;
         connector.shutdown();
         assert_no_warning(&connector);

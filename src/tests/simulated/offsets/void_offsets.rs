@@ -137,6 +137,50 @@ fn an_explicit_offset_is_also_lowered_after_a_rebalance() {
     });
 }
 
+#[test]
+fn a_seek_back_is_committed_only_with_automatic_commits() {
+    in_each_kind_of_group(|cluster, config| {
+        let (connector, _stream) = at_offset_10(cluster, config.clone());
+        connector.seek(&orders(0), 3).unwrap();
+        sleep(seconds(1));
+        assert_eq!(next_start(&connector, 0), Some(3));
+        connector.shutdown();
+
+        let (connector, _stream) = join(config.auto_commit_enable(false));
+        connector.seek(&orders(0), 1).unwrap();
+        sleep(seconds(1));
+        assert_eq!(next_start(&connector, 0), Some(3));
+    });
+}
+
+#[test]
+fn the_commit_of_a_seek_back_is_retried() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (connector, _stream) = at_offset_10(&cluster, config(&cluster));
+        let refusal = refuse_commits();
+        connector.seek(&orders(0), 3).unwrap();
+        sleep(seconds(20));
+        drop(refusal);
+        sleep(seconds(3));
+        assert_eq!(next_start(&connector, 0), Some(3));
+    });
+}
+
+#[test]
+fn a_seek_to_an_uncommitted_message_sends_no_commit() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (connector, mut stream) = at_offset_10(&cluster, config(&cluster));
+        produce_numbers(&cluster, TOPIC, 1, 10..13);
+        take(&mut stream, 3);
+        cluster.take_requests();
+        connector.seek(&orders(0), 11).unwrap();
+        sleep(seconds(1));
+        assert_eq!(requests(&cluster, Api::OffsetCommit), 0);
+    });
+}
+
 fn manual(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
     config(cluster).auto_commit_enable(false)
 }
