@@ -25,6 +25,8 @@
 //! | expiry | a job that runs every four days keeps its offsets on a broker |
 //! | time | on logs with a past, a job, a scan or a reset by time is exact and warns of nothing, except as the manual's section on times describes |
 //! | epoch | a member with offsets in ZooKeeper reports exactly the unclean elections, and reads each new message once, also after rebalances |
+//! | void | soon after a log has lost its end, a topic was replaced, or a seek back with automatic commits, no stored offset passes an unread message |
+//! | start | after a successful commit of the application, each partition of its member has an offset |
 //! | tie | while one of two old brokers misses the controller, a member with ZooKeeper reads each message once, and a job reads all |
 //! | lag | 15 seconds after a write, a service knows the lag of each partition whose leader responds, also if it hangs or pauses; its shutdown waits for no lookup |
 //! | scan | a `TopicScan` outlasts short outages, delivers its window once and in order, and fails only for expired messages of that window |
@@ -82,6 +84,7 @@
 //! - `servers`, `requests`: the changes of topics and brokers, and the faults of single requests
 //! - `old_logs`: the search for the rule `time`, which has its own histories
 //! - `elections`: the same for the rule `epoch`
+//! - `rewinds`: the same for the rules `void` and `start`
 //! - `ties`: the same for the rule `tie`
 //! - `lags`: the same for the rule `lag`
 //! - `scans`: the same for the rule `scan`
@@ -100,6 +103,7 @@ mod layout;
 mod load;
 mod old_logs;
 mod requests;
+mod rewinds;
 mod rules;
 mod scans;
 mod search;
