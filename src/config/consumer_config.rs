@@ -155,6 +155,7 @@ impl ConsumerConfig {
     /// Returns the keys that are unknown or ignored, sorted, except keys that begin with `external`.
     ///
     /// [`build`](ConsumerConfigBuilder::build) logs a warning for each, unless it only tunes Java's consumer.
+    /// An unknown key of a file that has no value can be a part of a password, so it appears as `in line 7 of FILE`.
     pub fn unrecognised_keys(&self) -> &[String] {
         &self.unrecognised_keys
     }

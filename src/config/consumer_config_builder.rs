@@ -16,6 +16,7 @@ use crate::config::java_keys::{JavaKey, PRODUCER_KEYS, RenamedKey};
 use crate::config::key_table::trimmed;
 use crate::config::keys::{KEYS, Values};
 use crate::config::pipe_cache::PipeCache;
+use crate::config::property_file::Property;
 use crate::config::providers::ConfigProviders;
 use crate::config::value::invalid;
 use crate::config::{java_keys, limits, nearest_key, property_file, reset_duration, unknown_keys};
@@ -40,6 +41,10 @@ const BROKER_LIST: &str = "metadata.broker.list";
 #[derive(Clone, Default)]
 pub struct ConsumerConfigBuilder {
     properties: BTreeMap<String, String>,
+    /// The file and line of each unknown key without a value, which we show instead of the key.
+    ///
+    /// If an editor wraps a long line, the password at its end becomes such a key.
+    hidden_keys: BTreeMap<String, String>,
     token_callback: Option<TokenCallback>,
     pipes: PipeCache,
 }
@@ -55,9 +60,9 @@ impl ConsumerConfigBuilder {
     /// # Errors
     ///
     /// [`Error::PropertyFile`] if the file cannot be read or parsed, or contains data such as CSV.
-    pub fn load(self, path: impl AsRef<Path>) -> Result<Self, Error> {
+    pub fn load(mut self, path: impl AsRef<Path>) -> Result<Self, Error> {
         let properties = property_file::read(path.as_ref(), &PipeCache::default())?;
-        if property_file::is_data(&properties) && !properties.iter().any(|(key, _)| is_known(key)) {
+        if property_file::is_data(&properties) && !properties.iter().any(|it| is_known(&it.key)) {
             return Err(Error::PropertyFile {
                 path: path.as_ref().to_owned(),
                 line: None,
@@ -66,7 +71,14 @@ impl ConsumerConfigBuilder {
                         .into(),
             });
         }
-        Ok(self.properties(properties))
+        for Property { line, key, value } in properties {
+            if may_be_secret(&key, &value) {
+                let place = format!("in line {line} of {}", path.as_ref().display());
+                self.hidden_keys.insert(key.clone(), place);
+            }
+            self.properties.insert(key, value);
+        }
+        Ok(self)
     }
 
     /// Sets a property to a value as in a property file.
@@ -114,6 +126,8 @@ impl ConsumerConfigBuilder {
         )?;
         self.log();
         self.log_ignored(&unrecognised_keys);
+        let shown_keys = unrecognised_keys.iter().map(|it| self.shown(it).to_owned());
+        let unrecognised_keys = Vec::from_iter(shown_keys);
         let config = ConsumerConfig {
             security,
             values,
@@ -296,6 +310,11 @@ impl ConsumerConfigBuilder {
         }
     }
 
+    /// Returns `key`, or its place in a file if the key can be a secret.
+    fn shown<'a>(&'a self, key: &'a str) -> &'a str {
+        self.hidden_keys.get(key).map_or(key, String::as_str)
+    }
+
     fn log_ignored(&self, keys: &[String]) {
         let keys = keys.iter().map(String::as_str);
         let (producer, others): (Vec<_>, Vec<_>) = keys.partition(|it| PRODUCER_KEYS.contains(it));
@@ -324,6 +343,13 @@ impl ConsumerConfigBuilder {
                 None if key == BROKER_LIST => {
                     log::warn!(
                         "property {key} is ignored beside bootstrap.servers or zookeeper.connect"
+                    );
+                }
+                None if self.hidden_keys.contains_key(key) => {
+                    let place = self.shown(key);
+                    log::warn!(
+                        "the property {place} is unknown, has no value, and is ignored; \
+                         if it belongs to the previous line, join both lines"
                     );
                 }
                 None => {
@@ -355,12 +381,19 @@ fn with_java_name(mut error: Error, renamed: &[RenamedKey]) -> Error {
 /// Shows only the keys, because a value can be a secret.
 impl fmt::Debug for ConsumerConfigBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.properties.keys()).finish()
+        let keys = self.properties.keys().map(|it| self.shown(it));
+        f.debug_set().entries(keys).finish()
     }
 }
 
 fn is_known(key: &str) -> bool {
     KEYS.iter().any(|(known, _)| *known == key) || security_keys::is_known(key)
+}
+
+/// Returns whether a line of a file is only a word that no client knows. Base64 can end with several `=`.
+fn may_be_secret(key: &str, value: &str) -> bool {
+    let is_foreign = JavaKey::named(key).is_some() || PRODUCER_KEYS.contains(&key);
+    trimmed(value).chars().all(|it| it == '=') && !is_known(key) && !is_foreign
 }
 
 /// Returns the unknown keys. Fails if ignoring one could make a connection less secure.

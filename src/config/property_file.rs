@@ -19,8 +19,17 @@ const LARGEST_FILE: u64 = 1 << 20;
 /// The most lines of a file whose keys have no dots. A longer one is a text or a table.
 const MAX_PLAIN_WORDS: usize = 100;
 
+/// One entry of a file.
+#[derive(Debug)]
+pub(super) struct Property {
+    /// The number of its first line, from 1.
+    pub(super) line: usize,
+    pub(super) key: String,
+    pub(super) value: String,
+}
+
 /// Returns the properties of a file in the order of their lines. A key may be repeated.
-pub(super) fn read(path: &Path, pipes: &PipeCache) -> Result<Vec<(String, String)>, Error> {
+pub(super) fn read(path: &Path, pipes: &PipeCache) -> Result<Vec<Property>, Error> {
     let failed = |line, reason| Error::PropertyFile {
         path: path.to_owned(),
         line,
@@ -36,7 +45,7 @@ pub(super) fn read(path: &Path, pipes: &PipeCache) -> Result<Vec<(String, String
     // A variable keeps the secret in another place.
     if properties
         .iter()
-        .any(|(key, value)| crate::security::keys::is_secret(key) && !value.contains("${"))
+        .any(|it| crate::security::keys::is_secret(&it.key) && !it.value.contains("${"))
         && let Some(warning) = mode_warning(path)
     {
         log::warn!("{warning}");
@@ -45,13 +54,13 @@ pub(super) fn read(path: &Path, pipes: &PipeCache) -> Result<Vec<(String, String
 }
 
 /// Returns whether most keys are no names, as in a table or a log.
-pub(super) fn is_data(properties: &[(String, String)]) -> bool {
+pub(super) fn is_data(properties: &[Property]) -> bool {
     let is_name = |key: &str| {
         key.starts_with(char::is_alphabetic)
             && !key.contains([',', ';', '|', '"', '@'])
             && (properties.len() <= MAX_PLAIN_WORDS || key.contains('.'))
     };
-    let names = properties.iter().filter(|(key, _)| is_name(key));
+    let names = properties.iter().filter(|it| is_name(&it.key));
     2 * names.count() < properties.len()
 }
 
@@ -89,10 +98,13 @@ fn check_size(bytes: &[u8]) -> Result<(), String> {
 }
 
 /// Fails with the line number, from 1, where the malformed property begins.
-fn parse(text: &str) -> Result<Vec<(String, String)>, (usize, String)> {
+fn parse(text: &str) -> Result<Vec<Property>, (usize, String)> {
     logical_lines(text)
         .into_iter()
-        .map(|(number, line)| split(&line).map_err(|reason| (number, reason)))
+        .map(|(line, text)| match split(&text) {
+            Ok((key, value)) => Ok(Property { line, key, value }),
+            Err(reason) => Err((line, reason)),
+        })
         .collect()
 }
 
@@ -204,7 +216,7 @@ pub(super) mod tests {
 
     #[test]
     fn invisible_spaces_are_no_part_of_a_key() {
-        let parsed = parse("\u{a0} a\u{200b}=\u{a0}b\n\u{a0}# c").unwrap();
+        let parsed = pairs("\u{a0} a\u{200b}=\u{a0}b\n\u{a0}# c");
         assert_eq!(parsed, [("a".into(), "\u{a0}b".into())]);
     }
     use crate::tests::mutated_bytes::Sample;
@@ -222,7 +234,8 @@ pub(super) mod tests {
     }
 
     fn pairs(text: &str) -> Vec<(String, String)> {
-        parse(&decode_text(text.as_bytes())).unwrap()
+        let properties = parse(&decode_text(text.as_bytes())).unwrap();
+        Vec::from_iter(properties.into_iter().map(|it| (it.key, it.value)))
     }
 
     fn pair(key: &str, value: &str) -> (String, String) {

@@ -139,8 +139,8 @@ impl ConfigProvider {
                     } => format!("line {line} is malformed"),
                     other => other.to_string(),
                 })?;
-                let found = properties.into_iter().rfind(|(name, _)| name == key);
-                Ok(found.ok_or("the file has no such key")?.1)
+                let found = properties.into_iter().rfind(|it| it.key == key);
+                Ok(found.ok_or("the file has no such key")?.value)
             }
             VariableSource::Directory => {
                 if Path::new(key).file_name().is_none_or(|name| name != key) {

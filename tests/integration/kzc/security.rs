@@ -211,3 +211,28 @@ fn run(file: &NamedTempFile, words: &[&str], input: &str) -> (i32, String, Strin
         input,
     )
 }
+
+#[test]
+fn a_wrapped_password_is_reported_only_by_its_line() {
+    let cluster = crate::kit::quick_cluster()
+        .topic("t", 1, 1)
+        .start()
+        .unwrap();
+    let file = NamedTempFile::new().unwrap();
+    let address = cluster.connect_string();
+    for rest in ["hunter2", "hunter2=", "hunter2=="] {
+        let text = format!("zookeeper.connect={address}\nfetch.mim.bytes=1\n\n{rest}\n");
+        fs::write(&file, text).unwrap();
+        let (status, _, mut output) = run(&file, &["topics", "-vv"], "");
+        assert_eq!(status, 0, "{output}");
+        let place = format!("in line 4 of {} is unknown", file.path().display());
+        assert!(output.contains(&place), "{output}");
+        assert!(output.contains("fetch.mim.bytes is unknown"), "{output}");
+
+        let builder = ConsumerConfig::builder().group_id("g").load(&file).unwrap();
+        let config = builder.clone().build().unwrap();
+        assert_eq!(config.unrecognised_keys().len(), 2);
+        output += &format!("{builder:?} {config:?}");
+        assert!(!output.contains("hunter2"), "{output}");
+    }
+}
