@@ -14,9 +14,12 @@ pub(super) struct Access {
 }
 
 impl Access {
-    /// Returns the ACL of a new node. As in Kafka 0.10.2, only owners and offsets are protected.
+    /// Returns the ACL of a new node. `/consumers` stays open, because groups with other identities share it.
+    ///
+    /// Unlike Kafka 0.10.2: we protect the whole group, not only its owners and offsets. Otherwise any client could
+    /// register a member that takes partitions and never reads them.
     pub(super) fn acl(&self, path: &str) -> Vec<Acl> {
-        if self.sets_acl && matches!(path.split('/').nth(3), Some("owners" | "offsets")) {
+        if self.sets_acl && path.starts_with("/consumers/") {
             vec![
                 Acl::new(Permission::ALL, AuthId::authed()),
                 Acl::new(Permission::READ, AuthId::anyone()),

@@ -174,7 +174,7 @@ fn another_identity_does_not_hide_an_ignored_login() {
 }
 
 #[test]
-fn an_identity_protects_only_owners_and_offsets() {
+fn an_identity_protects_all_nodes_of_its_group() {
     for (properties, protects) in [
         (&[][..], false),
         (&[PASSWORD], true),
@@ -188,11 +188,14 @@ fn an_identity_protects_only_owners_and_offsets() {
         assert_resumes(&events);
         let shell = ZooKeeperShell::connect(&servers.zookeeper.connect_string());
         let is_protected = |path: &str| shell.acl(path).unwrap() != ["world:anyone:31"];
-        for (folder, expected) in [("owners", protects), ("offsets", protects), ("ids", false)] {
+        for folder in ["owners", "offsets", "ids"] {
             let path = format!("/consumers/g/{folder}/a");
             client.create_with_parents(&path, b"", Persistent).unwrap();
-            assert_eq!(is_protected(&path), expected, "{path}");
+            for path in [&path, &format!("/consumers/g/{folder}"), "/consumers/g"] {
+                assert_eq!(is_protected(path), protects, "{path}");
+            }
         }
+        assert!(!is_protected("/consumers"));
         assert!(
             !is_protected("/"),
             "the check of the login has changed the root"

@@ -132,8 +132,8 @@ fn check_operator_commands() {
             .get("zookeeper.connect")
             .map(ZooKeeperShell::connect)
         {
-            for node in ["offsets", "offsets/t", "offsets/t/0"] {
-                let acl = zookeeper.acl(&format!("/consumers/g/{node}")).unwrap();
+            for node in ["g", "g/offsets", "g/offsets/t", "g/offsets/t/0"] {
+                let acl = zookeeper.acl(&format!("/consumers/{node}")).unwrap();
                 assert_eq!(acl, ["auth::31", "world:anyone:1"], "{node}");
             }
         }

@@ -267,13 +267,10 @@ fn start(version: ZooKeeperVersion, lines: &str) -> ZooKeeper {
 }
 
 pub(super) fn assert_acls(shell: &ZooKeeperShell, member: &str, identity: &str) {
-    for path in [
-        "/consumers",
-        "/consumers/g",
-        "/consumers/g/ids",
-        &id_path(member),
-    ] {
-        assert_eq!(shell.acl(path).unwrap(), ["world:anyone:31"], "{path}");
+    assert_eq!(shell.acl("/consumers").unwrap(), ["world:anyone:31"]);
+    for path in ["/consumers/g", "/consumers/g/ids", &id_path(member)] {
+        let acl = shell.acl(path).unwrap();
+        assert_eq!(acl, [&format!("{identity}:31"), "world:anyone:1"], "{path}");
     }
     for folder in ["owners", "offsets"] {
         for below in ["", "/orders", "/orders/0"] {
