@@ -65,7 +65,7 @@ pub struct MessageBatch<'a> {
     /// Bytes in the largest queue.
     largest: usize,
     bytes: usize,
-    pub has_keys: bool,
+    has_keys: bool,
     pub(super) has_timestamps: bool,
 }
 

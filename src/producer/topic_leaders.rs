@@ -1,6 +1,7 @@
 //! Sends messages to the leaders of one topic.
 
 use std::collections::{BTreeMap, HashMap};
+use std::slice;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -131,8 +132,21 @@ impl TopicLeaders {
     }
 
     /// Returns the message format of the oldest leader. `None` before the first response to [`send`](Self::send).
-    pub fn message_format(&self) -> Option<MessageFormat> {
+    pub(super) fn message_format(&self) -> Option<MessageFormat> {
         self.format
+    }
+
+    /// Requests the message format of the first broker that responds.
+    pub fn request_message_format(&self) -> Result<MessageFormat, Error> {
+        // Any broker will do, so that a dead leader does not fail a run that could wait for the election.
+        let mut result = Err(Error::partial_metadata(slice::from_ref(&self.topic)));
+        for broker in self.cluster.topic_metadata(&self.topic)?.brokers {
+            result = self.cluster.connection(broker.address).message_format();
+            if result.is_ok() {
+                break;
+            }
+        }
+        result
     }
 
     /// Returns how long a quota would delay [`send`](Self::send). `None` if it would not.

@@ -44,7 +44,8 @@ fn dev_cluster_returns_lines_of_every_codec() {
             let by_broker = ["--broker", brokers.as_str()];
             let by_zookeeper = ["--zookeeper", zookeeper.as_str()];
             for (to, line) in [(by_broker, "b"), (by_zookeeper, "c")] {
-                let more = ["--key-separator", ":", "--compression", codec];
+                let keys = ["--key-separator", ":", "--partitioner", "hash-code"];
+                let more = [&keys[..], &["--compression", codec]].concat();
                 let input = format!("{line}:{codec}-1\n{line}:{codec}-2");
                 let (status, stderr) = produce(to, "orders", &more, &input);
                 assert_eq!(status, 0, "{stderr}");

@@ -8,6 +8,7 @@ mod arguments;
 mod connecting;
 mod console_tools;
 mod consume;
+mod default_partitioner;
 mod defaults;
 mod dev_cluster;
 #[cfg(target_os = "linux")]

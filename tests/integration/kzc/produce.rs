@@ -37,20 +37,14 @@ fn options_select_the_partition_of_a_key() {
     let cluster = cluster_of(BrokerVersion::V0_10_2, 7);
     let to = ["--broker", &broker(&cluster)];
     for (more, value) in [
-        (&[][..], "default"),
-        (&["--partitioner", "hash-code"], "hash-code"),
+        (&["--partitioner", "hash-code"][..], "hash-code"),
         (&["--partitioner", "murmur2"], "murmur2"),
         (&["--partitioner", "crc32"], "crc32"),
         (&["--partition", "6"], "fixed"),
     ] {
         let more = [more, &["--key-separator", ":"]].concat();
         let (status, stderr) = produce(to, "orders", &more, &format!("foobar:{value}"));
-        let warnings = stderr.matches("--partitioner murmur2").count();
-        assert_eq!(
-            (status, warnings),
-            (0, usize::from(value == "default")),
-            "{stderr}"
-        );
+        assert_eq!(status, 0, "{stderr}");
     }
     let all = [
         "--from-beginning",
@@ -58,13 +52,7 @@ fn options_select_the_partition_of_a_key() {
         "--print",
         "value,partition",
     ];
-    let expected = [
-        "crc32\t6",
-        "default\t2",
-        "fixed\t6",
-        "hash-code\t2",
-        "murmur2\t0",
-    ];
+    let expected = ["crc32\t6", "fixed\t6", "hash-code\t2", "murmur2\t0"];
     assert_eq!(consume(&cluster, &all).0, expected);
     let (status, stderr) = produce(to, "orders", &["--partition", "7"], "x");
     assert!(

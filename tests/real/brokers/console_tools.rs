@@ -133,11 +133,7 @@ mod on_4_4_0 {
             "parse.key=true parse.headers=true key.separator== null.marker=- ignore.error=true";
         let reader = format!("{server} --compression-codec zstd {}", properties(reader));
         tool(PRODUCER, &format!("{reader} --topic java"), &input);
-        kzc(
-            "produce",
-            &format!("{reader} --topic kzc --partitioner murmur2"),
-            &input,
-        );
+        kzc("produce", &format!("{reader} --topic kzc"), &input);
         // Timestamps differ, and messages without a key can be in any partition.
         let stored = |topic: &str| {
             let read = format!("{server} --topic {topic} --offset -99 --exit-at-end --print");

@@ -175,6 +175,7 @@ fn produce(brokers: &str, codec: &str, header: &[&str]) -> (bool, String) {
     let output = kzc_command()
         .args(["produce", "--broker", brokers, "--topic", TOPIC])
         .args(["--key-separator", ":", "--compression", codec])
+        .args(["--partitioner", "hash-code"])
         .args(header)
         .write_stdin(format!("key:{codec}\n"))
         .output()

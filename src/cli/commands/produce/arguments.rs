@@ -17,9 +17,9 @@ use crate::cli::options::value_parsers::within;
 pub(crate) const EXAMPLE: &str = "\
 Examples:
   echo 'hello' | kzc produce --broker localhost:9092 --topic orders
-  kzc produce --broker localhost:9092 --topic orders --key-separator : < lines
+  kzc produce --broker localhost:9092 --topic orders --key-separator : \\
+    --partitioner murmur2 < lines
   kzc produce --zookeeper localhost:2181 --topic orders    (type, then Ctrl-D)
-  kzc produce --broker localhost:9092 --topic copy --json < orders.json
   kzc archive data --print --topic orders |
     kzc produce --broker localhost:9092 --topic copy --json --keep-partitions
 
@@ -80,7 +80,11 @@ pub(crate) struct ProduceArguments {
     #[arg(long, requires = "json", conflicts_with_all = ["key_separator", "partition", "partitioner"], help_heading = headings::PARTITIONING)]
     pub(crate) keep_partitions: bool,
 
-    /// Hash that selects the partition of a key; by default hash-code
+    /// Hash that selects the partition of a key
+    ///
+    /// Choose the hash of the topic's other producers, or murmur2 for a new topic. From Kafka 0.10 on, --key-separator
+    /// and --json need a choice if the topic has several partitions, and parse.key=true means murmur2. With older
+    /// brokers, the default is hash-code.
     #[arg(long, value_name = "HASH", value_enum, help_heading = headings::PARTITIONING)]
     pub(crate) partitioner: Option<KeyHash>,
 
@@ -113,12 +117,20 @@ pub(crate) struct ProduceArguments {
 
     /// Java properties file of a consumer or producer
     ///
-    /// Its addresses and its keys for TLS and logins apply. Other options override the file.
+    /// Its addresses, its keys for TLS and logins, compression.type, partitioner.class and retries apply. Other options
+    /// override the file.
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
 
     #[command(flatten)]
     pub(crate) console: ConsoleProducerOptions,
+}
+
+impl ProduceArguments {
+    /// Returns whether no key selects a partition.
+    pub(super) fn has_fixed_partitions(&self) -> bool {
+        self.partition.is_some() || self.keep_partitions
+    }
 }
 
 /// Addresses of the cluster. Without an option, the file or `$ZOOKEEPER` applies.

@@ -117,6 +117,7 @@ impl ConsoleProducerOptions {
         Ok(LineFormat::Text(TextFormat {
             headers: headers.transpose()?,
             key_separator,
+            has_parse_key: is_on("parse.key"),
             null_marker: properties.get("null.marker").map(str::to_owned),
             ignores_errors: is_on("ignore.error"),
         }))

@@ -25,6 +25,8 @@ pub(super) struct TextFormat {
     pub(super) headers: Option<HeaderFormat>,
     /// Text between key and value. `None` if lines have no keys.
     pub(super) key_separator: Option<String>,
+    /// Whether Kafka's property `parse.key=true` requests the keys.
+    pub(super) has_parse_key: bool,
     /// Text of a field that is null.
     pub(super) null_marker: Option<String>,
     /// A field without its separator counts as missing.
@@ -163,7 +165,7 @@ mod tests {
             key_separator: Some("::".into()),
             null_marker: Some("-".into()),
             ignores_errors,
-            headers: None,
+            ..TextFormat::default()
         })
     }
 

@@ -1,12 +1,10 @@
 //! Sends batches of lines, and reports the progress and the failures in the words of the tool.
 
-use std::mem;
 use std::time::Duration;
 
 use kafka_zk_consumer::net::for_kzc::{
     BatchError, BatchSender, FailureKind, MessageBatch, SendObserver, TopicLeaders,
 };
-use kafka_zk_consumer::protocol::MessageFormat;
 
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
@@ -20,8 +18,6 @@ pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct LineSender<'a> {
     pub(super) batches: BatchSender,
-    /// Keys use the default partitioner, because no option selects one. Cleared by the warning about that.
-    pub(super) has_default_partitioner: bool,
     status: SendStatus<'a>,
 }
 
@@ -39,7 +35,6 @@ impl<'a> LineSender<'a> {
     ) -> Self {
         Self {
             batches: BatchSender::new(leaders, DELIVERY_TIMEOUT),
-            has_default_partitioner: false,
             status: SendStatus {
                 produced: 0,
                 progress,
@@ -55,13 +50,6 @@ impl<'a> LineSender<'a> {
 
     pub(super) fn send(&mut self, mut batch: MessageBatch<'_>) -> Result<(), ExitError> {
         let result = self.batches.send(&mut batch, &mut self.status);
-        let is_new_broker = self.batches.leaders().message_format() > Some(MessageFormat::V0);
-        if is_new_broker && batch.has_keys && mem::take(&mut self.has_default_partitioner) {
-            log::warn!(
-                "keys select their partitions as in Kafka 0.8; pass --partitioner murmur2 to match \
-                 Java's producer, crc32 to match librdkafka, or hash-code to keep this"
-            );
-        }
         let reason = match result {
             Ok(()) => return Ok(()),
             Err(BatchError::Encoding(error)) => {

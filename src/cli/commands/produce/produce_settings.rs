@@ -56,9 +56,7 @@ const IGNORED: &[&str] = &[
     "value.serializer",
 ];
 
-/// Keys that apply only through `--producer.config` and `--producer-property`.
-///
-/// A file of `--config` is shared with other programs, whose keys must not move messages or fail the run.
+/// Keys that `--property` does not set, because Kafka's tool passes that option only to its reader of lines.
 const PRODUCER_ONLY: &[&str] = &[
     "compression.codec",
     "compression.type",
@@ -121,13 +119,6 @@ fn properties(
         builder = builder
             .load(path)
             .map_err(|error| ExitError::usage(&error))?;
-    }
-    if arguments.config.is_some() {
-        for key in PRODUCER_ONLY {
-            if builder.remove(key).is_some() {
-                log::warn!("property {key} is ignored in --config; use --producer.config");
-            }
-        }
     }
     let (ignored, others): (Vec<_>, Vec<_>) = arguments
         .console
@@ -193,7 +184,7 @@ fn partitioner(
     arguments: &ProduceArguments,
 ) -> Result<Option<Partitioner>, ExitError> {
     let keys = ["partitioner.class", "partitioner.ignore.keys"];
-    if arguments.partitioner.is_some() || arguments.partition.is_some() {
+    if arguments.partitioner.is_some() || arguments.has_fixed_partitions() {
         remove(builder, &keys);
         return Ok(arguments.partitioner.map(KeyHash::partitioner));
     }
@@ -270,24 +261,28 @@ mod tests {
     }
 
     #[test]
-    fn config_and_property_ignore_the_keys_of_producers() {
-        let invalid = "retries=${R}\ncompression.type=producer\npartitioner.class=a.B\n\
-                       partitioner.ignore.keys=true\ntransactional.id=a";
-        for text in [FILE, invalid] {
-            let it = settings("--property retries=1 --config", text).unwrap();
-            assert_eq!((it.codec, it.partitioner, it.retries), (None, None, None));
+    fn property_ignores_the_keys_of_producers() {
+        let it = settings("--property retries=1 --config", "").unwrap();
+        assert_eq!(it.retries, None);
+    }
+
+    #[test]
+    fn each_file_applies_the_keys_of_producers() {
+        for option in ["--config", "--producer.config"] {
+            let it = settings(option, FILE).unwrap();
+            let expected = (Some(Codec::Gzip), Some(Partitioner::Murmur2), Some(0));
+            assert_eq!((it.codec, it.partitioner, it.retries), expected, "{option}");
+            let error = settings(option, "transactional.id=a").unwrap_err();
+            assert!(error.text().contains("transactional.id"), "{option}");
         }
     }
 
     #[test]
-    fn producer_config_applies_the_keys_of_producers() {
-        let it = settings("--producer.config", FILE).unwrap();
-        assert_eq!(
-            (it.partitioner, it.retries),
-            (Some(Partitioner::Murmur2), Some(0))
-        );
-        let error = settings("--producer.config", "transactional.id=a").unwrap_err();
-        assert!(error.text().contains("transactional.id"));
+    fn keep_partitions_ignores_the_keys_of_the_partitioner() {
+        let text = "partitioner.class=a.B\npartitioner.ignore.keys=true";
+        settings("--json --config", text).unwrap_err();
+        let it = settings("--json --keep-partitions --config", text).unwrap();
+        assert_eq!(it.partitioner, None);
     }
 
     #[test]

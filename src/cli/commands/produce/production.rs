@@ -8,11 +8,13 @@ use kafka_zk_consumer::net::Partitioner;
 use kafka_zk_consumer::net::for_kzc::{
     BACKOFF, BatchFormat, GRANT_WRITE, MessageBatch, TopicLeaders,
 };
+use kafka_zk_consumer::protocol::MessageFormat;
 use kafka_zk_consumer::quoting::shell_option;
 use kafka_zk_consumer::{ConsumerConfig, Error, ErrorCode};
 
 use crate::cli::commands::produce::arguments::ProduceArguments;
 use crate::cli::commands::produce::line_batch::LineBatch;
+use crate::cli::commands::produce::line_format::LineFormat;
 use crate::cli::commands::produce::line_sender::{CLIENT_ID, LineSender, with_options};
 use crate::cli::commands::produce::lines::LineReader;
 use crate::cli::commands::produce::produce_settings::ProduceSettings;
@@ -52,6 +54,10 @@ pub(crate) fn produce(arguments: &ProduceArguments, ending: &Ending) -> Result<(
     let format = arguments.console.format(key_separator, arguments.json)?;
     let leaders = find_leaders(&settings.config, &arguments.topic, ending)?;
     check_partition(arguments, &leaders.partitions())?;
+    let partitioner = match settings.partitioner {
+        Some(chosen) => chosen,
+        None => default_partitioner(arguments, &format, &leaders, ending)?,
+    };
     if io::stdin().is_terminal() {
         print_status("kzc: type one message per line; Ctrl-D ends the input");
     }
@@ -59,15 +65,13 @@ pub(crate) fn produce(arguments: &ProduceArguments, ending: &Ending) -> Result<(
     let progress = MessageProgress::new(!io::stdin().is_terminal(), None);
     let mut sender = LineSender::new(leaders, progress, ending);
     sender.batches.retries = settings.retries;
-    let has_fixed_partitions = arguments.partition.is_some() || arguments.keep_partitions;
-    sender.has_default_partitioner = settings.partitioner.is_none() && !has_fixed_partitions;
     let mut production = Production {
         lines: LineReader::new(read_ahead(ending.interruption())?, format),
         sender,
         format: BatchFormat {
             codec: settings.codec,
-            partitioner: settings.partitioner.unwrap_or(Partitioner::HashCode),
-            has_fixed_partitions,
+            partitioner,
+            has_fixed_partitions: arguments.has_fixed_partitions(),
             headers: &arguments.headers,
         },
         partition: arguments.partition,
@@ -207,6 +211,42 @@ fn check_partition(arguments: &ProduceArguments, partitions: &[i32]) -> Result<(
         )),
         _ => Ok(()),
     }
+}
+
+/// Returns the partitioner of a run that names none.
+///
+/// With another hash than the topic's other producers, a key loses its order, and a tombstone deletes nothing. Current
+/// producers differ in their hash, so we fail if only a guess is left.
+fn default_partitioner(
+    arguments: &ProduceArguments,
+    format: &LineFormat,
+    leaders: &TopicLeaders,
+    ending: &Ending,
+) -> Result<Partitioner, ExitError> {
+    let (has_keys, has_parse_key) = match format {
+        LineFormat::Text(text) => (text.key_separator.is_some(), text.has_parse_key),
+        LineFormat::Json => (true, false),
+    };
+    if !has_keys || arguments.has_fixed_partitions() {
+        // No message needs the hash.
+        return Ok(Partitioner::Murmur2);
+    }
+    if retry_refused(ending, || leaders.request_message_format())? == MessageFormat::V0 {
+        return Ok(Partitioner::HashCode);
+    }
+    if has_parse_key || leaders.partitions() == [0] {
+        return Ok(Partitioner::Murmur2);
+    }
+    Err(ExitError::Usage(format!(
+        "topic {} has several partitions, so keys need the hash of its other producers; pass --partitioner murmur2 \
+         for Java's producer, crc32 for librdkafka or hash-code for Kafka 0.8, or pass {}",
+        printable(&arguments.topic),
+        if arguments.json {
+            "--keep-partitions"
+        } else {
+            "--partition"
+        }
+    )))
 }
 
 /// Repeats `request` after a refused connection, because the broker can be about to start.

@@ -34,7 +34,7 @@ fn a_large_offset_reads_all_and_leaves_the_group_alone() {
     // One partition gets more than ten messages.
     let before = format!(
         "{STOPPED}; sed -i 's/--offset -10/{offset}/' recipe
-        seq -f key:%g 11 | kzc produce $CLUSTER --topic orders --key-separator :"
+        seq -f key:%g 11 | kzc produce $CLUSTER --topic orders --key-separator : --partitioner hash-code"
     );
     let added = "1 2 3 4 5 6 7 8 9 10 11";
     check(vec![
