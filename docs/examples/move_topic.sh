@@ -3,7 +3,7 @@
 #
 # If the groups have `isolation.level=read_committed`, add that to `OLD.properties`. If they use ZooKeeper on the new
 # cluster with `offsets.storage=kafka`, add that to `NEW.properties`. The script takes the offsets that `kzc groups
-# describe` shows, so check them if a group has changed its storage, or the topic was created again.
+# describe` shows, so check them if the topic was created again.
 set -euo pipefail
 
 fail() { echo "move_topic.sh: $*" >&2 && exit 1; }

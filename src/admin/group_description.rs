@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::admin::group_type::GroupType;
 use crate::admin::topic_selection::TopicSelection;
+use crate::admin::used_storage::UsedStorage;
 use crate::cluster::TopicPartition;
 use crate::error::Error;
 use crate::quoting::{encode_name, shell_group, shell_option};
@@ -80,6 +81,7 @@ pub struct GroupPartition {
     ///
     /// The topic was created again, or the offset was copied before it.
     pub is_outdated: bool,
+    pub(super) used_storage: UsedStorage,
 }
 
 impl GroupDescription {
@@ -111,7 +113,8 @@ impl GroupDescription {
     pub fn lag(&self) -> Option<i64> {
         let is_unknown = |(name, it): (&TopicPartition, &GroupPartition)| {
             let lacks_offset = it.offset().is_none() && self.kafka_failure.is_some();
-            (it.log_end.is_none() || lacks_offset) && !self.missing_partitions.contains(name)
+            (it.log_end.is_none() || lacks_offset || it.has_conflict())
+                && !self.missing_partitions.contains(name)
         };
         if self.active_partitions().any(is_unknown) {
             return None;
@@ -204,17 +207,8 @@ impl GroupDescription {
                 encode_name(id)
             ));
         }
-        let pairs = self
-            .partitions
-            .values()
-            .filter_map(|it| it.zookeeper_offset.zip(it.kafka_offset));
-        let count = pairs.filter(|(left, right)| left != right).count();
-        if count > 0 {
-            notes.push(format!(
-                "ZooKeeper and Kafka differ in {count} of the offsets; the larger one counts, \
-                 except for a member without dual commits"
-            ));
-        }
+        let mut partitions = self.partitions.iter();
+        notes.extend(partitions.find_map(|(name, it)| it.describe_conflict(name)));
         let topics: BTreeSet<&str> = self.partitions.keys().map(TopicPartition::topic).collect();
         for topic in topics.into_iter().filter(|it| !self.is_active(it)) {
             notes.push(format!(
@@ -270,14 +264,37 @@ impl GroupMember {
 }
 
 impl GroupPartition {
-    /// Returns the larger of both offsets, which a member with `dual.commit.enabled` uses too.
+    /// Returns the offset at which a member continues.
+    ///
+    /// If ZooKeeper and Kafka have different offsets, `offsets.storage` and `dual.commit.enabled` of the admin decide.
+    /// The result is then `None`, unless the admin has `offsets.storage`, or the `group.id` of this group.
     pub fn offset(&self) -> Option<i64> {
-        self.zookeeper_offset.max(self.kafka_offset)
+        match (self.zookeeper_offset, self.kafka_offset) {
+            (Some(left), Some(right)) if left != right => self.used_storage.choose(left, right),
+            (in_zookeeper, in_kafka) => in_zookeeper.or(in_kafka),
+        }
     }
 
     /// Returns the end of the log minus the offset, at least 0.
     pub fn lag(&self) -> Option<i64> {
         Some(self.log_end?.saturating_sub(self.offset()?).max(0))
+    }
+
+    /// Describes two offsets between which the settings do not decide. Only for `kzc`, which is a separate crate.
+    #[doc(hidden)]
+    pub fn describe_conflict(&self, name: &TopicPartition) -> Option<String> {
+        let (in_zookeeper, in_kafka) = self.zookeeper_offset.zip(self.kafka_offset)?;
+        self.offset().is_none().then(|| {
+            format!(
+                "the offset of {name} is unknown, because ZooKeeper has {in_zookeeper}, and Kafka has {in_kafka}; \
+                 use the members' property file, or set offsets.storage and dual.commit.enabled as they do"
+            )
+        })
+    }
+
+    /// Returns whether the storages have different offsets, and it is unknown which one the members use.
+    pub(super) fn has_conflict(&self) -> bool {
+        self.zookeeper_offset.is_some() && self.offset().is_none()
     }
 
     fn range_note(&self, name: &TopicPartition) -> Option<String> {

@@ -94,7 +94,8 @@ impl GroupMonitor {
             let fault = owner_fault(group, name, partition);
             history.unowned_since = fault.and(history.unowned_since.or(Some(now)));
             // An offset that returns after a failure of the coordinator must not count as progress.
-            if group.kafka_failure.is_none() || partition.offset() >= history.offset {
+            let is_hidden = group.kafka_failure.is_some() && partition.offset() < history.offset;
+            if !is_hidden && !partition.has_conflict() {
                 history.add(partition, now);
             }
             let (status, reason) = match history.unowned_since {
@@ -105,6 +106,7 @@ impl GroupMonitor {
                 Some(since) if now - since >= self.owner_grace => {
                     (PartitionStatus::Stop, fault.map(str::to_owned))
                 }
+                _ if partition.has_conflict() => (PartitionStatus::Unknown, None),
                 _ => history.progress(self.window, now),
             };
             let health = PartitionHealth {

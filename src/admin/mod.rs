@@ -32,6 +32,7 @@
 // - `group_logs`: adds the ends of logs to descriptions
 // - `cluster_leaders`: the leaders of a topic, for a producer
 // - `group_description`: members, owners, offsets and lag at one time
+// - `used_storage`: which of two stored offsets counts
 // - `group_type`: the protocol of a group
 // - `group_monitor`: status and rates, from a series of descriptions
 // - `reset_planner`, `offset_choice`, `reset_plan`: read the facts for a reset, choose its offsets, and write them
@@ -53,6 +54,7 @@ mod offset_choice;
 mod reset_plan;
 mod reset_planner;
 mod topic_selection;
+mod used_storage;
 mod zookeeper_groups;
 
 pub use brokers::PartitionLog;

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use crate::admin::brokers::Topology;
 use crate::admin::group_description::{GroupDescription, GroupPartition};
-use crate::admin::reset_plan::{OffsetChange, ResetTarget};
+use crate::admin::reset_plan::{OffsetChange, ResetTarget, invalid};
 use crate::cluster::TopicPartition;
-use crate::config::{ConsumerConfig, OffsetsStorage};
+use crate::config::OffsetsStorage;
 use crate::error::Error;
 
 /// A target, and the offsets to which it can refer.
@@ -22,7 +22,6 @@ pub(super) struct OffsetChoice<'a> {
     pub(super) former: &'a BTreeMap<TopicPartition, i64>,
     /// Whether the offsets in Kafka outlast the deletion of their topic, as znodes do.
     pub(super) brokers_keep_old_offsets: bool,
-    pub(super) config: &'a ConsumerConfig,
 }
 
 impl OffsetChoice<'_> {
@@ -37,21 +36,23 @@ impl OffsetChoice<'_> {
             let (start, end) = log.start.zip(log.end).ok_or_else(|| Error::NoLeader {
                 topic_partition: name.clone(),
             })?;
+            let stored = self.group.partitions.get(name);
+            if matches!(self.target, ResetTarget::Current | ResetTarget::Shift(_))
+                && let Some(conflict) = stored.and_then(|it| it.describe_conflict(name))
+            {
+                return Err(invalid(&conflict));
+            }
             let invalid_node = describe_invalid_node(self.group, self.target, name);
             let Some(wanted) = self.wanted_offset(name, start, end) else {
                 let reason = invalid_node.as_deref().unwrap_or("no offset is stored");
                 notes.push(format!("{name}: skipped, because {reason}"));
                 continue;
             };
-            let stored = self.group.partitions.get(name);
             if stored.is_some_and(|it| self.may_skip_recreated_topic(it, wanted)) {
                 notes.push(format!(
                     "{name}: the offset is older than its topic; if that was created again, \
                      this reset skips its first messages, so reset to the earliest offset instead"
                 ));
-            }
-            if let Some(note) = stored.and_then(|it| self.describe_unused(it)) {
-                notes.push(format!("{name}: {note}"));
             }
             let new = match self.target {
                 ResetTarget::Current => wanted,
@@ -89,21 +90,6 @@ impl OffsetChoice<'_> {
             ResetTarget::Stored(OffsetsStorage::Kafka) => stored?.kafka_offset,
             ResetTarget::Offsets(offsets) => offsets.get(partition).copied(),
         }
-    }
-
-    /// Returns a note if the target refers to the larger offset, and the configuration does not use its storage.
-    fn describe_unused(&self, stored: &GroupPartition) -> Option<String> {
-        let storage = self.config.chosen_offsets_storage()?;
-        let used = match storage {
-            OffsetsStorage::Kafka if self.config.dual_commit_enabled() => return None,
-            OffsetsStorage::Kafka => stored.kafka_offset?,
-            OffsetsStorage::ZooKeeper => stored.zookeeper_offset?,
-        };
-        let larger = stored.offset()?;
-        let is_relative = matches!(self.target, ResetTarget::Current | ResetTarget::Shift(_));
-        (is_relative && larger > used).then(|| {
-            format!("starting from offset {larger} in the unused storage; {storage} has {used}")
-        })
     }
 
     /// Returns whether `wanted` may derive from an offset of an earlier topic with the same name.

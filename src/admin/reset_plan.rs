@@ -63,7 +63,7 @@ pub struct ResetPlan {
 /// The offsets of a partition before and after a reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OffsetChange {
-    /// The stored offset. `None` if there is none.
+    /// The stored [offset](crate::admin::GroupPartition::offset). `None` if there is none, or it is unknown.
     pub current: Option<i64>,
     /// The offset to store.
     pub new: i64,

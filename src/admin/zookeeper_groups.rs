@@ -11,7 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::admin::brokers::Brokers;
-use crate::admin::group_description::{GroupDescription, GroupMember};
+use crate::admin::group_description::{GroupDescription, GroupMember, GroupPartition};
+use crate::admin::used_storage::UsedStorage;
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
 use crate::config::ConsumerConfig;
 use crate::coordination::{
@@ -20,6 +21,7 @@ use crate::coordination::{
 use crate::error::Error;
 use crate::quoting::encode_name;
 use crate::sync;
+use crate::thread::Stopper;
 use crate::topics::{Sightings, partitions_of};
 use crate::zk::{ZkClient, ZkConfig, Znode};
 
@@ -27,6 +29,12 @@ const ROOT: &str = "/consumers";
 
 /// Longest time to match the filter of one member against all topics.
 const FILTER_LIMIT: Duration = Duration::from_secs(5);
+
+/// Longest wait for the second write of a dual commit.
+const DUAL_COMMIT_WAIT: Duration = Duration::from_secs(1);
+
+/// The pause between two reads during that wait.
+const DUAL_COMMIT_STEP: Duration = Duration::from_millis(100);
 
 /// The groups below `/consumers`.
 pub(super) struct ZooKeeperGroups {
@@ -105,8 +113,44 @@ impl ZooKeeperGroups {
             let result = add_kafka_offsets(&mut group, &partitions, brokers);
             group.kafka_failure = result.err().map(|error| error.chain());
         }
+        let used_storage = UsedStorage::of(name, &brokers.config);
+        for partition in group.partitions.values_mut() {
+            partition.used_storage = used_storage;
+        }
         mark_outdated(&mut group, offsets, &topic_states);
+        if !group.members.is_empty() {
+            self.await_dual_commits(&mut group)?;
+        }
         Ok(group)
+    }
+
+    /// Resolves the conflicts that exist only because a member commits during our reads.
+    ///
+    /// A member with dual commits writes to Kafka first, so we can see 10 in ZooKeeper, and 12 in Kafka. A busy member
+    /// would differ in each further pair of reads too. So we read only the znode again, until it has reached the 12.
+    fn await_dual_commits(&self, group: &mut GroupDescription) -> Result<(), Error> {
+        let registry = self.registry(&group.name)?.offsets;
+        let deadline = sync::now() + DUAL_COMMIT_WAIT;
+        let mut open = Vec::from_iter(group.partitions.iter_mut());
+        loop {
+            open.retain(|(_, it)| it.has_conflict());
+            if open.is_empty() || sync::now() >= deadline {
+                return Ok(());
+            }
+            Stopper::new().signal().wait(DUAL_COMMIT_STEP);
+            let paths = Vec::from_iter(open.iter().map(|(name, _)| registry.path_of(name)));
+            for ((_, partition), node) in open.iter_mut().zip(self.zk.get_all(&paths)) {
+                if let Some(node) = node?
+                    && let Ok(Some(offset)) = parse_offset(&node.data)
+                    && has_reached_kafka(partition, offset)
+                {
+                    partition.zookeeper_offset = Some(offset);
+                    partition.last_commit = Some(node.modified_at);
+                    partition.used_storage = UsedStorage::ZooKeeper;
+                    partition.is_outdated = false;
+                }
+            }
+        }
     }
 
     /// Returns a description without partitions. Invalid registrations are added to its `problems`.
@@ -233,6 +277,12 @@ fn add_zookeeper_offsets(group: &mut GroupDescription, nodes: &[(TopicPartition,
     }
 }
 
+/// Returns whether the znode of `partition` has reached or passed its offset in Kafka on its way to `new`.
+fn has_reached_kafka(partition: &GroupPartition, new: i64) -> bool {
+    let offsets = partition.zookeeper_offset.zip(partition.kafka_offset);
+    offsets.is_some_and(|(old, in_kafka)| (old.min(new)..=old.max(new)).contains(&in_kafka))
+}
+
 /// Marks the offsets that are older than their topic, as after the topic was deleted and created again.
 fn mark_outdated(group: &mut GroupDescription, offsets: PartitionNodes, topics: &Sightings) {
     for (name, node) in offsets.nodes {
@@ -245,10 +295,11 @@ fn mark_outdated(group: &mut GroupDescription, offsets: PartitionNodes, topics: 
             group.gone_partitions.insert(name.clone());
         }
         let partition = group.partition(name);
-        // Offset 0 skips nothing in the new log, and a larger offset in Kafka overrides that in ZooKeeper.
-        let skips_messages = partition.zookeeper_offset.is_some_and(|offset| {
-            offset > 0 && partition.kafka_offset.is_none_or(|kafka| offset >= kafka)
-        });
+        // Offset 0 skips nothing in the new log. A larger offset in Kafka overrides the znode, unless the members
+        // ignore Kafka.
+        let is_overridden = partition.kafka_offset > partition.zookeeper_offset
+            && partition.used_storage != UsedStorage::ZooKeeper;
+        let skips_messages = partition.zookeeper_offset > Some(0) && !is_overridden;
         partition.is_outdated = skips_messages && topic.stamp().is_created_after(node.modified);
     }
 }

@@ -89,7 +89,7 @@ fn a_copy_takes_the_offsets_of_its_storage() {
         println!("{storage}");
         shell.put(&offset_path(GROUP, TOPIC, 0), "2").unwrap();
         shell.put(&offset_path(GROUP, TOPIC, 1), "7").unwrap();
-        let export = kzc.reports("export-offsets g --csv", 0, "differ in 2 of the offsets");
+        let export = kzc.groups("export-offsets g --csv --property offsets.storage=kafka");
         assert_eq!(export, "g,orders,0,4\ng,orders,1,7\n");
         let copy = format!("--from-storage {storage} --execute");
         kzc.groups(&format!("reset-offsets g --all-topics {copy}"));

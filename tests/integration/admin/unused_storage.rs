@@ -1,73 +1,106 @@
-//! A reset from the current offset of a group that has one in each storage, but uses only one.
+//! A group that has an offset in each storage, but may use only one.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
-use crate::kit::kafka_offsets::{cluster, in_kafka};
+use crate::kit::kafka_offsets::{cluster, dual, in_kafka};
 use crate::kit::*;
 
-const KAFKA: &str = "--property offsets.storage=kafka";
+const DUAL: &str = "--property offsets.storage=kafka";
 const ONLY_KAFKA: &str = "--property offsets.storage=kafka --property dual.commit.enabled=false";
 const ZOOKEEPER: &str = "--property offsets.storage=zookeeper";
 const IGNORED_DUAL: &str =
     "--property offsets.storage=zookeeper --property dual.commit.enabled=true";
-const NOT_DUAL: &str = "--property dual.commit.enabled=false";
+const CURE: &str = "set offsets.storage";
 
 #[test]
-fn a_reset_notes_a_larger_offset_in_the_unused_storage() {
-    for (storage, properties, in_kafka, in_zookeeper) in [
-        ("kafka", ONLY_KAFKA, 20, 90),
-        ("zookeeper", ZOOKEEPER, 90, 20),
-        ("zookeeper", IGNORED_DUAL, 90, 20),
-    ] {
-        let cluster = with_offsets(Some(in_kafka), in_zookeeper);
-        let note =
-            format!("g: orders/0: starting from offset 90 in the unused storage; {storage} has 20");
-        for (target, expected) in [("--to-current", "90"), ("--shift-by -5 --execute", "85")] {
-            println!("{storage} {target}");
-            let (offset, notes) = reset(&cluster, &format!("{target} {properties}"));
-            assert_eq!((&*offset, notes), (expected, vec![note.clone()]));
-        }
-    }
-}
-
-#[test]
-fn a_reset_has_no_note_unless_that_offset_is_unused() {
-    for (label, properties, in_kafka, in_zookeeper) in [
-        ("dual commits", KAFKA, Some(20), 90),
-        ("no explicit storage", "", Some(90), 20),
-        ("only the other key", NOT_DUAL, Some(90), 20),
-        ("the znode is behind", ONLY_KAFKA, Some(90), 20),
-        ("Kafka is behind", ZOOKEEPER, Some(20), 90),
-        ("equal offsets", ONLY_KAFKA, Some(90), 90),
-        ("only a znode", ONLY_KAFKA, None, 90),
+fn each_command_uses_the_offset_of_a_member() {
+    for (label, properties, in_kafka, in_zookeeper, used) in [
+        ("only Kafka", ONLY_KAFKA, Some(20), 90, 20),
+        ("only ZooKeeper", ZOOKEEPER, Some(90), 20, 20),
+        ("dual commits need Kafka", IGNORED_DUAL, Some(90), 20, 20),
+        ("the group", "--property group.id=g", Some(90), 20, 20),
+        ("dual commits", DUAL, Some(20), 90, 90),
+        ("equal offsets", "", Some(20), 20, 20),
+        ("only a znode", "", None, 20, 20),
     ] {
         println!("{label}");
         let cluster = with_offsets(in_kafka, in_zookeeper);
-        let (offset, notes) = reset(&cluster, &format!("--shift-by -5 {properties}"));
-        assert_eq!((&*offset, notes), ("85", vec![]));
+        let kzc = Operator::of(&cluster);
+        let run = |words: &str| kzc.run(&format!("groups {words} g {properties}"), "", 0);
+        let (table, notes) = run("describe");
+        assert_eq!(columns(&table, &[3, 5]), [format!("{used} {}", 100 - used)]);
+        assert_eq!(notes, "");
+        assert_eq!(
+            run("export-offsets --csv").0,
+            format!("g,orders,0,{used}\n")
+        );
+        run("reset-offsets --all-topics --shift-by -5 --execute");
+        assert_eq!(kzc.offsets("g"), [(used - 5).to_string()]);
     }
 }
 
 #[test]
-fn the_note_needs_no_request() {
+fn different_offsets_are_unknown_without_the_settings() {
     let cluster = with_offsets(Some(90), 20);
-    let lookups = ["", ZOOKEEPER].map(|properties| {
-        cluster.take_requests();
-        reset(&cluster, &format!("--shift-by -5 {properties}"));
-        requests(&cluster, Api::ListOffsets)
-    });
-    assert_eq!(lookups[0], lookups[1]);
+    let kzc = Operator::of(&cluster);
+    kzc.import("h", "orders,0,7");
+    for other in ["", "--property group.id=h"] {
+        let table = kzc.reports(&format!("describe g {other}"), 0, CURE);
+        assert_eq!(columns(&table, &[3, 5]), ["- -"]);
+    }
+    assert_eq!(columns(&kzc.groups("list"), &[0, 4]), ["g -", "h 93"]);
+    assert_eq!(kzc.reports("export-offsets g h", 1, CURE), "");
+    assert_eq!(
+        kzc.reports("export-offsets --csv", 1, CURE),
+        "h,orders,0,7\n"
+    );
+    for target in ["--shift-by -5", "--to-current"] {
+        let words = format!("reset-offsets g --all-topics {target} --execute");
+        kzc.reports(&words, 2, CURE);
+    }
+    assert_eq!(stored(&cluster, 0), Some(20));
+    kzc.groups("reset-offsets g --all-topics --to-offset 7 --execute");
+    assert_eq!(kzc.offsets("g"), ["7"]);
 }
 
 #[test]
-fn other_targets_and_other_partitions_get_no_note() {
-    let cluster = with_offsets(Some(20), 90);
-    let (offset, notes) = reset(&cluster, &format!("--to-offset 7 {ONLY_KAFKA}"));
-    assert_eq!((&*offset, notes), ("7", vec![]));
-    cluster.create_topic("bills", 1, 1).unwrap();
-    let words = format!("groups reset-offsets g --topic bills --to-current {ONLY_KAFKA}");
-    let (_, stderr) = Operator::of(&cluster).run(&words, "", 0);
-    assert!(!stderr.contains("orders"), "{stderr}");
+fn an_unused_offset_does_not_hide_a_hung_member() {
+    let cluster = with_offsets(Some(100), 20);
+    let connector = connect(steady_config(&cluster, "g").auto_commit_enable(false));
+    let _stream = only_stream(&connector, TOPIC);
+    let kzc = Operator::of(&cluster);
+    kzc.groups("check g --wait 60");
+    kzc.reports("check g --progress", 3, CURE);
+    let often = "--property auto.commit.interval.ms=1";
+    let words = format!("check g --progress {ZOOKEEPER} {often}");
+    assert!(kzc.reports(&words, 3, "unhealthy").contains("STALL"));
+}
+
+#[test]
+fn a_busy_member_with_dual_commits_needs_no_settings() {
+    let cluster = with_offsets(Some(0), 0);
+    let connector = connect(dual(&cluster));
+    let _stream = only_stream(&connector, TOPIC);
+    let is_done = AtomicBool::new(false);
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            for offset in (1..).take_while(|_| !is_done.load(Ordering::Relaxed)) {
+                connector.commit_offsets_for([(orders(0), offset)]).unwrap();
+            }
+        });
+        let exports = scope.spawn(|| {
+            for _ in 0..5 {
+                let export = Operator::of(&cluster).groups("export-offsets g --csv");
+                assert!(export.starts_with("g,orders,0,"), "{export}");
+            }
+        });
+        let result = exports.join();
+        is_done.store(true, Ordering::Relaxed);
+        result.unwrap();
+    });
 }
 
 /// Starts a cluster with 100 messages in `orders`, and these offsets of the group `g`.
@@ -86,15 +119,4 @@ fn with_offsets(kafka_offset: Option<i64>, zookeeper_offset: i64) -> EmbeddedClu
         }
     }
     cluster
-}
-
-/// Resets `orders`. Returns the new offset, and the notes on the group.
-fn reset(cluster: &EmbeddedCluster, options: &str) -> (String, Vec<String>) {
-    let words = format!("groups reset-offsets g --topic orders {options}");
-    let (table, stderr) = Operator::of(cluster).run(&words, "", 0);
-    let notes = stderr.lines().filter(|it| it.starts_with("g: "));
-    (
-        columns(&table, &[3]).concat(),
-        notes.map(String::from).collect(),
-    )
 }

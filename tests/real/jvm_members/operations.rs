@@ -12,6 +12,8 @@ use crate::kit::*;
 use crate::scenarios::operations::*;
 use crate::support::*;
 
+const DUAL: &str = "--property offsets.storage=kafka";
+
 mod on_0_8_2_2 {
     use super::*;
 
@@ -183,7 +185,7 @@ impl Comparison {
         ));
         assert_eq!(
             self.kzc
-                .groups(&format!("describe {group} --offset-checker")),
+                .groups(&format!("describe {group} --offset-checker {DUAL}")),
             theirs
         );
     }
@@ -291,7 +293,7 @@ impl Comparison {
     fn rewind_with_dual_commit(&self) {
         self.store_in_both("dual", 70, "40");
         self.kzc
-            .reports("describe dual", 0, "differ in 2 of the offsets");
+            .reports("describe dual", 0, "ZooKeeper has 40, and Kafka has 70");
         self.kzc
             .groups("reset-offsets dual --all-topics --to-offset 10 --execute");
         let mut jvm = self.jvm(
@@ -313,7 +315,7 @@ impl Comparison {
         self.write("shared", "group.id=shared\nauto.commit.interval.ms=100");
         let _jvm = self.java("tools.ConsoleConsumer --new-consumer --bootstrap-server $B --topic orders --consumer.config shared").start(self.folder.path());
         wait_until(LIMIT, "its commit", || {
-            self.kzc.offsets("shared") == ["80", "80"]
+            self.kzc.offsets(&format!("shared {DUAL}")) == ["80", "80"]
         });
         let table = self.kzc.reports(
             "reset-offsets shared --all-topics --to-earliest --execute",
@@ -341,7 +343,7 @@ impl Comparison {
                 ),
             );
             wait_until(LIMIT, "its commit", || {
-                self.kzc.offsets("moved") == vec![(from + 10).to_string(); 2]
+                self.kzc.offsets(&format!("moved {DUAL}")) == vec![(from + 10).to_string(); 2]
             });
             jvm.stop();
             assert_eq!(numbers(jvm.lines()), each(2, from, from + 10));

@@ -269,7 +269,8 @@ fn export(arguments: &GroupArguments, csv: bool) -> Result<(), ExitError> {
 
 fn print_offsets(groups: &[GroupDescription], csv: bool) -> Result<(), ExitError> {
     // An offset in ZooKeeper may be older than the unknown one in Kafka.
-    let known = groups.iter().filter(|it| it.kafka_failure.is_none());
+    let is_known = |it: &&GroupDescription| it.kafka_failure.is_none() && conflict(it).is_none();
+    let known = groups.iter().filter(is_known);
     let offsets = known.flat_map(|group| {
         let partitions = group.partitions.iter();
         partitions.filter_map(|(name, it)| Some((group.name.as_str(), name, it.offset()?)))
@@ -286,11 +287,18 @@ fn print_offsets(groups: &[GroupDescription], csv: bool) -> Result<(), ExitError
 fn incomplete_export_error(group: &GroupDescription) -> Option<ExitError> {
     let lacks_topics = group.group_type != GroupType::ZooKeeper && !group.denied_topics.is_empty();
     let denial = lacks_topics.then_some("the brokers deny access to some of its topics");
-    let reason = printable(group.kafka_failure.as_deref().or(denial)?);
+    let failure = group.kafka_failure.clone().or_else(|| conflict(group));
+    let reason = printable(failure.as_deref().or(denial)?);
     let name = encode_name(&group.name);
     Some(ExitError::Runtime(format!(
         "cannot export all offsets of {name}: {reason}"
     )))
+}
+
+/// Describes the first partition that has two offsets, between which the settings do not decide.
+fn conflict(group: &GroupDescription) -> Option<String> {
+    let mut partitions = group.partitions.iter();
+    partitions.find_map(|(name, it)| it.describe_conflict(name))
 }
 
 fn delete(
@@ -338,7 +346,8 @@ fn delete(
         let error = execute
             .then(|| admin.delete(&group.name, topic))
             .and_then(Result::err);
-        let offsets = group.partitions.values().filter_map(GroupPartition::offset);
+        let partitions = group.partitions.values();
+        let offsets = partitions.filter_map(|it| it.zookeeper_offset.or(it.kafka_offset));
         JsonObject::new()
             .with("group", group.name.as_str())
             .with("topic", topic)

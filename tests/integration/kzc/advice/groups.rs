@@ -55,16 +55,10 @@ const ROWS: &[Row] = &[
         setups: &[Setup::Kafka],
         cause: |scene| {
             set_znode(scene, "40");
-            scene.run("kzc groups export-offsets readers --config consumer.properties 2>&1")
+            scene.fail("kzc groups export-offsets readers --zookeeper $ZK")
         },
-        advice: "ZooKeeper and Kafka differ",
-        follow: |scene, _| {
-            let page = include_str!("../../../../docs/kzc.md");
-            scene.run(between(page, "stop it, and first run `", "`"));
-            scene.run(between(page, "in the same cluster:\n\n```bash", "```"));
-            assert_eq!(scene.read("job").len(), 30);
-            scene.read("job --group copy")
-        },
+        advice: "use the members' property file,",
+        follow: |scene, _| copy_and_read(scene),
         delivers: 10..40,
     },
     Row {
@@ -72,18 +66,10 @@ const ROWS: &[Row] = &[
         setups: &[Setup::ZooKeeper],
         cause: |scene| {
             scene.run(&format!("job {ONLY_IN_KAFKA}"));
-            scene.run("kzc groups export-offsets readers --config consumer.properties 2>&1")
+            scene.fail("kzc groups export-offsets readers --zookeeper $ZK")
         },
-        advice: "ZooKeeper and Kafka differ",
-        follow: |scene, _| {
-            let page = include_str!("../../../../docs/kzc.md");
-            let repair = between(page, "stop it, and first run `", "`");
-            let option = between(page, "do the same with `", "`");
-            scene.run(&repair.replace("--from-storage kafka", option));
-            scene.run(between(page, "in the same cluster:\n\n```bash", "```"));
-            assert_eq!(scene.read("job").len(), 30);
-            scene.read("job --group copy")
-        },
+        advice: "use the members' property file,",
+        follow: |scene, _| copy_and_read(scene),
         delivers: 10..40,
     },
     Row {
@@ -392,6 +378,14 @@ fn reset_and_read(scene: &Scene) -> Vec<i64> {
         "kzc groups reset-offsets --config consumer.properties --topic orders:0 --to-earliest --execute >plan
         job --fail-on-data-loss",
     )
+}
+
+/// Copies the offsets of `readers` as the manual shows, and reads in the copy.
+fn copy_and_read(scene: &Scene) -> Vec<i64> {
+    let page = include_str!("../../../../docs/kzc.md");
+    scene.run(between(page, "in the same cluster:\n\n```bash", "```"));
+    assert_eq!(scene.read("job").len(), 30);
+    scene.read("job --group copy")
 }
 
 fn set_znode(scene: &Scene, data: &str) {

@@ -7,15 +7,14 @@ use crate::kit::kafka_offsets::in_kafka;
 use crate::kit::*;
 
 #[test]
-fn a_start_in_the_unused_storage_passes_quiet() {
-    let warning = "warning: group g in orders/0: starting from offset 9 in the unused storage, \
-                   not from 2; -v lists any other such partitions of the topic\n";
+fn an_archive_starts_at_the_offset_of_a_member() {
     let only_kafka = ["offsets.storage=kafka", "dual.commit.enabled=false"];
-    for (label, properties, kafka_offset, zookeeper_offset, expected) in [
-        ("the znode is ahead", &only_kafka[..], 2, 9, warning),
-        ("the znode is behind", &only_kafka, 9, 2, ""),
-        ("dual commits", &["offsets.storage=kafka"], 2, 9, ""),
-        ("no explicit storage", &[], 9, 2, ""),
+    for (label, properties, kafka_offset, zookeeper_offset, start) in [
+        ("the znode is ahead", &only_kafka[..], 2, 9, Some(2)),
+        ("the znode is behind", &only_kafka, 9, 2, Some(9)),
+        ("dual commits", &["offsets.storage=kafka"], 2, 9, Some(9)),
+        ("the group", &["group.id=g"], 9, 2, Some(2)),
+        ("no settings", &[], 9, 2, None),
     ] {
         println!("{label}");
         let archive = Archive::new(V0_8_2, 1, 10);
@@ -30,7 +29,15 @@ fn a_start_in_the_unused_storage_passes_quiet() {
         let mut words = vec!["--from-group", "g", "--quiet"];
         words.extend(properties.iter().flat_map(|it| ["--property", it]));
         let (status, _, stderr) = archive.run(&words);
-        assert_eq!((status, &*stderr), (0, expected));
-        assert_eq!(archive.offsets(0), [9]);
+        match start {
+            Some(start) => {
+                assert_eq!((status, &*stderr), (0, ""));
+                assert_eq!(archive.offsets(0), Vec::from_iter(start..10));
+            }
+            None => assert!(
+                status == 1 && stderr.contains("offsets.storage"),
+                "{stderr}"
+            ),
+        }
     }
 }
