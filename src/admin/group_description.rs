@@ -25,7 +25,7 @@ pub struct GroupDescription {
     pub incompatible_members: Vec<String>,
     /// Whether members may run but are unknown, as in groups of Streams and share consumers.
     pub hides_members: bool,
-    /// The partitions of subscribed topics, and all others with an offset or owner.
+    /// All partitions of the topics with a subscriber, an offset or an owner.
     pub partitions: BTreeMap<TopicPartition, GroupPartition>,
     /// Why the offsets that Kafka may store for a group in ZooKeeper are missing.
     pub kafka_failure: Option<String>,
@@ -37,6 +37,8 @@ pub struct GroupDescription {
     pub(super) missing_topics: BTreeSet<String>,
     /// The partitions of the group that do not exist, also those of missing topics.
     pub(super) missing_partitions: BTreeSet<TopicPartition>,
+    /// The partitions that are known to exist, even if the brokers omit them while their cluster starts.
+    pub(super) existing_partitions: BTreeSet<TopicPartition>,
     /// The partitions that their topic has lost when it was created again.
     pub(super) gone_partitions: BTreeSet<TopicPartition>,
     /// The partitions whose offset nodes have other content, each with a description of it.
@@ -82,6 +84,8 @@ pub struct GroupPartition {
     /// The topic was created again, or the offset was copied before it.
     pub is_outdated: bool,
     pub(super) used_storage: UsedStorage,
+    /// Whether a member without a usable offset is known to read the whole log.
+    pub(super) resets_to_start: bool,
 }
 
 impl GroupDescription {
@@ -107,9 +111,9 @@ impl GroupDescription {
         })
     }
 
-    /// Returns the total lag of the active partitions. Omits those without an offset, and deleted ones.
+    /// Returns the total lag of the active partitions. Omits deleted ones, and with `largest` those without an offset.
     ///
-    /// `None` if no partition has a lag, or if a failure hides the end of a log or an offset.
+    /// `None` if no partition has a lag, or if the end of a log or an offset is unknown.
     pub fn lag(&self) -> Option<i64> {
         let is_unknown = |(name, it): (&TopicPartition, &GroupPartition)| {
             let lacks_offset = it.offset().is_none() && self.kafka_failure.is_some();
@@ -245,6 +249,16 @@ impl GroupDescription {
         self.partitions.entry(name).or_default()
     }
 
+    /// Lists each existing partition of the group's topics, because one without an owner or offset can have a backlog.
+    pub(super) fn add_unread_partitions(&mut self) {
+        let topics = self.topics();
+        for name in &self.existing_partitions {
+            if topics.contains(name.topic()) {
+                self.partitions.entry(name.clone()).or_default();
+            }
+        }
+    }
+
     fn is_active(&self, topic: &str) -> bool {
         self.members.is_empty() || self.members.iter().any(|it| it.may_read(topic))
     }
@@ -275,9 +289,21 @@ impl GroupPartition {
         }
     }
 
-    /// Returns the end of the log minus the offset, at least 0.
+    /// Returns the number of offsets from the group's position to the end of the log.
+    ///
+    /// If the offset is missing, after the end, or [outdated](Self::is_outdated), the position is the start of the log.
+    /// But if the admin has `auto.offset.reset=largest`, a missing offset has no lag, and one after the end has 0.
     pub fn lag(&self) -> Option<i64> {
-        Some(self.log_end?.saturating_sub(self.offset()?).max(0))
+        let end = self.log_end?;
+        let position = match self.offset() {
+            _ if self.has_conflict() => None,
+            // A member reads a recreated topic from its start, even with `largest`.
+            _ if self.uses_outdated_offset() => self.log_start,
+            Some(offset) if offset <= end => Some(offset),
+            _ if self.resets_to_start => self.log_start,
+            after_end_or_none => after_end_or_none,
+        };
+        Some(end.saturating_sub(position?).max(0))
     }
 
     /// Describes two offsets between which the settings do not decide. Only for `kzc`, which is a separate crate.
@@ -297,9 +323,15 @@ impl GroupPartition {
         self.zookeeper_offset.is_some() && self.offset().is_none()
     }
 
+    /// Returns whether [`offset`](Self::offset) is outdated, and not only a znode that the members ignore.
+    pub(super) fn uses_outdated_offset(&self) -> bool {
+        let is_used = |znode| self.offset() == Some(znode);
+        self.is_outdated && self.zookeeper_offset.is_none_or(is_used)
+    }
+
     fn range_note(&self, name: &TopicPartition) -> Option<String> {
         let (offset, start, end) = (self.offset()?, self.log_start?, self.log_end?);
-        if self.is_outdated && offset <= end {
+        if self.uses_outdated_offset() && offset <= end {
             return Some(format!(
                 "{name}: offset {offset} is older than its topic, which may have been created again"
             ));

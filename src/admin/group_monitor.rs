@@ -132,7 +132,7 @@ impl GroupMonitor {
 
 impl History {
     fn add(&mut self, partition: &GroupPartition, now: Instant) {
-        // Without an offset, the whole log may be unread.
+        // Even with `largest`, a member without an offset may have hung before its first commit.
         let lag = partition
             .lag()
             .or_else(|| partition.log_end?.checked_sub(partition.log_start?));

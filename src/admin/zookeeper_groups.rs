@@ -94,18 +94,11 @@ impl ZooKeeperGroups {
         let offsets = self.partition_nodes(&format!("{path}/offsets"))?;
         add_zookeeper_offsets(&mut group, &offsets.nodes);
 
-        let subscribed = group.subscribed_topics();
         topics.extend(owners.topics);
         topics.extend(offsets.topics.clone());
-        topics.extend(subscribed.clone());
+        topics.extend(group.subscribed_topics());
         let topic_states = self.look_up_topics(topics)?;
         let partitions = partitions_of(&topic_states);
-        for partition in &partitions {
-            // A subscribed partition is listed even without an owner or offset.
-            if subscribed.contains(partition.topic()) {
-                group.partitions.entry(partition.clone()).or_default();
-            }
-        }
 
         // The search for a coordinator would create a missing offsets topic, possibly with too few replicas.
         let offsets_topic = TopicRegistry::path_of(OFFSETS_TOPIC);
@@ -113,6 +106,8 @@ impl ZooKeeperGroups {
             let result = add_kafka_offsets(&mut group, &partitions, brokers);
             group.kafka_failure = result.err().map(|error| error.chain());
         }
+        group.existing_partitions.extend(partitions);
+        group.add_unread_partitions();
         let used_storage = UsedStorage::of(name, &brokers.config);
         for partition in group.partitions.values_mut() {
             partition.used_storage = used_storage;

@@ -40,10 +40,9 @@ pub(crate) fn migrates_and_rolls_back<Stop: FnOnce() -> Vec<String>>(
 
     Operator::of(cluster).groups("check moving --wait 60");
     let kzc = Operator::of_brokers(&cluster.servers());
-    assert_eq!(
-        columns(&kzc.groups("describe moving"), &[2]),
-        ["0", "1", "2", "3"]
-    );
+    let offsets = kzc.offsets("moving");
+    let has_offsets = Vec::from_iter(offsets.iter().map(|it| it != "-"));
+    assert_eq!(has_offsets, [true; 4]);
 
     // Step 2
     let guarded = group

@@ -48,7 +48,7 @@ fn copy_starts_only_added_partitions_at_the_beginning() {
     moved.cluster.produce("orders", 2, ["added"]).unwrap();
     let words = format!("{COPY} --all-topics --execute");
     moved.kzc.reports(&words, 0, "orders/1: skipped");
-    assert_eq!(moved.offsets(), ["orders 0 4", "orders 2 0"]);
+    assert_eq!(moved.offsets(), ["orders 0 4", "orders 1 -", "orders 2 0"]);
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn doubtful_copies_are_refused() {
     moved.shell.delete(member).unwrap();
     moved.shell.put("/cluster/id", r#"{"id":"old"}"#).unwrap();
     refuses(kzc, copy, 2, "offsets of cluster old");
-    assert_eq!(moved.offsets(), ["orders 0 8"]);
+    assert_eq!(moved.offsets(), ["orders 0 8", "orders 1 -"]);
 }
 
 /// Brokers, and a ZooKeeper that they do not use.

@@ -61,7 +61,7 @@ fn a_misplaced_topic_option_deletes_no_offset() {
 }
 
 #[test]
-fn the_total_lag_omits_what_is_deleted_or_has_no_offset() {
+fn the_total_lag_omits_what_is_deleted() {
     let cluster = cluster_with_orders(2, 9);
     let (kzc, shell) = (Operator::of(&cluster), cluster.shell());
     for partition in ["orders/0", "orders/7", "gone/0"] {
@@ -69,8 +69,7 @@ fn the_total_lag_omits_what_is_deleted_or_has_no_offset() {
         shell.put(&path, "4").unwrap();
     }
     shell.put("/consumers/g/offsets/orders/1", "-1").unwrap();
-    let table = kzc.reports("list", 0, "without an offset, such as orders/1");
-    assert_eq!(columns(&table, &[4]), ["5"]);
+    assert_eq!(columns(&kzc.groups("list"), &[4]), ["14"]);
 }
 
 #[test]
@@ -155,7 +154,7 @@ fn offsets_outside_the_log_get_notes() {
         .unwrap();
     cluster.set_log_start(TOPIC, 1, 50).unwrap();
     let table = kzc.reports("describe g", 0, "offset 100 is after the log end 60");
-    assert_eq!(columns(&table, &[5]), ["0", "50"]);
+    assert_eq!(columns(&table, &[5]), ["60", "50"]);
     kzc.reports(
         "describe g",
         0,
@@ -457,7 +456,7 @@ fn accepts_the_command_lines_of_kafkas_tool() {
     assert_eq!(columns(&table, &[0, 1]), ["orders 0", "orders 1"]);
     kzc.groups("--delete --group a --dry-run");
     let table = kzc.groups("--describe --all-groups --offsets --timeout 9000");
-    assert_eq!(columns(&table, &[0, 3]), ["a 4", "b 4"]);
+    assert_eq!(columns(&table, &[0, 3]), ["a 4", "a -", "b 4", "b -"]);
     let reset = "--reset-offsets --to-current --export";
     assert_eq!(
         kzc.groups(&format!("{reset} --all-groups --all-topics --dry-run")),

@@ -1,5 +1,6 @@
 //! The tools for operators: `kzc groups`, `kzc top`, `kzc topics` and metrics.
 
+mod backlogs;
 mod bad_parts;
 mod dead_replicas;
 mod former_offsets;

@@ -116,7 +116,6 @@ fn list(arguments: &GroupArguments, only_names: bool, format: Format) -> Result<
 }
 
 fn print_summaries(groups: &[GroupDescription], format: Format) -> Result<(), ExitError> {
-    groups.iter().for_each(note_omitted_lag);
     print_table(LIST, &Vec::from_iter(groups.iter().map(summary)), format)
 }
 
@@ -131,16 +130,6 @@ fn list_names(config: &ConsumerConfig, names: &[String]) -> Result<(), ExitError
     skipped.run_then_report(found.len(), || {
         print_lines(found.iter().map(|it| encode_name(it)))
     })
-}
-
-/// A partition without an offset has no lag, because its start depends on `auto.offset.reset` of the members.
-fn note_omitted_lag(group: &GroupDescription) {
-    let mut partitions = group.active_partitions();
-    let omitted = partitions.find(|(_, it)| it.offset().is_none() && it.log_start < it.log_end);
-    if let Some((name, _)) = omitted.filter(|_| group.lag().is_some()) {
-        let note = format!("the lag omits partitions without an offset, such as {name}");
-        print_note(&group.name, &note);
-    }
 }
 
 fn summary(group: &GroupDescription) -> JsonObject {
@@ -231,7 +220,9 @@ fn as_offset_checker(groups: &[GroupDescription]) -> Vec<String> {
     ])];
     for group in groups {
         for (name, it) in &group.partitions {
-            let [offset, end, lag] = [it.offset(), it.log_end, it.lag()]
+            // As in Kafka's tool, whose lag is unknown without an offset.
+            let lag = it.offset().and(it.lag());
+            let [offset, end, lag] = [it.offset(), it.log_end, lag]
                 .map(|it| it.map_or("unknown".into(), |it| it.to_string()));
             let number = name.partition().to_string();
             let owner = it.owner.as_deref().unwrap_or("none");

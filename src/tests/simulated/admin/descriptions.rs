@@ -82,7 +82,10 @@ fn a_failed_leader_affects_only_the_groups_that_read_it() {
     simulate(|| {
         let cluster = start(modern().brokers(2), 2);
         let admin = admin_of(&cluster, ZooKeeper);
-        import(&admin, "a", &[0], 1);
+        cluster.create_assigned_topic("bills", &[vec![0]]).unwrap();
+        cluster.produce("bills", 0, ["a"]).unwrap();
+        let bills = [(TopicPartition::new("bills", 0), 0)];
+        reset(&admin, "a", &ResetTarget::Offsets(bills.into())).unwrap();
         import(&admin, GROUP, &[0, 1], 1);
         cluster.disturb(1, ConnectionFault::Refuse).unwrap();
         let groups = admin.describe_all(&[]).unwrap();
