@@ -49,7 +49,7 @@ pub struct ResetPlan {
     pub group: String,
     /// The change of each partition.
     pub changes: BTreeMap<TopicPartition, OffsetChange>,
-    /// One line for each offset that is moved, inexact, skipped or in a transaction, and for omitted partitions.
+    /// One line for each offset that is moved, inexact, skipped or in a transaction.
     pub notes: Vec<String>,
     /// The topics that a copy from ZooKeeper to a group of the brokers omits, because they were created again.
     pub recreated_topics: Vec<String>,

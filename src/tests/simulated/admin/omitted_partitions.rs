@@ -1,11 +1,11 @@
 //! The lag and the resets of a group while the brokers omit some of its partitions.
 
 use super::harness::{admin_of, import};
-use crate::GroupAdmin;
 use crate::config::GroupCoordination::{self, Kafka, ZooKeeper};
 use crate::protocol::FullMetadata;
 use crate::tests::kit::*;
 use crate::tests::simulator::edit_responses;
+use crate::{GroupAdmin, ResetTarget, TopicSelection};
 
 /// The kind of the group, its partitions with an offset, and those of three that the brokers list.
 const ROWS: [(GroupCoordination, &[i32], &[i32]); 6] = [
@@ -24,6 +24,24 @@ fn the_total_lag_is_unknown_beside_an_omitted_partition() {
         assert_eq!((group.partitions.len(), group.lag()), (3, None));
         let notes = group.notes().concat();
         assert!(notes.contains("the brokers omit orders/"), "{notes}");
+    });
+}
+
+#[test]
+fn a_reset_fails_unless_it_names_the_listed_partitions() {
+    with_each_row(|admin, listed| {
+        let plan = |topics: &[_]| admin.plan_reset(GROUP, topics, &ResetTarget::Earliest, false);
+        let selection = |partitions: &[i32]| TopicSelection {
+            topic: TOPIC.into(),
+            partitions: partitions.to_vec(),
+        };
+        for whole in [plan(&[]), plan(&[selection(&[])])] {
+            let error = whole.unwrap_err().to_string();
+            assert!(error.contains("with --topic orders:N"), "{error}");
+        }
+        let named = plan(&[selection(listed)]).unwrap();
+        assert_eq!(named.changes.len(), listed.len());
+        admin.reset(&named).unwrap();
     });
 }
 

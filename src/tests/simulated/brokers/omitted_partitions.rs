@@ -177,24 +177,16 @@ fn a_scan_outlasts_an_election_after_a_futile_wait() {
 }
 
 #[test]
-fn a_reset_names_what_it_omits_and_its_advice_completes_it() {
+fn a_reset_of_a_new_group_needs_all_or_named_partitions() {
     simulate(|| {
         let cluster = with_omitted_partitions();
         let admin = GroupAdmin::connect(&without_zookeeper(&cluster).build().unwrap()).unwrap();
-        let partial = plan(&admin, "orders");
-        assert_eq!(
-            Vec::from_iter(partial.changes.keys()),
-            [&orders(0), &orders(3)]
-        );
-        let note = "the brokers omit orders/1, and perhaps later partitions, so their offsets stay; \
-                    once the cluster has started, reset only the omitted ones, with --topic orders:N";
-        assert_eq!(partial.notes, [note]);
-        assert_eq!(plan(&admin, "orders:0,3").notes, [""; 0]);
-        admin.reset(&partial).unwrap();
+        let error = plan(&admin, "orders").unwrap_err().to_string();
+        assert!(error.contains("the brokers omit orders/1"), "{error}");
+        admin.reset(&plan(&admin, "orders:0,3").unwrap()).unwrap();
 
         cluster.finish_start();
-        assert_eq!(plan(&admin, "orders").notes, [""; 0]);
-        admin.reset(&plan(&admin, "orders:1,2,4,5")).unwrap();
+        admin.reset(&plan(&admin, "orders").unwrap()).unwrap();
         let connector = connect(job_config(&cluster).set("auto.offset.reset", "largest"));
         assert_eq!(count(connector.create_message_stream(TOPIC).unwrap()), 12);
     });
@@ -209,8 +201,7 @@ fn job_config(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
 }
 
 /// Plans to reset a `selection`, as `--topic` has it, to the start of its logs.
-fn plan(admin: &GroupAdmin, selection: &str) -> ResetPlan {
+fn plan(admin: &GroupAdmin, selection: &str) -> Result<ResetPlan, Error> {
     let topics: [TopicSelection; 1] = [selection.parse().unwrap()];
-    let plan = admin.plan_reset_or_create(GROUP, &topics, &ResetTarget::Earliest, false);
-    plan.unwrap()
+    admin.plan_reset_or_create(GROUP, &topics, &ResetTarget::Earliest, false)
 }
