@@ -4,6 +4,7 @@
 //! reports that to the user.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use crate::admin::brokers::Topology;
 use crate::admin::group_description::{GroupDescription, GroupPartition};
@@ -37,9 +38,7 @@ impl OffsetChoice<'_> {
                 topic_partition: name.clone(),
             })?;
             let stored = self.group.partitions.get(name);
-            if matches!(self.target, ResetTarget::Current | ResetTarget::Shift(_))
-                && let Some(conflict) = stored.and_then(|it| it.describe_conflict(name))
-            {
+            if let Some(conflict) = self.describe_conflict(name) {
                 return Err(invalid(&conflict));
             }
             let invalid_node = describe_invalid_node(self.group, self.target, name);
@@ -48,11 +47,13 @@ impl OffsetChoice<'_> {
                 notes.push(format!("{name}: skipped, because {reason}"));
                 continue;
             };
-            if stored.is_some_and(|it| self.may_skip_recreated_topic(it, wanted)) {
-                notes.push(format!(
-                    "{name}: the offset is older than its topic; if that was created again, \
-                     this reset skips its first messages, so reset to the earliest offset instead"
-                ));
+            if let Some(reason) = self.describe_skip(name, wanted, start..end) {
+                return Err(invalid(&format!(
+                    "{name} would skip messages, because {reason}; \
+                     first reset it with --topic {}:{} and --to-earliest or --to-latest",
+                    name.topic(),
+                    name.partition()
+                )));
             }
             let new = match self.target {
                 ResetTarget::Current => wanted,
@@ -92,6 +93,43 @@ impl OffsetChoice<'_> {
         }
     }
 
+    /// Describes two offsets of `name`, if the target refers to the current one, and that is unknown.
+    fn describe_conflict(&self, name: &TopicPartition) -> Option<String> {
+        match self.target {
+            ResetTarget::Current | ResetTarget::Shift(_) => {
+                self.group.partitions.get(name)?.describe_conflict(name)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns why `wanted` passes over messages that the group would read without this reset.
+    fn describe_skip(&self, name: &TopicPartition, wanted: i64, log: Range<i64>) -> Option<String> {
+        let stored = self.group.partitions.get(name);
+        if stored.is_some_and(|it| self.may_skip_recreated_topic(it, wanted)) {
+            return Some(
+                "its offset is older than its topic, which may have been created again".into(),
+            );
+        }
+        if log.is_empty() {
+            return None;
+        }
+        match (self.target, stored.and_then(GroupPartition::offset)) {
+            (ResetTarget::Current, None) => Some(
+                describe_invalid_node(self.group, self.target, name)
+                    .unwrap_or_else(|| "no offset is stored".into()),
+            ),
+            // Not every recreated topic is recognised. The nearer end of its log would skip all its messages.
+            (ResetTarget::Shift(_), Some(current)) if current.min(wanted) > log.end => {
+                Some(format!(
+                    "its offset {current} is after the log end {}, as in a recreated topic",
+                    log.end
+                ))
+            }
+            _ => None,
+        }
+    }
+
     /// Returns whether `wanted` may derive from an offset of an earlier topic with the same name.
     ///
     /// Once the reset has written such an offset, it looks new, so the next member skips the messages before it.
@@ -100,7 +138,7 @@ impl OffsetChoice<'_> {
             return false;
         }
         match self.target {
-            ResetTarget::Current | ResetTarget::Shift(_) => true,
+            ResetTarget::Current | ResetTarget::Shift(_) => stored.uses_outdated_offset(),
             // Here `is_outdated` describes only the znode. These brokers delete their offsets with the topic, so we
             // suspect theirs only if it equals the old one.
             ResetTarget::Stored(OffsetsStorage::Kafka) if !self.brokers_keep_old_offsets => {

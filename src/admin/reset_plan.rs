@@ -17,6 +17,9 @@ use crate::net::{CallEnd, OffsetChannel};
 use crate::offsets::Offsets;
 
 /// The new offsets of a reset. An offset outside the log moves to its nearer end.
+///
+/// A target that refers to a stored offset fails if that offset is [outdated](crate::admin::GroupPartition::is_outdated),
+/// because the group would skip the first messages of a recreated topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ResetTarget {
@@ -24,11 +27,11 @@ pub enum ResetTarget {
     Earliest,
     /// The end of each log.
     Latest,
-    /// The first message at or after a time, in milliseconds since 1970.
+    /// The first message at or after a time, in milliseconds since 1970. A time in the future is an error.
     Time(i64),
     /// The same offset in each partition.
     Offset(i64),
-    /// The current offset plus this number.
+    /// The current offset plus this number. Fails if both that offset and the result are after the end of the log.
     Shift(i64),
     /// The offset in this storage, which the reset copies to the other.
     ///
@@ -38,7 +41,7 @@ pub enum ResetTarget {
     Stored(OffsetsStorage),
     /// An offset for each partition. With this target, each plan can create a group.
     Offsets(BTreeMap<TopicPartition, i64>),
-    /// The current offset, even outside the log. A selected partition without one gets the end of its log.
+    /// The current offset, even outside the log. Fails for a selected partition that has messages, but no offset.
     Current,
 }
 

@@ -56,7 +56,7 @@ impl FromStr for OffsetArgument {
 
 /// Parses `--from-time` of `kzc consume`. As [`time`], and warns of a local time.
 pub(crate) fn start_time(text: &str) -> Result<i64, String> {
-    warn_of_local_time("--from-time", text);
+    warn_of_local_time(text);
     time(text)
 }
 
@@ -75,7 +75,6 @@ pub(crate) fn time(text: &str) -> Result<i64, String> {
 /// Parses the value of `--to-datetime`. Rejects a small number, which would rewind a group to its start.
 pub(crate) fn reset_time(text: &str) -> Result<i64, String> {
     let millis = any_time(text)?;
-    warn_of_local_time("--to-datetime", text);
     match text.trim().parse() {
         Ok(0..LIKELY_MILLIS) => Err(String::from(
             "not a time such as 2026-12-17T08:30:00Z or 6h; for the start of the log, pass --to-earliest",
@@ -91,12 +90,12 @@ pub(crate) fn duration_ago(text: &str) -> Result<i64, String> {
         .ok_or_else(|| "not a duration such as PT6H, 6h or 2 days".into())
 }
 
-/// A future time selects the end of the log, so the command would succeed, but read or rewind nothing.
-fn warn_of_local_time(option: &str, text: &str) {
+/// A future time selects the end of the log, so the command would succeed, but read nothing.
+fn warn_of_local_time(text: &str) {
     let text = text.trim();
     if looks_local(text, *START) {
         warnings::record(&format!(
-            "{option} {text} is in the future, because the default zone is UTC; \
+            "--from-time {text} is in the future, because the default zone is UTC; \
              for a local time, add your zone, as in 2026-12-17T08:30:00+01:00"
         ));
     }

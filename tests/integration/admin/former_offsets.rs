@@ -66,7 +66,7 @@ fn a_reset_names_the_content_of_an_invalid_node() {
         (&moved.kzc, "--from-storage zookeeper --topic orders:1", 2),
         (&in_zookeeper, "--from-storage zookeeper --all-topics", 0),
         (&in_zookeeper, "--shift-by 1 --all-topics", 0),
-        (&in_zookeeper, "--to-current --topic orders", 0),
+        (&in_zookeeper, "--to-current --topic orders", 2),
     ] {
         println!("{words}");
         let words = format!("reset-offsets g {words}");

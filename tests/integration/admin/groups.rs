@@ -160,12 +160,9 @@ fn offsets_outside_the_log_get_notes() {
         0,
         "40 messages from offset 10 no longer exist",
     );
-    kzc.reports(
-        "reset-offsets g --all-topics --shift-by -5 --execute",
-        0,
-        "95 is outside the log",
-    );
-    assert_eq!(kzc.offsets("g"), ["60", "50"]);
+    let shift = "reset-offsets g --all-topics --shift-by -45 --execute";
+    kzc.reports(shift, 0, "-35 is outside the log");
+    assert_eq!(kzc.offsets("g"), ["55", "50"]);
 }
 
 #[test]
@@ -463,10 +460,10 @@ fn accepts_the_command_lines_of_kafkas_tool() {
         "a,orders,0,4\nb,orders,0,4\n"
     );
     assert_eq!(
-        kzc.groups(&format!("{reset} --group a --topic orders --execute")),
-        "orders,0,4\norders,1,9\n"
+        kzc.groups(&format!("{reset} --group a --topic orders:0 --execute")),
+        "orders,0,4\n"
     );
-    assert_eq!(kzc.offsets("a"), ["4", "9"]);
+    assert_eq!(kzc.offsets("a"), ["4", "-"]);
     kzc.groups("--delete --group a");
     kzc.groups("--delete-offsets --group b --topic orders --topic orders");
     assert_eq!(kzc.groups("export-offsets"), "");

@@ -9,5 +9,6 @@ mod leaders;
 mod metrics;
 mod other_clients;
 mod resets;
+mod skipping_resets;
 mod unused_storage;
 mod watching;

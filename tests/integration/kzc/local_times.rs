@@ -7,19 +7,16 @@ use crate::kit::old_logs::timed_message;
 use crate::kit::{Operator, TOPIC, quick_cluster};
 
 const CONSUME: &str = "consume --topic orders --exit-at-end --from-time";
-const RESET: &str = "groups reset-offsets g --topic orders --to-datetime";
 const CAUSE: &str = "the default zone is UTC";
 
 #[test]
 fn a_local_time_warns_and_has_the_result_of_utc() {
     let (_cluster, operator, local) = start();
-    for command in [CONSUME, RESET] {
-        let (stdout, stderr) = operator.run(&format!("{command} {local}"), "", 0);
-        let warning = format!("{local} is in the future, because {CAUSE}");
-        assert_eq!(stderr.matches(&warning).count(), 1, "{stderr}");
-        let (in_utc, _) = operator.run(&format!("{command} {local}Z"), "", 0);
-        assert_eq!(stdout, in_utc, "{command}");
-    }
+    let (stdout, stderr) = operator.run(&format!("{CONSUME} {local}"), "", 0);
+    let warning = format!("{local} is in the future, because {CAUSE}");
+    assert_eq!(stderr.matches(&warning).count(), 1, "{stderr}");
+    let (in_utc, _) = operator.run(&format!("{CONSUME} {local}Z"), "", 0);
+    assert_eq!(stdout, in_utc);
     let (with_zone, _) = operator.run(&format!("{CONSUME} {local}+03:00"), "", 0);
     assert_eq!(with_zone, "recent\n");
 }
@@ -28,17 +25,15 @@ fn a_local_time_warns_and_has_the_result_of_utc() {
 fn an_intended_time_causes_no_warning() {
     let (_cluster, operator, local) = start();
     let in_utc: Timestamp = format!("{local}Z").parse().unwrap();
-    for command in [CONSUME, RESET] {
-        for (time, status) in [
-            ("now", 0),
-            ("2099-01-01", 0),
-            (&in_utc.to_string(), 0),
-            (&in_utc.as_millisecond().to_string(), 0),
-            ("tomorrow", 2),
-        ] {
-            let (_, stderr) = operator.run(&format!("{command} {time}"), "", status);
-            assert!(!stderr.contains("warning"), "{command} {time}: {stderr}");
-        }
+    for (time, status) in [
+        ("now", 0),
+        ("2099-01-01", 0),
+        (&in_utc.to_string(), 0),
+        (&in_utc.as_millisecond().to_string(), 0),
+        ("tomorrow", 2),
+    ] {
+        let (_, stderr) = operator.run(&format!("{CONSUME} {time}"), "", status);
+        assert!(!stderr.contains("warning"), "{time}: {stderr}");
     }
 }
 

@@ -26,14 +26,10 @@ fn dual_commits_repeat_the_topic_unless_a_copy_comes_first() {
 }
 
 #[test]
-fn the_copy_skips_messages_on_an_older_broker() {
-    for (copies, count) in [(false, 25), (true, 15)] {
-        let cluster = with_recreated_topic(BrokerVersion::V0_8_2);
-        if copies {
-            Operator::of(&cluster).groups(COPY);
-        }
-        assert_eq!(read_with_dual_commits(&cluster), count, "copy: {copies}");
-    }
+fn the_copy_is_refused_on_an_older_broker() {
+    let cluster = with_recreated_topic(BrokerVersion::V0_8_2);
+    Operator::of(&cluster).reports(COPY, 2, "--to-earliest");
+    assert_eq!(read_with_dual_commits(&cluster), 25);
 }
 
 /// Commits offset 10 to both storages, and then creates the topic again, with 25 messages.

@@ -127,7 +127,7 @@ fn a_reset_writes_its_metadata_only_beside_its_own() {
 }
 
 #[test]
-fn only_a_target_from_an_old_offset_notes_the_new_topic() {
+fn only_a_target_from_an_old_offset_fails_in_a_new_topic() {
     simulate(|| {
         let cluster = start(modern(), 1);
         let admin = admin_of(&cluster, ZooKeeper);
@@ -137,9 +137,11 @@ fn only_a_target_from_an_old_offset_notes_the_new_topic() {
         cluster.produce(TOPIC, 0, ["a"; 3]).unwrap();
         let client = connect(config(&cluster));
         client.commit_offsets_for([(orders(0), 1)]).unwrap();
-        let has_note = |target: &ResetTarget| {
-            let plan = admin.plan_reset(GROUP, &[], target, false).unwrap();
-            plan.notes.concat().contains("older than its topic")
+        let is_refused = |target: &ResetTarget| {
+            let error = admin.plan_reset(GROUP, &[], target, false).err();
+            let text = error.as_ref().map(Error::to_string);
+            assert!(text.is_none_or(|it| it.contains("older than its topic")));
+            error.is_some()
         };
         let from_kafka = ResetTarget::Stored(OffsetsStorage::Kafka);
         for (target, expected) in [
@@ -149,7 +151,7 @@ fn only_a_target_from_an_old_offset_notes_the_new_topic() {
             (&ResetTarget::Offset(2), false),
             (&from_kafka, false),
         ] {
-            assert_eq!(has_note(target), expected, "{target:?}");
+            assert_eq!(is_refused(target), expected, "{target:?}");
         }
 
         // Brokers of an unknown version may have kept the offset of the earlier topic.
@@ -160,7 +162,7 @@ fn only_a_target_from_an_old_offset_notes_the_new_topic() {
             }
             None
         });
-        assert!(has_note(&from_kafka));
+        assert!(is_refused(&from_kafka));
     });
 }
 

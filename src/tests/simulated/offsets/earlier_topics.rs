@@ -1,5 +1,6 @@
 //! Offsets that have outlasted their topic.
 
+use crate::admin::OffsetChange;
 use crate::config::{AutoOffsetReset, GroupCoordination, OffsetsStorage};
 use crate::embedded::CreateMode;
 use crate::tests::kit::job_cluster::incomplete;
@@ -78,7 +79,7 @@ fn a_strict_job_fails_for_expired_messages_of_the_new_topic() {
 }
 
 #[test]
-fn a_copy_from_either_storage_notes_a_recreated_topic() {
+fn a_copy_from_either_storage_fails_in_a_recreated_topic() {
     simulate(|| {
         let cluster = start(modern().version(BrokerVersion::V0_8_2), 1);
         let config = config(&cluster).offsets_storage(OffsetsStorage::Kafka);
@@ -86,33 +87,27 @@ fn a_copy_from_either_storage_notes_a_recreated_topic() {
         assert_eq!(stream.count(), 2);
         earlier.shutdown();
         let admin = GroupAdmin::connect(&config.clone().build().unwrap()).unwrap();
-        let has_note = |storage| {
-            let plan = admin.plan_reset(GROUP, &[], &ResetTarget::Stored(storage), false);
-            plan.unwrap()
-                .notes
-                .concat()
-                .contains("older than its topic")
-        };
+        let is_refused = |storage| copy_from(storage, &admin).is_none();
         let storages = [OffsetsStorage::ZooKeeper, OffsetsStorage::Kafka];
-        assert_eq!(storages.map(has_note), [false, false]);
+        assert_eq!(storages.map(is_refused), [false, false]);
 
         cluster.delete_topic(TOPIC).unwrap();
         cluster.create_topic(TOPIC, 1, 1).unwrap();
         cluster.produce(TOPIC, 0, ["a", "b", "c"]).unwrap();
-        assert_eq!(storages.map(has_note), [true, true]);
+        assert_eq!(storages.map(is_refused), [true, true]);
 
         // A copy of the offset 0 skips nothing.
         let only_kafka = connect(config.dual_commit_enabled(false));
         only_kafka.commit_offsets_for([(orders(0), 0)]).unwrap();
-        assert_eq!(storages.map(has_note), [true, false]);
+        assert_eq!(storages.map(is_refused), [true, false]);
     });
 }
 
 #[test]
-fn a_copy_of_a_valid_offset_over_an_old_znode_has_no_note() {
+fn only_a_valid_offset_is_copied_over_an_old_znode() {
     use BrokerVersion::{V0_8_2, V4_4};
     // The old znode has offset 2.
-    for (label, version, other_registration, in_kafka, expects_note) in [
+    for (label, version, other_registration, in_kafka, is_suspect) in [
         ("an offset of the new topic", V4_4, None, 1, false),
         ("the same as the znode", V4_4, None, 2, true),
         ("brokers keep old offsets", V0_8_2, None, 1, true),
@@ -148,12 +143,22 @@ fn a_copy_of_a_valid_offset_over_an_old_znode_has_no_note() {
                     .unwrap();
             }
             let admin = GroupAdmin::connect(&config.build().unwrap()).unwrap();
-            let target = ResetTarget::Stored(OffsetsStorage::Kafka);
-            let plan = admin.plan_reset(GROUP, &[], &target, false).unwrap();
-            let change = plan.changes[&orders(0)];
-            assert_eq!((change.current, change.new), (Some(2), in_kafka), "{label}");
-            let has_note = plan.notes.concat().contains("older than its topic");
-            assert_eq!(has_note, expects_note, "{label}");
+            let change = copy_from(OffsetsStorage::Kafka, &admin).map(|it| (it.current, it.new));
+            assert_eq!(change, (!is_suspect).then_some((Some(2), in_kafka)));
         });
+    }
+}
+
+/// Plans a copy of `orders/0`. Returns `None` if its offset may belong to an earlier topic.
+fn copy_from(storage: OffsetsStorage, admin: &GroupAdmin) -> Option<OffsetChange> {
+    match admin.plan_reset(GROUP, &[], &ResetTarget::Stored(storage), false) {
+        Ok(plan) => Some(plan.changes[&orders(0)]),
+        Err(error) => {
+            assert!(
+                error.to_string().contains("older than its topic"),
+                "{error}"
+            );
+            None
+        }
     }
 }

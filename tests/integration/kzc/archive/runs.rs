@@ -138,7 +138,7 @@ fn warns_of_a_groups_offset_of_a_deleted_topic() {
         let shift = admin.plan_reset("nightly", &[], &ResetTarget::Shift(1), false);
         for notes in [
             admin.describe("nightly").unwrap().notes(),
-            shift.unwrap().notes,
+            shift.map_or_else(|error| vec![error.to_string()], |plan| plan.notes),
         ] {
             let notes = notes.concat();
             assert_eq!(
