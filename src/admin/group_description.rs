@@ -183,6 +183,19 @@ impl GroupDescription {
         names.iter().try_for_each(|it| self.check_stopped(Some(it)))
     }
 
+    /// Fails if the offsets that Kafka may store for a group in ZooKeeper are unknown.
+    pub(super) fn check_kafka_offsets(&self) -> Result<(), Error> {
+        match &self.kafka_failure {
+            Some(reason) => Err(Error::Coordinator {
+                group: self.name.clone(),
+                reason: reason.clone(),
+                code: None,
+                source: None,
+            }),
+            None => Ok(()),
+        }
+    }
+
     /// Returns one line for each finding that the numbers do not show.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = self.problems.clone();

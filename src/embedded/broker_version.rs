@@ -46,7 +46,7 @@ pub enum BrokerVersion {
     V0_10_0,
     /// 0.10.2: lists the supported requests (KIP-35), and stores timestamps of messages (KIP-32, KIP-79).
     V0_10_2,
-    /// 0.11.0: like 2.3, but without fetch sessions and zstd.
+    /// 0.11.0: like 2.3, but without fetch sessions, zstd and the deletion of groups.
     V0_11_0,
     /// 1.1: like 2.3, but without zstd.
     V1_1,
@@ -201,6 +201,8 @@ const V0_11_0: Behaviour = Behaviour {
         (Api::OffsetFetch, Versions::UpTo(3)),
         (Api::SaslHandshake, Versions::UpTo(0)),
         (Api::SaslAuthenticate, Versions::None),
+        (Api::DescribeGroups, Versions::UpTo(1)),
+        (Api::DeleteGroups, Versions::None),
         (Api::OffsetForLeaderEpoch, Versions::UpTo(0)),
     ],
     hides_topics: true,
@@ -215,6 +217,8 @@ const V1_1: Behaviour = Behaviour {
         (Api::OffsetCommit, Versions::UpTo(3)),
         (Api::OffsetFetch, Versions::UpTo(3)),
         (Api::SaslAuthenticate, Versions::UpTo(0)),
+        (Api::DescribeGroups, Versions::UpTo(1)),
+        (Api::DeleteGroups, Versions::UpTo(0)),
         (Api::OffsetForLeaderEpoch, Versions::UpTo(0)),
     ],
     has_zstd: false,
@@ -339,9 +343,11 @@ impl Behaviour {
             Api::SaslAuthenticate => [None, None, None, UpTo(1), UpTo(1)],
             Api::ApiVersions => [None, None, UpTo(0), UpTo(0), UpTo(0)],
             Api::OffsetForLeaderEpoch => [None, None, None, UpTo(3), Between(2, 3)],
-            Api::ListGroups | Api::DescribeGroups => [None, None, None, None, UpTo(4)],
+            Api::ListGroups => [None, None, None, None, UpTo(4)],
+            Api::DescribeGroups => [None, None, None, UpTo(3), UpTo(4)],
+            Api::DeleteGroups => [None, None, None, UpTo(1), UpTo(1)],
             Api::OffsetDelete | Api::ConsumerGroupDescribe => [None, None, None, None, UpTo(0)],
-            Api::DeleteGroups | Api::InitProducerId => [None, None, None, None, UpTo(1)],
+            Api::InitProducerId => [None, None, None, None, UpTo(1)],
             Api::JoinGroup => [None, None, None, None, UpTo(5)],
             Api::SyncGroup | Api::Heartbeat | Api::LeaveGroup => [None, None, None, None, UpTo(3)],
         };
@@ -391,12 +397,14 @@ mod tests {
             FullCommitRequest::VERSIONS,
             FullOffsetFetchRequest::VERSIONS,
             FindCoordinatorRequest::VERSIONS,
+            DescribeGroupsRequest::VERSIONS,
             #[cfg(feature = "security")]
             SaslHandshakeRequest::VERSIONS,
             ApiVersionsRequest::VERSIONS,
             OffsetForLeaderEpochRequest::VERSIONS,
             #[cfg(feature = "security")]
             SaslAuthenticateRequest::VERSIONS,
+            DeleteGroupsRequest::VERSIONS,
         ];
         let supported = BrokerVersion::V2_3.behaviour().supported();
         assert_eq!(supported.len(), known.len());

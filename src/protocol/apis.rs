@@ -71,7 +71,7 @@ apis! {
     OffsetForLeaderEpoch = 23 { OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse, 0..=3, prompt = true; }
     #[cfg(feature = "security")]
     SaslAuthenticate = 36 { SaslAuthenticateRequest => SaslAuthenticateResponse, 0..=1; }
-    DeleteGroups = 42 { DeleteGroupsRequest => DeleteGroupsResponse, 1..=1, known = 0; }
+    DeleteGroups = 42 { DeleteGroupsRequest => DeleteGroupsResponse, 0..=1; }
     OffsetDelete = 47 { OffsetDeleteRequest => OffsetDeleteResponse, 0..=0; }
     ConsumerGroupDescribe = 69 {
         ConsumerGroupDescribeRequest => ConsumerGroupDescribeResponse, 0..=0, flexible = 0, prompt = true;

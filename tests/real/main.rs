@@ -27,6 +27,7 @@ mod support;
 
 mod broker_groups;
 mod brokers;
+mod deleted_groups;
 mod every_broker;
 mod exactly_once;
 mod jvm_members;

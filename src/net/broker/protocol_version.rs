@@ -22,7 +22,7 @@ use crate::net::broker::cluster_identity::ClusterIdentity;
 /// | OffsetCommit, OffsetFetch | 1 and 1 | 2 and 1 | 2 to 6, and 1 to 7 |
 /// | JoinGroup; SyncGroup, Heartbeat, LeaveGroup | | | 5; 3 |
 /// | ListGroups, DescribeGroups | | | up to 4 |
-/// | ConsumerGroupDescribe, DeleteGroups, OffsetDelete | | | 0, 1 and 0 |
+/// | ConsumerGroupDescribe, DeleteGroups, OffsetDelete | | | 0, up to 1, and 0 |
 ///
 /// `SimpleConsumer` reads and commits offsets in ZooKeeper with version 0, and offsets in Kafka with version 1 to 3.
 /// `SyncProducer` uses Produce up to 7, and converts messages to the format of the broker.

@@ -240,6 +240,17 @@ impl CoordinatorChannel {
         Ok(())
     }
 
+    /// Fails unless the coordinator supports `Q`. Does not send it.
+    pub(super) fn check_supported<Q: Request>(&self, end: &CallEnd) -> Result<(), Error> {
+        let mut slot = self.coordinator.lock();
+        let mut coordinator = self.prepare(slot.take(), end)?;
+        let version = coordinator.channel.common_version::<Q>(Q::VERSIONS);
+        coordinator.channel.release();
+        version?;
+        *slot = Some(coordinator);
+        Ok(())
+    }
+
     /// Searches for the coordinator, and shares the result with the member's other channel.
     ///
     /// A channel without a target adopts the shared result instead, which saves a request at the first join. A channel

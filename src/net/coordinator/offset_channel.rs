@@ -258,6 +258,11 @@ impl OffsetChannel {
         }
     }
 
+    /// Fails with [`Error::UnsupportedVersion`] unless the coordinator supports `Q`.
+    pub(crate) fn check_supported<Q: Request>(&self, end: &CallEnd) -> Result<(), Error> {
+        self.channel.check_supported::<Q>(end)
+    }
+
     /// Makes the next call search for the coordinator.
     pub(crate) fn forget(&self) {
         self.channel.forget();

@@ -3,6 +3,7 @@
 mod backlogs;
 mod bad_parts;
 mod dead_replicas;
+mod deletions;
 mod former_offsets;
 mod groups;
 mod leaders;

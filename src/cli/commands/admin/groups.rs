@@ -8,7 +8,7 @@ use kafka_zk_consumer::admin::{
 };
 use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
-use kafka_zk_consumer::{ConsumerConfig, Error, GroupCoordination, TopicPartition};
+use kafka_zk_consumer::{ConsumerConfig, Error, GroupCoordination, OffsetsStorage, TopicPartition};
 
 use crate::cli::commands::admin::arguments::{Format, GroupArguments, GroupsCommand};
 use crate::cli::commands::admin::changes::{print_changes, print_note, print_notes, result};
@@ -328,8 +328,10 @@ fn delete(
             .partitions
             .values()
             .any(|it| it.kafka_offset.is_some());
-        if is_in_kafka && config.group_coordination() == GroupCoordination::ZooKeeper {
-            let note = "offsets in Kafka remain until offsets.retention.minutes have passed";
+        let deletes_only_znodes = config.group_coordination() == GroupCoordination::ZooKeeper
+            && config.offsets_storage() == OffsetsStorage::ZooKeeper;
+        if is_in_kafka && deletes_only_znodes {
+            let note = "offsets in Kafka remain, because offsets.storage is not kafka";
             print_note(&group.name, note);
         }
     }

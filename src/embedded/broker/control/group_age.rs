@@ -31,6 +31,10 @@ impl GroupAge {
         self.empty_for = Some(Duration::ZERO);
     }
 
+    pub(crate) fn has_had_members(&self) -> bool {
+        self.empty_for.is_some()
+    }
+
     /// Adds `time`, and returns the partitions whose offsets have expired.
     ///
     /// `commits` has the position of the latest commit of each partition.

@@ -6,7 +6,7 @@ use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
 use crate::protocol::CommittedOffset;
-use crate::protocol::group::consumer_protocol::decode_subscription;
+use crate::protocol::group::consumer_protocol::{PROTOCOL_TYPE, decode_subscription};
 use crate::protocol::group::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DEAD, DeleteGroupsRequest,
     DeleteGroupsResponse, DeletedGroup, DescribeGroupsRequest, DescribeGroupsResponse,
@@ -162,10 +162,17 @@ impl RequestHandler {
         match self.shared.read(|state| state.groups.get(name)?.describe()) {
             Some(group) => Ok(group),
             None if stored.is_empty() => Err(ErrorCode::GroupIdNotFound),
-            None => Ok(DescribedGroup {
-                state: EMPTY.into(),
-                ..DescribedGroup::default()
-            }),
+            None => {
+                // As in Kafka: a group keeps the protocol of its former members, and has none if it only stores offsets.
+                let has_had_members = self
+                    .shared
+                    .read(|state| state.ages.get(name).is_some_and(|it| it.has_had_members()));
+                Ok(DescribedGroup {
+                    state: EMPTY.into(),
+                    protocol_type: if has_had_members { PROTOCOL_TYPE } else { "" }.into(),
+                    ..DescribedGroup::default()
+                })
+            }
         }
     }
 }

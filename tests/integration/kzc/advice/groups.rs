@@ -299,12 +299,31 @@ const ROWS: &[Row] = &[
     },
     Row {
         label: "delete the offsets of an unread topic, and keep the others",
-        setups: EACH_STORAGE,
+        setups: &[Setup::ZooKeeper, Setup::Broker],
         cause: |scene| describe_with_reader_of(scene, TOPIC),
         advice: "if the group will never read it again, delete its offsets with `kzc groups delete",
         follow: |scene, text| {
             let command = between(text, "delete its offsets with `", "`");
             scene.run(&format!("{command} --config consumer.properties --execute"));
+            let left = scene.run("kzc groups describe --config consumer.properties");
+            assert!(!left.contains("other"), "{left}");
+            scene.leave();
+            scene.read("job")
+        },
+        delivers: 10..40,
+    },
+    Row {
+        label: "old brokers cannot delete the offsets of an unread topic",
+        setups: &[Setup::Kafka],
+        cause: |scene| {
+            describe_with_reader_of(scene, TOPIC);
+            scene.fail(
+                "kzc groups delete readers --topic other --config consumer.properties --execute",
+            )
+        },
+        advice: "to delete only the znodes, pass --zookeeper without the property file,",
+        follow: |scene, _| {
+            scene.run("kzc groups delete readers --topic other --zookeeper $ZK --execute");
             let left = scene.run("kzc groups describe --config consumer.properties");
             assert!(!left.contains("other"), "{left}");
             scene.leave();
