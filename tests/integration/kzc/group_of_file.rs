@@ -44,7 +44,7 @@ fn monitors_chosen_groups_and_a_deletion_get_no_note() {
         ("list --names --property group.id=scratch", "scratch"),
         ("list --names --all-groups", "nightly scratch"),
         ("--list", "nightly scratch"),
-        ("delete --execute", "nightly"),
+        ("delete nightly --execute", "nightly"),
         ("list --all-groups", "scratch"),
     ] {
         let (stdout, stderr) = operator.run(&format!("groups {words}"), "", 0);
@@ -53,6 +53,14 @@ fn monitors_chosen_groups_and_a_deletion_get_no_note() {
         assert_eq!(printed.join(" "), expected, "{words}");
         assert_eq!(stderr, "", "{words}");
     }
+}
+
+#[test]
+fn a_deletion_needs_a_name() {
+    let (_cluster, _file, operator) = two_groups("group.id=nightly");
+    operator.reports("delete --execute", 2, "pass GROUP");
+    operator.reports("delete --topic orders --execute", 2, "pass GROUP");
+    assert_eq!(operator.offsets("nightly"), ["0"]);
 }
 
 #[test]

@@ -298,6 +298,11 @@ fn delete(
     execute: bool,
     format: Format,
 ) -> Result<(), ExitError> {
+    // A script with an empty list of names must not delete the group of the file that it passes for its login.
+    if !arguments.is_explicit() && !arguments.all_groups {
+        let text = "no group: pass GROUP, because delete ignores the group.id of --config";
+        return Err(ExitError::Usage(text.into()));
+    }
     let mut skipped = SkippedGroups::new(GroupAccess::Delete);
     let (config, names) = arguments.require(&mut skipped)?;
     let admin = GroupAdmin::connect(&config)?;
