@@ -63,7 +63,8 @@ fn an_aborted_message_is_not_copied() {
 
 #[track_caller]
 fn assert_topic(cluster: &EmbeddedCluster, topic: &str, expected: &[NewMessage<'_>]) {
-    let connector = connect(steady_config(cluster, topic).stop_at_end(true));
+    let job = steady_config(cluster, topic).stop_at_end(true);
+    let connector = connect(job.auto_commit_enable(false));
     let stream = connector.create_message_stream(topic).unwrap();
     let found = Vec::from_iter(stream.map(Result::unwrap));
     assert_eq!(

@@ -4,7 +4,7 @@ use kafka_zk_consumer::net::{
     OutgoingMessage, Partitioner, SyncProducer, SyncProducerOptions, TopicProducer,
 };
 use kafka_zk_consumer::protocol::{Codec, MessageFormat};
-use kafka_zk_consumer::{ConsumerConfigBuilder, Error, Message};
+use kafka_zk_consumer::{ConsumedOn, ConsumerConfigBuilder, Error, Message};
 
 use crate::kit::*;
 use crate::support::*;
@@ -58,7 +58,7 @@ pub(crate) fn send_and_read(config: ConsumerConfigBuilder, broker: &str) {
     }
 
     let mut logs: [Vec<Message>; 3] = Default::default();
-    for message in connect(config.stop_at_end(true))
+    for message in connect(config.stop_at_end(true).consumed_on(ConsumedOn::Next))
         .create_message_stream(TOPIC)
         .unwrap()
     {

@@ -65,8 +65,8 @@ impl Ties {
             let value = format!("{count}");
             cluster.produce(TOPIC, 0, [&value]).unwrap();
             let job = connect(config.clone().group_id(value.as_str()).stop_at_end(true));
-            let read: Result<Vec<_>, _> = job.create_message_stream(TOPIC).unwrap().collect();
-            assert_eq!(read.unwrap().len(), count);
+            let read = job.create_message_stream(TOPIC).unwrap();
+            assert_eq!(read.map(Result::unwrap).count(), count);
             assert_eq!(take(&mut stream, 1), [value]);
         }
     }

@@ -127,16 +127,13 @@ fn a_message_that_outlasts_a_rebalance_counts_as_read() {
             .drain_timeout(Duration::ZERO)
     };
     let (connector, mut stream) = worker(config());
-    let message = next(&mut stream).unwrap();
+    let partition = next(&mut stream).unwrap().partition();
     let _other = worker(config());
     wait_until(LIMIT, "the next assignment", || {
         connector.owned_partitions().len() == 1
     });
     consume(&mut stream);
-    assert_eq!(
-        connector.ranges_read(),
-        of_orders(&[(message.partition(), 0, 1)])
-    );
+    assert_eq!(connector.ranges_read(), of_orders(&[(partition, 0, 1)]));
 }
 
 #[test]

@@ -7,6 +7,5 @@ mod async_failures;
 #[cfg(feature = "async")]
 mod async_streams;
 mod batches;
-mod blocked_logger;
 mod chosen;
 mod positions;

@@ -58,7 +58,7 @@ fn put_back_consumes_nothing_of_a_cancelled_batch() {
 #[test]
 fn a_backlog_yields_to_other_tasks() {
     alone(|| {
-        let harness = StreamHarness::new(0);
+        let harness = StreamHarness::with(0, &[("consumed.on", "next")]);
         harness.fetch(plain(0..200), 200);
         let mut task = Task::of(&harness);
         (0..128).for_each(|offset| assert_eq!(task.poll(), Poll::Ready(Ok(offset))));

@@ -37,7 +37,7 @@ fn the_lowest_offset_decides() {
 
 #[test]
 fn a_message_from_before_a_seek_does_not_decide() {
-    let mut harness = StreamHarness::new(0);
+    let mut harness = StreamHarness::with(0, &[("consumed.on", "next")]);
     let outdated = batch_of_six(&mut harness).remove(1);
     harness.info.seek(0);
     let current = batch_of_six(&mut harness).remove(4);
@@ -102,7 +102,7 @@ fn a_reset_after_the_rest_is_not_consumed() {
 
 #[test]
 fn an_earlier_batch_stays_consumed() {
-    let mut harness = StreamHarness::new(0);
+    let mut harness = StreamHarness::with(0, &[("consumed.on", "next")]);
     let earlier = batch_of_six(&mut harness);
     assert_eq!(harness.next(), Some(Ok(6)));
     let warnings = warnings_of(|| harness.stream.put_back(&earlier));

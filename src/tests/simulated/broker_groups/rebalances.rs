@@ -129,7 +129,7 @@ fn rebalance_waits_for_a_slow_batch_but_a_shutdown_does_not() {
             .rebalance_backoff(millis(1));
         let slow = connect(config.clone());
         let mut stream = only_stream(&slow, TOPIC);
-        let message = next(&mut stream).unwrap();
+        let partition = next(&mut stream).unwrap().partition();
         let joining = spawn(move || only_stream(&connect(config), TOPIC));
         wait_for_event(
             &slow.events(),
@@ -140,10 +140,7 @@ fn rebalance_waits_for_a_slow_batch_but_a_shutdown_does_not() {
         consume(&mut stream);
         let _other = joining.join().unwrap();
         let offsets = coordinated_offsets(&cluster.servers(), GROUP, TOPIC, 2);
-        assert_eq!(
-            offsets[usize::try_from(message.partition()).unwrap()],
-            Some(1)
-        );
+        assert_eq!(offsets[usize::try_from(partition).unwrap()], Some(1));
         next(&mut stream).unwrap();
         let events = slow.events();
         spawn(move || slow.shutdown());

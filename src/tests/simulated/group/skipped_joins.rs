@@ -20,6 +20,6 @@ fn a_second_seek_waits_for_the_join() {
         for seek in seeks {
             seek.join().unwrap().unwrap();
         }
-        assert_eq!(Vec::from_iter(stream.map(Result::unwrap)).len(), 4);
+        assert_eq!(stream.map(Result::unwrap).count(), 4);
     });
 }

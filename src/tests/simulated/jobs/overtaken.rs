@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::IncompleteReason::{MissingMessages, ShutDown};
+use crate::IncompleteReason::{Kept, MissingMessages, ShutDown};
 use crate::offsets::GroupSession;
 use crate::tests::kit::job_cluster::*;
 use crate::tests::kit::*;
@@ -91,10 +91,14 @@ fn a_shutdown_after_a_gap_does_not_hide_the_loss() {
         in_both_modes(1, 30, |cluster| {
             let (connector, mut stream) = worker(small_queue(cluster));
             expire(cluster, 20);
+            // This keeps the messages, whose error must come after that of the loss.
             read_through(&mut stream, 21);
             connector.shutdown();
             let reader = Reader::read_to_the_end([stream]);
-            assert_eq!(incomplete(&reader), [(0, ShutDown), (0, MissingMessages)]);
+            assert_eq!(
+                incomplete(&reader),
+                [(0, ShutDown), (0, MissingMessages), (0, Kept)]
+            );
         });
     });
 }

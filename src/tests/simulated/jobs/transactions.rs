@@ -157,9 +157,9 @@ fn observe(start: impl FnOnce() -> MessageStream) -> (usize, bool) {
             sender.send(record.args().to_string()).unwrap();
         }
     };
-    let messages = observe_log(record_loss, || Vec::from_iter(start().map(Result::unwrap)));
+    let messages = observe_log(record_loss, || start().map(Result::unwrap).count());
     let lines = Vec::from_iter(lines.try_iter());
     let is_expected = lines.iter().all(|it| it.contains("transaction is open"));
     assert!(is_expected && lines.len() <= 1, "{lines:?}");
-    (messages.len(), !lines.is_empty())
+    (messages, !lines.is_empty())
 }

@@ -19,8 +19,8 @@ fn an_unreachable_leader_ends_the_batch_and_then_the_job() {
                 let mut batches = call.repeat(stream, filled(3, wait));
                 assert_eq!(batches.next().unwrap().unwrap().len(), 3);
 
-                let (rest, took) = timed(|| batches.next().unwrap().unwrap());
-                assert_eq!((rest.len(), took.as_secs()), (2, 3), "{call:?}");
+                let (rest, took) = timed(|| batches.next().unwrap().unwrap().len());
+                assert_eq!((rest, took.as_secs()), (2, 3), "{call:?}");
                 let (error, took) = timed(|| batches.next().unwrap().unwrap_err());
                 assert_eq!(error.incomplete_reason(), Some(IncompleteReason::Stalled));
                 assert!(took < 2 * STOP_WAIT, "{call:?}: {took:?}");

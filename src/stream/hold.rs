@@ -1,0 +1,80 @@
+//! Reports the drops of kept messages to their partition.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::thread;
+
+use crate::partition::KeptId;
+use crate::queue::PartitionTopicInfo;
+use crate::sync::{self, ThreadId};
+
+/// The part of a buffer that stops commits while the application keeps any of its messages.
+#[derive(Debug, Default)]
+pub(crate) struct Hold {
+    /// Set once the stream has found that the application keeps messages of the buffer.
+    kept: OnceLock<KeptBuffer>,
+    /// The offset after the last message that was dropped in a panic, or 0.
+    ///
+    /// A flag would not do: a loop can catch a panic, read on, and later keep another message of the same buffer.
+    panic_end: AtomicI64,
+}
+
+#[derive(Debug)]
+struct KeptBuffer {
+    id: KeptId,
+    /// The thread whose request has found the messages.
+    reader: ThreadId,
+    /// The `Keeper` counts these references, to know whether the application holds any kept message.
+    _token: Arc<()>,
+}
+
+impl Hold {
+    /// Keeps commits from passing the consumed offset of `info`, until the buffer's drop counts.
+    pub(super) fn begin(&self, info: &PartitionTopicInfo, token: &Arc<()>) {
+        if let Some(id) = info.keep() {
+            let result = self.kept.set(KeptBuffer {
+                id,
+                reader: sync::thread_id(),
+                _token: Arc::clone(token),
+            });
+            debug_assert!(result.is_ok(), "a buffer is kept twice");
+        }
+    }
+
+    /// Records the drop of one message or `Acker`. Called for each of them.
+    #[inline(always)]
+    pub(super) fn on_message_drop(&self, info: &Arc<PartitionTopicInfo>, offset: i64) {
+        if self.kept.get().is_some() || thread::panicking() {
+            self.note_thread(info, offset);
+        }
+    }
+
+    #[cold]
+    fn note_thread(&self, info: &Arc<PartitionTopicInfo>, offset: i64) {
+        if thread::panicking() {
+            self.panic_end
+                .fetch_max(offset.saturating_add(1), Ordering::Relaxed);
+        }
+        // The drop of the buffer would miss a worker if the reader holds another message of the batch for longer.
+        let is_worker = |kept: &KeptBuffer| kept.reader != sync::thread_id();
+        if self.kept.get().is_some_and(is_worker) {
+            info.queue().in_flight().with_rounds(|it| it.share());
+        }
+    }
+
+    /// Records that the last message of the buffer is gone.
+    pub(super) fn on_buffer_drop(&self, info: &PartitionTopicInfo) {
+        let Some(&KeptBuffer { id, .. }) = self.kept.get() else {
+            return;
+        };
+        if self.panic_end.load(Ordering::Relaxed) > id.offset {
+            info.abandon_kept(id);
+        } else {
+            info.on_kept_drop(id);
+        }
+    }
+
+    pub(super) fn has_panicked(&self) -> bool {
+        self.panic_end.load(Ordering::Relaxed) > 0
+    }
+}
