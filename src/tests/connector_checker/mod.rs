@@ -33,6 +33,7 @@
 //! | stop | with automatic commits, `stop_after` causes no `ShutDown` error, and a success without a fault has committed all consumed messages |
 //! | obstacle | a run with `stop_after` ends on time, fails exactly if it has met an obstacle or cannot be continued, and begins where the last one ended |
 //! | dropped | of two workers with the same `stop_after`, one fails exactly if a message is dropped at each delivery |
+//! | kept | no commit passes a message that a `Vec`, a pool or a failed worker has kept; a job that succeeds has committed all, and a right program succeeds and commits |
 //! | alarm | no worker counts a possible skip, or warns that it has missed a new topic |
 //! | end | every stream and every shutdown ends |
 //!
@@ -90,6 +91,7 @@
 //! - `scans`: the same for the rule `scan`
 //! - `time_limits`: the same for the rule `obstacle`
 //! - `shared_limits`: the same for the rule `dropped`
+//! - `keeping`: the same for the rule `kept`
 //! - `examples`: histories with a name
 
 mod buffering;
@@ -98,6 +100,7 @@ mod costs;
 mod elections;
 mod examples;
 mod history;
+mod keeping;
 mod lags;
 mod layout;
 mod load;

@@ -6,7 +6,7 @@
 //! | repeat | no message comes again without a cause |
 //! | hidden | no control record, no aborted message and no message outside the ranges of a job is delivered |
 //! | stopped | no message comes during a pause or a rebalance |
-//! | ahead | no commit covers a message that the application has not processed |
+//! | ahead | no commit covers a message that the application has not processed, still keeps, or has dropped without a further request |
 //! | back | no commit goes back without a seek, a reported reset or a reported truncation |
 //! | drain | a rebalance or a shutdown waits for the messages in flight, and no longer |
 //! | abandon | exactly the messages that lose their last ack handle are reported, and fail a job after the time for a seek, but not during their pause |

@@ -41,6 +41,10 @@ pub(super) enum Op {
 
     /// Acknowledges the held message with this index.
     Ack(usize),
+    /// Keeps the held message with this index beyond the next request, with `consumed.on=drop`.
+    Keep(usize, KeptAs),
+    /// Drops the kept message with this index.
+    Drop(usize),
     Seek(usize, i64),
     Pause(usize),
     Resume(usize),
@@ -64,6 +68,15 @@ pub(super) enum Handler {
     Succeeds,
     Fails,
     Panics,
+    /// It succeeds, and leaves the work to clones that outlive it.
+    PassesOn,
+}
+
+/// The value by which the application keeps a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum KeptAs {
+    Message,
+    Acker,
 }
 
 /// Returns a sequence. It lacks some kinds of operations, so that the others meet more often.
@@ -92,6 +105,28 @@ pub(super) fn random_sequence(random: &mut Random, partitions: usize) -> Vec<Op>
     // An early shutdown would waste the rest.
     if random.is_one_in(4) {
         ops.insert(ops.len() - random.below(6), Op::Shutdown);
+    }
+    ops
+}
+
+/// Returns a sequence whose application keeps some messages, or passes them on from a handler.
+pub(super) fn random_keeping(random: &mut Random, partitions: usize) -> Vec<Op> {
+    let mut ops = random_sequence(random, partitions);
+    for _ in 0..=random.below(6) {
+        let (p, count) = (random.below(partitions), 1 + random.below(4));
+        let form = [KeptAs::Message, KeptAs::Acker][random.below(2)];
+        let mut steps = vec![Op::Fetch(p, Reply::Entries(4))];
+        steps.extend(match random.below(4) {
+            0 => vec![Op::Next(p), Op::Keep(0, form), Op::Next(p)],
+            1 => vec![Op::Batch(p, count), Op::Keep(random.below(count), form)],
+            2 => vec![Op::Visit(p, count), Op::Keep(random.below(count), form)],
+            _ => vec![Op::Process(p, count, Handler::PassesOn)],
+        });
+        let at = random.below(ops.len());
+        ops.splice(at..at, steps);
+        for op in [Op::Drop(random.below(2)), Op::Commit] {
+            ops.insert(at + random.below(ops.len() - at), op);
+        }
     }
     ops
 }

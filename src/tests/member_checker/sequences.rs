@@ -4,7 +4,9 @@ use std::time::Instant;
 
 use crate::support::{Random, is_log_printed};
 use crate::tests::member_checker::log::Content;
-use crate::tests::member_checker::operation::{Op, random_log_changes, random_sequence};
+use crate::tests::member_checker::operation::{
+    Op, random_keeping, random_log_changes, random_sequence,
+};
 use crate::tests::member_checker::servers::Reply;
 use crate::tests::member_checker::setup::{Settings, Setup};
 use crate::tests::member_checker::world::run;
@@ -13,6 +15,11 @@ use crate::tests::search::{seeds, shrink};
 #[test]
 fn random_sequences_break_no_rule() {
     search(5_000, Setup::random, random_sequence);
+}
+
+#[test]
+fn random_sequences_commit_no_kept_message() {
+    search(3_000, Setup::random_keeping, random_keeping);
 }
 
 #[test]
@@ -41,7 +48,7 @@ fn no_sequence_of_three_operations_breaks_a_rule() {
         Expire(0),
         Cut(0),
     ];
-    for consumed_on in ["next", "ack", "return"] {
+    for consumed_on in ["drop", "next", "ack", "return"] {
         let settings = Settings {
             consumed_on,
             ..Settings::PLAIN

@@ -76,7 +76,7 @@ impl Setup {
         let partitions = 1 + random.below(2);
         Self {
             settings: Settings {
-                consumed_on: ["next", "next", "ack", "ack", "return"][random.below(5)],
+                consumed_on: ["drop", "next", "ack", "ack", "return"][random.below(5)],
                 reset: [UNSET, "smallest", "largest"][random.below(3)],
                 on_bad: ["fail", "skip"][random.below(2)],
                 chunks: [1, 2, 10][random.below(3)],
@@ -98,6 +98,13 @@ impl Setup {
             ranges: 0,
             has_added: false,
         }
+    }
+
+    /// Returns a member whose commits must stop at the messages that its application keeps.
+    pub(super) fn random_keeping(random: &mut Random) -> Self {
+        let mut setup = Self::random(random);
+        setup.settings.consumed_on = ["drop", "drop", "ack"][random.below(3)];
+        setup
     }
 
     /// Returns a job that reads ranges of the first twelve offsets.

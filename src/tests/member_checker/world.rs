@@ -2,6 +2,7 @@
 //!
 //! Where a thread of the member would wait, the next operations run within its call. So a response can be late.
 
+use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -15,7 +16,7 @@ use crate::partition::Next;
 use crate::stream::{BatchLimits, Message, MessageStream};
 use crate::tests::member_checker::book::{Checked, LastCommit};
 use crate::tests::member_checker::log::Content;
-use crate::tests::member_checker::operation::{Handler, Op};
+use crate::tests::member_checker::operation::{Handler, KeptAs, Op};
 use crate::tests::member_checker::rig::{Rig, id, number, partition};
 use crate::tests::member_checker::servers::{INTERLUDE, Point, Reply, Servers, reach};
 use crate::tests::member_checker::setup::Setup;
@@ -65,6 +66,34 @@ enum Phase {
     ShutDown,
 }
 
+/// A message that the application keeps beyond its next request, with `consumed.on=drop`.
+struct KeptMessage {
+    /// The `Message` or its `Acker`. `None` after the drop, which counts at the next request of the stream.
+    handle: Option<Box<dyn Any>>,
+    stream: usize,
+    line: LineId,
+}
+
+/// Identifies a delivered message in the books.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct LineId {
+    partition: usize,
+    offset: i64,
+    id: u32,
+    stamp: u32,
+}
+
+impl LineId {
+    fn of(message: &Message, stamp: u32) -> Self {
+        Self {
+            partition: number(message.topic_partition()),
+            offset: message.offset(),
+            id: id(message),
+            stamp,
+        }
+    }
+}
+
 struct World {
     rig: Rig,
     ops: RefCell<VecDeque<Op>>,
@@ -78,6 +107,9 @@ struct World {
     ended_streams: Cell<usize>,
     /// What the application has not processed, with its stream and the stamp of its partition.
     held: RefCell<Vec<(Message, usize, u32)>>,
+    kept: RefCell<Vec<KeptMessage>>,
+    /// Whether a kept message can have held a commit back, and so have caused repeats or failed a job.
+    has_kept: Cell<bool>,
     /// The number of running handlers of `process_batch`.
     handlers: Cell<usize>,
     /// Of the current release.
@@ -110,6 +142,8 @@ impl World {
             }
             Op::Batch(p, _) | Op::FullBatch(p, _) | Op::Visit(p, _) => self.read(p, op),
             Op::Ack(index) => self.acknowledge(index),
+            Op::Keep(index, form) => self.keep_held(index, form),
+            Op::Drop(index) => self.drop_kept(index),
             Op::Seek(p, offset) => self.seek(p, offset),
             Op::Pause(p) if rig.delivery.pause(&[partition(p)]).is_ok() => book(p).is_paused = true,
             Op::Resume(p) if rig.delivery.resume(&[partition(p)]).is_ok() => {
@@ -174,6 +208,8 @@ impl World {
             streams: RefCell::new(streams.into_iter().map(Some).collect()),
             ended_streams: Cell::new(0),
             held: RefCell::default(),
+            kept: RefCell::default(),
+            has_kept: Cell::new(false),
             handlers: Cell::new(0),
             last_commit: Cell::new(LastCommit::None),
             has_drain_timed_out: Cell::new(false),
@@ -384,7 +420,12 @@ impl World {
     fn release(&self, op: Op) {
         let was_owning = self.phase.replace(Phase::Releasing) == Phase::Owning;
         self.follow_events();
-        self.last_commit.set(LastCommit::Prompt);
+        // A kept message also holds back the earlier messages of its batch, which then come again.
+        self.last_commit.set(if self.kept.borrow().is_empty() {
+            LastCommit::Prompt
+        } else {
+            LastCommit::Slow
+        });
         self.has_drain_timed_out.set(false);
         let (delivery, losses) = (
             &self.rig.delivery,
@@ -452,7 +493,8 @@ impl World {
         let Some(mut stream) = self.streams.borrow_mut()[index].take() else {
             return;
         };
-        if self.servers().setup.settings.consumed_on == "next" {
+        self.finish_kept(index, op);
+        if matches!(self.servers().setup.settings.consumed_on, "drop" | "next") {
             let held: Vec<_> = self
                 .held
                 .borrow_mut()
@@ -521,7 +563,7 @@ impl World {
                 Ok(stream.visit_batch(limits(count, false), visit)?.map(drop))
             }
             Op::Process(_, count, handler) => {
-                let handle = |rows: &[Message]| self.handle(rows, handler);
+                let handle = |rows: &[Message]| self.handle(rows, index, handler);
                 let call = || stream.process_batch(limits(count, count == 6), handle);
                 match catch_unwind(AssertUnwindSafe(call)) {
                     Ok(processed) => Ok(processed?.map(drop)),
@@ -540,7 +582,7 @@ impl World {
     }
 
     /// Runs a handler of `process_batch`, during which any other operation can run.
-    fn handle(&self, rows: &[Message], handler: Handler) -> Result<(), StreamError> {
+    fn handle(&self, rows: &[Message], stream: usize, handler: Handler) -> Result<(), StreamError> {
         let stamps = Vec::from_iter(rows.iter().map(|it| self.deliver(it)));
         let actor = self.actors.borrow_mut().pop();
         self.handlers.set(self.handlers.get() + 1);
@@ -551,12 +593,14 @@ impl World {
             let book = || self.servers().book(message.topic_partition());
             if handler == Handler::Succeeds {
                 self.process(message, stamp);
+            } else if handler == Handler::PassesOn {
+                self.pass_on(message.clone(), stream, stamp);
             } else if book().stamp == stamp {
                 book().fail(message.offset(), id(message));
             }
         }
         match handler {
-            Handler::Succeeds => Ok(()),
+            Handler::Succeeds | Handler::PassesOn => Ok(()),
             Handler::Fails => Err(StreamError::Timeout),
             Handler::Panics => resume_unwind(Box::new(handler)),
         }
@@ -587,14 +631,69 @@ impl World {
     }
 
     fn process(&self, message: &Message, stamp: u32) {
+        self.finish(LineId::of(message, stamp));
+    }
+
+    fn finish(&self, line: LineId) {
         // After a reset, the application can hold a message twice.
-        let is_same = |(other, _, of_other): &(Message, usize, u32)| {
-            (other.partition(), id(other), *of_other) == (message.partition(), id(message), stamp)
-        };
-        let mut book = self.servers().book(message.topic_partition());
-        if book.stamp == stamp && !self.held.borrow().iter().any(is_same) {
-            book.process(message.offset(), id(message));
+        let is_held = self
+            .held
+            .borrow()
+            .iter()
+            .any(|it| LineId::of(&it.0, it.2) == line)
+            || self.kept.borrow().iter().any(|it| it.line == line);
+        let mut book = self.servers().books[line.partition].lock();
+        if book.stamp == line.stamp && !is_held {
+            book.process(line.offset, line.id);
         }
+    }
+
+    /// Takes a clone that outlives its handler.
+    fn pass_on(&self, message: Message, stream: usize, stamp: u32) {
+        match self.servers().setup.settings.consumed_on {
+            "drop" => self.keep((message, stream, stamp), KeptAs::Message),
+            "ack" => self.held.borrow_mut().push((message, stream, stamp)),
+            _ => self.process(&message, stamp),
+        }
+    }
+
+    fn keep_held(&self, index: usize, form: KeptAs) {
+        if self.servers().setup.settings.consumed_on == "drop" && index < self.held.borrow().len() {
+            let held = self.held.borrow_mut().remove(index);
+            self.keep(held, form);
+        }
+    }
+
+    fn keep(&self, (message, stream, stamp): (Message, usize, u32), form: KeptAs) {
+        let line = LineId::of(&message, stamp);
+        let handle: Box<dyn Any> = match form {
+            KeptAs::Message => Box::new(message),
+            KeptAs::Acker => Box::new(message.acker()),
+        };
+        self.has_kept.set(true);
+        self.last_commit
+            .set(self.last_commit.get().min(LastCommit::Slow));
+        self.kept.borrow_mut().push(KeptMessage {
+            handle: Some(handle),
+            stream,
+            line,
+        });
+    }
+
+    fn drop_kept(&self, index: usize) {
+        let mut kept = self.kept.borrow_mut();
+        if let Some(message) = kept.iter_mut().filter(|it| it.handle.is_some()).nth(index) {
+            message.handle = None;
+        }
+    }
+
+    /// Finishes the dropped messages of a stream before its next call `op`, and all kept ones before its commit.
+    fn finish_kept(&self, stream: usize, op: Op) {
+        let is_commit = matches!(op, Op::StreamCommit(_));
+        let is_finished =
+            |it: &mut KeptMessage| it.stream == stream && (is_commit || it.handle.is_none());
+        let finished = Vec::from_iter(self.kept.borrow_mut().extract_if(.., is_finished));
+        finished.iter().for_each(|it| self.finish(it.line));
     }
 
     fn acknowledge(&self, index: usize) {
@@ -619,7 +718,11 @@ impl World {
             let mut book = servers.book(topic_partition);
             let is_missing = error.incomplete_reason() == Some(IncompleteReason::MissingMessages);
             let has_loss = book.has_shrunk() || book.has_passed_expired;
-            let has_cause = book.may_be_bad() || book.recreations > 0 || (is_missing && has_loss);
+            let is_kept = error.incomplete_reason() == Some(IncompleteReason::Kept);
+            let has_cause = book.may_be_bad()
+                || book.recreations > 0
+                || (is_missing && has_loss)
+                || (is_kept && self.has_kept.get());
             if !has_cause && !is_shut_down {
                 servers.check(Err(format!("end: there is no cause for {error}")));
             }
@@ -706,6 +809,8 @@ impl World {
             }
             let held = self.held.borrow().len();
             (0..held).for_each(|_| self.apply(Op::Ack(0)));
+            let kept = self.kept.borrow().len();
+            (0..kept).for_each(|_| self.apply(Op::Drop(0)));
         }
         if !is_over() {
             servers.check(Err(format!(

@@ -1,0 +1,327 @@
+//! Searches programs that keep, clone, pass on and drop messages for a commit that passes an unfinished one.
+//!
+//! A program can fail at one message, meet a rebalance, and end at a time limit. Its group commits every 100 ms, and
+//! another thread compares the stored offsets with the program's results.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::support::Random;
+use crate::tests::group_checker::pick;
+use crate::tests::kit::*;
+use crate::tests::search::search;
+use crate::tests::simulator::{simulate_seed, sleep_until};
+use crate::{BatchLimits, ConsumedOn, IncompleteReason, Message, StreamError};
+
+const PARTITIONS: i32 = 2;
+
+/// The number of messages in each partition.
+const END: i64 = 40;
+
+const COMMIT_INTERVAL: Duration = millis(100);
+
+/// The time that a program needs to read a message and pass it on. So a whole run takes several rounds.
+const READING: Duration = millis(100);
+
+#[test]
+fn random_programs_that_keep_messages_lose_none() {
+    search(100, Programs::random, |it| &mut it.0, failure);
+}
+
+/// Each program has its own cluster.
+#[derive(Clone, Debug)]
+struct Programs(Vec<Program>);
+
+#[derive(Clone, Copy, Debug)]
+struct Program {
+    shape: Shape,
+    consumed_on: ConsumedOn,
+    is_job: bool,
+    /// The maximum size of a batch or a chunk.
+    size: usize,
+    /// The time that a worker needs for a message. Below `READING`, it drops the message before the next request.
+    work: Duration,
+    /// The number of results after which the store fails once.
+    fails_after: Option<usize>,
+    /// The time until the reader learns of that failure.
+    notice: Duration,
+    /// When another member joins and leaves again.
+    rebalance: Option<Duration>,
+    stop_after: Option<Duration>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Shape {
+    /// Collects messages in a `Vec`, and stores the last chunk after the end of the stream.
+    Chunks,
+    /// Assigns each batch to the same variable, so it holds the last one during the next call.
+    OuterBatch,
+    /// Passes each message to a worker.
+    Pool,
+    /// Passes clones to a worker from `visit_batch`.
+    VisitingPool,
+    /// Passes clones to a worker from a handler of `process_batch`.
+    HandlerPool,
+}
+
+impl Programs {
+    fn random(random: &mut Random) -> Self {
+        use Shape::*;
+        let shape = pick(
+            random,
+            &[Chunks, OuterBatch, Pool, VisitingPool, HandlerPool],
+        );
+        let has_acks = shape == HandlerPool && random.is_one_in(2);
+        Self(vec![Program {
+            shape,
+            consumed_on: if has_acks {
+                ConsumedOn::Ack
+            } else {
+                ConsumedOn::Drop
+            },
+            is_job: random.is_one_in(2),
+            size: 1 + random.below(7),
+            work: pick(random, &[millis(0), millis(30), millis(130)]),
+            fails_after: random.is_one_in(2).then(|| 10 + random.below(50)),
+            notice: random.millis(0, 900),
+            rebalance: random.is_one_in(3).then(|| random.millis(0, 6000)),
+            stop_after: random.is_one_in(4).then(|| random.millis(1000, 8000)),
+        }])
+    }
+}
+
+fn failure(programs: &Programs, seed: u64) -> Option<String> {
+    programs.0.iter().find_map(|&program| {
+        catch_unwind(AssertUnwindSafe(|| {
+            simulate_seed(seed, move || broken_rule(program))
+        }))
+        .unwrap_or_else(|_| Some(String::from("a thread has panicked")))
+    })
+}
+
+fn broken_rule(program: Program) -> Option<String> {
+    let cluster = start(modern().version(BrokerVersion::V2_3), PARTITIONS);
+    for partition in 0..PARTITIONS {
+        cluster
+            .produce(TOPIC, partition, (2..END).map(|it| it.to_string()))
+            .unwrap();
+    }
+    let config = config(&cluster)
+        .auto_commit_interval(COMMIT_INTERVAL)
+        .consumer_timeout(None);
+    let run = Arc::new(Run {
+        program,
+        state: Mutex::default(),
+    });
+    let mut threads = Vec::new();
+    let (of_reader, of_member) = (Arc::clone(&run), config.clone());
+    threads.push(spawn(move || of_reader.run(of_member)));
+    if let Some(delay) = program.rebalance {
+        threads.push(spawn(move || {
+            sleep(delay);
+            let (connector, _unread) = join(config);
+            sleep(millis(500));
+            connector.shutdown();
+        }));
+    }
+    let offsets = || Vec::from_iter((0..PARTITIONS).map(|it| stored(&cluster, it).unwrap_or(0)));
+    let (mut broken, mut has_ended) = (None, false);
+    while !has_ended {
+        sleep(COMMIT_INTERVAL / 2);
+        has_ended = run.state.lock().has_ended;
+        broken = broken.or(run.passed_message(&offsets()));
+    }
+    threads.into_iter().for_each(|it| it.join().unwrap());
+    broken.or(run.wrong_end(&offsets()))
+}
+
+struct Run {
+    program: Program,
+    /// Never held across a point where the thread can change.
+    state: Mutex<RunState>,
+}
+
+#[derive(Default)]
+struct RunState {
+    /// The partitions and offsets of the stored messages.
+    results: BTreeSet<(i32, i64)>,
+    /// The messages that wait for the worker.
+    channel: VecDeque<Message>,
+    failed_at: Option<std::time::Instant>,
+    /// The reasons of the errors that the stream has returned.
+    reasons: Vec<IncompleteReason>,
+    has_stopped_reading: bool,
+    has_ended: bool,
+}
+
+impl Run {
+    /// Returns a message without a result that these stored `offsets` pass.
+    fn passed_message(&self, offsets: &[i64]) -> Option<String> {
+        let results = &self.state.lock().results;
+        (0..).zip(offsets).find_map(|(partition, &stored)| {
+            let lost = (0..stored).find(|it| !results.contains(&(partition, *it)))?;
+            Some(format!(
+                "kept: the commit of {stored} passes {lost} of partition {partition}"
+            ))
+        })
+    }
+
+    /// Checks the errors of the stream and the last `offsets`, unless the program has ended at its own failure.
+    fn wrong_end(&self, offsets: &[i64]) -> Option<String> {
+        let (program, state) = (self.program, self.state.lock());
+        if state.failed_at.is_some() || program.stop_after.is_some() {
+            return None;
+        }
+        let is_committed = offsets.iter().all(|it| *it == END);
+        let is_finishing =
+            program.shape == Shape::OuterBatch || program.consumed_on == ConsumedOn::Ack;
+        let reasons = &state.reasons;
+        let fault = if reasons.iter().any(|it| *it != IncompleteReason::Kept) {
+            "an error has no cause"
+        } else if program.is_job && reasons.is_empty() != is_committed {
+            "a job must succeed exactly if it has committed all"
+        } else if is_finishing && !is_committed {
+            "a program that finishes all messages must commit them"
+        } else if offsets.iter().all(|it| *it == 0) {
+            "no drop has counted"
+        } else {
+            return None;
+        };
+        Some(format!(
+            "kept: {fault}, but has {reasons:?} and {offsets:?}"
+        ))
+    }
+
+    fn run(self: &Arc<Self>, config: ConsumerConfigBuilder) {
+        let program = self.program;
+        let config = config.consumed_on(program.consumed_on);
+        let (connector, mut stream) = join(config.stop_at_end(program.is_job));
+        let limit = program.stop_after.unwrap_or(seconds(30));
+        connector.stop_after(limit).unwrap();
+        let of_worker = Arc::clone(self);
+        let worker = spawn(move || of_worker.work());
+        match program.shape {
+            Shape::Chunks => self.read_chunks(&mut stream),
+            Shape::OuterBatch => self.read_into_one_variable(&mut stream),
+            _ => self.feed_worker(&mut stream),
+        }
+        self.state.lock().has_stopped_reading = true;
+        worker.join().unwrap();
+        // A drop that wrongly counts at once needs a commit to show that.
+        sleep(2 * COMMIT_INTERVAL);
+        connector.shutdown();
+        self.state.lock().has_ended = true;
+    }
+
+    fn read_chunks(&self, stream: &mut MessageStream) {
+        let mut chunk = Vec::new();
+        while let Some(message) = self.check(stream.next().transpose()) {
+            sleep(READING);
+            chunk.push(message);
+            if chunk.len() == self.program.size && !self.store(&std::mem::take(&mut chunk)) {
+                return;
+            }
+        }
+        self.store(&chunk);
+    }
+
+    fn read_into_one_variable(&self, stream: &mut MessageStream) {
+        let mut batch = self.check(stream.next_batch(self.limits()));
+        while batch.as_ref().is_some_and(|it| self.store(it)) {
+            sleep(READING);
+            batch = self.check(stream.next_batch(self.limits()));
+        }
+    }
+
+    fn feed_worker(&self, stream: &mut MessageStream) {
+        let pass_on = |message: &Message| {
+            let clone = message.clone();
+            self.state.lock().channel.push_back(clone);
+        };
+        let has_noticed_failure = || {
+            let failed_at = self.state.lock().failed_at;
+            failed_at.is_some_and(|it| now() >= it + self.program.notice)
+        };
+        while !has_noticed_failure() {
+            let count = match self.program.shape {
+                Shape::Pool => stream
+                    .next()
+                    .transpose()
+                    .map(|it| it.inspect(pass_on).map(|_| 1)),
+                Shape::VisitingPool => stream.visit_batch(self.limits(), pass_on),
+                _ => stream.process_batch(self.limits(), |batch| {
+                    batch.iter().for_each(pass_on);
+                    Ok(())
+                }),
+            };
+            let Some(count) = self.check(count) else {
+                return;
+            };
+            sleep(READING * u32::try_from(count).unwrap());
+        }
+    }
+
+    /// Stores the messages of the channel. After a failure, it drops the failed message, and continues with the next.
+    fn work(self: &Arc<Self>) {
+        // A message that is gone at the next request is finished, so the stream must first see one that is kept.
+        let mut work = 10 * READING;
+        loop {
+            let run = Arc::clone(self);
+            sleep_until(now() + FOREVER, move || {
+                let state = run.state.lock();
+                state.has_stopped_reading || !state.channel.is_empty()
+            });
+            let Some(message) = self.state.lock().channel.pop_front() else {
+                return;
+            };
+            // Even the fastest worker lets a handler return first, whose success would otherwise finish the message.
+            sleep(std::mem::replace(&mut work, self.program.work).max(millis(1)));
+            let is_stored = self.store(std::slice::from_ref(&message));
+            if is_stored && self.program.consumed_on == ConsumedOn::Ack {
+                message.ack();
+            }
+        }
+    }
+
+    /// Stores all messages or none. Returns whether it has succeeded.
+    fn store(&self, messages: &[Message]) -> bool {
+        let mut state = self.state.lock();
+        let is_due = self
+            .program
+            .fails_after
+            .is_some_and(|it| state.results.len() >= it);
+        if is_due && state.failed_at.is_none() {
+            state.failed_at = Some(now());
+            return false;
+        }
+        let results = messages.iter().map(|it| (it.partition(), it.offset()));
+        state.results.extend(results);
+        true
+    }
+
+    /// Returns the result of a call, or `None` at the end of the stream. Records an error, which ends the program.
+    fn check<T>(&self, result: Result<Option<T>, StreamError>) -> Option<T> {
+        result.unwrap_or_else(|error| {
+            let reason = error.incomplete_reason().unwrap();
+            self.state.lock().reasons.push(reason);
+            None
+        })
+    }
+
+    fn limits(&self) -> BatchLimits {
+        BatchLimits {
+            messages: Some(self.program.size),
+            ..seconds(1).into()
+        }
+    }
+}
+
+impl fmt::Display for Programs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{self:?}")
+    }
+}
