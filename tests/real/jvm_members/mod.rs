@@ -8,3 +8,4 @@ mod mixed_groups;
 mod mixed_round_robin;
 pub(crate) mod offsets_in_kafka;
 mod operations;
+mod pools;

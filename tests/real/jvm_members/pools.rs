@@ -1,0 +1,79 @@
+//! A pool without acknowledgements, in one group with Kafka's consumer.
+
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::Duration;
+
+use crossbeam_channel::unbounded;
+use kafka_zk_consumer::Message;
+
+use super::members::*;
+use crate::kit::*;
+use crate::support::*;
+
+const GROUP: &str = "pool";
+const TOPIC: &str = "orders";
+const PARTITIONS: i32 = 2;
+
+/// The time of a worker for one message. Messages are in the pool at any moment.
+const WORK: Duration = Duration::from_millis(30);
+
+#[test]
+fn a_jvm_member_gets_the_unfinished_messages_of_a_pool() {
+    let cluster = RealCluster::start(KafkaVersion::V0_8_2_2, 1);
+    cluster.create_topic(TOPIC, PARTITIONS, 1);
+    let shell = cluster.shell();
+    let settled = |threads: &[&str]| wait_for_range(&shell, GROUP, TOPIC, PARTITIONS, threads);
+    let flow = NumberedProducer::start(&cluster, TOPIC, PARTITIONS, Duration::from_millis(20));
+    let guard = watch_offsets(&cluster.connect_string(), GROUP, TOPIC, PARTITIONS);
+
+    let config = zookeeper_config(&cluster.connect_string(), GROUP);
+    let connector = connect(
+        config
+            .properties(properties(GROUP, &[("consumer.id", "b")]))
+            .consumer_timeout(None),
+    );
+    let stream = only_stream(&connector, TOPIC);
+    let (pool, messages) = unbounded::<Message>();
+    let results = Arc::new(Mutex::new(Vec::new()));
+    // While this is set, the workers hold their messages instead of storing them.
+    let stuck = Arc::new(Mutex::new(None::<Vec<Message>>));
+    let workers = [0; 4].map(|_| {
+        let (messages, results, stuck) = (messages.clone(), results.clone(), stuck.clone());
+        thread::spawn(move || {
+            for message in messages {
+                thread::sleep(WORK);
+                match &mut *stuck.lock().unwrap() {
+                    Some(held) => held.push(message),
+                    None => results.lock().unwrap().push(value(&message)),
+                }
+            }
+        })
+    });
+    let reader = thread::spawn(move || stream.for_each(|it| pool.send(it.unwrap()).unwrap()));
+    wait_until(LIMIT, "commits of the pool", || {
+        (0..PARTITIONS).all(|it| stored_offset(&shell, GROUP, TOPIC, it) > Some(0))
+    });
+
+    // The pool gives up one partition in a rebalance and the other at its shutdown, both with unfinished messages.
+    *stuck.lock().unwrap() = Some(Vec::new());
+    let held = || stuck.lock().unwrap().as_ref().map_or(0, Vec::len);
+    wait_for_progress("the stuck pool", held);
+    let properties = properties(GROUP, &[("consumer.id", "a")]);
+    let mut original = theirs(&cluster, cluster.version(), ["--topic", TOPIC], &properties);
+    settled(&["pool_a-0", "pool_b-0"]);
+    wait_for_progress("the JVM member", || original.lines().len());
+    wait_for_progress("the pool beside the JVM member", held);
+    connector.shutdown();
+    reader.join().unwrap();
+    workers.into_iter().for_each(|it| it.join().unwrap());
+    settled(&["pool_a-0"]);
+
+    let written = flow.stop();
+    let ours = numbers(results.lock().unwrap().iter());
+    wait_until(LIMIT, "every message", || {
+        missing(&[&ours, &numbers(original.lines())], &written).is_empty()
+    });
+    original.stop();
+    guard.finish();
+}
