@@ -47,6 +47,8 @@ fn a_listener_that_prevents_the_commit_fails_the_job() {
         let connector = connect(job(config));
         connector.set_rebalance_listener(FailingStore).unwrap();
         let mut stream = connector.create_message_stream(TOPIC).unwrap();
+        // The commit of the start could otherwise cover the first message.
+        sleep(seconds(1));
         consume_one(&mut stream);
         connector.shutdown();
         assert_eq!(reasons(stream), [CommitFailed]);
