@@ -1,12 +1,14 @@
 //! Finds out why a leader sends no messages before the end of a log.
 
 use crate::cluster::TopicPartition;
+use crate::config::IsolationLevel;
+use crate::error::Error;
 use crate::events::Event;
 use crate::fetch::checks::lookups::Wanted;
 use crate::fetch::fetch_context::FetchContext;
 use crate::net::LeaderConnection;
 use crate::partition::{Finding, GapStep, Ticket};
-use crate::protocol::FetchRequest;
+use crate::protocol::{FetchRequest, OffsetTime};
 use crate::thread::StopSignal;
 
 /// Sends the requests that empty responses require, and applies their results.
@@ -63,10 +65,35 @@ impl GapChecks<'_> {
 
     /// Checks that the log has no message from `offset` to `end`.
     fn prove(&self, partition: &TopicPartition, offset: i64, end: i64) -> Evidence {
+        self.is_stable(partition, end)?;
         self.is_empty_at(partition, offset, end)?;
         self.is_empty_at(partition, end - 1, end)?;
         // The start of the local log only rises, so a lookup after the fetches shows that they were local.
         self.are_local(&[(partition, offset)]).into_iter().collect()
+    }
+
+    /// Checks that no open transaction hides offsets before `end`.
+    ///
+    /// Kafka 2.0.0 sends no last stable offset in a Fetch response, so these offsets would look like a gap. This request
+    /// must precede the fetches, because the transaction can end at any time.
+    fn is_stable(&self, partition: &TopicPartition, end: i64) -> Evidence {
+        let isolation = self.context.config().isolation_level();
+        if isolation == IsolationLevel::ReadUncommitted {
+            return Ok(());
+        }
+        let failed = |error: Error| {
+            Finding::Unexplained(format!("cannot check for a gap: {}", error.chain()))
+        };
+        let wanted = [(partition, None)];
+        let found = self
+            .leader
+            .list_offsets(&wanted, OffsetTime::Latest, isolation);
+        for stable in found.map_err(failed)? {
+            if stable.map_err(failed)? < end {
+                return Err(Finding::Unstable);
+            }
+        }
+        Ok(())
     }
 
     /// Fetches one partition alone, because a remote read of another one can use up a response and return nothing.

@@ -132,9 +132,10 @@ fn harness(
     responses: impl Fn(&FetchPartition, usize) -> FetchedPartition + Send + Sync + 'static,
 ) -> FetchHarness {
     let cluster = Arc::new(ScriptedCluster::default());
-    let (of_metadata, of_fetch) = (Arc::clone(&cluster), Arc::clone(&cluster));
+    let [of_metadata, of_lookup, of_fetch] = [0; 3].map(|_| Arc::clone(&cluster));
     let broker = FakeBrokerBuilder::default()
         .respond(move |_: MetadataRequest| of_metadata.metadata())
+        .respond(move |request: ListOffsetsRequest| of_lookup.list_offsets(&request))
         .respond(move |request: FetchRequest| FetchResponse {
             partitions: request
                 .partitions

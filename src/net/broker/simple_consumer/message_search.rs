@@ -62,6 +62,10 @@ impl MessageSearch<'_> {
     ///
     /// An empty response is a gap of compaction only if it is repeated, unthrottled, and from the leader's own disk.
     fn fetch_alone(&self, partition: &TopicPartition, log: &mut SearchedLog) -> Result<(), Error> {
+        self.end_at_open_transaction(partition, log)?;
+        if log.is_over() {
+            return Ok(());
+        }
         let timeout = self.leader.options.socket_timeout;
         let (deadline, mut wait) = (sync::now() + timeout, FIRST_WAIT);
         let mut was_empty = false;
@@ -95,6 +99,24 @@ impl MessageSearch<'_> {
                 log.position()
             ),
         })
+    }
+
+    /// Keeps a search with `read_committed` before the first open transaction of its log.
+    ///
+    /// Kafka 2.0.0 sends no last stable offset in a Fetch response, so the messages that a transaction hides would look
+    /// like a gap. This request must precede the empty responses, because the transaction can end at any time.
+    fn end_at_open_transaction(
+        &self,
+        partition: &TopicPartition,
+        log: &mut SearchedLog,
+    ) -> Result<(), Error> {
+        if self.isolation == IsolationLevel::ReadCommitted {
+            let lookup = OffsetLookup::new(self.leader, self.isolation);
+            for end in lookup.offsets(iter::once(partition), OffsetTime::Latest)? {
+                log.lower_end(end?);
+            }
+        }
+        Ok(())
     }
 
     fn request(&self, max_wait: Duration) -> FetchRequest {

@@ -119,6 +119,12 @@ impl SearchedLog {
         }
     }
 
+    /// Lowers the limit to `end`. That ends a search whose position has reached it.
+    pub(super) fn lower_end(&mut self, end: i64) {
+        self.end = Some(self.end.map_or(end, |it| it.min(end)));
+        self.skip_to(self.position());
+    }
+
     /// Records that compaction has left no message between the position and the end.
     pub(super) fn on_gap(&mut self) {
         self.skip_to(self.end.unwrap_or(0));
