@@ -34,8 +34,8 @@ struct LowerEnd {
 }
 
 impl FirstEnd {
-    /// Records the offset up to which consumers can read the log, from a response.
-    pub(super) fn on_readable_end(&mut self, offset: i64, now: Instant) {
+    /// Records the end of the log from a response, including the offsets that an open transaction hides.
+    pub(super) fn on_high_watermark(&mut self, offset: i64, now: Instant) {
         let mut first = self.offset.unwrap_or(offset);
         if self.is_truncated {
             first = first.min(offset);
@@ -111,7 +111,7 @@ mod tests {
         ] {
             let (mut first, mut now) = (FirstEnd::default(), Instant::now());
             for end in ends {
-                first.on_readable_end(*end, now);
+                first.on_high_watermark(*end, now);
                 now += LONGEST_LAG / 2;
             }
             first.on_gap(gap);
@@ -123,9 +123,9 @@ mod tests {
     #[test]
     fn the_end_after_a_proven_truncation_counts_at_once() {
         let (mut first, now) = (FirstEnd::default(), Instant::now());
-        first.on_readable_end(10, now);
+        first.on_high_watermark(10, now);
         first.on_truncation();
-        first.on_readable_end(7, now);
+        first.on_high_watermark(7, now);
         assert_eq!([6, 7].map(|it| first.is_reached(it, None)), [false, true]);
     }
 }

@@ -46,5 +46,5 @@ pub(crate) use {
     scheduler::{host, set_host, sleep_until},
     shared_link::SharedLink,
     simulated_cluster::{RequestTap, SimulatedCluster, set_tap, tap},
-    taps::{before_requests, edit_responses, edited, fail_requests},
+    taps::{before_requests, edit_responses, edited, fail_requests, without_stable_offsets},
 };

@@ -7,9 +7,49 @@ use parking_lot::Mutex;
 use crate::config::AutoOffsetReset::{Largest, Smallest};
 use crate::embedded::AccessRight::{DescribeTopic, ReadTopic};
 use crate::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
+use crate::protocol::NewMessage;
 use crate::support::wait_until;
 use crate::tests::kit::*;
+use crate::tests::simulator::without_stable_offsets;
 use crate::{ConsumedOn, ListenerResult, RebalanceListener, StreamError};
+
+#[test]
+fn waits_for_the_transactions_of_the_first_fetch() {
+    for (is_committed, hides_stable_offset) in [(true, false), (false, false), (true, true)] {
+        println!("committed: {is_committed}, like Kafka 2.0.0: {hides_stable_offset}");
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            let _tap = hides_stable_offset.then(without_stable_offsets);
+            let open = || {
+                let id = cluster.begin_transaction().unwrap();
+                let messages = [NewMessage::default()];
+                cluster
+                    .produce_in_transaction(id, TOPIC, 0, messages)
+                    .unwrap();
+                id
+            };
+            let first = open();
+            cluster.produce(TOPIC, 0, ["hidden"]).unwrap();
+            let config = config(&cluster).set("isolation.level", "read_committed");
+            let (connector, mut stream) = join(config);
+            assert_eq!(read_all(&mut stream), 2);
+            sleep(seconds(40));
+            assert!(!has_caught_up(&connector));
+            assert_eq!(connector.stats().partitions[0].current_lag(), Some(2));
+            assert_no_warning(&connector);
+
+            // A busy producer always has an open transaction.
+            open();
+            if is_committed {
+                cluster.commit_transaction(first).unwrap();
+            } else {
+                cluster.abort_transaction(first).unwrap();
+            }
+            assert_eq!(read_all(&mut stream), 1 + usize::from(is_committed));
+            assert!(has_caught_up(&connector));
+        });
+    }
+}
 
 #[test]
 fn holds_from_the_last_message_until_a_seek_or_a_shutdown() {

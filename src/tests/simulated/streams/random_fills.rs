@@ -7,14 +7,15 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::StreamError;
 use crate::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
+use crate::embedded::TransactionId;
 use crate::protocol::NewMessage;
 use crate::runtime::spawn;
 use crate::support::Random;
 use crate::tests::kit::*;
 use crate::tests::search::seeds;
 use crate::tests::simulator::simulate_seed;
-use crate::{IsolationLevel, StreamError};
 
 const PARTITIONS: i32 = 4;
 
@@ -38,15 +39,16 @@ fn run(random: &mut Random) {
             .topic(TOPIC, PARTITIONS, 2),
     );
     let unhandled = Unhandled::default();
+    let mut open = Vec::new();
     for partition in 0..PARTITIONS {
-        let offsets = write_log(&cluster, partition, version != V0_8_2, random);
+        let (offsets, transaction) = write_log(&cluster, partition, version != V0_8_2, random);
+        open.extend(transaction);
         unhandled
             .lock()
             .extend(offsets.iter().map(|it| (partition, *it)));
     }
     network(|it| it.round_trip = millis(4));
     let config = config(&cluster)
-        .isolation_level(IsolationLevel::ReadCommitted)
         .fetch_message_max_bytes(200)
         .max_poll_records(1 + random.below(3));
     let connectors = ["a", "b"].map(|name| connect(named(config.clone(), name)));
@@ -67,6 +69,12 @@ fn run(random: &mut Random) {
         }
         if now() < calm && random.is_one_in(15) {
             disturb(&cluster, random);
+        }
+        if now() > calm
+            && random.is_one_in(15)
+            && let Some(id) = open.pop()
+        {
+            cluster.commit_transaction(id).unwrap();
         }
     }
     assert_eq!(*unhandled.lock(), BTreeSet::new());
@@ -122,13 +130,13 @@ fn disturb(cluster: &EmbeddedCluster, random: &mut Random) {
 
 /// Writes a log that may be empty, shortened or compacted, and may end with any kind of transaction.
 ///
-/// Returns the offsets of its readable messages.
+/// Returns the offsets of its messages, and a transaction that is open and must be committed.
 fn write_log(
     cluster: &EmbeddedCluster,
     partition: i32,
     has_transactions: bool,
     random: &mut Random,
-) -> Vec<i64> {
+) -> (Vec<i64>, Option<TransactionId>) {
     let (mut offsets, mut end) = (Vec::new(), 0);
     let transaction = || {
         let id = cluster.begin_transaction().unwrap();
@@ -165,8 +173,8 @@ fn write_log(
         }
     }
     if has_transactions && random.is_one_in(4) {
-        // This one stays open.
-        transaction();
+        offsets.push(end);
+        return (offsets, Some(transaction()));
     }
-    offsets
+    (offsets, None)
 }
