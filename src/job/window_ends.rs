@@ -9,25 +9,19 @@
 use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
-use crate::config::{ConsumerConfig, IsolationLevel};
+use crate::config::ConsumerConfig;
 use crate::error::Error;
 use crate::job::time_warnings::TimeWarnings;
+use crate::job::transaction_wait::TransactionWait;
 use crate::net::{
     FoundOffset, LeaderRequests, PartitionResults, SimpleConsumer, TimeBound, TimeLookup,
 };
 use crate::protocol::OffsetTime;
 use crate::sync;
-
-/// Pause between two lookups while a transaction is open.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
-
-/// Length of a wait that is reported. Most transactions end sooner.
-const SLOW_WAIT: Duration = Duration::from_secs(1);
 
 type Ends = BTreeMap<TopicPartition, WindowEnd>;
 
@@ -35,7 +29,7 @@ type Ends = BTreeMap<TopicPartition, WindowEnd>;
 pub(crate) struct WindowEnds {
     config: Arc<ConsumerConfig>,
     warnings: Arc<TimeWarnings>,
-    /// Whether a partition can be blocked. A group does not wait by default, because its next run reads the rest.
+    /// Whether a partition can be blocked.
     awaits_transactions: bool,
     /// The results of the last `find`. A job requests its ends twice, and should not search the logs twice.
     known: Mutex<Ends>,
@@ -54,11 +48,10 @@ impl WindowEnds {
     pub(crate) fn new(
         config: Arc<ConsumerConfig>,
         warnings: Arc<TimeWarnings>,
-        has_group: bool,
+        awaits_transactions: bool,
     ) -> Self {
         Self {
-            awaits_transactions: config.isolation_level() == IsolationLevel::ReadCommitted
-                && (config.stop_await_transactions() || !has_group),
+            awaits_transactions,
             config,
             warnings,
             known: Mutex::default(),
@@ -85,7 +78,7 @@ impl WindowEnds {
         let mut pending = partitions.to_vec();
         pending.retain(|partition| ends.get(partition).is_none_or(|it| it.found.is_log_end));
         let mut failed = Vec::new();
-        let mut wait = TransactionWait::default();
+        let mut wait = TransactionWait::new(self.config.stop_wait());
         loop {
             let results = leaders.send(&pending, |leader, led| {
                 self.request_ends(leader, led, time, &ends)
@@ -102,10 +95,7 @@ impl WindowEnds {
             let Some((partition, end)) = first_blocked else {
                 break;
             };
-            wait.on_blocked(partition, end.found.offset, self.config.stop_wait())?;
-            if !leaders.stop.wait(POLL_INTERVAL) {
-                return Err(Error::Closed);
-            }
+            wait.pause(partition, end.found.offset, leaders.stop)?;
         }
         let results = partitions
             .iter()
@@ -163,37 +153,5 @@ impl WindowEnds {
             ends.entry(partition).and_modify(|it| it.is_blocked = true);
         }
         Ok(ends)
-    }
-}
-
-/// The wait of one `find` for all its blocked partitions.
-#[derive(Default)]
-struct TransactionWait {
-    since: Option<Instant>,
-    is_reported: bool,
-}
-
-impl TransactionWait {
-    /// Records that the transaction at `offset` is still open. Warns once of a slow wait, and fails after `timeout`.
-    fn on_blocked(
-        &mut self,
-        partition: &TopicPartition,
-        offset: i64,
-        timeout: Duration,
-    ) -> Result<(), Error> {
-        let waited = sync::now() - *self.since.get_or_insert_with(sync::now);
-        if waited >= timeout {
-            return Err(Error::OpenTransaction {
-                topic_partition: partition.clone(),
-                offset,
-            });
-        }
-        if waited >= SLOW_WAIT && !self.is_reported {
-            self.is_reported = true;
-            log::warn!(
-                "waiting up to stop.wait.ms for the open transaction at offset {offset} of {partition}"
-            );
-        }
-        Ok(())
     }
 }

@@ -135,15 +135,39 @@ fn only_the_method_accepts_a_log_that_begins_too_late() {
 }
 
 #[test]
-fn read_committed_ends_at_an_open_transaction() {
+fn waits_for_the_transactions_that_are_open_at_its_start() {
     simulate(|| {
         let cluster = start(modern(), 1);
-        let id = cluster.begin_transaction().unwrap();
-        let open = [timed_message("open", PRESENT)];
-        cluster.produce_in_transaction(id, TOPIC, 0, open).unwrap();
-        let committed = config(&cluster).isolation_level(IsolationLevel::ReadCommitted);
-        assert_eq!(offsets(scan(), committed), [0, 1]);
-        assert_eq!(offsets(scan(), config(&cluster)), [0, 1, 2]);
+        let open = || {
+            let id = cluster.begin_transaction().unwrap();
+            let messages = [timed_message("open", PRESENT)];
+            cluster
+                .produce_in_transaction(id, TOPIC, 0, messages)
+                .unwrap();
+            id
+        };
+        let [committed, aborted] = [open(), open()];
+        cluster.produce(TOPIC, 0, ["hidden"]).unwrap();
+        let uncommitted = config(&cluster).isolation_level(IsolationLevel::ReadUncommitted);
+        assert_eq!(offsets(scan(), uncommitted), [0, 1, 2, 3, 4]);
+
+        let wait = seconds(30);
+        let config = config(&cluster).stop_wait(wait);
+        let (error, took) = timed(|| scan().open(config.clone()).unwrap_err());
+        assert!(
+            matches!(error, Error::OpenTransaction { offset: 2, .. }),
+            "{error}"
+        );
+        assert!((wait..wait + seconds(1)).contains(&took), "{took:?}");
+
+        let reader = spawn(move || offsets(scan(), config));
+        sleep(wait / 3);
+        // A busy producer always has an open transaction.
+        open();
+        cluster.commit_transaction(committed).unwrap();
+        sleep(wait / 3);
+        cluster.abort_transaction(aborted).unwrap();
+        assert_eq!(reader.join().unwrap(), [0, 1, 2, 4]);
     });
 }
 
