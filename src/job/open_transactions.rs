@@ -59,15 +59,22 @@ impl OpenTransactions {
         }
     }
 
-    /// Sends an event for each transaction. `now` is in milliseconds since 1970.
-    pub(super) fn report(self, events: &EventSender, now: i64) {
+    /// Returns the offsets of the transactions that seem to hang. `now` is in milliseconds since 1970.
+    pub(super) fn suspects(&self, now: i64) -> OffsetMap {
+        let suspects = self.0.iter().filter(|(_, it)| it.may_hang(now));
+        suspects
+            .map(|(partition, it)| (partition.clone(), it.hidden.start))
+            .collect()
+    }
+
+    /// Sends an event for each transaction.
+    pub(super) fn report(self, events: &EventSender) {
         for (topic_partition, transaction) in self.0 {
-            let event = Event::OpenTransaction {
+            events.send(Event::OpenTransaction {
                 topic_partition,
                 offset: transaction.hidden.start,
                 high_watermark: transaction.hidden.end,
-            };
-            events.send_with_evidence(event, transaction.may_hang(now));
+            });
         }
     }
 }
