@@ -43,7 +43,6 @@ use std::time::Duration;
 use std::{io, process, thread};
 
 use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
-use kafka_zk_consumer::configuration::IsolationLevel;
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error, Message};
 use postgres::types::{ToSql, Type};
 use postgres::{Client, NoTls};
@@ -96,7 +95,6 @@ fn main() -> Result<(), Failure> {
         return Err("usage: exactly_once PROPERTIES TOPIC".into());
     };
     let config = ConsumerConfig::builder()
-        .isolation_level(IsolationLevel::ReadCommitted) // No effect before Kafka 0.11.
         .max_poll_records(100)
         .load(properties)?
         .auto_commit_enable(true)

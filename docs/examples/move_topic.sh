@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Copies a topic to another cluster, and translates the offsets of its stopped groups. See docs/migration.md.
 #
-# If the groups have `isolation.level=read_committed`, add that to `OLD.properties`. If they use ZooKeeper on the new
+# The copy omits aborted messages, and fails at an open transaction. If the groups use ZooKeeper on the new
 # cluster with `offsets.storage=kafka`, add that to `NEW.properties`. The script takes the offsets that `kzc groups
 # describe` shows, so check them if the topic was created again.
 set -euo pipefail

@@ -8,7 +8,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
-use kafka_zk_consumer::configuration::IsolationLevel;
 use kafka_zk_consumer::net::{OutgoingMessage, Partitioner, TopicProducer};
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error, Message};
 use serde::de::IgnoredAny;
@@ -26,7 +25,6 @@ fn main() -> Result<(), Failure> {
     };
     let config = ConsumerConfig::builder()
         // Otherwise the copy of an aborted message would be an ordinary one.
-        .isolation_level(IsolationLevel::ReadCommitted)
         .load(properties)?
         .auto_commit_enable(true)
         .build()?;

@@ -191,8 +191,8 @@ fn member_checks_a_gap_once_and_continues() {
             requests.extend(cluster.take_requests());
             count(&requests, Api::Fetch) >= 20
         });
-        // One finds the start, and two belong to the check.
-        assert_eq!(count(&requests, Api::ListOffsets), 3);
+        // One finds the start, and three belong to the check.
+        assert_eq!(count(&requests, Api::ListOffsets), 4);
         produce_numbers(&cluster, "orders", 1, 10..11);
         reader.until_count("orders", 7);
         assert!(!events_so_far(&connector).any(|it| is_stall(&it)));

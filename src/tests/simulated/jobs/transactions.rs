@@ -1,21 +1,25 @@
-//! A job ends at an open transaction, and reports a possible loss only if that may hang.
+//! A job ends at an open transaction, and fails only if that hangs.
 
 use crate::config::IsolationLevel;
 use crate::embedded::{ResponseFault, TransactionId};
-use crate::error::ErrorCode;
+use crate::error::{Error, ErrorCode};
 use crate::events::POSSIBLE_LOSS;
-use crate::protocol::NewMessage;
+use crate::protocol::{NewMessage, OffsetTime};
 use crate::support::{Random, observe_log};
 use crate::sync::unix_millis;
 use crate::tests::group_checker::pick;
 use crate::tests::kit::*;
+use crate::tests::logged_warnings::warnings_of;
 use crate::tests::search::seeds;
-use crate::tests::simulator::simulate_seed;
+use crate::tests::simulator::{simulate_seed, without_stable_offsets};
 
 const MINUTE: i64 = 60_000;
 
+/// `stop.wait.ms`.
+const WAIT: Duration = seconds(20);
+
 #[test]
-fn random_nights_report_exactly_the_hanging_transactions() {
+fn random_nights_fail_exactly_at_hanging_transactions() {
     for seed in seeds(24) {
         simulate_seed(seed, move || {
             let random = &mut Random::new(!seed);
@@ -36,7 +40,8 @@ fn random_nights_report_exactly_the_hanging_transactions() {
                 cluster.produce(TOPIC, 0, ["hidden"]).unwrap();
                 let is_old = age.map(|it| it.abs() > 15);
                 let is_evident = is_old == Some(true);
-                assert_eq!(run_alone(job(&cluster)).1, is_evident, "{age:?}");
+                let error = start_alone(job(&cluster)).unwrap_err();
+                assert!(matches!(error, Error::OpenTransaction { .. }), "{error}");
                 if !is_quiet {
                     assert_eq!(run(job(&cluster)).1, is_evident && night == 0, "{age:?}");
                 }
@@ -90,9 +95,102 @@ fn a_window_that_awaits_transactions_ignores_a_later_one() {
         cluster.produce_messages(TOPIC, 0, [first]).unwrap();
         open_transaction(&cluster, Some(60));
         let window = || job(&cluster).stop_at_time(Some(unix_millis() - 120 * MINUTE));
-        assert_eq!(run_alone(window()), (1, false));
+        assert_eq!(observe(|| start_alone(window()).unwrap()), (1, false));
         assert_eq!(run(window().stop_await_transactions(true)), (1, false));
         assert_eq!(run(window()), (0, true));
+    });
+}
+
+#[test]
+fn aborted_messages_are_hidden_by_default() {
+    in_each_kind_of_group(|cluster, config| {
+        let (aborted, _) = open_transaction(cluster, Some(0));
+        cluster.abort_transaction(aborted).unwrap();
+        let (committed, offset) = open_transaction(cluster, Some(0));
+        cluster.commit_transaction(committed).unwrap();
+        let first_offsets = |config: ConsumerConfigBuilder| {
+            let (_connector, mut stream) = join(config.auto_commit_enable(false));
+            [0; 3].map(|_| stream.next().unwrap().unwrap().offset())
+        };
+        assert_eq!(first_offsets(config.clone()), [0, 1, offset]);
+        let uncommitted = config
+            .clone()
+            .isolation_level(IsolationLevel::ReadUncommitted);
+        assert_eq!(first_offsets(uncommitted), [0, 1, 2]);
+        assert_eq!(run(config.stop_at_end(true)), (3, false));
+    });
+}
+
+#[test]
+fn a_job_beside_a_busy_producer_of_old_times_succeeds() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        assert_eq!(run(job(&cluster)), (2, false));
+        let (first, _) = open_transaction(&cluster, Some(60));
+        let config = job(&cluster);
+        let worker = spawn(move || timed(|| run(config)));
+        sleep(WAIT / 2);
+        open_transaction(&cluster, Some(60));
+        cluster.commit_transaction(first).unwrap();
+        let (result, took) = worker.join().unwrap();
+        assert_eq!(result, (0, false));
+        assert!(took < WAIT / 2 + seconds(1), "{took:?}");
+    });
+}
+
+#[test]
+fn a_hanging_transaction_delays_no_other_partition() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        open_transaction(&cluster, Some(60));
+        let (_connector, mut stream) = join(job(&cluster));
+        let (_, reading) = timed(|| take(&mut stream, 4));
+        let (errors, waiting) = timed(|| Vec::from_iter(stream.map(Result::unwrap_err)));
+        assert!(
+            reading < seconds(1) && waiting > WAIT / 2,
+            "{reading:?} {waiting:?}"
+        );
+        assert!(
+            matches!(&errors[..], [it] if it.to_string().starts_with("orders/0")),
+            "{errors:?}"
+        );
+
+        cluster.produce(TOPIC, 1, ["2"]).unwrap();
+        assert_eq!(run(job(&cluster)), (1, true));
+    });
+}
+
+#[test]
+fn a_short_time_limit_reports_an_old_transaction() {
+    let log = warnings_of(|| {
+        simulate(|| {
+            let cluster = start(modern(), 1);
+            open_transaction(&cluster, Some(60));
+            let (connector, stream) = join(job(&cluster));
+            connector.stop_after(WAIT / 2).unwrap();
+            assert_eq!(stream.map(Result::unwrap).count(), 2);
+        });
+    });
+    assert!(
+        log.contains("an old transaction is open in orders/0"),
+        "{log}"
+    );
+}
+
+#[test]
+fn a_start_time_skips_nothing_without_a_stable_offset() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(modern().topic(TOPIC, 1, 1));
+        let _tap = without_stable_offsets();
+        open_transaction(&cluster, Some(60));
+        let later = [Some(50), Some(5), Some(4)].map(message_of_age);
+        cluster.produce_messages(TOPIC, 0, later).unwrap();
+        let time = OffsetTime::Timestamp(unix_millis() - 10 * MINUTE);
+        let found = connect(config(&cluster)).offsets_for_times([(orders(0), time)]);
+        let [(_, start)] = found.unwrap()[..] else {
+            panic!()
+        };
+        assert!(start <= 2, "{start}");
     });
 }
 
@@ -130,36 +228,37 @@ fn message_of_age(minutes: Option<i64>) -> NewMessage<'static> {
 }
 
 fn job(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    config(cluster)
-        .stop_at_end(true)
-        .fail_on_data_loss(true)
-        .isolation_level(IsolationLevel::ReadCommitted)
+    config(cluster).stop_at_end(true).stop_wait(WAIT)
 }
 
-/// Runs a job that succeeds. Returns the number of its messages, and whether it has reported a possible loss.
+/// Runs a job. Returns the number of its messages, and whether it has failed for a hanging transaction.
 fn run(config: ConsumerConfigBuilder) -> (usize, bool) {
     observe(|| join(config).1)
 }
 
-/// As [`run`], without a group.
-fn run_alone(config: ConsumerConfigBuilder) -> (usize, bool) {
-    observe(|| {
-        let connector = ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap();
-        let streams = connector.create_message_streams_for([orders(0)], 1);
-        streams.unwrap().remove(0)
-    })
+fn start_alone(config: ConsumerConfigBuilder) -> Result<MessageStream, Error> {
+    let connector = ConsumerConnector::connect_without_group(config.build()?)?;
+    Ok(connector
+        .create_message_streams_for([orders(0)], 1)?
+        .remove(0))
 }
 
+/// Reads a stream to its end. No other error may occur, and no warning of a possible loss.
 fn observe(start: impl FnOnce() -> MessageStream) -> (usize, bool) {
     let (sender, lines) = crossbeam_channel::unbounded();
     let record_loss = move |record: &log::Record<'_>| {
         if record.target() == POSSIBLE_LOSS {
-            sender.send(record.args().to_string()).unwrap();
+            let _ = sender.send(record.args().to_string());
         }
     };
-    let messages = observe_log(record_loss, || start().map(Result::unwrap).count());
-    let lines = Vec::from_iter(lines.try_iter());
-    let is_expected = lines.iter().all(|it| it.contains("transaction is open"));
-    assert!(is_expected && lines.len() <= 1, "{lines:?}");
-    (messages, !lines.is_empty())
+    let items = observe_log(record_loss, || {
+        Vec::from_iter(start().map(|it| it.map(drop)))
+    });
+    assert_eq!(Vec::from_iter(lines.try_iter()), [""; 0]);
+    let errors = Vec::from_iter(items.iter().filter_map(|it| it.as_ref().err()));
+    let is_expected = errors
+        .iter()
+        .all(|it| it.to_string().contains("is still open"));
+    assert!(is_expected && errors.len() <= 1, "{errors:?}");
+    (items.len() - errors.len(), !errors.is_empty())
 }
