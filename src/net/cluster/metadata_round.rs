@@ -4,17 +4,18 @@
 //! response can need a [`Confirmation`] by other brokers.
 //! Say that we know leader epoch 5 of a partition, and broker 1 reports epoch 4. That response is *doubtful*, so the
 //! round continues. Brokers 2 and 3 report epoch 5, and the [`Quorum`] chooses their response.
-//! Without epochs, two brokers can be tied, and ZooKeeper decides; see [`TieBreaker`].
+//! Without epochs, two brokers can be tied, and ZooKeeper decides; see [`TieBreaker`], and [`OpenTies`].
 //!
 //! A broker is *registered* if the [`BrokerDirectory`] has it, and *listed* if a response names it as alive. A
 //! *bootstrap server* is only an address from `bootstrap.servers`, and can be another name of any broker. A broker is
 //! *silent* if [`BrokerOrder`] puts it last, usually after a timeout.
 
+pub(super) mod open_ties;
 mod quorum;
 pub(super) mod tie_breaker;
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::transport::{is_connection_refused, is_timeout};
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
 use crate::net::cluster::broker_order::BrokerOrder;
+use crate::net::cluster::metadata_round::open_ties::OpenTies;
 use crate::net::cluster::metadata_round::quorum::{BrokerResponse, ChosenResponse, Quorum};
 use crate::net::cluster::metadata_round::tie_breaker::TieBreaker;
 use crate::protocol::{
@@ -102,6 +104,8 @@ pub(super) struct MetadataRound<'a> {
     pub(super) end: &'a CallEnd,
     pub(super) order: &'a BrokerOrder,
     pub(super) tie_breaker: &'a TieBreaker,
+    /// `None` if the client may choose either of two tied leaders.
+    pub(super) open_ties: Option<&'a OpenTies>,
     /// Is called if no broker responds.
     pub(super) on_outage: &'a dyn Fn(),
     pub(super) query: MetadataQuery<'a>,
@@ -176,8 +180,12 @@ impl MetadataRound<'_> {
             };
             let is_doubtful = (self.query.is_doubtful)(&response);
             if !is_doubtful && self.query.confirmation == Confirmation::IfDoubtful {
-                let support = BTreeMap::new();
-                return self.accept(ChosenResponse { response, support }, registered, false);
+                let chosen = ChosenResponse {
+                    response,
+                    support: BTreeMap::new(),
+                    tied: BTreeSet::new(),
+                };
+                return self.accept(chosen, registered, false);
             }
             self.learn_brokers(&broker, &response.basic.brokers, &mut queue);
             let sender = real_id(&broker, &response);
@@ -284,6 +292,9 @@ impl MetadataRound<'_> {
         registered: &RegisteredBrokers,
         is_confirmed: bool,
     ) -> RoundOutcome {
+        if let Some(open_ties) = self.open_ties {
+            open_ties.apply(&mut chosen);
+        }
         match self.follow_state_nodes(&mut chosen, registered) {
             Ok(()) => RoundOutcome::Accepted {
                 response: chosen.response,

@@ -27,7 +27,7 @@
 //! | epoch | a member with offsets in ZooKeeper reports exactly the unclean elections, and reads each new message once, also after rebalances |
 //! | void | soon after a log has lost its end, a topic was replaced, or a seek back with automatic commits, no stored offset passes an unread message |
 //! | start | after a successful commit of the application, each partition of its member has an offset |
-//! | tie | while one of two old brokers misses the controller, a member with ZooKeeper reads each message once, and a job reads all |
+//! | tie | while one of two old brokers misses the controller, a member with ZooKeeper reads each message once, and a job reads all; a scan without ZooKeeper reads all, or fails |
 //! | lag | 15 seconds after a write, a service knows the lag of each partition whose leader responds, also if it hangs or pauses; its shutdown waits for no lookup |
 //! | scan | a `TopicScan` outlasts short outages, delivers its window once and in order, and fails only for expired messages of that window |
 //! | stop | with automatic commits, `stop_after` causes no `ShutDown` error, and a success without a fault has committed all consumed messages |

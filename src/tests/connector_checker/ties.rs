@@ -1,25 +1,30 @@
 //! Searches elections that the former leader misses, on two brokers whose metadata has no leader epochs.
 
+use std::error::Error;
 use std::fmt;
 use std::panic::catch_unwind;
 use std::time::Duration;
 
-use crate::embedded::EmbeddedCluster;
+use crate::embedded::{BrokerVersion, EmbeddedCluster};
 use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::kit::{GROUP, TOPIC, connect, take};
 use crate::tests::search::search;
 use crate::tests::simulator::{NetworkFault, SimulatedCluster, network, simulate_seed, sleep};
+use crate::{ConsumerConfigBuilder, TopicScan};
 
 const PAUSE: Duration = Duration::from_secs(20);
 
 #[test]
 fn random_ties_keep_the_rules() {
-    search(20, Ties::random, |it| &mut it.0, failure);
+    search(20, Ties::random, |it| &mut it.steps, failure);
 }
 
-#[derive(Clone)]
-struct Ties(Vec<TieStep>);
+#[derive(Clone, Debug)]
+struct Ties {
+    version: BrokerVersion,
+    steps: Vec<TieStep>,
+}
 
 #[derive(Clone, Copy, Debug)]
 enum TieStep {
@@ -34,12 +39,18 @@ impl Ties {
         use TieStep::*;
         let [missed, clean] = [true, false].map(|is_missed| Elect { is_missed });
         let all = [missed, missed, clean, PauseLeader, SlowZooKeeper, Idle];
-        Self((0..6).map(|_| pick(random, &all)).collect())
+        Self {
+            steps: (0..6).map(|_| pick(random, &all)).collect(),
+            version: pick(random, &[BrokerVersion::V0_8_2, BrokerVersion::V2_3]),
+        }
     }
 
     /// After each step, writes a message, which a new job and the member must read.
+    ///
+    /// A scan without ZooKeeper must read it too, but may fail while a broker misses the controller.
     fn run(&self) {
-        let cluster = SimulatedCluster::start(EmbeddedCluster::builder().brokers(2));
+        let builder = EmbeddedCluster::builder().version(self.version);
+        let cluster = SimulatedCluster::start(builder.brokers(2));
         cluster.create_assigned_topic(TOPIC, &[vec![0, 1]]).unwrap();
         let config = cluster.consumer_config(GROUP);
         let config = config.consumer_timeout(Some(3 * PAUSE));
@@ -47,11 +58,13 @@ impl Ties {
         let mut stream = member.create_message_stream(TOPIC).unwrap();
         let slow = Duration::from_millis(600);
         let mut leader = 0;
-        for (count, step) in (1..).zip(&self.0) {
+        let mut is_tied = false;
+        for (count, step) in (1..).zip(&self.steps) {
             let route = cluster.route_to(leader);
             match *step {
                 TieStep::Elect { is_missed } => {
                     cluster.set_misses_controller(leader, is_missed);
+                    is_tied = is_missed;
                     leader = 1 - leader;
                     cluster.set_misses_controller(leader, false);
                     cluster.move_leader(TOPIC, 0, leader).unwrap();
@@ -68,13 +81,27 @@ impl Ties {
             let read = job.create_message_stream(TOPIC).unwrap();
             assert_eq!(read.map(Result::unwrap).count(), count);
             assert_eq!(take(&mut stream, 1), [value]);
+            if self.version == BrokerVersion::V2_3 {
+                match scan_without_zookeeper(&cluster) {
+                    Ok(scanned) => assert_eq!(scanned, count),
+                    Err(error) => assert!(is_tied, "{error}"),
+                }
+            }
         }
     }
 }
 
+fn scan_without_zookeeper(cluster: &EmbeddedCluster) -> Result<usize, Box<dyn Error>> {
+    let config = ConsumerConfigBuilder::default()
+        .set("bootstrap.servers", cluster.bootstrap()[0].to_string())
+        .stop_wait(PAUSE / 2);
+    let messages: Result<Vec<_>, _> = TopicScan::new(TOPIC).open(config)?.collect();
+    Ok(messages?.len())
+}
+
 impl fmt::Display for Ties {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:#?}", self.0)
+        write!(f, "{self:#?}")
     }
 }
 

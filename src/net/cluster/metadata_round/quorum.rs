@@ -46,6 +46,8 @@ pub(super) struct ChosenResponse {
     pub(super) response: FullMetadata,
     /// Omits the leaders that only their epochs support. Empty if the round has needed no confirmation.
     pub(super) support: BTreeMap<TopicPartition, LeaderSupport>,
+    /// The disputed partitions for which an equally credible response names another leader.
+    pub(super) tied: BTreeSet<TopicPartition>,
 }
 
 /// What the other brokers report about a leader of the chosen response.
@@ -116,13 +118,29 @@ impl Quorum {
         if lacks_second_broker && needs_second_broker {
             return None;
         }
-        let support = best
+        let support: BTreeMap<_, _> = best
             .leaders
             .iter()
             .filter_map(|(name, leader)| Some((name.clone(), self.support(name, *leader)?)))
             .collect();
+        let mut tied = BTreeSet::new();
+        for rival in self
+            .responses
+            .iter()
+            .filter(|it| self.rank(it) == self.rank(best))
+        {
+            for (name, support) in &support {
+                if *support == LeaderSupport::Disputed && rival.names_other_leader(best, name) {
+                    tied.insert(name.clone());
+                }
+            }
+        }
         let response = self.responses.swap_remove(index).response;
-        Some(ChosenResponse { response, support })
+        Some(ChosenResponse {
+            response,
+            support,
+            tied,
+        })
     }
 
     /// Returns the support for `leader`. `None` if no second broker names it, but all responses have leader epochs.
@@ -195,6 +213,14 @@ impl BrokerResponse {
             && !self.has_other_ids(other)
             && !self.has_lower_epoch(other)
             && !other.has_lower_epoch(self)
+    }
+
+    /// Whether both responses name a leader of `partition`, but not the same one.
+    fn names_other_leader(&self, other: &Self, partition: &TopicPartition) -> bool {
+        match (self.leaders.get(partition), other.leaders.get(partition)) {
+            (Some(Some(ours)), Some(Some(theirs))) => ours != theirs,
+            _ => false,
+        }
     }
 
     fn has_other_ids(&self, other: &Self) -> bool {

@@ -1,10 +1,12 @@
 //! Two registered brokers that name different leaders, because one misses the requests of the controller.
 
+use super::starting_clusters::{count, without_zookeeper};
 use crate::admin::{GroupAdmin, ResetTarget};
 use crate::config::{GroupCoordination, OffsetsStorage};
 use crate::tests::kit::two_brokers::{ROUNDS, run_job, write};
 use crate::tests::kit::*;
-use crate::{Error, TopicPartition};
+use crate::tests::logged_warnings::warnings_of;
+use crate::{Error, TopicPartition, TopicScan};
 
 const STATE: &str = "/brokers/topics/orders/partitions/0/state";
 
@@ -232,6 +234,71 @@ fn brokers_with_epochs_decide_without_the_state_node() {
         cause_tie(&cluster);
         cluster.sessions.with(|it| it.put(STATE, r#"{"leader":0}"#));
         assert_jobs_read(&cluster, 5);
+    });
+}
+
+#[test]
+fn a_scan_without_zookeeper_reads_the_rest_and_fails() {
+    let log = warnings_of(|| {
+        simulate(|| {
+            let cluster = healthy(BrokerVersion::V2_3);
+            cluster.create_assigned_topic("other", &[vec![1]]).unwrap();
+            cluster.produce("other", 0, ["other"]).unwrap();
+            cause_tie(&cluster);
+            for _ in 0..ROUNDS {
+                let config = without_zookeeper(&cluster).stop_wait(seconds(10));
+                let mut scan = TopicScan::new([TOPIC, "other"]).open(config).unwrap();
+                assert_eq!(take(&mut scan, 1), ["other"]);
+                let errors = Vec::from_iter(scan.map(|it| it.unwrap_err().to_string()));
+                assert!(
+                    matches!(&errors[..], [it] if it.contains("no leader of orders/0")),
+                    "{errors:?}"
+                );
+            }
+        });
+    });
+    assert!(
+        log.contains("two brokers name different leaders of orders/0"),
+        "{log}"
+    );
+}
+
+#[test]
+fn a_scan_without_zookeeper_outlasts_a_short_tie() {
+    type Cure = fn(&SimulatedCluster);
+    let cures: [(&str, Cure); 2] = [
+        ("the controller reaches the broker", |it| {
+            it.set_misses_controller(0, false)
+        }),
+        ("the former leader stops", |it| it.stop(0).unwrap()),
+    ];
+    for (label, cure) in cures {
+        println!("{label}");
+        simulate(move || {
+            let cluster = healthy(BrokerVersion::V2_3);
+            cause_tie(&cluster);
+            let readers = [0; ROUNDS].map(|_| {
+                let config = without_zookeeper(&cluster);
+                spawn(move || count(TopicScan::new(TOPIC).open(config).unwrap()))
+            });
+            sleep(seconds(20));
+            cure(&cluster);
+            assert_eq!(readers.map(|it| it.join().unwrap()), [5; ROUNDS]);
+        });
+    }
+}
+
+#[test]
+fn a_service_without_zookeeper_reads_during_a_tie() {
+    simulate(|| {
+        let cluster = healthy(BrokerVersion::V2_3);
+        cause_tie(&cluster);
+        let config = without_zookeeper(&cluster).build().unwrap();
+        let connector = ConsumerConnector::connect_without_group(config).unwrap();
+        let mut streams = connector
+            .create_message_streams_for([orders(0)], 1)
+            .unwrap();
+        assert_eq!(take(&mut streams[0], 2), values(0, 0..2));
     });
 }
 
