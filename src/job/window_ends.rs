@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::job::time_warnings::TimeWarnings;
 use crate::job::transaction_wait::TransactionWait;
 use crate::net::{
-    FoundOffset, LeaderRequests, PartitionResults, SimpleConsumer, TimeBound, TimeLookup,
+    FoundOffset, LeaderRequests, OffsetMap, PartitionResults, SimpleConsumer, TimeBound, TimeLookup,
 };
 use crate::protocol::OffsetTime;
 use crate::sync;
@@ -60,6 +60,15 @@ impl WindowEnds {
 
     pub(super) fn awaits_transactions(&self) -> bool {
         self.awaits_transactions
+    }
+
+    /// Returns the ends of the last [`find`](Self::find) whose messages are stamped in the future.
+    pub(super) fn future_ends(&self) -> OffsetMap {
+        let known = self.known.lock();
+        let future = known.iter().filter(|(_, it)| it.found.is_in_future());
+        future
+            .map(|(partition, it)| (partition.clone(), it.found.offset))
+            .collect()
     }
 
     /// Returns the first message at or after `time` in each log, or its readable end.

@@ -92,11 +92,16 @@ impl FoundOffset {
         }
     }
 
+    /// Whether the message at the offset is stamped in the future.
+    pub(crate) fn is_in_future(&self) -> bool {
+        let latest = unix_millis().saturating_add(CLOCK_SKEW_MS);
+        self.timestamp.is_some_and(|it| it > latest)
+    }
+
     /// Returns a warning if the timestamp of the message is probably wrong.
     pub(crate) fn future_timestamp(&self, partition: &TopicPartition) -> Option<Event> {
         let timestamp = self.timestamp?;
-        let is_future = timestamp > unix_millis().saturating_add(CLOCK_SKEW_MS);
-        (is_future || self.precedes_older).then(|| Event::FutureTimestamp {
+        (self.is_in_future() || self.precedes_older).then(|| Event::FutureTimestamp {
             topic_partition: partition.clone(),
             offset: self.offset,
             timestamp,
