@@ -15,6 +15,10 @@ pub(crate) const RESTART_OWNER: &str = "if they already agree, restart the owner
 /// The cure for a topic that an ACL hides.
 pub(crate) const GRANT_TOPIC: &str = "grant READ on the topic to the user of this client";
 
+/// The cure for a partition that the brokers do not list.
+pub(crate) const CURE_OMITTED: &str = "if they were starting, run again; \
+     if a partition has never had a leader, start its broker, or exclude the topic";
+
 /// Ends each text that finds no broker in ZooKeeper.
 pub(crate) const AFTER_KRAFT: &str =
     "if the brokers have moved to KRaft, see docs/migration.md#after-the-move-to-kraft";

@@ -1,13 +1,15 @@
 //! Jobs, lookups and resets that begin while the brokers omit partitions. Broker 0 lists the partitions 0 and 3.
 
-use super::starting_clusters::{PHASE, SKIPPING_LIST, count, starting, without_zookeeper};
-use crate::job::SHORTEST_OMITTED_PARTITION_WAIT;
+use super::starting_clusters::{PHASE, SKIPPING_LIST, count, outcome, starting, without_zookeeper};
 use crate::protocol::FullMetadata;
 use crate::tests::kit::old_logs::system_time;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulator::{StartPhase, edit_responses};
 use crate::{Error, GroupAdmin, ResetPlan, ResetTarget, TopicFilter, TopicScan, TopicSelection};
+
+/// `stop.wait.ms`.
+const WAIT: Duration = seconds(40);
 
 const WAITING: &str = "the brokers omit orders/1, as they do at their start; waiting";
 const CONTINUING: &str = "continuing without orders/1";
@@ -20,7 +22,7 @@ fn a_job_and_a_lookup_wait_until_the_list_is_whole() {
             let [job, other] = [0; 2].map(|_| connect(job_config(&cluster)));
             let reader = spawn(move || count(job.create_message_stream(TOPIC).unwrap()));
             let lookup = spawn(move || other.describe_topics(TOPIC).unwrap());
-            sleep(SHORTEST_OMITTED_PARTITION_WAIT - seconds(2));
+            sleep(WAIT - seconds(2));
             cluster.finish_start();
             assert_eq!(reader.join().unwrap(), 12);
             assert_eq!(lookup.join().unwrap()[TOPIC].partitions.len(), 6);
@@ -49,21 +51,18 @@ fn a_filter_gets_the_topics_that_appear_during_the_wait() {
 
 #[test]
 fn a_partition_that_stays_omitted_delays_a_connector_once() {
-    for (stop_wait, limit) in [
-        (seconds(5), SHORTEST_OMITTED_PARTITION_WAIT),
-        (seconds(90), seconds(90)),
-    ] {
-        println!("stop.wait.ms: {stop_wait:?}");
+    for limit in [seconds(5), seconds(90)] {
+        println!("stop.wait.ms: {limit:?}");
         let log = warnings_of(|| {
             simulate(move || {
                 let cluster = with_omitted_partitions();
-                let connector = connect(job_config(&cluster).stop_wait(stop_wait));
+                let connector = connect(job_config(&cluster).stop_wait(limit));
                 let (topics, took) = timed(|| connector.describe_topics(TOPIC).unwrap());
                 assert_eq!(topics[TOPIC].partitions, [orders(0), orders(3)]);
                 assert!((limit..limit + seconds(1)).contains(&took), "{took:?}");
                 let (stream, took) = timed(|| connector.create_message_stream(TOPIC).unwrap());
                 assert!(took < seconds(10), "{took:?}");
-                assert_eq!(count(stream), 4);
+                assert_eq!(outcome(stream), (4, vec![orders(1)]));
             });
         });
         assert!(log.contains(CONTINUING), "{log}");
@@ -80,18 +79,30 @@ fn the_advice_after_a_slow_start_reads_the_omitted_messages() {
         simulate(|| {
             let cluster = with_omitted_partitions();
             let run_job = || {
-                let connector = connect(job_config(&cluster).set("auto.offset.reset", "smallest"));
-                let messages = count(connector.create_message_stream(TOPIC).unwrap());
+                let connector = connect(job_config(&cluster));
+                let messages = outcome(connector.create_message_stream(TOPIC).unwrap());
                 connector.shutdown();
                 messages
             };
-            assert_eq!(run_job(), 4);
+            assert_eq!(run_job(), (4, vec![orders(1)]));
             cluster.finish_start();
-            assert_eq!(run_job(), 8);
+            assert_eq!(run_job(), (8, vec![]));
         });
     });
-    let advice = "run again, with auto.offset.reset=smallest if you use a group";
+    let advice = "if they were starting, run again";
     assert!(log.contains(advice), "{log}");
+}
+
+#[test]
+fn a_job_that_accepts_losses_only_warns() {
+    let log = warnings_of(|| {
+        simulate(|| {
+            let cluster = with_omitted_partitions();
+            let (_connector, stream) = join(job_config(&cluster).fail_on_data_loss(false));
+            assert_eq!(count(stream), 4);
+        });
+    });
+    assert!(log.contains(CONTINUING), "{log}");
 }
 
 #[test]
@@ -165,14 +176,14 @@ fn a_scan_outlasts_an_election_after_a_futile_wait() {
                 topic.partitions.retain(|it| it.partition != 1);
             }
         });
-        let config = without_zookeeper(&cluster).stop_wait(seconds(30));
+        let config = without_zookeeper(&cluster).stop_wait(WAIT);
         let scan = TopicScan::new(TOPIC).since(system_time(0));
-        let reader = spawn(move || count(scan.open(config).unwrap()));
+        let reader = spawn(move || outcome(scan.open(config).unwrap()));
         sleep(PHASE);
         cluster.stop(2).unwrap();
-        sleep(SHORTEST_OMITTED_PARTITION_WAIT);
+        sleep(WAIT);
         cluster.restart(2).unwrap();
-        assert_eq!(reader.join().unwrap(), 10);
+        assert_eq!(reader.join().unwrap(), (10, vec![orders(1)]));
     });
 }
 
@@ -197,7 +208,8 @@ fn with_omitted_partitions() -> SimulatedCluster {
 }
 
 fn job_config(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    without_zookeeper(cluster).stop_at_end(true)
+    let config = without_zookeeper(cluster).stop_at_end(true);
+    config.stop_wait(WAIT).fail_on_data_loss(true)
 }
 
 /// Plans to reset a `selection`, as `--topic` has it, to the start of its logs.

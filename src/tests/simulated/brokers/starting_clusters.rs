@@ -6,7 +6,7 @@ use crate::tests::kit::old_logs::system_time;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulator::{StartPhase, edit_responses};
-use crate::{AutoOffsetReset, Error, IncompleteReason, TopicFilter, TopicScan};
+use crate::{AutoOffsetReset, Error, IncompleteReason, StreamError, TopicFilter, TopicScan};
 
 use BrokerVersion::{V2_3, V4_4};
 
@@ -118,22 +118,21 @@ fn a_leader_finds_omitted_partitions_within_seconds() {
 }
 
 #[test]
-fn a_scan_that_begins_during_the_start_reads_all_or_warns() {
-    let warning = "the scan omits orders/2, which the brokers listed too late";
-    for (replicas, messages, warns) in [(SKIPPING_LIST, 12, false), (SHORT_LIST, 4, true)] {
+fn a_scan_that_begins_during_the_start_reads_all_or_fails() {
+    for (replicas, right) in [
+        (SKIPPING_LIST, (12, vec![])),
+        (SHORT_LIST, (4, vec![orders(2)])),
+    ] {
         println!("{replicas:?}");
-        let log = warnings_of(|| {
-            simulate(move || {
-                let cluster = starting(replicas, StartPhase::OwnPartitions);
-                let config = without_zookeeper(&cluster);
-                let scan = TopicScan::new(TOPIC).since(system_time(0));
-                let reader = spawn(move || count(scan.open(config).unwrap()));
-                sleep(PHASE);
-                cluster.finish_start();
-                assert_eq!(reader.join().unwrap(), messages);
-            });
+        simulate(move || {
+            let cluster = starting(replicas, StartPhase::OwnPartitions);
+            let config = without_zookeeper(&cluster);
+            let scan = TopicScan::new(TOPIC).since(system_time(0));
+            let reader = spawn(move || outcome(scan.open(config).unwrap()));
+            sleep(PHASE);
+            cluster.finish_start();
+            assert_eq!(reader.join().unwrap(), right);
         });
-        assert_eq!(log.contains(warning), warns, "{log}");
     }
 }
 
@@ -298,10 +297,12 @@ fn a_scan_keeps_its_list_after_a_wait() {
             let scan = TopicScan::new(filter).since(system_time(0));
             let reader = spawn(move || count(scan.open(config).unwrap()));
             sleep(PHASE);
-            // This topic has no leader, so it would fail the scan.
+            // The scan does not read this topic, and its second list finds no message there.
             cluster.create_assigned_topic("other", &[vec![2]]).unwrap();
             cluster.stop(2).unwrap();
             cluster.restart(1).unwrap();
+            sleep(PHASE);
+            cluster.restart(2).unwrap();
             assert_eq!(reader.join().unwrap(), 2);
         });
     }
@@ -351,4 +352,23 @@ fn lose_two_brokers(cluster: &SimulatedCluster) {
 /// Counts the messages of a job that must succeed.
 pub(super) fn count(stream: MessageStream) -> usize {
     stream.map(Result::unwrap).count()
+}
+
+/// Returns the number of the messages of a job, and the partitions that the brokers have omitted or listed too late.
+pub(super) fn outcome(stream: MessageStream) -> (usize, Vec<TopicPartition>) {
+    let (mut messages, mut omitted) = (0, Vec::new());
+    for item in stream {
+        match item {
+            Ok(_) => messages += 1,
+            Err(StreamError::Incomplete {
+                topic_partition,
+                reason,
+                ..
+            }) if reason.contains("fail_on_data_loss(false)") && reason.contains("the brokers") => {
+                omitted.push(topic_partition);
+            }
+            Err(error) => panic!("{error}"),
+        }
+    }
+    (messages, omitted)
 }
