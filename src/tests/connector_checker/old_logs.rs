@@ -28,7 +28,8 @@ fn random_pasts_keep_the_rules() {
 struct OldTopic {
     /// Kafka 2.3 reports the times of its files, and 4.4 does not.
     version: BrokerVersion,
-    isolation: IsolationLevel,
+    /// `None` leaves the key unset.
+    isolation: Option<IsolationLevel>,
     fails_on_loss: bool,
     /// Of each partition.
     pasts: Vec<Past>,
@@ -75,7 +76,6 @@ struct OldWorld {
 
 impl OldTopic {
     fn random(random: &mut Random) -> Self {
-        use IsolationLevel::{ReadCommitted, ReadUncommitted};
         let pasts = Vec::from_iter((0..=random.below(3)).map(|_| pick(random, &Past::ALL)));
         let run = |_| {
             let mut times = [0; 2].map(|_| pick(random, &[-40, -30, -25, -20, -5, 0, 5, 25]));
@@ -92,7 +92,7 @@ impl OldTopic {
         Self {
             runs: (0..6).map(run).collect(),
             version: pick(random, &[BrokerVersion::V2_3, BrokerVersion::V4_4]),
-            isolation: pick(random, &[ReadCommitted, ReadUncommitted]),
+            isolation: pick(random, &[None, Some(IsolationLevel::ReadUncommitted)]),
             fails_on_loss: !random.is_one_in(4),
             pasts,
         }
@@ -260,11 +260,12 @@ impl OldWorld {
     }
 
     fn config(&self) -> ConsumerConfigBuilder {
-        let config = self.cluster.consumer_config(GROUP).stop_at_end(true);
+        let mut config = self.cluster.consumer_config(GROUP).stop_at_end(true);
+        if let Some(level) = self.topic.isolation {
+            config = config.isolation_level(level);
+        }
         let accepts_losses = !self.topic.fails_on_loss;
-        config
-            .isolation_level(self.topic.isolation)
-            .properties(accepts_losses.then_some(("fail.on.data.loss", "false")))
+        config.properties(accepts_losses.then_some(("fail.on.data.loss", "false")))
     }
 
     /// Returns the right result of a job without a group.

@@ -234,7 +234,6 @@ impl Settings {
             } else {
                 ("fetch.wait.max.ms", "5")
             },
-            ("isolation.level", "read_committed"),
             ("drain.timeout.ms", "300"),
             ("offsets.commit.max.retries", "1"),
         ];

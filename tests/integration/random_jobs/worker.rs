@@ -200,8 +200,8 @@ fn properties(setup: &Setup, options: &Options) -> Vec<String> {
         all.push(format!("rebalance.timeout.ms={session}"));
         all.push(String::from("heartbeat.interval.ms=100"));
     }
-    if setup.reads_committed {
-        all.push(String::from("isolation.level=read_committed"));
+    if !setup.reads_committed {
+        all.push(String::from("isolation.level=read_uncommitted"));
     }
     all
 }
