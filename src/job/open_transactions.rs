@@ -5,7 +5,10 @@ use std::ops::Range;
 
 use crate::cluster::TopicPartition;
 use crate::events::{Event, EventSender};
+use crate::job::log_ends::JobLogs;
 use crate::net::OffsetMap;
+use crate::sync::unix_millis;
+use crate::thread::StopSignal;
 
 /// The default of the brokers' `transaction.max.timeout.ms`.
 const LONGEST_TRANSACTION_MS: u64 = 15 * 60 * 1000;
@@ -38,31 +41,26 @@ impl OpenTransactions {
         self.0.keys().cloned().collect()
     }
 
-    pub(super) fn set_stored(&mut self, stored: impl Fn(&TopicPartition) -> Option<i64>) {
+    /// Returns the offsets of the transactions that seem to hang. `stored` returns where the previous run has ended.
+    pub(super) fn find_suspects(
+        &mut self,
+        stored: impl Fn(&TopicPartition) -> Option<i64>,
+        logs: &dyn JobLogs,
+        stop: &StopSignal,
+    ) -> OffsetMap {
         for (partition, transaction) in &mut self.0 {
             transaction.stored = stored(partition);
         }
-    }
-
-    /// Returns the offsets whose timestamps can show that a transaction hangs.
-    pub(super) fn undecided(&self) -> OffsetMap {
-        self.0
-            .iter()
-            .filter(|(_, it)| !it.is_ahead_of_group())
-            .map(|(partition, it)| (partition.clone(), it.hidden.start))
-            .collect()
-    }
-
-    pub(super) fn set_timestamps(&mut self, timestamps: &BTreeMap<TopicPartition, i64>) {
+        let timestamps = logs.timestamps(&self.offsets_where(|it| !it.is_ahead_of_group()), stop);
         for (partition, transaction) in &mut self.0 {
             transaction.timestamp = timestamps.get(partition).copied();
         }
+        self.offsets_where(|it| it.may_hang(unix_millis()))
     }
 
-    /// Returns the offsets of the transactions that seem to hang. `now` is in milliseconds since 1970.
-    pub(super) fn suspects(&self, now: i64) -> OffsetMap {
-        let suspects = self.0.iter().filter(|(_, it)| it.may_hang(now));
-        suspects
+    fn offsets_where(&self, is_wanted: impl Fn(&OpenTransaction) -> bool) -> OffsetMap {
+        let wanted = self.0.iter().filter(|(_, it)| is_wanted(it));
+        wanted
             .map(|(partition, it)| (partition.clone(), it.hidden.start))
             .collect()
     }

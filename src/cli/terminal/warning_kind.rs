@@ -26,8 +26,8 @@ pub(crate) enum WarningKind {
     Content,
     /// `--allow-moved` omits files, as requested.
     MovedFiles,
-    /// An archive ends at a transaction. It is stuck if the run has stored nothing of the partition.
-    OpenTransaction { is_stuck: bool },
+    /// An archive ends at a transaction.
+    OpenTransaction,
     /// The output lacks one message or range. There can be thousands.
     MissingOutput,
     /// The total of the messages or ranges that the output lacks.
@@ -69,7 +69,7 @@ impl WarningKind {
             // Python's `subprocess.DEVNULL` looks the same, and is intended.
             Self::DiscardedOutput => false,
             // A busy producer nearly always has an open transaction.
-            Self::OpenTransaction { is_stuck } => is_stuck,
+            Self::OpenTransaction => false,
             Self::MissingOutput => {
                 MISSING_OUTPUTS.fetch_add(1, Ordering::Relaxed) < LISTED_MISSING_OUTPUTS
             }

@@ -28,6 +28,7 @@
 //! - `wave`: reads some partitions with one connector, without waiting for a silent one
 //! - `comparison`: checks that a log without new messages is still the archived one
 //! - `backlog`, `advisory_lock`: a partition that is not done, and its lock
+//! - `open_transactions`: fails a run at a transaction that hangs
 //! - `setback`: why an attempt has not finished a partition
 //! - `transfer`: moves the messages of a stream into receipts
 //! - `verify`: compares the files with their receipts
@@ -56,6 +57,7 @@ mod first_run;
 mod folder;
 mod local_disk;
 mod log_mark;
+mod open_transactions;
 mod preparation;
 mod print;
 mod reader;

@@ -9,6 +9,7 @@ use kafka_zk_consumer::{ConsumerConnector, GroupAdmin, ResetTarget};
 use super::fixture::Archive;
 use crate::kit::*;
 use crate::kzc::running::Running;
+use crate::support::epoch_millis;
 
 const DAY: i64 = 86_400_000;
 
@@ -227,6 +228,34 @@ fn the_next_run_continues_at_an_open_transaction() {
     archive.cluster.abort_transaction(id).unwrap();
     assert_eq!([archive.succeed(&more), archive.succeed(&more)], [1, 0]);
     assert_eq!(archive.offsets(0), [0, 1, 3]);
+}
+
+#[test]
+fn a_run_fails_only_at_an_old_transaction_that_stays_open() {
+    const LONG_AGO: i64 = 1_700_000_000_000;
+    let short_wait = ["--property", "stop.wait.ms=3000", "--quiet"];
+    for (time, second_status) in [(epoch_millis(), 0), (LONG_AGO, 1)] {
+        let archive = Archive::new(V4_4, 1, 2);
+        let id = archive.cluster.begin_transaction().unwrap();
+        let messages = [NewMessage {
+            timestamp: Some(time),
+            ..NewMessage::default()
+        }];
+        archive
+            .cluster
+            .produce_in_transaction(id, TOPIC, 0, messages)
+            .unwrap();
+        // The first run advances, as it does beside a busy producer of old times.
+        assert_eq!(archive.run(&short_wait).0, 0);
+        let (status, _, stderr) = archive.run(&short_wait);
+        assert_eq!(status, second_status, "{stderr}");
+        assert_eq!(
+            stderr.contains("offset 2 is still open"),
+            status == 1,
+            "{stderr}"
+        );
+        assert_eq!(stderr.is_empty(), status == 0, "{stderr}");
+    }
 }
 
 #[test]
