@@ -4,7 +4,6 @@
 //! others, but a scan has none. So when its streams have read everything, its watcher lists the topics again, and the
 //! run fails if a further partition has messages. A partition that was added during the run looks the same.
 
-use std::slice;
 use std::time::{Duration, Instant};
 
 use crate::cluster::{TopicPartition, topic_names};
@@ -12,15 +11,24 @@ use crate::config::IsolationLevel;
 use crate::coordination::TopicCount;
 use crate::error::Error;
 use crate::job::cluster_logs::ClusterLogs;
+use crate::net::TimeBound;
 use crate::protocol::OffsetTime;
 use crate::sync;
 use crate::thread::StopSignal;
 use crate::topics::partitions_of;
 
+/// What a run without a group is meant to read.
+#[derive(Clone, Debug)]
+pub(crate) struct WholeTopics {
+    pub(crate) topics: TopicCount,
+    /// The start of its time window, in milliseconds since 1970.
+    pub(crate) since: Option<i64>,
+}
+
 /// A second list that has not succeeded yet.
 #[derive(Debug)]
 pub(super) struct SecondList {
-    pub(super) topics: TopicCount,
+    pub(super) wanted: WholeTopics,
     /// The error of the last attempt.
     pub(super) failure: Option<String>,
     /// `None` until the last stream waits for the result.
@@ -30,9 +38,9 @@ pub(super) struct SecondList {
 }
 
 impl SecondList {
-    pub(super) fn new(topics: TopicCount, timeout: Duration) -> Self {
+    pub(super) fn new(wanted: WholeTopics, timeout: Duration) -> Self {
         Self {
-            topics,
+            wanted,
             failure: None,
             deadline: None,
             timeout,
@@ -49,38 +57,46 @@ impl SecondList {
     }
 }
 
-/// Returns the partitions of `topics` that are not among the sorted `known` ones, and have messages for the job.
+/// Returns the `wanted` partitions that are not among the sorted `known` ones, and have messages for the job.
 ///
 /// If it finds none while a further partition has a retriable error, it returns that error.
 pub(super) fn find_late_partitions(
     logs: &ClusterLogs,
-    topics: &TopicCount,
+    wanted: &WholeTopics,
     known: &[TopicPartition],
     stop: &StopSignal,
 ) -> Result<Vec<TopicPartition>, Error> {
-    let mut unknown = list(logs, topics, stop)?;
+    let mut unknown = list(logs, &wanted.topics, stop)?;
     unknown.retain(|it| known.binary_search(it).is_err());
     let (leaders, isolation) = (logs.brief(stop), IsolationLevel::ReadUncommitted);
-    let ranges = leaders.ranges(&unknown, isolation)?;
+    let mut ranges = leaders.ranges(&unknown, isolation)?;
+    ranges.found.retain(|_, range| !range.is_empty());
 
+    // Only the messages of a window count. If a lookup fails, as it does without timestamps, all messages count.
+    let filled = Vec::from_iter(ranges.found.keys().cloned());
+    let start = wanted
+        .since
+        .map_or(OffsetTime::Earliest, OffsetTime::Timestamp);
+    let times = filled.iter().map(|it| (it.clone(), start)).collect();
+    let starts = leaders.starts(&times, TimeBound::Start, isolation)?.found;
+    let until = logs.context.config.stop_at_time();
+    let end = until.map_or(OffsetTime::Latest, OffsetTime::Timestamp);
+    let mut ends = leaders.offsets(&filled, end, isolation)?.found;
+
+    // The topics of a filter may come and go, so a further topic counts only with messages from before the run.
     let known_topics = topic_names(known);
+    let mut of_new_topics = filled;
+    of_new_topics.retain(|partition| !known_topics.iter().any(|it| it == partition.topic()));
     let age = i64::try_from((sync::now() - logs.began).as_millis()).unwrap_or(0);
+    let earlier = OffsetTime::Timestamp(until.unwrap_or(i64::MAX).min(sync::unix_millis() - age));
+    ends.extend(leaders.offsets(&of_new_topics, earlier, isolation)?.found);
+
     let mut late = Vec::new();
-    for (partition, range) in ranges.found.into_iter().filter(|(_, it)| !it.is_empty()) {
-        // The topics of a filter may come and go, so a further topic counts only with messages from before the run.
-        let is_new_topic = !known_topics.iter().any(|it| it == partition.topic());
-        let end_time = match logs.context.config.stop_at_time() {
-            None if is_new_topic => Some(sync::unix_millis() - age),
-            end_time => end_time,
-        };
-        if let Some(time) = end_time.map(OffsetTime::Timestamp) {
-            // If the lookup fails, as for messages without timestamps, the messages count.
-            let ends = leaders.offsets(slice::from_ref(&partition), time, isolation)?;
-            if ends.found.values().any(|end| *end <= range.start) {
-                continue;
-            }
+    for (partition, log) in ranges.found {
+        let start = starts.get(&partition).map_or(log.start, |it| it.offset);
+        if start < ends.get(&partition).copied().unwrap_or(log.end) {
+            late.push(partition);
         }
-        late.push(partition);
     }
     let mut errors = ranges.failed.into_iter().map(|(_, error)| error);
     match errors.find(Error::is_retriable) {

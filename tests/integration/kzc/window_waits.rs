@@ -43,12 +43,18 @@ fn a_window_waits_for_a_leader() {
 }
 
 #[test]
-fn a_window_warns_of_a_partition_that_appears_during_its_wait() {
+fn a_window_fails_for_a_partition_that_appears_with_messages() {
     let unchanged = |_: &EmbeddedCluster| {};
     // A starting cluster completes its list in the same way.
-    let grow = |it: &EmbeddedCluster| it.add_partitions(TOPIC, 3).unwrap();
-    let grow_one = |it: &EmbeddedCluster| it.add_partitions("one", 2).unwrap();
-    let add_topic = |it: &EmbeddedCluster| it.create_topic("other", 1, 1).unwrap();
+    let grow = |it: &EmbeddedCluster| grow(it, Some(30));
+    let grow_one = |it: &EmbeddedCluster| {
+        it.add_partitions("one", 2).unwrap();
+        write_aged(it, "one", 1, 30);
+    };
+    let add_topic = |it: &EmbeddedCluster| {
+        it.create_assigned_topic("other", &[vec![0]]).unwrap();
+        write_aged(it, "other", 0, 30);
+    };
     let rows: [(&str, Change, Option<&str>); 6] = [
         ("--topic orders", unchanged, None),
         ("--topic orders --partition 1", grow, None),
@@ -59,66 +65,78 @@ fn a_window_warns_of_a_partition_that_appears_during_its_wait() {
     ];
     for (selection, change, omitted) in rows {
         let (has_succeeded, _, stderr) = run_with_change(selection, change);
-        assert!(has_succeeded, "{selection}: {stderr}");
-        let warning = stderr.split_once("the run omits ");
-        let named = warning.and_then(|(_, rest)| rest.split(',').next());
+        assert_eq!(has_succeeded, omitted.is_none(), "{selection}: {stderr}");
+        let error = stderr.split_once(" is incomplete: the brokers have listed");
+        let named = error.and_then(|(before, _)| before.split_whitespace().last());
         assert_eq!(named, omitted, "{selection}: {stderr}");
     }
 }
 
 #[test]
-fn a_strict_window_fails_for_the_messages_of_a_late_partition() {
-    let strict = "--topic orders --fail-on-data-loss";
-    let earlier_end = "--topic orders --fail-on-data-loss --until-time 40m";
+fn a_window_fails_only_for_its_own_late_messages() {
+    let window = "--topic orders";
+    let earlier_end = "--topic orders --until-time 40m";
+    let lenient = "--topic orders --fail-on-data-loss=false";
     // The label, the options, the change, and whether the window lacks a message.
     let rows: [(&str, &str, Change, bool); 6] = [
-        ("in the window", strict, |it| grow(it, Some(30)), true),
-        ("before the window", strict, |it| grow(it, Some(90)), false),
+        ("in the window", window, |it| grow(it, Some(30)), true),
+        ("before the window", window, |it| grow(it, Some(90)), false),
         (
             "after the window",
             earlier_end,
             |it| grow(it, Some(30)),
             false,
         ),
+        // The timestamp can come from a clock that is ahead, and the window has no end time.
         (
             "after the run's start",
-            strict,
+            window,
             |it| grow(it, Some(0)),
-            false,
+            true,
         ),
-        ("no message", strict, |it| grow(it, None), false),
-        (
-            "not strict",
-            "--topic orders --fail-on-data-loss=false",
-            |it| grow(it, Some(30)),
-            false,
-        ),
+        ("no message", window, |it| grow(it, None), false),
+        ("the way out", lenient, |it| grow(it, Some(30)), true),
     ];
-    for (label, options, change, fails) in rows {
+    for (label, options, change, lacks) in rows {
         let (has_succeeded, stdout, stderr) = run_with_change(options, change);
-        assert_eq!(has_succeeded, !fails, "{label}: {stderr}");
-        assert!(
-            stderr.contains("the run omits orders/2"),
+        assert_eq!(
+            has_succeeded,
+            !lacks || options == lenient,
             "{label}: {stderr}"
         );
-        let is_named = stderr.contains("orders/2 is incomplete");
-        assert_eq!(is_named, fails, "{label}: {stderr}");
-        if options == strict {
+        assert_eq!(stderr.contains("orders/2"), lacks, "{label}: {stderr}");
+        if options == window {
             assert_eq!(stdout.lines().count(), 2, "{label}");
         }
     }
 }
 
 #[test]
-fn a_strict_window_only_warns_if_a_late_partition_is_down() {
-    let options = "--include o.* --fail-on-data-loss --property stop.wait.ms=6000";
+fn a_window_fails_if_a_late_partition_stays_down() {
+    let options = "--include o.* --property stop.wait.ms=6000";
     let (has_succeeded, stdout, stderr) = run_with_change(options, |cluster| {
         cluster.create_assigned_topic("other", &[vec![2]]).unwrap();
         cluster.stop(2).unwrap();
     });
-    assert!(has_succeeded, "{stderr}");
-    assert!(stderr.contains("the run omits other/0"), "{stderr}");
+    assert!(!has_succeeded, "{stderr}");
+    assert!(stderr.contains("no leader of other/0"), "{stderr}");
     assert_eq!(stdout.lines().count(), 2);
+}
+
+#[test]
+fn only_a_dump_without_a_group_fails_for_an_added_partition() {
+    for (group, status) in [("", 1), (" --group g", 0)] {
+        let cluster = with_brokers(3);
+        // The run blocks on its pipe until we read the rest.
+        let value = "x".repeat(10_000);
+        cluster.produce(TOPIC, 0, [&value; 100]).unwrap();
+        let mut run = start(&cluster, &format!("--topic orders{group}"));
+        let mut lines = run.lines();
+        lines.next().unwrap().unwrap();
+        grow(&cluster, Some(0));
+        assert_eq!(lines.count(), 101, "{group}");
+        assert_eq!(run.end(), status, "{group}");
+    }
 }
 
 #[test]
@@ -311,10 +329,16 @@ fn run_with_change(options: &str, change: Change) -> (bool, String, String) {
 fn grow(cluster: &EmbeddedCluster, minutes: Option<i64>) {
     cluster.add_partitions(TOPIC, 3).unwrap();
     if let Some(minutes) = minutes {
-        let time = jiff::Timestamp::now().as_millisecond() - minutes * 60_000;
-        let message = timed_message("2", time);
-        cluster.produce_messages(TOPIC, 2, [message]).unwrap();
+        write_aged(cluster, TOPIC, 2, minutes);
     }
+}
+
+fn write_aged(cluster: &EmbeddedCluster, topic: &str, partition: i32, minutes: i64) {
+    let time = jiff::Timestamp::now().as_millisecond() - minutes * 60_000;
+    let message = timed_message("2", time);
+    cluster
+        .produce_messages(topic, partition, [message])
+        .unwrap();
 }
 
 fn start(cluster: &EmbeddedCluster, more: &str) -> Running {

@@ -133,7 +133,7 @@ fn a_scan_fails_if_a_late_partition_stays_without_a_leader() {
         let stream = open_with_short_list(&TopicScan::new(TOPIC), &cluster);
         let errors = Vec::from_iter(stream.map(|it| it.unwrap_err().to_string()));
         let is_expected =
-            matches!(&errors[..], [it] if it.ends_with("no leader of orders/1 is known"));
+            matches!(&errors[..], [it] if it.contains("no leader of orders/1 is known"));
         assert!(is_expected, "{errors:?}");
     });
 }
