@@ -24,6 +24,7 @@
 //! - `first_run`: finds where new topics start
 //! - `folder`: checks and lists the whole folder
 //! - `source`: the requests to the cluster
+//! - `omitted_partitions`: fails a run without a partition that the brokers omit
 //! - `worker`: decides what each partition needs, until all are done
 //! - `wave`: reads some partitions with one connector, without waiting for a silent one
 //! - `comparison`: checks that a log without new messages is still the archived one
@@ -57,6 +58,7 @@ mod first_run;
 mod folder;
 mod local_disk;
 mod log_mark;
+mod omitted_partitions;
 mod open_transactions;
 mod preparation;
 mod print;
