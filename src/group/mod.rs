@@ -84,7 +84,7 @@ mod zookeeper_rebalancer;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use broker_group::{BrokerRebalancer, BrokerSession};
+pub(crate) use broker_group::{BrokerRebalancer, BrokerSession, committed_after};
 pub(crate) use caught_up::has_caught_up;
 pub use connector_state::ConnectorState;
 pub(crate) use delivery::shutdown::MemberShutdown;

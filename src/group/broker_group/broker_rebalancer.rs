@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crossbeam_channel::select;
 
+use crate::config::ConsumerConfig;
 use crate::context::Context;
 use crate::coordination::{GroupRegistry, TopicCount};
 use crate::error::{Error, ErrorCode};
@@ -34,9 +35,36 @@ pub(crate) struct BrokerRebalancer {
 
 /// The kind of a rebalance, which decides how long it is retried.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum JoinKind {
+pub(super) enum JoinKind {
     FirstOfJob,
     Other,
+}
+
+impl JoinKind {
+    /// Returns how long a join is retried at least after `error`.
+    pub(super) fn least_retry_time(self, error: &Error, config: &ConsumerConfig) -> Duration {
+        // Brokers that respond with a code are creating or loading the offsets topic, which can take longer.
+        let mut at_least = match code_of(error) {
+            Some(_) => config.session_timeout(),
+            None => Duration::ZERO,
+        };
+        if lacks_coordinator(error) {
+            at_least = at_least.max(self.coordinator_wait(config));
+        }
+        at_least
+    }
+
+    /// Returns how long a join waits for its coordinator, if that is longer than the usual retries.
+    ///
+    /// The brokers name a crashed coordinator until its session has expired. A starting job waits for it as for any
+    /// other broker, unless the application has limited its waits with `consumer.timeout.ms`.
+    fn coordinator_wait(self, config: &ConsumerConfig) -> Duration {
+        if self == Self::FirstOfJob && config.consumer_timeout().is_none() {
+            config.stop_wait()
+        } else {
+            Duration::ZERO
+        }
+    }
 }
 
 impl Rebalancer for BrokerRebalancer {
@@ -146,19 +174,6 @@ impl BrokerRebalancer {
         self.attempts.trigger(trigger, Duration::ZERO);
     }
 
-    /// Returns how long a join waits for its coordinator, if that is longer than the usual retries.
-    ///
-    /// The brokers name a crashed coordinator until its session has expired. A starting job waits for it as for any
-    /// other broker, unless the application has limited its waits with `consumer.timeout.ms`.
-    fn coordinator_wait(&self, kind: JoinKind) -> Duration {
-        let config = &self.context.config;
-        if kind == JoinKind::FirstOfJob && config.consumer_timeout().is_none() {
-            config.stop_wait()
-        } else {
-            Duration::ZERO
-        }
-    }
-
     /// Repeats attempts until one succeeds, or the application needs to know of the failure.
     fn retry(&mut self, kind: JoinKind) -> Result<(), Error> {
         while let Some(due) = self.attempts.schedule.next_attempt()
@@ -208,14 +223,7 @@ impl BrokerRebalancer {
     }
 
     fn is_exhausted(&self, error: &Error, kind: JoinKind) -> bool {
-        // Brokers that respond with a code are creating or loading the offsets topic, which can take longer.
-        let mut at_least = match code_of(error) {
-            Some(_) => self.context.config.session_timeout(),
-            None => Duration::ZERO,
-        };
-        if lacks_coordinator(error) {
-            at_least = at_least.max(self.coordinator_wait(kind));
-        }
+        let at_least = kind.least_retry_time(error, &self.context.config);
         self.attempts.is_exhausted(error, at_least)
     }
 

@@ -26,6 +26,7 @@
 //! - `membership`: member id, generation and lease, and how responses change them
 //! - `lease`: combines heartbeats and confirmations of the coordinator
 //! - `broker_session`: sends heartbeats and confirms the coordinator until the shutdown
+//! - `committed_partitions`: finds committed partitions that the brokers do not list
 //!
 //! When the response to a heartbeat announces a rebalance, the member revokes and commits, and sends JoinGroup. That
 //! request waits for all members, so other requests use a second connection during that time. The group's leader
@@ -49,6 +50,7 @@ mod awaited_topics;
 mod broker_member;
 mod broker_rebalancer;
 mod broker_session;
+mod committed_partitions;
 mod lease;
 mod member_topics;
 mod membership;
@@ -56,3 +58,4 @@ mod subscriptions;
 
 pub(crate) use broker_rebalancer::BrokerRebalancer;
 pub(crate) use broker_session::BrokerSession;
+pub(crate) use committed_partitions::committed_after;

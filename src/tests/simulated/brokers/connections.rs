@@ -7,7 +7,7 @@ use crate::thread::Stopper;
 
 #[test]
 fn a_start_needs_few_connections_and_round_trips() {
-    for (is_job, most_round_trips) in [(false, 27), (true, 33)] {
+    for (is_job, most_round_trips) in [(false, 27), (true, 36)] {
         simulate(move || {
             let (cluster, round_trip) = (start(modern(), 4), millis(60));
             network(|it| it.round_trip = round_trip);

@@ -79,7 +79,7 @@ fn a_window_up_to_now_does_not_wait_for_late_messages() {
 }
 
 #[test]
-fn omits_later_messages_and_partitions() {
+fn omits_later_messages_and_fails_for_a_new_partition() {
     simulate(|| {
         let cluster = start(modern(), 1);
         cluster.create_topic("other", 1, 1).unwrap();
@@ -90,7 +90,9 @@ fn omits_later_messages_and_partitions() {
         for partition in 0..2 {
             cluster.produce(TOPIC, partition, ["new"]).unwrap();
         }
-        assert_eq!(stream.map(Result::unwrap).count(), 3);
+        let items = items(stream);
+        assert_eq!(items.len(), 4, "{items:?}");
+        assert_eq!(items.iter().position(Result::is_err), Some(3), "{items:?}");
     });
 }
 
