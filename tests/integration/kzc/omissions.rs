@@ -7,7 +7,7 @@ use super::running::words;
 use crate::kit::*;
 use crate::support::{LIMIT, epoch_millis};
 
-const COMMITTED: &str = "--group g --from-beginning --property isolation.level=read_committed";
+const GROUP_JOB: &str = "--group g --property stop.wait.ms=4000";
 const STRICT: &str = "--fail-on-data-loss";
 const LAX: &str = "--fail-on-data-loss=false";
 const LARGEST: &str = "--property auto.offset.reset=largest";
@@ -34,6 +34,13 @@ fn a_wrong_timestamp_is_reported_if_it_ends_a_window() {
         let (count, lines) = job(&kzc, &format!("{window} {LAX}"));
         assert_eq!((count, lines.len()), (messages, warnings), "{lines:?}");
         assert!(lines.iter().all(|it| it.contains("offset 1 of orders/0")));
+        if warnings > 0 {
+            let (count, stderr) = failed_job(&kzc, window);
+            assert!(
+                count == messages && stderr.contains("kzc archive --by-day"),
+                "{stderr}"
+            );
+        }
     }
 }
 
@@ -156,14 +163,14 @@ fn a_window_that_ends_at_its_start_is_reported() {
 }
 
 #[test]
-fn an_old_transaction_is_reported_once_the_group_reaches_it() {
+fn an_old_transaction_fails_once_the_group_reaches_it() {
     for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
         let cluster = empty_cluster(version);
         let kzc = match version {
             BrokerVersion::V4_4 => Operator::of_brokers(&[cluster.bootstrap()[0].to_string()]),
             _ => Operator::of(&cluster),
         };
-        let strict = format!("{COMMITTED} {STRICT}");
+        let strict = format!("{GROUP_JOB} {STRICT}");
         cluster
             .produce_messages(TOPIC, 0, [written_at(1_500_000_000_000)])
             .unwrap();
@@ -173,13 +180,13 @@ fn an_old_transaction_is_reported_once_the_group_reaches_it() {
             .unwrap();
         let first = open_transaction(&cluster, LONG_AGO);
         assert_eq!(job(&kzc, &strict), (1, vec![]));
-        let (count, lines) = job(&kzc, &strict);
-        assert_eq!((count, lines.len()), (0, 1), "{lines:?}");
-        assert!(
-            lines[0].contains("ends at offset 2 of orders/0"),
-            "{lines:?}"
-        );
-        assert_eq!(job(&kzc, &format!("{COMMITTED} {LAX}")), (0, lines));
+        for option in [STRICT, LAX] {
+            let (count, stderr) = failed_job(&kzc, &format!("{GROUP_JOB} {option}"));
+            assert!(
+                count == 0 && stderr.contains("offset 2 is still open"),
+                "{stderr}"
+            );
+        }
         let window = "--until-time 2020-01-01 --property stop.await.transactions=true";
         assert_eq!(job(&kzc, &format!("{strict} {window}")), (0, vec![]));
 
@@ -193,39 +200,53 @@ fn an_old_transaction_is_reported_once_the_group_reaches_it() {
 }
 
 #[test]
-fn a_job_without_an_offset_reports_only_an_old_transaction() {
-    for (time, warnings) in [(epoch_millis(), 0), (LONG_AGO, 1)] {
+fn a_job_without_an_offset_fails_only_at_an_old_transaction() {
+    for time in [epoch_millis(), LONG_AGO] {
         let cluster = empty_cluster(BrokerVersion::V2_3);
         cluster
             .produce_messages(TOPIC, 0, [written_at(1_500_000_000_000)])
             .unwrap();
         open_transaction(&cluster, time);
         let kzc = Operator::of(&cluster);
-        let alone = format!("--from-beginning --property isolation.level=read_committed {STRICT}");
-        for group in ["", "--group g"] {
-            let (count, lines) = job(&kzc, &format!("{alone} {group}"));
-            assert_eq!((count, lines.len()), (1, warnings), "{group}: {lines:?}");
-        }
-        let window = format!("{alone} --until-time 2020-01-01");
-        assert_eq!(job(&kzc, &window), (1, vec![]));
+        assert_job_reads(&kzc, GROUP_JOB, 1, time == LONG_AGO);
+        // No later run continues one without a group, so any transaction within it must end.
+        let (count, stderr) = failed_job(&kzc, "--property stop.wait.ms=500");
+        assert!(
+            count == 0 && stderr.contains("open at offset 1 of orders/0"),
+            "{stderr}"
+        );
+        assert_eq!(job(&kzc, "--until-time 2020-01-01"), (1, vec![]));
     }
 }
 
 #[test]
-fn a_worker_beside_the_owner_reports_only_an_old_transaction() {
-    for (time, warnings) in [(epoch_millis(), 0), (LONG_AGO, 1)] {
+fn a_worker_beside_the_owner_fails_only_at_an_old_transaction() {
+    for time in [epoch_millis(), LONG_AGO] {
         let cluster = empty_cluster(BrokerVersion::V2_3);
         cluster.produce(TOPIC, 0, ["a"]).unwrap();
         open_transaction(&cluster, time);
         let kzc = Operator::of(&cluster);
-        assert_eq!(job(&kzc, COMMITTED).0, 1);
+        assert_job_reads(&kzc, GROUP_JOB, 1, time == LONG_AGO);
         let other = connect(steady_config(&cluster, "g").set("consumer.id", "a"));
         let _stream = only_stream(&other, TOPIC);
         // With commits, the job need not join.
         for options in ["", "--no-commit --property consumer.id=b"] {
-            let (count, lines) = job(&kzc, &format!("{COMMITTED} {STRICT} {options}"));
-            assert_eq!((count, lines.len()), (0, warnings), "{options}: {lines:?}");
+            assert_job_reads(&kzc, &format!("{GROUP_JOB} {options}"), 0, time == LONG_AGO);
         }
+    }
+}
+
+/// Asserts that a job reads `count` messages, and then fails for a transaction that `hangs`, or succeeds in silence.
+#[track_caller]
+fn assert_job_reads(kzc: &Operator, options: &str, count: usize, hangs: bool) {
+    if hangs {
+        let (found, stderr) = failed_job(kzc, options);
+        assert!(
+            found == count && stderr.contains("is still open"),
+            "{options}: {stderr}"
+        );
+    } else {
+        assert_eq!(job(kzc, options), (count, vec![]), "{options}");
     }
 }
 
@@ -258,4 +279,12 @@ fn job(kzc: &Operator, options: &str) -> (usize, Vec<String>) {
         stdout.lines().count(),
         stderr.lines().map(String::from).collect(),
     )
+}
+
+/// Runs a job that fails. Returns the number of messages, and standard error.
+#[track_caller]
+fn failed_job(kzc: &Operator, options: &str) -> (usize, String) {
+    let words = format!("consume --topic orders --exit-at-end --quiet {options}");
+    let (stdout, stderr) = kzc.run(&words, "", 1);
+    (stdout.lines().count(), stderr)
 }

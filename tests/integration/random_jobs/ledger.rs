@@ -11,6 +11,7 @@
 //! - A worker that is neither blocked nor stopped ends within its timers.
 //! - A worker without faults repeats nothing, and succeeds unless offsets of its group have expired.
 //!   Its window fails only for a log that begins later, unless that log is empty and its topic has older messages.
+//!   It also fails if a message from the future ends it.
 //!   Each of its warnings about times has a cause.
 //! - No worker warns of a deleted output. A worker warns of an overwritten one exactly if it has one and commits.
 //! - The reason of a failure is true, and `--summary-json` agrees with the status and the outputs.
@@ -60,7 +61,7 @@ impl<'a> Ledger<'a> {
         let mut all = Vec::new();
         for run in &self.history.runs {
             let mut verdicts = vec![
-                check_status(run, self.meets_loss(run)),
+                check_status(run, self.meets_loss(run), self.may_cut_window(run)),
                 check_summary(run),
                 self.check_lines(run),
                 self.check_repeats(run),
@@ -134,6 +135,14 @@ impl<'a> Ledger<'a> {
             it.exists_at(run.started) && it.start_at(run.ended) > commit.unwrap_or(0)
         };
         self.setup.fails_on_loss && !run.options.is_idle && self.history.logs.iter().any(has_gap)
+    }
+
+    /// Returns whether a message from the future can end the window of a run, and so fail it.
+    fn may_cut_window(&self, run: &Run) -> bool {
+        let mut messages = self.history.logs.iter().flat_map(|it| &it.messages);
+        self.setup.fails_on_loss
+            && run.options.until_time.is_some()
+            && messages.any(|it| it.time == FUTURE)
     }
 
     /// Returns whether a log is empty at the start of a window, and its topic has a message from before that.
@@ -269,7 +278,9 @@ impl<'a> Ledger<'a> {
             && run.is_in_window(message.time)
             && !self.accounts.is_hidden(message, run.ended)
             && !(self.setup.reads_committed && run.uses_group() && is_after_transaction())
-            && !(run.options.until_time.is_some() && is_after_future_message())
+            && !(run.options.until_time.is_some()
+                && !self.setup.fails_on_loss
+                && is_after_future_message())
     }
 
     fn check_ranges(&self, run: &Run, log: &Log) -> Verdict {

@@ -4,8 +4,8 @@ use crate::random_jobs::Verdict;
 use crate::random_jobs::plan::Sink;
 use crate::random_jobs::run::Run;
 
-/// A run without a fault can fail only if it `meets_loss`.
-pub(super) fn check_status(run: &Run, meets_loss: bool) -> Verdict {
+/// A run without a fault can fail only if it `meets_loss`, or a message from the future `may_cut` its window.
+pub(super) fn check_status(run: &Run, meets_loss: bool, may_cut: bool) -> Verdict {
     let loss = if run.uses_group() {
         "before the group has read them"
     } else {
@@ -17,6 +17,7 @@ pub(super) fn check_status(run: &Run, meets_loss: bool) -> Verdict {
         _ if run.options.is_idle && !run.lines.is_empty() => "has found messages left",
         Some(0) => return Ok(()),
         Some(1) if meets_loss && run.reports(&[loss]) => return Ok(()),
+        Some(1) if may_cut && run.reports(&["is stamped in the future"]) => return Ok(()),
         _ if run.options.must_succeed => "has failed without a fault",
         Some(1) if run.reports(&["kzc: "]) => return Ok(()),
         None | Some(130 | 143) if run.is_signalled => return Ok(()),

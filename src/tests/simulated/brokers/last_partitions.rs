@@ -163,8 +163,7 @@ fn open_with_short_list(scan: &TopicScan, cluster: &EmbeddedCluster) -> MessageS
 }
 
 fn job(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    let config = without_zookeeper(cluster).stop_at_end(true);
-    config.stop_wait(WAIT).fail_on_data_loss(true)
+    without_zookeeper(cluster).stop_at_end(true).stop_wait(WAIT)
 }
 
 fn run_job(config: ConsumerConfigBuilder) -> (usize, Vec<TopicPartition>) {

@@ -208,8 +208,7 @@ fn with_omitted_partitions() -> SimulatedCluster {
 }
 
 fn job_config(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
-    let config = without_zookeeper(cluster).stop_at_end(true);
-    config.stop_wait(WAIT).fail_on_data_loss(true)
+    without_zookeeper(cluster).stop_at_end(true).stop_wait(WAIT)
 }
 
 /// Plans to reset a `selection`, as `--topic` has it, to the start of its logs.
