@@ -5,10 +5,8 @@ use std::ops::Range;
 
 use crate::cluster::TopicPartition;
 use crate::events::{Event, EventSender};
-use crate::job::log_ends::JobLogs;
 use crate::net::OffsetMap;
 use crate::sync::unix_millis;
-use crate::thread::StopSignal;
 
 /// The default of the brokers' `transaction.max.timeout.ms`.
 const LONGEST_TRANSACTION_MS: u64 = 15 * 60 * 1000;
@@ -45,13 +43,12 @@ impl OpenTransactions {
     pub(super) fn find_suspects(
         &mut self,
         stored: impl Fn(&TopicPartition) -> Option<i64>,
-        logs: &dyn JobLogs,
-        stop: &StopSignal,
+        read_timestamps: impl FnOnce(&OffsetMap) -> BTreeMap<TopicPartition, i64>,
     ) -> OffsetMap {
         for (partition, transaction) in &mut self.0 {
             transaction.stored = stored(partition);
         }
-        let timestamps = logs.timestamps(&self.offsets_where(|it| !it.is_ahead_of_group()), stop);
+        let timestamps = read_timestamps(&self.offsets_where(|it| !it.is_ahead_of_group()));
         for (partition, transaction) in &mut self.0 {
             transaction.timestamp = timestamps.get(partition).copied();
         }

@@ -7,11 +7,7 @@
 use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
-use crate::config::IsolationLevel::{self, ReadCommitted, ReadUncommitted};
 use crate::error::Error;
-use crate::job::log_ends::{JobLogs, LogEnds};
-use crate::net::{OffsetMap, PartitionResults};
-use crate::protocol::OffsetTime;
 use crate::sync;
 use crate::thread::StopSignal;
 
@@ -35,31 +31,6 @@ impl TransactionWait {
             timeout,
             since: None,
             is_reported: false,
-        }
-    }
-
-    /// Waits until no transaction is open before the limits of `ends`. Records the partitions whose lookups fail there.
-    ///
-    /// Later transactions are not awaited, because one may always be open.
-    pub(super) fn until_stable(
-        mut self,
-        logs: &dyn JobLogs,
-        ends: &mut PartitionResults<LogEnds>,
-        stop: &StopSignal,
-    ) -> Result<(), Error> {
-        let mut pending = Vec::from_iter(ends.found.keys().cloned());
-        loop {
-            let mut open = request_ends(logs, &pending, ReadCommitted, ends, stop)?;
-            open.retain(|name, stable| ends.found.get(name).is_some_and(|it| *stable < it.limit));
-            // After an election, the whole log can end before the limit. The fetcher reports that with its true cause.
-            pending = open.keys().cloned().collect();
-            let watermarks = request_ends(logs, &pending, ReadUncommitted, ends, stop)?;
-            open.retain(|name, stable| watermarks.get(name).is_some_and(|it| *stable < *it));
-            let Some((partition, offset)) = open.first_key_value() else {
-                return Ok(());
-            };
-            self.pause(partition, *offset, stop)?;
-            pending = open.into_keys().collect();
         }
     }
 
@@ -88,20 +59,4 @@ impl TransactionWait {
         }
         Ok(())
     }
-}
-
-/// Returns the present ends of `partitions`, and moves those whose lookups fail to the failures of `ends`.
-fn request_ends(
-    logs: &dyn JobLogs,
-    partitions: &[TopicPartition],
-    isolation: IsolationLevel,
-    ends: &mut PartitionResults<LogEnds>,
-    stop: &StopSignal,
-) -> Result<OffsetMap, Error> {
-    let results = logs.offsets(partitions, OffsetTime::Latest, isolation, stop)?;
-    for partition in results.failed.iter().flat_map(|(failed, _)| failed) {
-        ends.found.remove(partition);
-    }
-    ends.failed.extend(results.failed);
-    Ok(results.found)
 }

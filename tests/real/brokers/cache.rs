@@ -15,7 +15,7 @@ mod on_4_4_0 {
 
     #[test]
     #[ignore = "for tests/run.sh --all-brokers"]
-    fn a_cache_fills_up_to_gaps_markers_and_open_transactions() {
+    fn a_cache_fills_past_gaps_markers_and_open_transactions() {
         let mut node = KRaftNode::start("4.4.0");
         // Partition 4 stays empty.
         node.create("orders", 5);
@@ -36,10 +36,7 @@ mod on_4_4_0 {
         let open = begin(3, "open/0");
 
         let folder = tempfile::tempdir().unwrap();
-        let keys = format!(
-            "bootstrap.servers={}\ngroup.id=g\nisolation.level=read_committed\n",
-            node.address()
-        );
+        let keys = format!("bootstrap.servers={}\ngroup.id=g\n", node.address());
         fs::write(folder.path().join("consumer.properties"), keys).unwrap();
         let mut cache = Process::start(
             Command::new(env::current_exe().unwrap())
@@ -51,7 +48,7 @@ mod on_4_4_0 {
                 .env(RUNS_CACHE, "1")
                 .current_dir(&folder),
         );
-        cache.wait_for(4);
+        cache.wait_for(3);
         open.commit();
         cache.wait_for(5);
         append(&node, &["new/0"]);
@@ -64,8 +61,8 @@ mod on_4_4_0 {
                 "committed/0",
                 "old/0",
                 "old/1",
-                "cache/full",
                 "open/0",
+                "cache/full",
                 "new/0"
             ]
         );
