@@ -93,6 +93,18 @@ fn a_scan_fails_for_a_late_partition_with_its_messages() {
 }
 
 #[test]
+fn a_job_without_a_group_fails_for_a_late_partition() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let short_list = only_first_partition();
+        let connector = ConsumerConnector::connect_without_group(job(&cluster).build().unwrap());
+        let stream = connector.unwrap().create_message_stream(TOPIC).unwrap();
+        drop(short_list);
+        assert_eq!(outcome(stream), (2, vec![orders(1)]));
+    });
+}
+
+#[test]
 fn a_scan_that_accepts_losses_warns_of_a_late_partition() {
     let log = warnings_of(|| {
         simulate(|| {
