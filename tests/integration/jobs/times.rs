@@ -134,7 +134,7 @@ fn both_ends_of_a_window_are_delivered_messages() {
     assert_eq!(log.read(300, 400), (vec![9], vec![]));
     assert_eq!(log.read(400, 500), (vec![], vec![]));
     assert_eq!(log.reset(200), (6, vec![]));
-    let uncommitted = connect(broker_config(&log.servers.servers(), "g"));
+    let uncommitted = connect(log.config().set("isolation.level", "read_uncommitted"));
     assert_eq!(look_up(&uncommitted, 200), 3);
 }
 
@@ -200,6 +200,10 @@ fn a_group_ends_at_a_transaction_and_continues_there() {
     let log = TimedLog::start();
     log.produce(&[100]);
     let open = log.begin(&[110]);
+    // Without an earlier offset, a transaction of 1970 would seem to hang.
+    connect(log.config())
+        .commit_offsets_for([(orders(0), 0)])
+        .unwrap();
     let run = || read_all([worker(log.config().stop_at_time(Some(200))).1]).offsets(TOPIC, 0);
     assert_eq!(run(), [0]);
     log.commit(open);

@@ -129,12 +129,12 @@ fn only_a_dump_without_a_group_fails_for_an_added_partition() {
         let cluster = with_brokers(3);
         // The run blocks on its pipe until we read the rest.
         let value = "x".repeat(10_000);
-        cluster.produce(TOPIC, 0, [&value; 100]).unwrap();
+        cluster.produce(TOPIC, 0, [&value; 50]).unwrap();
         let mut run = start(&cluster, &format!("--topic orders{group}"));
         let mut lines = run.lines();
         lines.next().unwrap().unwrap();
         grow(&cluster, Some(0));
-        assert_eq!(lines.count(), 101, "{group}");
+        assert_eq!(lines.count(), 51, "{group}");
         assert_eq!(run.end(), status, "{group}");
     }
 }

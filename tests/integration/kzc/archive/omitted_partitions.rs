@@ -8,7 +8,7 @@ use crate::kzc::kzc;
 
 #[test]
 fn a_run_fails_if_an_archived_partition_is_not_listed() {
-    let builder = quick_cluster().version(BrokerVersion::V4_4).brokers(2);
+    let builder = quick_cluster().version(BrokerVersion::V4_4).brokers(3);
     let (cluster, folder) = (builder.start().unwrap(), TempDir::new().unwrap());
     let brokers = cluster.bootstrap();
     let run = |broker: usize, more: &[&str]| {
@@ -36,7 +36,7 @@ fn a_run_fails_if_an_archived_partition_is_not_listed() {
         "{stdout} {stderr}"
     );
 
-    cluster.stop(1).unwrap();
+    (1..3).for_each(|broker| cluster.stop(broker).unwrap());
     let lenient = ["--property", "fail.on.data.loss=false"];
     for (more, expected) in [(&[][..], 1), (&lenient, 0)] {
         let (status, stdout, stderr) = run(0, more);

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::fixture::Archive;
 use crate::kit::*;
+use crate::support::epoch_millis;
 
 #[test]
 fn an_open_transaction_differs_from_an_idle_partition() {
@@ -16,12 +17,12 @@ fn an_open_transaction_differs_from_an_idle_partition() {
     let id = archive.cluster.begin_transaction().unwrap();
     archive
         .cluster
-        .produce_in_transaction(id, TOPIC, 0, [NewMessage::default()])
+        .produce_in_transaction(id, TOPIC, 0, [recent_message()])
         .unwrap();
     for messages in [2, 0] {
         let (summary, output) = run(&archive, &["--property", "isolation.level=read_committed"]);
         assert_eq!(summary["messages"], messages);
-        assert_eq!(output.is_empty(), messages > 0, "{output}");
+        assert_eq!(output, "");
         let keys = ["position", "stable_end", "log_end", "last_timestamp"];
         let found = [0, 1].map(|it| keys.map(|key| &summary["partitions"][it][key]));
         assert_eq!(
@@ -34,12 +35,12 @@ fn an_open_transaction_differs_from_an_idle_partition() {
 
 /// The first run has no receipt, the second passes only aborted messages, and the third stays at its position.
 #[test]
-fn a_quiet_run_that_a_transaction_holds_back_warns() {
+fn only_the_summary_names_a_recent_transaction() {
     let archive = Archive::new(V4_4, 1, 0);
     let cluster = &archive.cluster;
     let begin = || {
         let id = cluster.begin_transaction().unwrap();
-        let messages = [NewMessage::default()];
+        let messages = [recent_message()];
         cluster
             .produce_in_transaction(id, TOPIC, 0, messages)
             .unwrap();
@@ -48,7 +49,12 @@ fn a_quiet_run_that_a_transaction_holds_back_warns() {
     let assert_held = |offsets: &str| {
         let (summary, output) = run(&archive, &[]);
         assert_eq!([&summary["status"], &summary["messages"]], [0, 0]);
-        assert_eq!(output.matches(offsets).count(), 1, "{output}");
+        let warnings = summary["warnings"].to_string();
+        assert_eq!(
+            (warnings.matches(offsets).count(), &*output),
+            (1, ""),
+            "{warnings}"
+        );
     };
     let first = begin();
     assert_held("up to offset 0 instead of 1");
@@ -98,6 +104,14 @@ fn each_deletion_of_a_topic_is_in_one_summary() {
         assert_eq!(deleted(), json!([]));
         archive.cluster.delete_topic("others").unwrap();
         assert_eq!([deleted(), deleted()], [json!(["others"]), json!([])]);
+    }
+}
+
+/// Returns a message whose transaction does not seem to hang.
+fn recent_message() -> NewMessage<'static> {
+    NewMessage {
+        timestamp: Some(epoch_millis()),
+        ..NewMessage::default()
     }
 }
 
