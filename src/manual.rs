@@ -69,4 +69,5 @@ pub mod examples {
     example!(service);
     example!(thread_pool);
     example!(threads);
+    example!(totals);
 }

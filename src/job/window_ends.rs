@@ -31,6 +31,9 @@ pub(crate) struct WindowEnds {
     warnings: Arc<TimeWarnings>,
     /// Whether a partition can be blocked.
     awaits_transactions: bool,
+    /// Where the searches of a scan with a checkpoint begin. An earlier scan has read the messages before, so one of
+    /// them must not end the window, however late its timestamp is.
+    starts: OffsetMap,
     /// The results of the last `find`. A job requests its ends twice, and should not search the logs twice.
     known: Mutex<Ends>,
 }
@@ -49,11 +52,13 @@ impl WindowEnds {
         config: Arc<ConsumerConfig>,
         warnings: Arc<TimeWarnings>,
         awaits_transactions: bool,
+        starts: OffsetMap,
     ) -> Self {
         Self {
             awaits_transactions,
             config,
             warnings,
+            starts,
             known: Mutex::default(),
         }
     }
@@ -137,13 +142,14 @@ impl WindowEnds {
         let times = partitions
             .iter()
             .map(|partition| (partition.clone(), OffsetTime::Timestamp(time)));
-        let resume_at = known
-            .iter()
-            .map(|(partition, it)| (partition.clone(), it.found.offset));
+        let mut resume_at = self.starts.clone();
+        for (partition, end) in known {
+            resume_at.insert(partition.clone(), end.found.offset);
+        }
         let mut ends = Ends::new();
         // The offsets that open transactions hide: 40..50 in the example.
         let mut hidden = BTreeMap::new();
-        for (partition, found) in lookup.ends(&times.collect(), &resume_at.collect())? {
+        for (partition, found) in lookup.ends(&times.collect(), &resume_at)? {
             let new_watermark = watermarks.get(&partition).map(|it| it.offset);
             let first_watermark = new_watermark.or_else(|| known.get(&partition)?.first_watermark);
             if found.is_log_end

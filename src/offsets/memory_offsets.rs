@@ -1,24 +1,47 @@
 //! Keeps the offsets of a connector without a group.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use parking_lot::Mutex;
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{LogOrigin, TopicPartition};
 use crate::error::Error;
+use crate::offsets::checkpoint::PartitionEntry;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 
-/// An offset store that starts empty and ends with its connector.
+/// An offset store that ends with its connector. It starts empty, unless a scan fills it from a checkpoint.
 #[derive(Default)]
-pub(crate) struct MemoryOffsets(Mutex<HashMap<TopicPartition, i64>>);
+pub(crate) struct MemoryOffsets(Mutex<HashMap<TopicPartition, PartitionEntry>>);
+
+impl MemoryOffsets {
+    pub(crate) fn fill(&self, entries: impl IntoIterator<Item = (TopicPartition, PartitionEntry)>) {
+        self.0.lock().extend(entries);
+    }
+
+    pub(crate) fn offsets(&self) -> BTreeMap<TopicPartition, i64> {
+        let entries = self.0.lock();
+        let offsets = entries
+            .iter()
+            .map(|(partition, it)| (partition.clone(), it.offset));
+        offsets.collect()
+    }
+}
 
 impl OffsetStore for MemoryOffsets {
     fn fetch(&self, partitions: &[TopicPartition], _: &OffsetCall) -> Result<StoredOffsets, Error> {
-        let stored = self.0.lock();
-        let start = |partition: &TopicPartition| {
-            Some((partition.clone(), StartOffset::At(*stored.get(partition)?)))
-        };
-        Ok(partitions.iter().filter_map(start).collect())
+        let entries = self.0.lock();
+        let mut stored = StoredOffsets::default();
+        for (partition, entry) in partitions.iter().filter_map(|it| entries.get_key_value(it)) {
+            let origin = LogOrigin {
+                leader_epoch: entry.leader_epoch,
+                ..LogOrigin::default()
+            };
+            stored.origins.insert(partition.clone(), origin);
+            stored
+                .offsets
+                .insert(partition.clone(), StartOffset::At(entry.offset));
+        }
+        Ok(stored)
     }
 
     fn commit(
@@ -26,7 +49,13 @@ impl OffsetStore for MemoryOffsets {
         offsets: &[(TopicPartition, i64)],
         _: &OffsetCall,
     ) -> Result<Vec<Result<(), Error>>, Error> {
-        self.0.lock().extend(offsets.iter().cloned());
+        self.fill(offsets.iter().map(|(partition, offset)| {
+            let entry = PartitionEntry {
+                offset: *offset,
+                leader_epoch: None,
+            };
+            (partition.clone(), entry)
+        }));
         Ok(offsets.iter().map(|_| Ok(())).collect())
     }
 }

@@ -41,3 +41,4 @@ mod relay;
 #[cfg(feature = "security")]
 mod security;
 mod streams;
+mod totals;

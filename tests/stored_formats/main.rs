@@ -18,6 +18,7 @@ mod metrics;
 mod runtime;
 #[cfg(feature = "zstd")]
 mod stored_archive;
+mod stored_checkpoint;
 mod stored_data;
 mod stored_summary;
 #[allow(dead_code, unreachable_pub)]

@@ -12,7 +12,8 @@ use tempfile::TempDir;
 
 pub(crate) const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
 
-const WITH_ZOOKEEPER: (BrokerVersion, &str) = (BrokerVersion::V2_3, "v0_2_0/data-dir-2.3");
+pub(crate) const WITH_ZOOKEEPER: (BrokerVersion, &str) =
+    (BrokerVersion::V2_3, "v0_2_0/data-dir-2.3");
 const WITHOUT_ZOOKEEPER: (BrokerVersion, &str) = (BrokerVersion::V4_4, "v0_2_0/data-dir-4.4");
 pub(crate) const WITH_IDS: (BrokerVersion, &str) = (BrokerVersion::V4_4, "v0_4_0/data-dir-4.4");
 

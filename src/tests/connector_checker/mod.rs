@@ -31,6 +31,7 @@
 //! | lag | 15 seconds after a write, a service knows the lag of each partition whose leader responds, also if it hangs or pauses; its shutdown waits for no lookup |
 //! | scan | a `TopicScan` outlasts short outages, delivers its window once and in order, and fails only for expired messages of that window |
 //! | hidden | with no key but `stop.wait.ms`, a run with an end delivers no aborted message, and either all others or an error; only a lasting obstacle or a late partition fails it |
+//! | chain | scans that continue a checkpoint store no message twice, miss only those whose deletion they were allowed to pass, and refuse no log without a cause |
 //! | stop | with automatic commits, `stop_after` causes no `ShutDown` error, and a success without a fault has committed all consumed messages |
 //! | obstacle | a run with `stop_after` ends on time, fails exactly if it has met an obstacle or cannot be continued, and begins where the last one ended |
 //! | dropped | of two workers with the same `stop_after`, one fails exactly if a message is dropped at each delivery |
@@ -52,8 +53,8 @@
 //! The whole `ConsumerConnector` is real, with all its threads, TLS and logins. So is the embedded cluster, which
 //! emulates Kafka 2.3 with ZooKeeper and 4.4 without.
 //! The application, the sockets and the supervisor of a ZooKeeper session are models.
-//! Only `old_logs` and `hidden_messages` have transactions. `auto.offset.reset` is not set, and usually `isolation.level`
-//! neither.
+//! Only `old_logs`, `hidden_messages` and `chains` have transactions. `auto.offset.reset` is not set, and usually
+//! `isolation.level` neither.
 //! With ZooKeeper, no topic is replaced faster than `History::replacement_time`, or `limit` and `success` would fail.
 //!
 //! Each search draws its own kind of history:
@@ -92,12 +93,14 @@
 //! - `lags`: the same for the rule `lag`
 //! - `scans`: the same for the rule `scan`
 //! - `hidden_messages`: the same for the rule `hidden`
+//! - `chains`: the same for the rule `chain`
 //! - `time_limits`: the same for the rule `obstacle`
 //! - `shared_limits`: the same for the rule `dropped`
 //! - `keeping`: the same for the rule `kept`
 //! - `examples`: histories with a name
 
 mod buffering;
+mod chains;
 mod cluster;
 mod costs;
 mod elections;

@@ -1,0 +1,383 @@
+//! The position of a chain of scans, and its text.
+//!
+//! The text is stored data, so another layout needs another version. It is one line, with a part for each topic:
+//!
+//! ```text
+//!  checkpoint v1; bills 0:7; orders cluster=ID id=HEX created=MILLIS 0:120@3 1:98; crc=0a1b2c3d
+//! ```
+//!
+//! `0:120@3` means that partition 0 continues at offset 120, and that the message before it has the leader epoch 3.
+//! A topic has only the parts of its identity that the cluster has shown. The CRC-32 covers all before `; crc=`, because
+//! a cut list or a changed digit would otherwise be a valid position, and repeat or skip messages.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+use crate::cluster::{TopicId, TopicPartition};
+use crate::coordination::check_topic;
+use crate::error::Error;
+
+const NAME: &str = "checkpoint v";
+const VERSION: &str = "1";
+const SEPARATOR: &str = "; ";
+const BEFORE_CHECKSUM: &str = "; crc=";
+const ACCEPTED: &str = "accepted";
+
+/// Where a [`TopicScan`](crate::TopicScan) has ended, so that the next one continues there.
+///
+/// Store it together with the result of the scan, in one rename or one transaction. The result then counts each message
+/// once, however often a run fails. The default is before the oldest messages of all topics.
+///
+/// ```no_run
+/// # use kafka_zk_consumer::{Checkpoint, ConsumerConfig, TopicScan};
+/// # fn run(total: &mut u64, checkpoint: &mut Checkpoint) -> Result<(), Box<dyn std::error::Error>> {
+/// let config = ConsumerConfig::builder().load("consumer.properties")?;
+/// let mut stream = TopicScan::new("orders").after(checkpoint.clone()).open(config)?;
+/// let mut count = 0;
+/// for message in &mut stream {
+///     message?;
+///     count += 1;
+/// }
+/// *checkpoint = stream.checkpoint()?;
+/// *total += count;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// [Batch jobs](crate::manual::jobs#a-total) has a whole program, and the cures if a checkpoint does not fit its log.
+///
+/// # The stored form
+/// A checkpoint is one line of text for `Display` and `FromStr`, and that string for serde. Each later release reads
+/// it. The line has a checksum, so damaged or edited text is an error.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Checkpoint {
+    topics: BTreeMap<String, TopicEntry>,
+}
+
+/// What a checkpoint has of one topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TopicEntry {
+    pub(crate) identity: LogIdentity,
+    /// Whether the application has accepted another log since the last scan.
+    pub(crate) is_accepted: bool,
+    /// Empty if the application has forgotten the topic.
+    pub(crate) partitions: BTreeMap<i32, PartitionEntry>,
+}
+
+/// What distinguishes a topic from others of its name. Each part is `None` if the cluster has not shown it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LogIdentity {
+    /// The id of the cluster, as [`cluster_word`] writes it.
+    pub(crate) cluster: Option<String>,
+    pub(crate) id: Option<TopicId>,
+    /// When ZooKeeper created the topic, in milliseconds since 1970.
+    pub(crate) created: Option<i64>,
+}
+
+/// Where a partition continues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PartitionEntry {
+    pub(crate) offset: i64,
+    /// The leader epoch of the message before the offset.
+    pub(crate) leader_epoch: Option<i32>,
+}
+
+impl Checkpoint {
+    /// Makes the next scan read `topic` from its oldest message, as it must after the topic was created again.
+    ///
+    /// If the log still has messages that earlier scans have delivered, they come again.
+    pub fn forget(&mut self, topic: &str) {
+        // The entry stays, because a checkpoint without topics is the default, for which a scan applies `since`.
+        if let Some(entry) = self.topics.get_mut(topic) {
+            *entry = TopicEntry::default();
+        }
+    }
+
+    /// Makes the next scan continue `topic` at its offsets, even in another topic, cluster or history of leaders.
+    ///
+    /// That is right for a copy with the same offsets. In any other log, the scan skips the messages before them.
+    ///
+    /// The offsets must still be within their logs. Only if the next scan also has
+    /// [`fail_on_data_loss(false)`](crate::TopicScan::fail_on_data_loss) does a shorter log continue at its end.
+    pub fn accept(&mut self, topic: &str) {
+        if let Some(entry) = self.topics.get_mut(topic) {
+            entry.identity = LogIdentity::default();
+            entry.is_accepted = true;
+            for partition in entry.partitions.values_mut() {
+                partition.leader_epoch = None;
+            }
+        }
+    }
+
+    pub(crate) fn is_default(&self) -> bool {
+        self.topics.is_empty()
+    }
+
+    pub(crate) fn topic(&self, topic: &str) -> Option<&TopicEntry> {
+        self.topics.get(topic)
+    }
+
+    /// Records the `identity` of a topic that a scan is about to read. That ends the effect of `accept`.
+    pub(crate) fn set_identity(&mut self, topic: &str, identity: LogIdentity) {
+        let entry = self.topics.entry(topic.to_owned()).or_default();
+        entry.identity = identity;
+        entry.is_accepted = false;
+    }
+
+    pub(crate) fn set_partition(&mut self, partition: &TopicPartition, entry: PartitionEntry) {
+        let topic = self.topics.entry(partition.topic().to_owned()).or_default();
+        topic.partitions.insert(partition.partition(), entry);
+    }
+}
+
+impl fmt::Display for Checkpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut text = format!("{NAME}{VERSION}");
+        for (topic, entry) in &self.topics {
+            text += &format!("{SEPARATOR}{topic}{entry}");
+        }
+        write!(f, "{text}{BEFORE_CHECKSUM}{}", checksum(&text))
+    }
+}
+
+impl FromStr for Checkpoint {
+    type Err = Error;
+
+    /// Reads the text of `Display`. Ignores white space around it, such as the end of a line.
+    fn from_str(text: &str) -> Result<Self, Error> {
+        let damaged = |cause: &str| {
+            let reason =
+                format!("the text is damaged: {cause}; restore it with its result from a backup");
+            Error::invalid_argument("checkpoint", reason)
+        };
+        let text = text.trim();
+        let Some(after_name) = text.strip_prefix(NAME) else {
+            return Err(damaged(&format!("it does not begin with `{NAME}`")));
+        };
+        if let Some((version, _)) = after_name.split_once(SEPARATOR)
+            && let Ok(later @ 2..) = version.parse::<u32>()
+        {
+            let reason = format!("its format v{later} is from a later release; use that release");
+            return Err(Error::invalid_argument("checkpoint", reason));
+        }
+        let Some((body, stored)) = text.rsplit_once(BEFORE_CHECKSUM) else {
+            return Err(damaged("its end is missing"));
+        };
+        if stored != checksum(body) {
+            return Err(damaged("its checksum is wrong"));
+        }
+        let topics = parse_topics(body).ok_or_else(|| damaged("it has an invalid entry"))?;
+        Ok(Self { topics })
+    }
+}
+
+impl Serialize for Checkpoint {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.to_string())
+    }
+}
+
+impl<'de> Deserialize<'de> for Checkpoint {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        text.parse().map_err(de::Error::custom)
+    }
+}
+
+impl fmt::Display for TopicEntry {
+    /// Writes a space before each word.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(cluster) = &self.identity.cluster {
+            write!(f, " cluster={cluster}")?;
+        }
+        if let Some(id) = self.identity.id {
+            write!(f, " id={id}")?;
+        }
+        if let Some(created) = self.identity.created {
+            write!(f, " created={created}")?;
+        }
+        if self.is_accepted {
+            write!(f, " {ACCEPTED}")?;
+        }
+        for (number, entry) in &self.partitions {
+            write!(f, " {number}:{}", entry.offset)?;
+            if let Some(epoch) = entry.leader_epoch {
+                write!(f, "@{epoch}")?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Converts the id of a cluster to one word. Kafka generates 22 digits of Base64, but accepts any text.
+pub(crate) fn cluster_word(id: &str) -> String {
+    let mut word = String::new();
+    for byte in id.bytes() {
+        if byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_' {
+            word.push(char::from(byte));
+        } else {
+            word += &format!("%{byte:02x}");
+        }
+    }
+    word
+}
+
+fn checksum(body: &str) -> String {
+    format!("{:08x}", crc32fast::hash(body.as_bytes()))
+}
+
+/// Reads the text before the checksum.
+fn parse_topics(body: &str) -> Option<BTreeMap<String, TopicEntry>> {
+    let mut parts = body.strip_prefix(NAME)?.split(SEPARATOR);
+    if parts.next() != Some(VERSION) {
+        return None;
+    }
+    let mut topics = BTreeMap::new();
+    for part in parts {
+        let mut words = part.split(' ');
+        let topic = words.next()?;
+        check_topic(topic).ok()?;
+        let earlier = topics.insert(topic.to_owned(), parse_entry(words)?);
+        if earlier.is_some() {
+            return None;
+        }
+    }
+    Some(topics)
+}
+
+fn parse_entry<'a>(words: impl Iterator<Item = &'a str>) -> Option<TopicEntry> {
+    let mut entry = TopicEntry::default();
+    for word in words {
+        match word.split_once('=') {
+            Some(("cluster", id)) => entry.identity.cluster = Some(id.to_owned()),
+            Some(("id", id)) => entry.identity.id = Some(TopicId::parse(id)?),
+            Some(("created", time)) => entry.identity.created = Some(time.parse().ok()?),
+            Some(_) => return None,
+            None if word == ACCEPTED => entry.is_accepted = true,
+            None => {
+                let (number, partition) = parse_partition(word)?;
+                if entry.partitions.insert(number, partition).is_some() {
+                    return None;
+                }
+            }
+        }
+    }
+    Some(entry)
+}
+
+/// Reads a word such as `0:120@3`.
+fn parse_partition(word: &str) -> Option<(i32, PartitionEntry)> {
+    // None of the three numbers can be negative.
+    if word.contains('-') {
+        return None;
+    }
+    let (number, position) = word.split_once(':')?;
+    let (offset, leader_epoch) = match position.split_once('@') {
+        Some((offset, epoch)) => (offset, Some(epoch.parse().ok()?)),
+        None => (position, None),
+    };
+    let offset = offset.parse().ok()?;
+    Some((
+        number.parse().ok()?,
+        PartitionEntry {
+            offset,
+            leader_epoch,
+        },
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BODY: &str = "checkpoint v1; bills 0:7; \
+                        orders cluster=eu%20west id=000000000000000100000000000000ff created=5 0:120@3 1:0";
+
+    fn signed(body: &str) -> String {
+        format!("{body}{BEFORE_CHECKSUM}{}", checksum(body))
+    }
+
+    #[test]
+    fn each_checkpoint_is_read_back_from_its_text() {
+        let full: Checkpoint = signed(BODY).parse().unwrap();
+        assert_eq!(full.to_string(), signed(BODY));
+        let [mut forgotten, mut accepted] = [full.clone(), full.clone()];
+        forgotten.forget("orders");
+        accepted.accept("orders");
+        assert_eq!(
+            forgotten.to_string(),
+            signed("checkpoint v1; bills 0:7; orders")
+        );
+        assert_eq!(
+            accepted.to_string(),
+            signed("checkpoint v1; bills 0:7; orders accepted 0:120 1:0")
+        );
+        for checkpoint in [Checkpoint::default(), full, forgotten, accepted] {
+            println!("{checkpoint}");
+            assert_eq!(
+                format!("{checkpoint}\r\n").parse().ok(),
+                Some(checkpoint.clone())
+            );
+            let json = serde_json::to_string(&checkpoint).unwrap();
+            assert_eq!(json, format!("\"{checkpoint}\""));
+            assert_eq!(serde_json::from_str(&json).ok(), Some(checkpoint));
+        }
+    }
+
+    #[test]
+    fn any_cut_or_changed_character_is_an_error() {
+        let text = signed(BODY);
+        for at in 0..text.len() {
+            let mut variants = vec![
+                text[..at].to_owned(),
+                [&text[..at], &text[at + 1..]].concat(),
+            ];
+            for other in ["0", "9", " ", ";", "\0", "\u{e9}"] {
+                variants.push([&text[..at], other, &text[at + 1..]].concat());
+            }
+            for damaged in variants.iter().filter(|it| **it != text) {
+                assert!(damaged.parse::<Checkpoint>().is_err(), "{damaged}");
+            }
+        }
+        for json in ["null", "\"\"", "{}", "0"] {
+            assert!(serde_json::from_str::<Checkpoint>(json).is_err(), "{json}");
+        }
+    }
+
+    #[test]
+    fn a_right_checksum_does_not_excuse_an_invalid_entry() {
+        for entries in [
+            "a 0:-1",
+            "a -1:0",
+            "a 0:1@-1",
+            "a 0:1 0:2",
+            "a; a",
+            "a/b",
+            "a 0",
+            "a id=1",
+            "a next=1",
+            "",
+        ] {
+            let text = signed(&format!("checkpoint v1; {entries}"));
+            let error = text.parse::<Checkpoint>().unwrap_err().to_string();
+            assert!(error.contains("an invalid entry"), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_later_version_is_not_called_damaged() {
+        let error = "checkpoint v2; anything".parse::<Checkpoint>().unwrap_err();
+        assert!(error.to_string().contains("a later release"), "{error}");
+    }
+
+    #[test]
+    fn the_id_of_a_cluster_becomes_one_word() {
+        assert_eq!(
+            cluster_word("a-B_9; crc=%\u{e9}"),
+            "a-B_9%3b%20crc%3d%25%c3%a9"
+        );
+    }
+}
