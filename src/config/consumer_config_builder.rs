@@ -108,7 +108,7 @@ impl ConsumerConfigBuilder {
             self = self.bootstrap_servers(list.map_err(|reason| invalid(BROKER_LIST, reason))?);
         }
         if let Some(group) = self.get("group.id") {
-            // An empty value stands for a missing key, so the table of keys must accept it.
+            // The table of keys accepts an empty value, because that is the default of a missing key.
             limits::not_empty("group.id", trimmed(group).to_owned())?;
         }
         let values = if self.is_in_zookeeper() {

@@ -32,7 +32,7 @@ impl Subscription {
         }
     }
 
-    /// Creates the streams. A job without a group lists its partitions first, to omit those that it cannot read.
+    /// Creates the streams. A job without a group lists its partitions first, to omit the unreadable ones.
     pub(crate) fn create_streams(
         &self,
         connector: &ConsumerConnector,
