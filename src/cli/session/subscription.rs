@@ -60,6 +60,10 @@ impl Subscription {
                 )?
             }
             Self::Topics(topics, streams) => {
+                if group == GroupMode::NoGroup {
+                    let listed = readable.await_omitted(connector, &topics.into());
+                    listed.map_err(|error| with_missing_topics(&error, topics, config))?;
+                }
                 let counts = topics.iter().map(|topic| (topic.as_str(), *streams));
                 let created = connector.create_message_streams(counts);
                 let created =
@@ -67,6 +71,9 @@ impl Subscription {
                 created.into_values().flatten().collect()
             }
             Self::Filter(filter, streams) => {
+                if group == GroupMode::NoGroup {
+                    readable.await_omitted(connector, &filter.into())?;
+                }
                 connector.create_message_streams_by_filter(filter, *streams)?
             }
             Self::Partitions(partitions, streams) => {
