@@ -22,10 +22,7 @@ const KCAT_OPTIONS: [(&str, &str); 16] = [
     ("-e", "--exit-at-end"),
     ("-c", "--max-messages"),
     ("-f", "--print"),
-    (
-        "-F",
-        "--config; kzc consume can then commit for the file's group.id, so remove that key from a copy of the file",
-    ),
+    ("-F", "--config"),
     ("-G", "--group"),
     ("-J", "--json"),
     ("-K", "--key-separator, or --print key,value"),

@@ -38,7 +38,7 @@ fn property_file_provides_zookeeper_and_group() {
     let (status, stderr) = produce(to, "orders", &[], "a\nb\nc\n");
     assert_eq!(status, 0, "{stderr}");
     for (messages, expected) in [("2", "a\nb\n"), ("1", "c\n")] {
-        let words = ["consume", "--config", file.to_str().unwrap()];
+        let words = ["consume", "--consumer.config", file.to_str().unwrap()];
         let what = ["--topic", "orders", "--max-messages", messages];
         let (status, stdout, stderr) = kzc(&[&words[..], &what].concat(), "");
         assert_eq!((status, stdout.as_str()), (0, expected), "{stderr}");

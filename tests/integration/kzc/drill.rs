@@ -12,7 +12,8 @@ use crate::kit::{KZC, kzc_command};
 use crate::support::*;
 
 /// A right program. `$0` is `kzc`.
-const CONSUME: &str = r#""$0" consume --config "$CONSUMER_PROPERTIES" --topic "$TOPIC""#;
+const CONSUME: &str =
+    r#""$0" consume --config "$CONSUMER_PROPERTIES" --topic "$TOPIC" --group "$GROUP""#;
 
 #[test]
 fn kzc_consume_passes_all_drills() {

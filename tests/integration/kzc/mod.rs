@@ -30,6 +30,7 @@ mod produce;
 mod pseudo_terminal;
 #[cfg(all(target_os = "linux", feature = "zstd"))]
 mod recipes;
+mod refusals;
 mod reports;
 mod restore;
 mod running;

@@ -3,7 +3,7 @@
 use kafka_zk_consumer::Event;
 
 use super::kzc;
-use super::running::{cluster, run};
+use super::running::cluster;
 use crate::kit::Operator;
 
 #[test]
@@ -109,27 +109,6 @@ fn a_list_of_topics_gets_the_tip_to_repeat_the_option() {
     let (_, stderr) = Operator::of(&cluster).run("topics --topic orders,b", "", 1);
     let error = "kzc: no topic matches orders,b; to name several topics, repeat --topic\n";
     assert_eq!(stderr, error);
-}
-
-#[test]
-fn perf_warns_only_of_a_group_from_its_file() {
-    let cluster = cluster(1);
-    let file = tempfile::NamedTempFile::new().unwrap();
-    let config = ["--consumer.config", file.path().to_str().unwrap()];
-    for (line, more, warns) in [
-        ("group.id=live", &[][..], true),
-        ("group.id=live", &["--group", "live"], false),
-        ("group.id=live", &["--property", "group.id=live"], false),
-        ("client.id=live", &[], false),
-    ] {
-        println!("{line} {more:?}");
-        std::fs::write(&file, line).unwrap();
-        let (status, _, stderr) = run(&cluster, "perf", &[&config, more].concat());
-        assert_eq!(status, 0, "{stderr}");
-        let first = stderr.lines().next().unwrap_or_default();
-        assert_eq!(first.contains("live comes from"), warns, "{stderr}");
-        assert_eq!(stderr.contains("--group"), warns, "{stderr}");
-    }
 }
 
 #[test]

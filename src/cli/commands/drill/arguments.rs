@@ -9,7 +9,8 @@ use crate::cli::options::embedded_arguments::kafka_version;
 
 pub(crate) const DRILL_EXAMPLE: &str = "\
 Examples:
-  kzc drill -- sh -c 'kzc consume --config $CONSUMER_PROPERTIES --topic $TOPIC'
+  kzc drill -- sh -c 'kzc consume --config $CONSUMER_PROPERTIES \\
+      --topic $TOPIC --group $GROUP'
   kzc drill crash zombie --kafka-version 4.4 -- python3 consumer.py
 
 The program gets $ZOOKEEPER, $BROKERS, $TOPIC, $GROUP, and the path of a

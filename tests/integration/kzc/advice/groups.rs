@@ -332,16 +332,14 @@ const ROWS: &[Row] = &[
         delivers: 10..40,
     },
     Row {
-        label: "kcat's -F with the file of a group",
+        label: "a look with the file of a group",
         setups: EACH_STORAGE,
-        cause: |scene| scene.fail("kzc consume -F consumer.properties --topic orders"),
-        advice: "use --config; kzc consume can then commit for the file's group.id, \
-                 so remove that key from a copy of the file",
+        cause: |scene| scene.fail("kzc consume --config consumer.properties --topic orders"),
+        advice: "pass --group readers to join it, or --no-group to leave it alone",
         follow: |scene, _| {
-            let look = "grep -v ^group.id consumer.properties >copy.properties
-                kzc consume --config copy.properties --topic orders --from-beginning --exit-at-end";
-            assert_eq!(scene.read(look).len(), 40);
-            scene.read("job")
+            let job = "kzc consume --config consumer.properties --topic orders --exit-at-end";
+            assert_eq!(scene.read(&format!("{job} --no-group")).len(), 40);
+            scene.read(&format!("{job} --group readers"))
         },
         delivers: 10..40,
     },

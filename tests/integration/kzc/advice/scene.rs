@@ -32,7 +32,7 @@ pub(super) const EACH_STORAGE: &[Setup] = &[Setup::ZooKeeper, Setup::Kafka, Setu
 
 /// Commands of each script. `consume` reads `orders` with the file of the group, and `job` stops at the end.
 const FUNCTIONS: &str = r#"
-    consume() { kzc consume --config consumer.properties --topic orders "$@"; }
+    consume() { kzc consume --consumer.config consumer.properties --topic orders "$@"; }
     job() { consume --exit-at-end "$@"; }"#;
 
 /// The topic `orders` has one partition with the numbers 0 to 39. The group `readers` has read the first ten.

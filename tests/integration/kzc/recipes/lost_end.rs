@@ -16,7 +16,7 @@ const OFFSETS: &str = "orders,0,10\norders,1,3\n";
 const IMPORT: &str =
     "groups reset-offsets readers --config consumer.properties --from-file - --execute";
 
-const JOB: &str = "consume --config consumer.properties --topic orders --exit-at-end";
+const JOB: &str = "consume --consumer.config consumer.properties --topic orders --exit-at-end";
 
 #[test]
 fn the_repair_reads_all_that_the_logs_still_have() {

@@ -11,7 +11,7 @@ const ONLY_IN_KAFKA: &str =
     "printf '%s\\n' offsets.storage=kafka dual.commit.enabled=false >>consumer.properties";
 
 /// Reads the rest of a group's messages. With `largest`, it prints nothing if the group has no offsets.
-const CONTINUE: &str = "kzc consume --config consumer.properties --topic orders --exit-at-end \
+const CONTINUE: &str = "kzc consume --consumer.config consumer.properties --topic orders --exit-at-end \
                         --property auto.offset.reset=largest";
 
 /// Runs an export whose sync prints the file that it gets, and then fails.
@@ -29,27 +29,19 @@ const REPLAYED_ATTEMPTS: &str = "
     cat whole.csv >>run.csv; tail -n 1 recipe | bash";
 
 #[test]
-fn a_large_offset_reads_all_and_leaves_the_group_alone() {
-    let offset = quoted(KZC, "--offset -9");
-    // One partition gets more than ten messages.
-    let before = format!(
-        "{STOPPED}; sed -i 's/--offset -10/{offset}/' recipe
-        seq -f key:%g 11 | kzc produce $CLUSTER --topic orders --key-separator : --partitioner hash-code"
-    );
-    let added = "1 2 3 4 5 6 7 8 9 10 11";
+fn no_group_reads_all_and_leaves_the_group_alone() {
     check(vec![
-        Recipe::new(KZC, "--offset -10")
+        Recipe::new(KZC, "--no-group")
             .on(&[V0_8_2, V4_4])
-            .before(&before)
-            .after(&format!("cat out; {CONTINUE} | grep -F ."))
-            .prints(&format!("{ALL} {added} {REST}")),
+            .before(STOPPED)
+            .after(&format!("cat out; {CONTINUE}"))
+            .prints(&format!("{ALL} {REST}")),
     ]);
 }
 
 #[test]
-fn a_second_attempt_with_a_large_offset_copies_all() {
-    let offset = quoted(KZC, "--offset -9");
-    let consume = format!("consume --config consumer.properties --topic orders {offset}");
+fn a_second_attempt_with_no_group_copies_all() {
+    let consume = "consume --config consumer.properties --topic orders --no-group";
     // The first attempt reads all messages, and sends none.
     let before = format!(
         "sed -i 's/consume.*--from-beginning/{consume}/' recipe

@@ -1,0 +1,100 @@
+//! `kzc consume` refuses a run that would take a service's messages, or succeed with only a part of the messages.
+
+use std::fs;
+
+use jiff::{SignedDuration, Timestamp};
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use tempfile::NamedTempFile;
+
+use super::kzc;
+use crate::kit::old_logs::timed_message;
+use crate::kit::*;
+
+#[test]
+fn a_group_that_only_the_file_names_is_refused() {
+    let (cluster, file) = service();
+    for more in [
+        "--max-messages 3",
+        "--no-commit --exit-at-end",
+        "--until-time now",
+    ] {
+        let (status, stdout, stderr) = with_file("consume --config", &file, more);
+        assert_eq!((status, &*stdout), (2, ""), "{more}: {stderr}");
+        for cure in ["--group g ", "--no-group"] {
+            assert!(stderr.contains(cure), "{stderr}");
+        }
+        assert_eq!(stored(&cluster, 0), Some(4));
+    }
+}
+
+#[test]
+fn the_command_line_decides_whether_the_run_joins() {
+    let (cluster, file) = service();
+    for (option, more, first, committed) in [
+        ("--config", "--no-group --from-beginning", "0", 4),
+        ("--consumer.config", "--no-group --from-beginning", "0", 4),
+        ("--config", "--partition 0 --from-beginning", "0", 4),
+        ("--config", "--offset -2", "8", 4),
+        ("--config", "--from-time 1d", "0", 4),
+        ("--config", "--group other", "0", 4),
+        ("--config", "--group g", "4", 5),
+        ("--config", "--property group.id=g", "5", 6),
+        ("--consumer.config", "", "6", 7),
+        ("--command-config", "", "7", 8),
+    ] {
+        println!("{option} {more}");
+        let more = format!("{more} --max-messages 1");
+        let (status, stdout, stderr) = with_file(&format!("consume {option}"), &file, &more);
+        assert_eq!((status, stdout.trim()), (0, first), "{stderr}");
+        assert_eq!(stored(&cluster, 0), Some(committed));
+    }
+}
+
+#[test]
+fn no_group_contradicts_a_group_on_the_command_line() {
+    let (_cluster, file) = service();
+    for group in ["--group g", "--property group.id=g"] {
+        let more = format!("--no-group --exit-at-end {group}");
+        let (status, _, stderr) = with_file("consume --config", &file, &more);
+        assert!(status == 2 && stderr.contains("--no-group"), "{stderr}");
+    }
+}
+
+#[test]
+fn perf_ignores_the_group_of_the_file() {
+    let (_cluster, file) = service();
+    for (option, more, messages) in [
+        ("--config", "", 10),
+        ("--consumer.config", "", 10),
+        ("--config", "--group g", 6),
+    ] {
+        let more = format!("--json --property consumer.timeout.ms=60000 {more}");
+        let (status, stdout, stderr) = with_file(&format!("perf {option}"), &file, &more);
+        assert_eq!((status, &*stderr), (0, ""));
+        let result: serde_json::Value = stdout.parse().unwrap();
+        assert_eq!(result["messages"], messages, "{option} {more}");
+    }
+}
+
+/// Returns a cluster with the messages "0" to "9", and the file of the group `g`, which has read four of them.
+fn service() -> (EmbeddedCluster, NamedTempFile) {
+    let builder = quick_cluster().version(BrokerVersion::V2_3);
+    let cluster = builder.topic(TOPIC, 1, 1).start().unwrap();
+    let time = (Timestamp::now() - SignedDuration::from_hours(1)).as_millisecond();
+    for number in 0..10 {
+        let value = number.to_string();
+        let message = timed_message(&value, time);
+        cluster.produce_messages(TOPIC, 0, [message]).unwrap();
+    }
+    Operator::of(&cluster).import("g", "orders,0,4");
+    let file = NamedTempFile::new().unwrap();
+    let address = cluster.connect_string();
+    fs::write(&file, format!("zookeeper.connect={address}\ngroup.id=g\n")).unwrap();
+    (cluster, file)
+}
+
+/// Runs `command`, which ends with the option for `file`.
+fn with_file(command: &str, file: &NamedTempFile, more: &str) -> (i32, String, String) {
+    let words = format!("{command} {} --topic orders {more}", file.path().display());
+    kzc(&Vec::from_iter(words.split_whitespace()), "")
+}
