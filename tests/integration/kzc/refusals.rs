@@ -76,6 +76,22 @@ fn perf_ignores_the_group_of_the_file() {
     }
 }
 
+#[test]
+fn a_partition_beside_a_filter_is_a_usage_error() {
+    let cluster = cluster_with_orders(2, 5);
+    let kzc = Operator::of(&cluster);
+    let consume = "consume --partition 1 --exit-at-end";
+    for filter in ["--whitelist ord.*", "--include ord.*", "--blacklist other"] {
+        let (stdout, stderr) = kzc.run(&format!("{consume} {filter}"), "", 2);
+        assert!(
+            stdout.is_empty() && stderr.contains("--partition"),
+            "{stderr}"
+        );
+    }
+    let (stdout, _) = kzc.run(&format!("{consume} --topic orders"), "", 0);
+    assert_eq!(stdout.lines().count(), 5);
+}
+
 /// Returns a cluster with the messages "0" to "9", and the file of the group `g`, which has read four of them.
 fn service() -> (EmbeddedCluster, NamedTempFile) {
     let builder = quick_cluster().version(BrokerVersion::V2_3);
