@@ -267,7 +267,9 @@ fn reads_messages_from_a_time_on() {
     assert_eq!(printed(&["--from-time", "1970-01-01T00:00:00Z"]).len(), 3);
     let of_partition = ["--partition", "1", "--from-time", &after];
     assert_eq!(printed(&of_partition), ["new 1"]);
-    assert!(printed(&["--from-time", "2100-01-01T00:00:00Z"]).is_empty());
+    wait_until(LIMIT, "a time after all messages", || {
+        printed(&["--from-time", "now"]).is_empty()
+    });
 }
 
 #[test]

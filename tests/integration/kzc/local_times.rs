@@ -6,7 +6,7 @@ use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use crate::kit::old_logs::timed_message;
 use crate::kit::{Operator, TOPIC, quick_cluster};
 
-const CONSUME: &str = "consume --topic orders --exit-at-end --from-time";
+const CONSUME: &str = "consume --topic orders --timeout-ms 100 --from-time";
 const CAUSE: &str = "the default zone is UTC";
 
 #[test]
@@ -40,15 +40,20 @@ fn an_intended_time_causes_no_warning() {
 #[test]
 fn quiet_hides_the_warning() {
     let (_cluster, operator, local) = start();
-    let words = format!("{CONSUME} {local} --quiet --fail-on-data-loss");
+    let words = format!("{CONSUME} {local} --quiet");
     assert_eq!(operator.run(&words, "", 0).1, "");
 }
 
 #[test]
-fn a_local_end_time_warns_once() {
+fn a_run_with_an_end_refuses_a_local_time_with_the_cause() {
     let (_cluster, operator, local) = start();
-    let (_, stderr) = operator.run(&format!("{CONSUME} 1h --until-time {local}"), "", 0);
-    assert_eq!(stderr.matches("in the future").count(), 1, "{stderr}");
+    for more in [
+        format!("1h --until-time {local}"),
+        format!("{local} --exit-at-end"),
+    ] {
+        let (_, stderr) = operator.run(&format!("{CONSUME} {more}"), "", 2);
+        assert!(stderr.lines().last().unwrap().contains(CAUSE), "{stderr}");
+    }
 }
 
 #[test]

@@ -91,8 +91,12 @@ fn a_start_by_the_times_of_files_warns_once() {
 #[test]
 fn a_future_end_omits_no_message_without_a_timestamp() {
     let cluster = old_cluster(V4_4, &[Uneventful, QuietSinceUpgrade]);
-    let found = read(&cluster, RECENT[2], Some(4_000_000_000_000), STRICT);
+    let found = read(&cluster, RECENT[2], None, STRICT);
     assert_eq!(found, (0, "0/2 1/0 1/1".into(), String::new()));
+    // Only a named group accepts a future time.
+    let all = consume(&cluster, &format!("--exit-at-end {STRICT}"));
+    let job = format!("--group g --until-time 4000000000000 {STRICT}");
+    assert_eq!(consume(&cluster, &job), (0, all.1, String::new()));
 }
 
 #[test]

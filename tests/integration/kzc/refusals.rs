@@ -77,6 +77,32 @@ fn perf_ignores_the_group_of_the_file() {
 }
 
 #[test]
+fn a_future_time_is_refused_unless_a_later_run_continues() {
+    let (cluster, _file) = service();
+    let future = (Timestamp::now() + SignedDuration::from_mins(5)).as_millisecond();
+    for (options, status, lines) in [
+        ("--until-time FUTURE", 2, 0),
+        ("--from-time 1d --until-time FUTURE", 2, 0),
+        ("--partition 0 --until-time FUTURE", 2, 0),
+        ("--property stop.at.time=FUTURE", 2, 0),
+        ("--from-time FUTURE --exit-at-end", 2, 0),
+        ("--from-time 1d --until-time now", 0, 10),
+        ("--from-time 1d --exit-at-end", 0, 10),
+        ("--from-time FUTURE --timeout-ms 100", 0, 0),
+        ("--group g --until-time FUTURE", 0, 6),
+    ] {
+        let options = options.replace("FUTURE", &future.to_string());
+        let words = format!("consume --topic orders {options}");
+        let (stdout, stderr) = Operator::of(&cluster).run(&words, "", status);
+        assert_eq!(stdout.lines().count(), lines, "{options}");
+        assert!(
+            status == 0 || stderr.contains("is in the future"),
+            "{stderr}"
+        );
+    }
+}
+
+#[test]
 fn a_partition_beside_a_filter_is_a_usage_error() {
     let cluster = cluster_with_orders(2, 5);
     let kzc = Operator::of(&cluster);
