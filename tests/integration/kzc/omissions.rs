@@ -230,9 +230,12 @@ fn a_worker_beside_the_owner_fails_only_at_an_old_transaction() {
         let other = connect(steady_config(&cluster, "g").set("consumer.id", "a"));
         let _stream = only_stream(&other, TOPIC);
         // With commits, the job need not join.
-        for options in ["", "--no-commit --property consumer.id=b"] {
-            assert_job_reads(&kzc, &format!("{GROUP_JOB} {options}"), 0, time == LONG_AGO);
-        }
+        assert_job_reads(&kzc, GROUP_JOB, 0, time == LONG_AGO);
+        // Without commits, it also fails for its share.
+        let options = format!("{GROUP_JOB} --no-commit --property consumer.id=b");
+        let (count, stderr) = failed_job(&kzc, &options);
+        let hangs = stderr.contains("is still open");
+        assert_eq!((count, hangs), (0, time == LONG_AGO), "{stderr}");
     }
 }
 

@@ -3,10 +3,12 @@
 use std::fs;
 
 use jiff::{SignedDuration, Timestamp};
+use kafka_zk_consumer::ConsumerConnector;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use tempfile::NamedTempFile;
 
 use super::kzc;
+use super::running::run;
 use crate::kit::old_logs::timed_message;
 use crate::kit::*;
 
@@ -100,6 +102,24 @@ fn a_future_time_is_refused_unless_a_later_run_continues() {
             "{stderr}"
         );
     }
+}
+
+#[test]
+fn a_job_without_commits_fails_beside_a_member() {
+    let cluster = cluster_with_orders(2, 5);
+    let preview = ["--group", "g", "--no-commit", "--exit-at-end"];
+    let (status, stdout, _) = run(&cluster, "consume", &preview);
+    assert_eq!((status, stdout.lines().count()), (0, 10));
+
+    let config = steady_config(&cluster, "g").build().unwrap();
+    let member = ConsumerConnector::connect(config).unwrap();
+    let _stream = member.create_message_stream(TOPIC).unwrap();
+    let (status, stdout, stderr) = run(&cluster, "consume", &preview);
+    assert_eq!((status, stdout.lines().count()), (1, 5), "{stderr}");
+    assert!(stderr.contains("kzc: printed only a share"), "{stderr}");
+    // A sample is complete with its number of messages.
+    let sample = [&preview[..], &["--max-messages", "2"]].concat();
+    assert_eq!(run(&cluster, "consume", &sample).0, 0);
 }
 
 #[test]

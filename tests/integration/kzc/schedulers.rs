@@ -334,7 +334,7 @@ fn a_job_without_commits_reports_that_it_has_read_a_share() {
     let (_, _, text) = run(&cluster, "consume", &job);
     assert_eq!(
         fields(&file, "status ended_by messages"),
-        json!([0, "share", 3])
+        json!([1, "share", 3])
     );
     assert_eq!(text.matches("only its share").count(), 1, "{text}");
 }

@@ -31,6 +31,10 @@ const BATCH: usize = 1_000;
 /// The target of the library's log line for each batch.
 const BATCH_LINE: &str = "kafka_zk_consumer::stream::message_stream";
 
+const ONLY_SHARE: &str = "printed only a share of the messages, because other members of the group own partitions, \
+                          and a job without commits cannot wait for them; stop those members, \
+                          or read all messages without the group";
+
 /// State that the threads of all streams share.
 pub(super) struct Consumption<'a> {
     output: &'a Output<File>,
@@ -111,6 +115,9 @@ impl<'a> Consumption<'a> {
         };
         let cause = cause.filter(|_| self.stop_at_end);
         incomplete.extend(cause.map(|cause| format!("stopped before the end: {cause}")));
+        if self.ended_by() == RunEnd::Share {
+            incomplete.push(ONLY_SHARE.into());
+        }
         if incomplete.is_empty() {
             Ok(())
         } else {

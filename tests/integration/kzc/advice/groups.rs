@@ -283,10 +283,23 @@ const ROWS: &[Row] = &[
             scene.cluster.add_partitions(TOPIC, 2).unwrap();
             scene.produce(1, 40..60);
             scene.join(TOPIC);
-            scene.run("echo auto.commit.enable=false >>consumer.properties; job 2>&1")
+            scene.fail("echo auto.commit.enable=false >>consumer.properties; job")
         },
         advice: "if they are not workers of this job, use a new group with auto.offset.reset=smallest",
         follow: |scene, _| scene.read("job --group new --property auto.offset.reset=smallest"),
+        delivers: 0..60,
+    },
+    Row {
+        label: "kzc has printed only a share",
+        setups: EACH_STORAGE,
+        cause: |scene| {
+            scene.cluster.add_partitions(TOPIC, 2).unwrap();
+            scene.produce(1, 40..60);
+            scene.join(TOPIC);
+            scene.fail("job --no-commit")
+        },
+        advice: "or read all messages without the group",
+        follow: |scene, _| scene.read("job --no-group"),
         delivers: 0..60,
     },
     Row {
