@@ -1,6 +1,6 @@
 //! The command line of `kzc`.
 
-use clap::{ArgAction, Parser, Subcommand};
+use clap::{Arg, ArgAction, Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::cli::commands::admin::arguments as admin;
@@ -78,6 +78,7 @@ pub(crate) enum Command {
     /// Print the messages of topics, one per line
     #[command(version, disable_version_flag = true, after_long_help = CONSUME_EXAMPLE, override_usage = CONSUME_USAGE)]
     #[command(mut_arg("properties", |it| it.value_parser(property_or_print_key)))]
+    #[command(mut_args(allow_repeated_flag))]
     Consume(Box<ConsumeArguments>),
     /// Store topics in a folder, each message exactly once
     #[command(after_long_help = ARCHIVE_EXAMPLE, override_usage = ARCHIVE_USAGE)]
@@ -87,6 +88,7 @@ pub(crate) enum Command {
     Perf(PerfArguments),
     /// Write lines from standard input to a topic
     #[command(version, disable_version_flag = true, after_long_help = crate::cli::commands::produce::arguments::EXAMPLE)]
+    #[command(mut_args(allow_repeated_flag))]
     Produce(Box<ProduceArguments>),
     /// List, describe, check, reset or delete groups
     #[command(subcommand, after_long_help = admin::GROUPS_EXAMPLE)]
@@ -115,6 +117,15 @@ pub(crate) enum Command {
         /// Shell that reads the completions
         shell: Shell,
     },
+}
+
+/// Accepts a flag without a value twice, as Kafka's console tools do. A wrapper script often adds one that its caller has.
+fn allow_repeated_flag(option: Arg) -> Arg {
+    if !matches!(option.get_action(), ArgAction::SetTrue) {
+        return option;
+    }
+    let itself = option.get_id().clone();
+    option.overrides_with(itself)
 }
 
 #[cfg(test)]

@@ -283,3 +283,15 @@ fn short_help_omits_kafkas_options() {
         assert!(status == 0 && version.contains(env!("CARGO_PKG_VERSION")));
     }
 }
+
+#[test]
+fn a_flag_may_be_repeated_but_not_with_another_value() {
+    let (_cluster, produce, consume) = cluster();
+    assert_eq!(run(&format!("{produce} --sync --sync"), "a\nb\n").0, 0);
+    let twice = "--from-beginning --skip-message-on-error --skip-message-on-error";
+    let (status, stdout, stderr) = run(&format!("{consume} {twice}"), "");
+    assert_eq!((status, &*stdout), (0, "a\nb\n"), "{stderr}");
+    for values in ["--max-messages 1 --max-messages 2", "--group a --group b"] {
+        assert_eq!(run(&format!("{consume} {values}"), "").0, 2, "{values}");
+    }
+}
