@@ -102,8 +102,7 @@ pub(crate) struct ArchiveArguments {
 
     /// Begin the first run at the first message of this time
     ///
-    /// A time as for kzc consume. The option has no effect on topics that the folder already has. It can apply to
-    /// topics that come later, so remove it after the first run.
+    /// A time as for kzc consume. The option applies only to a new archive, so a topic that comes later is stored whole.
     ///
     /// Before Kafka 0.10.1, or if messages have no timestamps, the run can begin a whole segment of the log too early.
     /// It can then also miss that messages of that time have expired.
@@ -112,8 +111,7 @@ pub(crate) struct ArchiveArguments {
 
     /// Begin the first run at the offsets of this group
     ///
-    /// The group is not changed. The option has no effect on topics that the folder already has. It can apply to topics
-    /// that come later, so remove it after the first run.
+    /// The group is not changed. The option applies only to a new archive, so a topic that comes later is stored whole.
     #[arg(long, value_name = "GROUP", conflicts_with = "from_time", help_heading = headings::POSITION)]
     pub(super) from_group: Option<String>,
 

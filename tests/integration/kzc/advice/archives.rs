@@ -122,8 +122,8 @@ const ROWS: &[Row] = &[
                 kzc archive --help",
             )
         },
-        advice: "It can apply to topics that come later, so remove it after the first run.",
-        follow: |scene, _| archive(scene, "data --topic other"),
+        advice: "applies only to a new archive, so a topic that comes later is stored whole.",
+        follow: |scene, _| archive(scene, "data --topic other --from-time 0s"),
         delivers: 0..40,
     },
 ];

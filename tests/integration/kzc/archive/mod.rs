@@ -4,6 +4,7 @@ mod bad_input;
 mod bad_parts;
 mod changed_logs;
 mod fixture;
+mod later_topics;
 mod omitted_partitions;
 mod print;
 mod recovery;
