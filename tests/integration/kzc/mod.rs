@@ -8,6 +8,8 @@ mod arguments;
 mod connecting;
 mod console_tools;
 mod consume;
+#[cfg(all(target_os = "linux", feature = "zstd"))]
+mod control_characters;
 mod default_partitioner;
 mod defaults;
 mod dev_cluster;

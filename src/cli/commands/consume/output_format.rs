@@ -7,6 +7,7 @@ use crate::cli::commands::consume::deserializer::Deserializer;
 use crate::cli::commands::consume::json_lines::{ValueForm, append_short_line};
 use crate::cli::commands::consume::offsets_format::OffsetsFormat;
 use crate::cli::commands::consume::record::{Record, type_name};
+use crate::cli::terminal::escaped_controls::escape_controls;
 
 /// A part of a message that can be printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -62,20 +63,44 @@ impl OutputFormat {
     /// Appends a message with its line end. Fails if a deserializer rejects it, or if it is a damaged commit.
     pub(crate) fn append(&self, record: &Record<'_>, line: &mut Vec<u8>) -> Result<(), String> {
         match self {
-            Self::Fields(format) => format.append(record, line)?,
+            Self::Fields(format) => format.append(record, line, |_, _| {})?,
             Self::Json(None) => append_short_line(record, line),
             Self::Json(Some(values)) => values.append(record, line),
             Self::Offsets(format) => format.append(record, line)?,
         }
         Ok(())
     }
+
+    /// As [`append`](Self::append), for a terminal. The separators between the fields are the user's own, and stay.
+    pub(super) fn append_escaped(
+        &self,
+        record: &Record<'_>,
+        line: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        if let Self::Fields(format) = self {
+            return format.append(record, line, escape_controls);
+        }
+        let start = line.len();
+        self.append(record, line)?;
+        escape_controls(line, start);
+        Ok(())
+    }
 }
 
 impl FieldFormat {
+    /// Appends the fields, and calls `after_field` with the start of each.
+    ///
     /// As in Kafka: without any field, there is no line end either.
-    fn append(&self, record: &Record<'_>, line: &mut Vec<u8>) -> Result<(), String> {
+    fn append(
+        &self,
+        record: &Record<'_>,
+        line: &mut Vec<u8>,
+        after_field: impl Fn(&mut Vec<u8>, usize),
+    ) -> Result<(), String> {
         for (count, field) in (1..).zip(&self.fields) {
+            let start = line.len();
             self.append_field(*field, record, line)?;
+            after_field(line, start);
             line.extend_from_slice(if count == self.fields.len() {
                 &self.line_separator
             } else {
@@ -167,8 +192,8 @@ mod tests {
         }
     }
 
-    fn line(format: &OutputFormat, key: Option<&[u8]>, value: Option<&[u8]>) -> Vec<u8> {
-        let record = Record {
+    fn record<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> Record<'a> {
+        Record {
             topic: "orders",
             partition: 3,
             offset: 42,
@@ -176,9 +201,12 @@ mod tests {
             headers: Headers::default(),
             key,
             value,
-        };
+        }
+    }
+
+    fn line(format: &OutputFormat, key: Option<&[u8]>, value: Option<&[u8]>) -> Vec<u8> {
         let mut line = Vec::new();
-        format.append(&record, &mut line).unwrap();
+        format.append(&record(key, value), &mut line).unwrap();
         line
     }
 
@@ -201,6 +229,18 @@ mod tests {
         let format = OutputFormat::Fields(FieldFormat::of(&fields));
         assert_eq!(line(&format, None, Some(b"v")), b"42\tnull\torders\t3\n");
         assert_eq!(line(&format, Some(b"k"), None), b"42\tk\torders\t3\n");
+    }
+
+    #[test]
+    fn a_terminal_gets_the_separators_unchanged() {
+        let format = OutputFormat::Fields(FieldFormat {
+            field_separator: b"\x1b[1m".to_vec(),
+            ..FieldFormat::of(&[OutputField::Key, OutputField::Value])
+        });
+        let mut line = Vec::new();
+        let record = record(Some(b"\x07"), Some(b"\x1b"));
+        format.append_escaped(&record, &mut line).unwrap();
+        assert_eq!(line, b"\\u0007\x1b[1m\\u001b\n");
     }
 
     #[test]
