@@ -23,6 +23,7 @@ mod live_view;
 mod local_times;
 mod log_levels;
 mod lost_groups;
+mod markers;
 mod offsets_formatter;
 mod old_logs;
 mod omissions;
