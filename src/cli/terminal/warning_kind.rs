@@ -34,10 +34,6 @@ pub(crate) enum WarningKind {
     MissingOutputCount,
     /// Standard output may have been closed.
     DiscardedOutput,
-    /// The run commits lines of a file that was deleted after its start.
-    DeletedOutput,
-    /// The run commits lines that replace the earlier content of its file.
-    OverwrittenOutput,
     /// A topic of an archive was deleted.
     DeletedTopic,
     /// A topic of an archive starts again, and repeats its messages.
@@ -74,8 +70,6 @@ impl WarningKind {
                 MISSING_OUTPUTS.fetch_add(1, Ordering::Relaxed) < LISTED_MISSING_OUTPUTS
             }
             Self::MissingOutputCount
-            | Self::DeletedOutput
-            | Self::OverwrittenOutput
             | Self::DeletedTopic
             | Self::RestartedTopic
             | Self::OutdatedOffset

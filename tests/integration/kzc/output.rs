@@ -205,83 +205,89 @@ fn only_a_run_that_commits_ends_the_line_of_its_script() {
 }
 
 #[test]
-fn a_quiet_run_warns_once_if_it_commits_to_a_deleted_file() {
+fn a_run_fails_before_it_commits_to_a_deleted_file() {
     let delete: fn(&str) = |file| fs::remove_file(file).unwrap();
     let rename: fn(&str) = |file| fs::rename(file, format!("{file}.1")).unwrap();
-    for (label, rotate, commits, warnings) in [
-        ("deleted", delete, true, 1),
-        ("renamed", rename, true, 0),
-        ("deleted, without commits", delete, false, 0),
+    for (label, rotate, commits, status, committed) in [
+        ("deleted", delete, true, 1, Some(1)),
+        ("renamed", rename, true, 0, Some(2)),
+        ("deleted, without commits", delete, false, 0, None),
     ] {
         println!("{label}");
         let cluster = cluster(1);
         let (_folder, file) = ranges_file("");
-        // As `tail -f` does, this descriptor outlasts the name.
-        let reader = fs::File::open(&file).unwrap();
         let more = format!(
-            "--group g --from-beginning --quiet --property auto.commit.interval.ms=20 \
+            "--group g --max-messages 2 --quiet --property auto.commit.interval.ms=20 \
              --property auto.commit.enable={commits}"
         );
         let more = Vec::from_iter(more.split(' '));
         let mut running = redirected(&cluster, "consume", &more, &format!(">> {file}"));
-        for count in 1..=3_u8 {
-            cluster.produce(TOPIC, 0, [count.to_string()]).unwrap();
-            wait_until(LIMIT, "the line and its commit", || {
-                let is_written = reader.metadata().unwrap().len() == 2 * u64::from(count);
-                is_written && stored(&cluster, 0) == commits.then_some(count.into())
-            });
-            if count == 1 {
-                rotate(&file);
-            }
-        }
-        assert_eq!(running.signal(Signal::TERM), 0, "{label}");
-        assert_eq!(io::read_to_string(reader).unwrap(), "1\n2\n3\n", "{label}");
+        cluster.produce(TOPIC, 0, ["1"]).unwrap();
+        wait_until(LIMIT, "the line and its commit", || {
+            let is_written = fs::metadata(&file).unwrap().len() == 2;
+            is_written && stored(&cluster, 0) == commits.then_some(1)
+        });
+        rotate(&file);
+        cluster.produce(TOPIC, 0, ["2"]).unwrap();
+        assert_eq!((running.end(), stored(&cluster, 0)), (status, committed));
         let stderr = running.stderr();
-        let deletions = stderr.matches("the output file was deleted").count();
-        let counts = [deletions, stderr.lines().count()];
-        assert_eq!(counts, [warnings; 2], "{label}: {stderr}");
+        match status {
+            0 => assert_eq!(stderr, ""),
+            _ => assert!(
+                stderr.contains("kzc: the output file was deleted"),
+                "{stderr}"
+            ),
+        }
     }
 }
 
 #[test]
-fn a_quiet_run_warns_if_it_overwrites_and_commits() {
+fn a_run_that_commits_overwrites_no_line() {
     let cluster = cluster(1);
     cluster.produce(TOPIC, 0, ["c"]).unwrap();
     let [write, both] = [OFlags::WRONLY, OFlags::RDWR];
     let [add, empty] = [write | OFlags::APPEND, write | OFlags::TRUNC];
-    for (label, flags, position, group, warns, after) in [
-        ("start", write, 0, "--group a", true, "c\nb\n"),
-        ("middle", write, 2, "--group b", true, "a\nc\n"),
-        ("end", write, 4, "--group c", false, "a\nb\nc\n"),
-        (">>", add, 0, "--group d", false, "a\nb\nc\n"),
-        (">", empty, 0, "--group e", false, "c\n"),
-        ("<>", both, 0, "--group f", false, "c\nb\n"),
-        ("dry", write, 0, "--group g --no-commit", false, "c\nb\n"),
-        ("no group", write, 0, "", false, "c\nb\n"),
+    for (label, flags, position, group, after) in [
+        ("start", write, 0, "--group a", "a\nb\nc\n"),
+        ("middle", write, 2, "--group b", "a\nb\nc\n"),
+        ("end", write, 4, "--group c", "a\nb\nc\n"),
+        (">>", add, 0, "--group d", "a\nb\nc\n"),
+        (">", empty, 0, "--group e", "c\n"),
+        ("<>", both, 0, "--group f", "c\nb\n"),
+        ("dry", write, 0, "--group g --no-commit", "c\nb\n"),
+        ("no group", write, 0, "", "c\nb\n"),
     ] {
         println!("{label}");
-        let (folder, path) = ranges_file("a\nb\n");
-        let summary = folder.path().join("summary.json");
+        let (_folder, path) = ranges_file("a\nb\n");
         let mut file = fs::File::from(open(&path, flags | OFlags::CLOEXEC, Mode::empty()).unwrap());
         file.seek(SeekFrom::Start(position)).unwrap();
-        let more = format!("{group} --from-beginning --exit-at-end --quiet --summary-json");
+        let more = format!("{group} --from-beginning --exit-at-end --quiet");
         let more = Vec::from_iter(more.split_whitespace());
         let mut command = Command::new(KZC);
-        command
-            .args(words(&cluster, "consume", &more))
-            .arg(&summary);
+        command.args(words(&cluster, "consume", &more));
         // `kzc_command` would replace the file by a pipe.
         command.stdout(file).stderr(Stdio::piped());
         let mut child = KilledOnDrop(command.spawn().unwrap());
         let status = wait_for(LIMIT, "kzc to end", || child.0.try_wait().unwrap());
         let stderr = io::read_to_string(child.0.stderr.take().unwrap()).unwrap();
-        assert!(status.success(), "{label}: {stderr}");
-        for text in [stderr, fs::read_to_string(summary).unwrap()] {
-            let has_cure = text.contains("StandardOutput=append: in systemd, or >>");
-            assert_eq!(has_cure, warns, "{label}: {text}");
-        }
+        assert!(status.success() && stderr.is_empty(), "{label}: {stderr}");
         assert_eq!(fs::read_to_string(&path).unwrap(), after, "{label}");
     }
+}
+
+// systemd passes one descriptor for both outputs.
+#[test]
+fn an_early_warning_overwrites_no_line() {
+    let cluster = cluster_with_orders(1, 1);
+    let (_folder, path) = ranges_file("committed\n");
+    let file = fs::File::options().write(true).open(&path).unwrap();
+    let more = [&JOB[..], &["--property", "no.such.key=1"]].concat();
+    let mut command = Command::new(KZC);
+    command.args(words(&cluster, "consume", &more));
+    command.stdout(file.try_clone().unwrap()).stderr(file);
+    assert_eq!(Running(KilledOnDrop(command.spawn().unwrap())).end(), 0);
+    let text = fs::read_to_string(&path).unwrap();
+    assert!(text.starts_with("committed\nwarning: "), "{text}");
 }
 
 /// Starts a command with a redirection of the shell.

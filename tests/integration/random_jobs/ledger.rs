@@ -66,7 +66,7 @@ impl<'a> Ledger<'a> {
                 self.check_lines(run),
                 self.check_repeats(run),
                 self.check_time_warnings(run),
-                check_output_warning(run),
+                check_output_file(run),
             ];
             for log in self.history.logs.iter().filter(|it| run.has_end_in(it)) {
                 verdicts.push(self.check_ranges(run, log));
@@ -419,18 +419,13 @@ fn describe<'a>(messages: impl Iterator<Item = &'a Message>) -> Option<String> {
 }
 
 /// No round deletes an output file.
-fn check_output_warning(run: &Run) -> Verdict {
+fn check_output_file(run: &Run) -> Verdict {
     if run.reports(&["the output file was deleted"]) {
-        return Err(String::from("warns of a deleted output"));
+        return Err(String::from("reports a deleted output"));
     }
-    let overwrites = run.options.sink == Sink::RewoundFile && run.uses_group();
-    let warns = run.reports(&["this run overwrites lines"]);
-    if warns && !overwrites {
-        return Err(String::from("warns of an overwritten output"));
-    }
-    // A signal can end a worker before its warning.
-    if overwrites && !warns && !run.lines.is_empty() {
-        return Err(String::from("overwrites its output in silence"));
+    let must_keep_line = run.options.sink == Sink::RewoundFile && run.uses_group();
+    if must_keep_line && run.first_byte != Some(b'\n') {
+        return Err(String::from("has overwritten an earlier line"));
     }
     Ok(())
 }

@@ -29,7 +29,7 @@ pub(super) struct Output {
 
 impl Output {
     /// Returns the output, and its end for the worker. `file` must exist.
-    pub(super) fn open(sink: Sink, file: &Path) -> (Self, Stdio) {
+    pub(super) fn open(sink: Sink, file: &Path, uses_group: bool) -> (Self, Stdio) {
         let mut output = Self::default();
         let end = match sink {
             Sink::Pipe | Sink::BlockedPipe => {
@@ -50,7 +50,9 @@ impl Output {
                 let own = tempfile::NamedTempFile::new_in(file.parent().unwrap());
                 let (_, path) = own.unwrap().keep().unwrap();
                 // With only one byte, the size still shows when each line arrives.
-                fs::write(&path, "x").unwrap();
+                fs::write(&path, "\n").unwrap();
+                // A worker of the group must continue after that line. Any other overwrites it.
+                output.first = usize::from(uses_group);
                 output.file = Some(path.clone());
                 File::options().write(true).open(path).unwrap().into()
             }
@@ -99,6 +101,11 @@ impl Output {
         if let Some(path) = self.file.take() {
             self.bytes = fs::read(path).unwrap();
         }
+    }
+
+    /// Returns the first byte of the output, which can be older than the worker.
+    pub(super) fn first_byte(&self) -> Option<u8> {
+        self.bytes.first().copied()
     }
 
     /// Returns the bytes of the worker that were read so far.

@@ -44,8 +44,8 @@ impl Worker {
         if options.writes_ranges {
             command.arg("--ranges-out").arg(&ranges);
         }
-        let (stdout, stdout_end) = Output::open(options.sink, &file);
-        let (stderr, stderr_end) = Output::open(Sink::Pipe, &file);
+        let (stdout, stdout_end) = Output::open(options.sink, &file, run.uses_group());
+        let (stderr, stderr_end) = Output::open(Sink::Pipe, &file, run.uses_group());
         command.stdout(stdout_end).stderr(stderr_end);
         Self {
             run,
@@ -93,6 +93,7 @@ impl Worker {
         if !self.is_running() {
             self.stdout.close(now);
             self.run.lines = self.stdout.lines();
+            self.run.first_byte = self.stdout.first_byte();
             self.run.stderr = log.to_owned();
             self.run.ranges = fs::read_to_string(&self.ranges).ok();
             let summary = fs::read_to_string(&self.summary);
