@@ -60,7 +60,7 @@ const BEGIN: &str = "";
 const EXIT_STATUS: &str = "\
 Exit status:
   0    ended by a limit, the end, a timeout, a signal or a closed pipe
-  1    failed, or a timeout or a signal cut a batch job or the input short
+  1    failed, a timeout left messages, or a signal cut a job or the input short
   2    unusable command line or configuration
   3    `groups check`, `archive --verify` or `drill` found problems
   129  ended immediately by SIGHUP

@@ -103,9 +103,14 @@ impl IdleTimeout {
     }
 
     pub(crate) fn has_expired(&self) -> bool {
+        self.has_expired_for(Duration::ZERO)
+    }
+
+    /// Returns whether the timeout and then the time `extra` have passed without a message.
+    pub(crate) fn has_expired_for(&self, extra: Duration) -> bool {
         let is_busy = self.busy.load(Ordering::SeqCst) > 0;
         let idle = self.last_message.lock().elapsed();
-        !is_busy && self.timeout.is_some_and(|timeout| idle >= timeout)
+        !is_busy && self.timeout.is_some_and(|timeout| idle >= timeout + extra)
     }
 }
 

@@ -16,7 +16,7 @@
 //! - `limits`: the maximum number of messages, and the maximum time without one
 //! - `run_watcher`: reads the connector's events, and updates the progress bar
 //! - `wait_report`: explains why a run prints nothing
-//! - `topic_access`: distinguishes a denied or unreachable topic from an empty one
+//! - `topic_access`: distinguishes a denied topic from an empty one
 
 mod lifecycle;
 pub(crate) mod limits;

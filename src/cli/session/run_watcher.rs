@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use kafka_zk_consumer::{
     ConnectorState, ConsumerConnector, Event, GroupCoordination, PartitionStats,
 };
-use parking_lot::Mutex;
 
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
@@ -38,7 +37,6 @@ pub(crate) struct RunWatcher<'a> {
     is_joining: AtomicBool,
     is_shutting_down: AtomicBool,
     has_found_coordinator: AtomicBool,
-    last_outage: Mutex<Option<Event>>,
 }
 
 impl<'a> RunWatcher<'a> {
@@ -56,7 +54,6 @@ impl<'a> RunWatcher<'a> {
             is_joining: AtomicBool::new(true),
             is_shutting_down: AtomicBool::new(false),
             has_found_coordinator: AtomicBool::new(false),
-            last_outage: Mutex::default(),
         }
     }
 
@@ -84,11 +81,6 @@ impl<'a> RunWatcher<'a> {
                     Event::CoordinatorFound { .. } => {
                         self.has_found_coordinator.store(true, Ordering::SeqCst)
                     }
-                    Event::NoBrokers
-                    | Event::NoLeader { .. }
-                    | Event::LeaderLookupFailed { .. }
-                    | Event::FetchFailed { .. }
-                    | Event::BrokerSilent { .. } => *self.last_outage.lock() = Some(event),
                     _ => {}
                 }
             } else if is_shut_down {
@@ -120,11 +112,6 @@ impl<'a> RunWatcher<'a> {
     pub(crate) fn may_have_created_group(&self) -> bool {
         self.settings.config.group_coordination() == GroupCoordination::ZooKeeper
             || self.has_found_coordinator.load(Ordering::SeqCst)
-    }
-
-    /// Takes the last warning about an unreachable leader.
-    pub(crate) fn take_last_outage(&self) -> Option<Event> {
-        self.last_outage.lock().take()
     }
 
     fn is_joining(&self) -> bool {

@@ -1,6 +1,6 @@
-//! Infers from a connector's statistics whether the brokers deny its topics, or are unreachable.
+//! Infers from a connector's statistics whether the brokers deny its topics.
 //!
-//! In both cases the streams stay silent, so `--timeout-ms 5000` would end the run after 5 s as for an empty topic.
+//! The streams then stay silent, so `--timeout-ms 5000` would end the run after 5 s as for an empty topic.
 //!
 //! A filter can match topics of other users, because ZooKeeper lists them all. So a run with a filter tolerates denied
 //! topics while it has an allowed one.
@@ -9,28 +9,8 @@ use std::collections::BTreeSet;
 
 use kafka_zk_consumer::{ConnectorState, ConsumerConnector, Event, PartitionStats, TopicPartition};
 
-/// Whether a run can read its topics.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum TopicAccess {
-    /// The brokers deny a named topic, or all topics of a filter.
-    Denied,
-    /// No leader has responded for any partition.
-    Unreachable,
-    NoKnownProblem,
-}
-
-impl TopicAccess {
-    /// Inspects a connector that is not shut down yet.
-    pub(crate) fn of(connector: &ConsumerConnector, has_filter: bool) -> Self {
-        match (is_denied(connector, has_filter), is_unreachable(connector)) {
-            (true, _) => Self::Denied,
-            (false, true) => Self::Unreachable,
-            (false, false) => Self::NoKnownProblem,
-        }
-    }
-}
-
-fn is_denied(connector: &ConsumerConnector, has_filter: bool) -> bool {
+/// Returns whether the brokers deny a named topic, or all topics of a filter. The connector must not be shut down yet.
+pub(crate) fn is_denied(connector: &ConsumerConnector, has_filter: bool) -> bool {
     // `is_consuming` is false after a denial, during a rebalance, or with a blocked stream, which the tool never has.
     // So it shows a denial if no rebalance runs, which we check both before and after reading the statistics.
     let is_settled = || matches!(connector.state(), ConnectorState::Consuming { .. });
@@ -43,16 +23,6 @@ fn is_denied(connector: &ConsumerConnector, has_filter: bool) -> bool {
         return false;
     }
     was_settled && !stats.is_consuming && is_settled()
-}
-
-fn is_unreachable(connector: &ConsumerConnector) -> bool {
-    let partitions = connector.stats().partitions;
-    if partitions.is_empty() {
-        return connector.state() == ConnectorState::WaitingForBrokers;
-    }
-    partitions
-        .iter()
-        .all(|it| it.high_watermark.is_none() && !it.is_denied())
 }
 
 /// Returns whether a commit has failed only for denied partitions of a filter, of which nothing was read.

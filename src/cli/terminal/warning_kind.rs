@@ -44,8 +44,6 @@ pub(crate) enum WarningKind {
     LateStart,
     /// A window ends at its start, so the run reads nothing.
     EmptyWindow,
-    /// The run has reached no leader.
-    Outage,
 }
 
 /// Logs a warning of a [`WarningKind`].
@@ -74,8 +72,7 @@ impl WarningKind {
             | Self::RestartedTopic
             | Self::OutdatedOffset
             | Self::LateStart
-            | Self::EmptyWindow
-            | Self::Outage => true,
+            | Self::EmptyWindow => true,
         };
         delayed_lines::pass_if(passes, log);
     }

@@ -50,7 +50,12 @@ fn a_timeout_fails_if_a_denial_has_left_nothing_to_read() {
     }
     cluster.produce(TOPIC, 0, ["a"]).unwrap();
     run("perf --group g", 1);
-    run("consume --topic open --from-beginning", 0);
+    let both = "consume --topic open --topic orders --from-beginning --timeout-ms 2000";
+    let (stdout, stderr) = kzc.run(both, "", 1);
+    assert!(
+        stdout == "a\n" && stderr.contains("kzc: orders/0 "),
+        "{stderr}"
+    );
     cluster.set_denied(AccessRight::DescribeTopic, TOPIC, true);
     run("consume", 1);
 }

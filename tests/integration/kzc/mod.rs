@@ -42,6 +42,7 @@ mod schedulers;
 mod security;
 #[cfg(target_os = "linux")]
 mod terminal;
+mod timeouts;
 mod tips;
 #[cfg(target_os = "linux")]
 mod watching;

@@ -38,7 +38,7 @@ fn quiet_prints_warnings_only_after_a_failure() {
 }
 
 #[test]
-fn a_quiet_poll_warns_only_if_it_has_reached_no_leader() {
+fn a_quiet_poll_fails_with_the_cause_of_its_silence() {
     let cluster = quick_cluster().brokers(2).start().unwrap();
     cluster.create_assigned_topic("up", &[vec![0]]).unwrap();
     cluster.create_assigned_topic("down", &[vec![1]]).unwrap();
@@ -47,25 +47,28 @@ fn a_quiet_poll_warns_only_if_it_has_reached_no_leader() {
     stopped.stop(0).unwrap();
     std::thread::scope(|scope| {
         for (cluster, topics, warning) in [
-            (
-                &cluster,
-                "--quiet --topic down",
-                Some("no leader of down/0"),
-            ),
+            (&cluster, "--quiet --topic down", "no leader of down/0"),
             (
                 &stopped,
                 "--quiet --topic orders",
-                Some("no broker is registered"),
+                "no broker is registered",
             ),
-            (&cluster, "--quiet --topic up --topic down", None),
-            (&cluster, "--quiet --topic missing", None),
+            (
+                &cluster,
+                "--quiet --topic up --topic down",
+                "no leader of down/0",
+            ),
+            (
+                &cluster,
+                "--quiet --topic missing",
+                "no topic matches missing",
+            ),
         ] {
             println!("topics {topics:?}, warning {warning:?}");
             let kzc = Operator::of(cluster);
             scope.spawn(move || {
-                let (_, stderr) = kzc.run(&format!("consume {topics} --timeout-ms 4000"), "", 0);
-                assert_eq!(stderr.lines().count(), warning.iter().count(), "{stderr}");
-                assert!(stderr.contains(warning.unwrap_or_default()), "{stderr}");
+                let (_, stderr) = kzc.run(&format!("consume {topics} --timeout-ms 4000"), "", 1);
+                assert!(stderr.contains(warning), "{stderr}");
             });
         }
     });

@@ -229,7 +229,7 @@ fn consume_reports_that_other_members_own_all_partitions() {
 fn uses_colours_unless_no_color_is_set() {
     let cluster = EmbeddedCluster::builder().start().unwrap();
     let of = format!("--zookeeper {} --topic orders", cluster.connect_string());
-    let consume = format!("kzc consume {of} --timeout-ms 1000");
+    let consume = format!("kzc consume {of} --timeout-ms 1000; test $? = 1");
     let demo = "kzc demo --seconds 1 --brokers 1 --members 1";
     let red = "\u{1b}[31m\u{1b}[1mdead";
     let yellow = "\u{1b}[33mwarning";

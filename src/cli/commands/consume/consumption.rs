@@ -17,6 +17,7 @@ use crate::cli::commands::consume::incomplete_report::incomplete_lines;
 use crate::cli::commands::consume::output::Output;
 use crate::cli::commands::consume::record::Record;
 use crate::cli::commands::consume::summary::{RunEnd, RunSummary};
+use crate::cli::commands::consume::timeout_check::{EXTRA_WAIT, TimeoutCheck};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::options::consume_arguments::ConsumeArguments;
@@ -30,6 +31,9 @@ const BATCH: usize = 1_000;
 
 /// The target of the library's log line for each batch.
 const BATCH_LINE: &str = "kafka_zk_consumer::stream::message_stream";
+
+const TIMED_OUT: &str = "timed out before all waiting messages were read; \
+                         check the topics and their leaders with `kzc topics`, or raise --timeout-ms";
 
 const ONLY_SHARE: &str = "printed only a share of the messages, because other members of the group own partitions, \
                           and a job without commits cannot wait for them; stop those members, \
@@ -46,6 +50,10 @@ pub(super) struct Consumption<'a> {
     stop_at_end: bool,
     /// One error for each partition that was not read to its end.
     incomplete: Mutex<Vec<StreamError>>,
+    /// Set once the streams exist, except in a job, which fails at any timeout.
+    timeout_check: OnceLock<TimeoutCheck>,
+    /// The lines of that check.
+    unread_at_timeout: OnceLock<Vec<String>>,
     /// Number of streams that have not ended. Not 0 before they exist.
     open_streams: AtomicUsize,
     /// Whether the job has left partitions to other members.
@@ -76,6 +84,8 @@ impl<'a> Consumption<'a> {
             on_bad_message: config.on_bad_message(),
             stop_at_end: config.stop_at_end(),
             incomplete: Mutex::default(),
+            timeout_check: OnceLock::new(),
+            unread_at_timeout: OnceLock::new(),
             open_streams: AtomicUsize::new(1),
             is_share: AtomicBool::new(false),
             early_end: OnceLock::new(),
@@ -84,9 +94,12 @@ impl<'a> Consumption<'a> {
         }
     }
 
-    /// Records the number of streams, before they are read.
-    pub(super) fn set_streams(&self, count: usize) {
+    /// Records the number of streams and their check, before they are read.
+    pub(super) fn set_streams(&self, count: usize, check: TimeoutCheck) {
         self.open_streams.store(count, Ordering::Relaxed);
+        if !self.stop_at_end {
+            self.timeout_check.get_or_init(|| check);
+        }
     }
 
     pub(super) fn on_event(&self, event: &Event) {
@@ -115,6 +128,10 @@ impl<'a> Consumption<'a> {
         };
         let cause = cause.filter(|_| self.stop_at_end);
         incomplete.extend(cause.map(|cause| format!("stopped before the end: {cause}")));
+        if let Some(unread) = self.unread_at_timeout.get().filter(|it| !it.is_empty()) {
+            incomplete.extend_from_slice(unread);
+            incomplete.push(TIMED_OUT.into());
+        }
         if self.ended_by() == RunEnd::Share {
             incomplete.push(ONLY_SHARE.into());
         }
@@ -179,7 +196,7 @@ impl<'a> Consumption<'a> {
                     if self.output.is_closed() {
                         self.end_output();
                     } else if self.idle.has_expired() {
-                        self.end(RunEnd::Timeout);
+                        self.time_out();
                     }
                 }
                 Ok(Some(batch)) => {
@@ -191,6 +208,21 @@ impl<'a> Consumption<'a> {
         }
         self.ending.end();
         false
+    }
+
+    /// Ends the run at its timeout, unless it still waits for unread partitions.
+    fn time_out(&self) {
+        if let Some(check) = self.timeout_check.get() {
+            let mut unread = check.unread_partitions();
+            if !unread.is_empty() && !self.idle.has_expired_for(EXTRA_WAIT) {
+                return;
+            }
+            self.unread_at_timeout.get_or_init(|| {
+                unread.extend(check.missing_topics());
+                unread
+            });
+        }
+        self.end(RunEnd::Timeout);
     }
 
     fn limits(&self) -> BatchLimits {

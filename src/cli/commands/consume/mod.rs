@@ -9,6 +9,7 @@
 //! - `output`: writes the lines
 //! - `checkpoint`: stores `output_file` and `ranges_out` before each commit
 //! - `incomplete_report`: lists the partitions that a job has not finished
+//! - `timeout_check`: finds what a run without an end has left unread at its timeout
 //! - `summary`: the fields that `consume` adds to `--summary-json`
 
 mod checkpoint;
@@ -27,5 +28,6 @@ pub(crate) mod output_format;
 mod ranges_out;
 pub(crate) mod record;
 mod summary;
+mod timeout_check;
 
 pub(crate) use command::consume;

@@ -1,0 +1,67 @@
+//! Decides whether a run without an end may succeed at its timeout.
+//!
+//! Scripts dump a topic with `--from-beginning --timeout-ms 5000`. But a dead leader or a misspelt topic is as silent as
+//! a topic that was read to its end, so the timeout alone proves nothing.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use kafka_zk_consumer::{ConnectorState, ConsumerConnector, IncompleteReason};
+
+use crate::cli::commands::consume::incomplete_report::incomplete_lines;
+use crate::cli::exit_error::ExitError;
+use crate::cli::printable::printable;
+
+/// How much longer a run waits for unread partitions. A first fetch, an election or a rebalance usually ends by then.
+pub(super) const EXTRA_WAIT: Duration = Duration::from_secs(5);
+
+/// Finds what a run has left unread.
+pub(super) struct TimeoutCheck {
+    connector: ConsumerConnector,
+    /// The topics of `--topic`. Empty for a filter.
+    named_topics: BTreeSet<String>,
+}
+
+impl TimeoutCheck {
+    pub(super) fn new(connector: &ConsumerConnector, named_topics: &[String]) -> Self {
+        Self {
+            connector: connector.clone(),
+            named_topics: named_topics.iter().cloned().collect(),
+        }
+    }
+
+    /// Returns lines for the owned partitions that may have unread messages. Sends no request.
+    pub(super) fn unread_partitions(&self) -> Vec<String> {
+        // A member has no partitions during a rebalance, so the state must be the same before and after the list.
+        let state = self.connector.state();
+        let mut unread = self.connector.unread_partitions();
+        for state in [state, self.connector.state()] {
+            if !matches!(
+                state,
+                ConnectorState::Consuming { .. } | ConnectorState::Disconnected
+            ) {
+                return vec![printable(&format!("no partition is assigned ({state})"))];
+            }
+        }
+        if self.named_topics.is_empty() {
+            // A filter can match the topics of other users.
+            unread.retain(|it| it.incomplete_reason() != Some(IncompleteReason::Denied));
+        }
+        incomplete_lines(&unread)
+    }
+
+    /// Returns a line for each named topic that is missing or denied.
+    pub(super) fn missing_topics(&self) -> Vec<String> {
+        // A topic without an owned partition needs a request, because other members may own all its partitions.
+        let mut topics = self.named_topics.clone();
+        for partition in self.connector.owned_partitions() {
+            topics.remove(partition.topic());
+        }
+        let describe = |topic: &String| {
+            self.connector
+                .describe_topics_within(topic.as_str(), Duration::ZERO)
+        };
+        let errors = topics.iter().filter_map(|it| describe(it).err());
+        errors.map(|it| ExitError::from(it).text().into()).collect()
+    }
+}
