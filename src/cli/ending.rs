@@ -28,6 +28,7 @@ pub(crate) struct Ending {
     /// The next signal ends the process immediately. Set shortly after the first one.
     at_once: Arc<AtomicBool>,
     due: AtomicBool,
+    is_last_commit_waived: AtomicBool,
     /// The first failure.
     failure: Mutex<Option<ExitError>>,
 }
@@ -59,6 +60,15 @@ impl Ending {
     pub(crate) fn fail(&self, failure: ExitError) {
         self.failure.lock().get_or_insert(failure);
         self.end();
+    }
+
+    /// Lets the run succeed without its last commit, because the command itself prevents that commit.
+    pub(crate) fn waive_last_commit(&self) {
+        self.is_last_commit_waived.store(true, Ordering::SeqCst);
+    }
+
+    pub(crate) fn needs_last_commit(&self) -> bool {
+        !self.is_last_commit_waived.load(Ordering::SeqCst)
     }
 
     /// Waits for `time`. Returns `false` as soon as the run must end.

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{OFlags, fcntl_getfl};
 
 use crate::cli::exit_error::ExitError;
@@ -32,6 +33,17 @@ pub(crate) fn write(text: impl AsRef<[u8]>) -> Result<bool, ExitError> {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
         Err(error) => Err(failure(&error)),
+    }
+}
+
+/// Returns whether the reader of `output` has closed it.
+pub(crate) fn is_closed(output: &File) -> bool {
+    let gone = PollFlags::ERR | PollFlags::HUP;
+    // macOS ignores a file for which we request no event. A full pipe lacks `OUT` too, so only `gone` counts.
+    let mut polled = [PollFd::new(output, PollFlags::OUT)];
+    match poll(&mut polled, Some(&Timespec::default())) {
+        Ok(_) => polled.iter().any(|fd| fd.revents().intersects(gone)),
+        Err(_) => false,
     }
 }
 

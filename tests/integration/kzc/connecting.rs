@@ -65,8 +65,9 @@ fn readers_wait_for_a_broker_behind_a_proxy() {
         let mut running = Running::start(&Vec::from_iter(words.split(' ')));
         running.wait_for_error("; retrying for 90000 ms");
         proxy.mend();
+        let mut lines = running.lines();
+        assert!(lines.next().unwrap().unwrap().contains(output));
         assert_eq!(running.end(), 0, "{command}");
-        assert!(running.lines().next().unwrap().unwrap().contains(output));
     }
 }
 
@@ -110,14 +111,17 @@ fn a_listed_name_finds_its_group_on_a_late_broker() {
         proxy.connect_string()
     );
     let start = |group| Running::start(&Vec::from_iter(words.split(' ').chain([group])));
-    assert_eq!(start("a b").end(), 0);
+    let read_all = |mut running: Running| {
+        let lines = Vec::from_iter(running.lines().map(Result::unwrap));
+        (running.end(), lines.join(" "))
+    };
+    assert_eq!(read_all(start("a b")), (0, "old".into()));
     cluster.produce("orders", 0, ["new"]).unwrap();
     proxy.cut();
     let mut running = start("a%20b");
     running.wait_for_error("; retrying for 90000 ms");
     proxy.mend();
-    assert_eq!(running.end(), 0);
-    assert_eq!(running.lines().next().unwrap().unwrap(), "new");
+    assert_eq!(read_all(running), (0, "new".into()));
 }
 
 #[test]

@@ -172,11 +172,11 @@ fn closed_pipe_ends_consume_without_unwritten_messages() {
     cluster.produce("orders", 0, &values).unwrap();
     let mut running = Running::on(&cluster, "consume", &GROUP);
     assert_eq!(running.lines().next().unwrap().unwrap(), values[0]);
-    assert_eq!(running.end(), 0);
-    let written = stored(&cluster, 0).unwrap_or(0);
-    let summary = format!("Processed a total of {written} messages\n");
-    assert_eq!(running.stderr(), summary);
-    assert!(written < 20_000, "{written}");
+    // Only on Linux can the run see that lines were left in the pipe.
+    assert_eq!(running.end(), i32::from(cfg!(target_os = "linux")));
+    // The reader has taken one buffer, and a pipe holds 64 KiB.
+    let limit = if cfg!(target_os = "linux") { 0 } else { 1_000 };
+    assert!(stored(&cluster, 0).unwrap_or(0) <= limit);
 }
 
 #[test]
@@ -187,7 +187,11 @@ fn closed_pipe_ends_consume_without_new_messages() {
     let mut running = Running::on(&cluster, "consume", &GROUP);
     assert_eq!(running.lines().next().unwrap().unwrap(), "one");
     assert_eq!(running.end(), 0);
-    assert_eq!(running.stderr(), "Processed a total of 2 messages\n");
+    let stderr = running.stderr();
+    assert!(
+        stderr.ends_with("Processed a total of 2 messages\n"),
+        "{stderr}"
+    );
 }
 
 #[test]

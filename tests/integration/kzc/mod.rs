@@ -28,6 +28,8 @@ mod offsets_formatter;
 mod old_logs;
 mod omissions;
 mod output;
+#[cfg(target_os = "linux")]
+mod pipes;
 mod produce;
 #[cfg(target_os = "linux")]
 mod pseudo_terminal;

@@ -16,6 +16,9 @@ use crate::support::*;
 /// Number of messages that fill a pipe several times, in one batch.
 const COUNT: i64 = 500;
 
+/// Whether a run notices the lines that are left in a closed pipe. It then fails, and consumes none of their batch.
+const SEES_UNREAD_LINES: bool = cfg!(target_os = "linux");
+
 #[test]
 fn a_closed_pipe_after_a_rebalance_keeps_the_group() {
     let cluster = cluster(1);
@@ -38,7 +41,7 @@ fn a_closed_pipe_after_a_rebalance_keeps_the_group() {
     // More than one block is written after the rebalance.
     lines.by_ref().take(100).for_each(drop);
     drop(lines);
-    assert_eq!(blocked.end(), 0);
+    assert_eq!(blocked.end(), i32::from(SEES_UNREAD_LINES));
     assert_eq!(stored(&cluster, 0), Some(COUNT));
     let text = blocked.stderr();
     assert!(
@@ -47,7 +50,10 @@ fn a_closed_pipe_after_a_rebalance_keeps_the_group() {
     );
     let written = processed(&text);
     assert!((1..COUNT).contains(&written), "{written}");
-    let ranges = format!("{HEADER}orders,0,0,{written}\n");
+    let ranges = match SEES_UNREAD_LINES {
+        true => String::new(),
+        false => format!("{HEADER}orders,0,0,{written}\n"),
+    };
     assert_eq!(fs::read_to_string(&file).unwrap(), ranges);
 }
 
@@ -71,7 +77,7 @@ fn a_closed_pipe_skips_nothing_of_a_recreated_topic() {
     fill(&cluster);
     blocked.wait_for_error("created again");
     drop(lines);
-    assert_eq!(blocked.end(), 0);
+    assert_eq!(blocked.end(), i32::from(SEES_UNREAD_LINES));
     let committed = coordinated_offsets(&servers, "g", TOPIC, 1);
     assert_eq!(committed[0].unwrap_or(0), 0);
 }

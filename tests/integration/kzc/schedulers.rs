@@ -203,7 +203,7 @@ fn the_summary_has_counts_ranges_reasons_and_warnings() {
     );
     let skipping = Vec::from_iter(skipping.iter().map(String::as_str));
     // `Running` removes RUST_LOG only from the environment of the shell.
-    let shell = ["sh", "-c", r#"RUST_LOG=off exec "$0" "$@""#];
+    let shell = ["sh", "-c", r#"RUST_LOG=off exec "$0" "$@" >/dev/null"#];
     assert_eq!(Running::start_within(&shell, &skipping).end(), 0);
     let names = "status ended_by error messages skipped remaining";
     assert_eq!(fields(&file, names), json!([0, "end", null, 3, 1, 0]));

@@ -11,7 +11,7 @@ use crate::random_jobs::run::Run;
 pub(super) struct Accounts<'a> {
     setup: &'a Setup,
     history: &'a History,
-    /// For each run, when it first printed a message, by log and offset.
+    /// For each run, when a message first reached the reader of its output, by log and offset.
     printed: Vec<BTreeMap<(usize, i64), Tick>>,
 }
 
@@ -24,7 +24,7 @@ impl<'a> Accounts<'a> {
                 Some(((log.id, message.offset), *tick))
             };
             let mut printed = BTreeMap::new();
-            printed.extend(run.lines.iter().rev().filter_map(entry));
+            printed.extend(run.taken_lines.iter().rev().filter_map(entry));
             // Messages that a worker has discarded with a warning count as printed.
             let logs = history.logs.iter().filter(|_| run.discards_messages());
             for log in logs.filter(|it| it.exists_at(run.started.max(it.created))) {

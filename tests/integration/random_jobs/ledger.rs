@@ -311,9 +311,11 @@ impl<'a> Ledger<'a> {
                 })
                 && log.commit_at(run.started) <= Some(it.offset)
         };
+        // A rebalance leaves the lines in a pipe to the next owner, which prints and lists them again.
+        let has_pipe = matches!(run.options.sink, Sink::Pipe | Sink::BlockedPipe);
+        let lists_all = run.claims_success() && !(has_pipe && run.uses_group());
         let omitted = unlisted.into_iter().filter(|it| {
-            self.accounts.has_printed(run, log, it)
-                && (run.claims_success() || is_committed_by_run(it))
+            self.accounts.has_printed(run, log, it) && (lists_all || is_committed_by_run(it))
         });
         match describe(omitted) {
             Some(omitted) => Err(format!("omits {omitted} of {log} from its ranges")),

@@ -25,6 +25,8 @@ pub(super) struct Output {
     first: usize,
     /// Each growth, including the bytes that wait in a blocked pipe.
     sizes: Vec<(Tick, usize)>,
+    /// Each growth without those bytes.
+    taken: Vec<(Tick, usize)>,
 }
 
 impl Output {
@@ -74,6 +76,14 @@ impl Output {
         let size = self.size();
         let has_grown = size > self.sizes.last().map_or(self.first, |it| it.1);
         self.sizes.extend(has_grown.then_some((now, size)));
+        let taken = if self.is_pipe() {
+            self.bytes.len()
+        } else {
+            size
+        };
+        if self.taken.last().is_none_or(|it| it.1 < taken) {
+            self.taken.push((now, taken));
+        }
         has_grown
     }
 
@@ -117,6 +127,15 @@ impl Output {
     ///
     /// Includes the start of a line that an earlier worker has left in the file, unless this worker has only ended it.
     pub(super) fn lines(&self) -> Vec<(Tick, String)> {
+        self.lines_by(&self.sizes)
+    }
+
+    /// As [`lines`](Self::lines), with the time at which each has left a pipe.
+    pub(super) fn taken_lines(&self) -> Vec<(Tick, String)> {
+        self.lines_by(&self.taken)
+    }
+
+    fn lines_by(&self, sizes: &[(Tick, usize)]) -> Vec<(Tick, String)> {
         let earlier = self.bytes[..self.first].iter().rposition(|it| *it == b'\n');
         let mut end = match self.bytes.get(self.first) {
             Some(b'\n') if earlier.map_or(0, |it| it + 1) < self.first => self.first + 1,
@@ -126,7 +145,7 @@ impl Output {
         let lines = lines.filter_map(|line| {
             end += line.len();
             let line = String::from_utf8_lossy(line.strip_suffix(b"\n")?);
-            let (tick, _) = self.sizes.iter().find(|it| it.1 >= end).unwrap();
+            let (tick, _) = sizes.iter().find(|it| it.1 >= end).unwrap();
             Some((*tick, line.into_owned()))
         });
         lines.collect()

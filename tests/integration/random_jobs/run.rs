@@ -24,6 +24,8 @@ pub(super) struct Run {
     pub(super) is_pipe_closed: bool,
     pub(super) has_hung: bool,
     pub(super) lines: Vec<(Tick, String)>,
+    /// The same lines, with the time from which a commit may cover each, because it has left a pipe.
+    pub(super) taken_lines: Vec<(Tick, String)>,
     /// The first byte of its output at its end.
     pub(super) first_byte: Option<u8>,
     pub(super) stderr: String,
@@ -47,6 +49,7 @@ impl Run {
             is_pipe_closed: false,
             has_hung: false,
             lines: Vec::new(),
+            taken_lines: Vec::new(),
             first_byte: None,
             stderr: String::new(),
             ranges: None,

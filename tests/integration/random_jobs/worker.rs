@@ -93,6 +93,7 @@ impl Worker {
         if !self.is_running() {
             self.stdout.close(now);
             self.run.lines = self.stdout.lines();
+            self.run.taken_lines = self.stdout.taken_lines();
             self.run.first_byte = self.stdout.first_byte();
             self.run.stderr = log.to_owned();
             self.run.ranges = fs::read_to_string(&self.ranges).ok();

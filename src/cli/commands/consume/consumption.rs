@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use crate::cli::commands::consume::checkpoint::Checkpoint;
 use crate::cli::commands::consume::incomplete_report::incomplete_lines;
 use crate::cli::commands::consume::output::Output;
+use crate::cli::commands::consume::output_pipe::{OutputPipe, PipeWait};
 use crate::cli::commands::consume::record::Record;
 use crate::cli::commands::consume::summary::{RunEnd, RunSummary};
 use crate::cli::commands::consume::timeout_check::{EXTRA_WAIT, TimeoutCheck};
@@ -32,6 +33,9 @@ const BATCH: usize = 1_000;
 /// The target of the library's log line for each batch.
 const BATCH_LINE: &str = "kafka_zk_consumer::stream::message_stream";
 
+const DROPPED_LINES: &str = "the reader of standard output has closed the pipe before it read all lines; \
+                             the group has not committed the rest; in place of `head`, pass --max-messages";
+
 const TIMED_OUT: &str = "timed out before all waiting messages were read; \
                          check the topics and their leaders with `kzc topics`, or raise --timeout-ms";
 
@@ -43,6 +47,7 @@ const ONLY_SHARE: &str = "printed only a share of the messages, because other me
 pub(super) struct Consumption<'a> {
     output: &'a Output<File>,
     checkpoint: &'a Checkpoint,
+    max_messages: Option<u64>,
     message_limit: MessageLimit,
     batch_size: usize,
     idle: IdleTimeout,
@@ -78,6 +83,7 @@ impl<'a> Consumption<'a> {
         Self {
             output,
             checkpoint,
+            max_messages: limit,
             message_limit: MessageLimit::new(limit),
             batch_size: batch_size(settings),
             idle: IdleTimeout::new(config.consumer_timeout()),
@@ -105,6 +111,9 @@ impl<'a> Consumption<'a> {
     pub(super) fn on_event(&self, event: &Event) {
         if matches!(event, Event::OnlyShareRead { .. }) {
             self.is_share.store(true, Ordering::Relaxed);
+        }
+        if self.pipe().is_some_and(|it| it.check_commit().is_err()) {
+            self.ending.waive_last_commit();
         }
     }
 
@@ -134,6 +143,9 @@ impl<'a> Consumption<'a> {
         }
         if self.ended_by() == RunEnd::Share {
             incomplete.push(ONLY_SHARE.into());
+        }
+        if self.pipe().is_some_and(OutputPipe::has_dropped_lines) {
+            incomplete.push(DROPPED_LINES.into());
         }
         if incomplete.is_empty() {
             Ok(())
@@ -238,10 +250,14 @@ impl<'a> Consumption<'a> {
     fn deliver(&self, stream: &mut MessageStream, batch: &[Message], piece: &mut Vec<u8>) {
         let granted = self.message_limit.claim(batch.len());
         let records = batch.iter().take(granted).map(Record::from);
+        if let Some(pipe) = self.pipe() {
+            pipe.set_used();
+        }
         let (written, result) = self.output.write(records, piece);
         self.progress
             .add(u64::try_from(written).unwrap_or(u64::MAX));
-        if let Some(rest @ [_, ..]) = batch.get(written..) {
+        let delivered = self.await_reader(batch.get(..written).unwrap_or_default());
+        if let Some(rest @ [_, ..]) = batch.get(delivered..) {
             stream.put_back(rest);
         }
         match result {
@@ -255,6 +271,34 @@ impl<'a> Consumption<'a> {
             }
             Err(error) => self.fail(standard_output::failure(&error)),
         }
+    }
+
+    /// Waits until the `written` messages have left a pipe. Returns how many of them a commit may cover.
+    fn await_reader(&self, written: &[Message]) -> usize {
+        let Some(pipe) = self.pipe().filter(|_| !written.is_empty()) else {
+            return written.len();
+        };
+        if self.max_messages == Some(self.output.written()) {
+            pipe.set_complete();
+        }
+        // A rebalance waits for our batch, so a slow reader would stop the whole group. The unread lines repeat instead.
+        let must_stop = || self.ending.is_interrupted() || written.iter().any(Message::is_revoking);
+        match pipe.await_reader(must_stop) {
+            Ok(PipeWait::Read) => written.len(),
+            Ok(PipeWait::Stopped { unread }) => self.output.count_before(written, unread),
+            Ok(PipeWait::Closed) => {
+                self.end_output();
+                0
+            }
+            Err(error) => {
+                self.fail(standard_output::failure(&error));
+                0
+            }
+        }
+    }
+
+    fn pipe(&self) -> Option<&OutputPipe> {
+        self.checkpoint.pipe.as_ref()
     }
 
     /// Ends the run because standard output is closed.

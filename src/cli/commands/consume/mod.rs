@@ -8,6 +8,7 @@
 //! - `offsets_format`: the lines of Kafka's formatters for `__consumer_offsets`
 //! - `output`: writes the lines
 //! - `checkpoint`: stores `output_file` and `ranges_out` before each commit
+//! - `output_pipe`: keeps commits before the lines that are still in a pipe
 //! - `incomplete_report`: lists the partitions that a job has not finished
 //! - `timeout_check`: finds what a run without an end has left unread at its timeout
 //! - `summary`: the fields that `consume` adds to `--summary-json`
@@ -25,6 +26,7 @@ mod offsets_format;
 mod output;
 mod output_file;
 pub(crate) mod output_format;
+mod output_pipe;
 mod ranges_out;
 pub(crate) mod record;
 mod summary;

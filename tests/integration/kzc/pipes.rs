@@ -1,0 +1,140 @@
+//! A named group commits a line only after it has left the pipe.
+
+use std::io::{self, PipeReader, Read};
+use std::process::{Command, Stdio};
+
+use kafka_zk_consumer::embedded::EmbeddedCluster;
+use rustix::io::ioctl_fionread;
+use rustix::process::Signal;
+
+use super::running::{Running, cluster, words};
+use crate::kit::*;
+use crate::support::*;
+
+/// The bytes of each line.
+const WIDTH: usize = 10;
+
+const DROPPED: &str = "the reader of standard output has closed the pipe before it read all lines";
+
+#[test]
+fn lines_that_stay_in_a_closed_pipe_fail_the_run() {
+    for (label, count, more, taken) in [
+        ("a job that fits into the pipe", 100, "--exit-at-end", 0),
+        ("a part of it", 100, "--exit-at-end", 40),
+        ("a job that fills the pipe", 20_000, "--exit-at-end", 1_500),
+        ("a limit", 100, "--max-messages 50", 49),
+        ("a service", 100, "", 40),
+    ] {
+        println!("{label}");
+        let cluster = filled(count);
+        let more = format!("{more} --property auto.commit.interval.ms=20");
+        let (mut running, mut pipe) = piped(&cluster, &more);
+        take_lines(&mut pipe, taken);
+        await_lines(&pipe);
+        drop(pipe);
+        assert_eq!(running.end(), 1);
+        let stderr = running.stderr();
+        assert!(stderr.contains(DROPPED), "{stderr}");
+        assert!(committed(&cluster) <= taken, "{}", committed(&cluster));
+    }
+}
+
+// The reader may have read ahead, as `head` does, so the lines that it has taken prove nothing.
+#[test]
+fn an_emptied_pipe_that_is_closed_commits_nothing_more() {
+    let cluster = filled(100);
+    let (mut running, mut pipe) = piped(&cluster, "");
+    take_lines(&mut pipe, 100);
+    drop(pipe);
+    assert_eq!(running.end(), 0, "{}", running.stderr());
+    assert_eq!(committed(&cluster), 0);
+}
+
+#[test]
+fn a_reader_that_takes_all_lines_commits_all() {
+    for more in ["--exit-at-end", "--exit-at-end --streams 3"] {
+        let cluster = cluster(3);
+        (0..3).for_each(|partition| fill(&cluster, partition, 8_000));
+        let (mut running, pipe) = piped(&cluster, more);
+        assert_eq!(io::read_to_string(pipe).unwrap().lines().count(), 24_000);
+        assert_eq!(running.end(), 0, "{more}");
+        assert_eq!([0, 1, 2].map(|it| stored(&cluster, it)), [Some(8_000); 3]);
+    }
+}
+
+#[test]
+fn a_limit_commits_an_emptied_pipe_that_is_closed() {
+    let cluster = filled(100);
+    let (mut running, mut pipe) = piped(&cluster, "--max-messages 60");
+    take_lines(&mut pipe, 60);
+    drop(pipe);
+    assert_eq!(running.end(), 0, "{}", running.stderr());
+    assert_eq!(committed(&cluster), 60);
+}
+
+#[test]
+fn a_signal_commits_only_the_whole_lines_that_were_read() {
+    let cluster = filled(100);
+    let (mut running, mut pipe) = piped(&cluster, "");
+    take_lines(&mut pipe, 40);
+    pipe.read_exact(&mut [0; WIDTH - 1]).unwrap();
+    assert_eq!(running.signal(Signal::TERM), 0, "{}", running.stderr());
+    assert_eq!(committed(&cluster), 40);
+}
+
+#[test]
+fn a_rebalance_does_not_wait_for_the_reader() {
+    let cluster = filled(100);
+    let more = "--property consumer.id=z --property drain.timeout.ms=3600000";
+    let (_running, mut pipe) = piped(&cluster, more);
+    take_lines(&mut pipe, 40);
+    // This member is sorted first, so it gets the partition.
+    let second = "consume --topic orders --group g --max-messages 1 --property consumer.id=a";
+    let (line, _) = Operator::of(&cluster).run(second, "", 0);
+    assert_eq!(line, "000000040\n");
+}
+
+#[test]
+fn a_run_without_commits_does_not_wait_for_the_reader() {
+    let cluster = filled(100);
+    let (mut running, pipe) = piped(&cluster, "--exit-at-end --no-commit");
+    assert_eq!(running.end(), 0);
+    assert_eq!(io::read_to_string(pipe).unwrap().lines().count(), 100);
+}
+
+fn filled(count: usize) -> EmbeddedCluster {
+    let cluster = cluster(1);
+    fill(&cluster, 0, count);
+    cluster
+}
+
+fn fill(cluster: &EmbeddedCluster, partition: i32, count: usize) {
+    let values = (0..count).map(|number| format!("{number:09}"));
+    cluster.produce(TOPIC, partition, values).unwrap();
+}
+
+/// Starts a member of the group `g`. Returns it with the reading end of its output, which has no buffer.
+fn piped(cluster: &EmbeddedCluster, more: &str) -> (Running, PipeReader) {
+    let more = Vec::from_iter(["--group", "g"].into_iter().chain(more.split_whitespace()));
+    let (reader, writer) = io::pipe().unwrap();
+    let child = Command::new(KZC)
+        .args(words(cluster, "consume", &more))
+        .stdout(writer)
+        .stderr(Stdio::piped())
+        .spawn();
+    let running = Running(KilledOnDrop(child.unwrap()));
+    await_lines(&reader);
+    (running, reader)
+}
+
+fn await_lines(pipe: &PipeReader) {
+    wait_until(LIMIT, "a line", || ioctl_fionread(pipe).unwrap() > 0);
+}
+
+fn take_lines(pipe: &mut PipeReader, count: usize) {
+    pipe.read_exact(&mut vec![0; count * WIDTH]).unwrap();
+}
+
+fn committed(cluster: &EmbeddedCluster) -> usize {
+    stored(cluster, 0).unwrap_or(0).try_into().unwrap()
+}
