@@ -295,3 +295,25 @@ fn a_flag_may_be_repeated_but_not_with_another_value() {
         assert_eq!(run(&format!("{consume} {values}"), "").0, 2, "{values}");
     }
 }
+
+#[test]
+fn brokers_before_2_4_are_read_without_a_group() {
+    for version in [BrokerVersion::V0_8_2, BrokerVersion::V2_3] {
+        let cluster = EmbeddedCluster::builder().version(version).topic("t", 2, 1);
+        let cluster = cluster.start().unwrap();
+        cluster.produce("t", 1, ["a", "b"]).unwrap();
+        let consume = format!("consume --bootstrap-server {}", cluster.bootstrap()[0]);
+        for (more, expected) in [
+            ("--topic t --from-beginning --max-messages 2", "a\nb\n"),
+            ("--include t.* --from-beginning --max-messages 2", "a\nb\n"),
+            ("--topic t --exit-at-end", "a\nb\n"),
+            ("--topic t --timeout-ms 100", ""),
+        ] {
+            let (status, stdout, stderr) = run(&format!("{consume} {more}"), "");
+            assert_eq!((status, &*stdout), (0, expected), "{more}: {stderr}");
+            assert!(!stderr.contains("warning"), "{more}: {stderr}");
+        }
+        let (status, _, stderr) = run(&format!("{consume} --topic t --group g"), "");
+        assert!(status != 0 && stderr.contains("2.4"), "{stderr}");
+    }
+}
