@@ -56,6 +56,7 @@ macro_rules! for_every_version {
             scenarios::resuming::next_member_continues_after_a_shutdown,
             scenarios::resuming::repeats_only_uncommitted_messages_after_a_kill,
             scenarios::scans::scan_reads_a_window_unless_timestamps_are_missing,
+            scenarios::scans::scans_continue_a_checkpoint_until_a_recreation,
             scenarios::sending::producer_sends_what_the_broker_can_store,
             scenarios::topics::consumes_a_topic_again_after_its_recreation,
             scenarios::topics::consumes_topics_and_partitions_created_later,

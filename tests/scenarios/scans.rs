@@ -6,7 +6,7 @@ use kafka_zk_consumer::net::{
     OutgoingMessage, Partitioner, SyncProducer, SyncProducerOptions, TopicProducer,
 };
 use kafka_zk_consumer::protocol::MessageFormat;
-use kafka_zk_consumer::{ConsumerConfig, Error, TopicScan};
+use kafka_zk_consumer::{Checkpoint, ConsumerConfig, ConsumerConfigBuilder, Error, TopicScan};
 
 use crate::kit::old_logs::system_time;
 use crate::kit::*;
@@ -62,4 +62,43 @@ pub(crate) fn scan_reads_a_window_unless_timestamps_are_missing(version: impl Ve
             }
         }
     }
+}
+
+/// The scans change between ZooKeeper and `bootstrap.servers`.
+pub(crate) fn scans_continue_a_checkpoint_until_a_recreation(version: impl Version) {
+    let cluster = version.start(2);
+    cluster.create_topic(TOPIC, 1, 2);
+    let with_zookeeper = ConsumerConfig::builder().zookeeper_connect(cluster.connect_string());
+    let without = ConsumerConfig::builder().bootstrap_servers(cluster.broker_list());
+    let read = |checkpoint: &mut Checkpoint, config: &ConsumerConfigBuilder| {
+        let mut stream = TopicScan::new(TOPIC)
+            .after(checkpoint.clone())
+            .open(config.clone())?;
+        let mut values = Vec::from_iter(stream.by_ref().map(|it| value(&it.unwrap())));
+        *checkpoint = stream.checkpoint()?;
+        println!("{checkpoint}");
+        values.sort();
+        Ok::<_, Error>(values.concat())
+    };
+    let checkpoint = &mut Checkpoint::default();
+    cluster.produce(TOPIC, 0, &["a", "b"]);
+    assert_eq!(read(checkpoint, &with_zookeeper).unwrap(), "ab");
+
+    // A clean election begins another leader epoch.
+    cluster.wait_for_isr(TOPIC, 1, 2);
+    cluster.move_leader(TOPIC, 0, 1 - cluster.leader(TOPIC, 0));
+    cluster.produce(TOPIC, 0, &["c"]);
+    assert_eq!(read(checkpoint, &without).unwrap(), "c");
+    cluster.add_partitions(TOPIC, 2, 2);
+    cluster.produce(TOPIC, 1, &["d"]);
+    assert_eq!(read(checkpoint, &with_zookeeper).unwrap(), "d");
+    assert_eq!(read(checkpoint, &without).unwrap(), "");
+
+    cluster.delete_topic(TOPIC);
+    cluster.create_topic(TOPIC, 1, 2);
+    cluster.produce(TOPIC, 0, &["w", "x", "y", "z"]);
+    let error = read(checkpoint, &with_zookeeper).unwrap_err().to_string();
+    assert!(error.contains("was deleted and created again"), "{error}");
+    checkpoint.forget(TOPIC);
+    assert_eq!(read(checkpoint, &with_zookeeper).unwrap(), "wxyz");
 }
