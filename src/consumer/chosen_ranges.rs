@@ -5,9 +5,9 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
-use crate::config::ConsumerConfig;
+use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::error::{ArgumentFault, Error};
-use crate::job::ClusterLogs;
+use crate::job::{ClusterLogs, TransactionWait};
 use crate::partition::OffsetRanges;
 use crate::sync;
 use crate::thread::StopSignal;
@@ -51,6 +51,7 @@ impl ChosenRanges {
     /// Returns the ranges that are not empty. Fails if one is outside its log.
     ///
     /// Waits up to `stop.wait.ms` for a first leader. The streams report the ranges of leaders that do not respond.
+    /// Waits as long for an open transaction that hides a part of a range.
     pub(super) fn check(
         &self,
         logs: &ClusterLogs,
@@ -59,8 +60,13 @@ impl ChosenRanges {
     ) -> Result<BTreeMap<TopicPartition, OffsetRanges>, Error> {
         let deadline = sync::now() + config.stop_wait();
         let elected = deadline.min(sync::now() + ELECTION_WAIT);
+        let mut wait = TransactionWait::new(config.stop_wait());
         loop {
             match self.check_once(logs, config, elected, stop) {
+                Err(Error::OpenTransaction {
+                    topic_partition,
+                    offset,
+                }) => wait.pause(&topic_partition, offset, stop)?,
                 Err(error)
                     if error.is_retriable()
                         && sync::now() < deadline
@@ -82,15 +88,54 @@ impl ChosenRanges {
         stop: &StopSignal,
     ) -> Result<BTreeMap<TopicPartition, OffsetRanges>, Error> {
         let partitions: Vec<_> = self.partitions().collect();
-        let results = logs
-            .leaders(stop)
-            .ranges(&partitions, config.isolation_level())?;
+        let leaders = logs.leaders(stop);
+        let results = leaders.ranges(&partitions, config.isolation_level())?;
         let waits = sync::now() < elected && results.failed.iter().all(|it| it.1.is_retriable());
-        let logs = if waits || results.found.is_empty() {
+        let readable = if waits || results.found.is_empty() {
             results.into_complete()?
         } else {
             results.found
         };
+
+        // The readable part of a log ends at its first open transaction, so a range after it can still be valid.
+        let mut logs = readable.clone();
+        if config.isolation_level() == IsolationLevel::ReadCommitted {
+            let exceeded = self.exceeded(&readable);
+            let whole = leaders.ranges(&exceeded, IsolationLevel::ReadUncommitted)?;
+            logs.extend(whole.into_complete()?);
+        }
+        let all = self.within(&logs)?;
+        for (partition, ranges) in &all {
+            if let (Some(span), Some(log)) = (ranges.span(), readable.get(partition))
+                && span.end > log.end
+            {
+                return Err(Error::OpenTransaction {
+                    topic_partition: partition.clone(),
+                    offset: log.end,
+                });
+            }
+        }
+        Ok(all)
+    }
+
+    /// Returns the partitions with a range that ends after its log.
+    fn exceeded(&self, logs: &BTreeMap<TopicPartition, Range<i64>>) -> Vec<TopicPartition> {
+        let mut exceeded = Vec::new();
+        for (partition, ranges) in &self.0 {
+            if let Some(log) = logs.get(partition)
+                && ranges.iter().any(|it| it.end > log.end)
+            {
+                exceeded.push(partition.clone());
+            }
+        }
+        exceeded
+    }
+
+    /// Returns the ranges that are not empty. Fails if one is outside a known log.
+    fn within(
+        &self,
+        logs: &BTreeMap<TopicPartition, Range<i64>>,
+    ) -> Result<BTreeMap<TopicPartition, OffsetRanges>, Error> {
         let mut all: BTreeMap<_, OffsetRanges> = BTreeMap::new();
         for (partition, ranges) in &self.0 {
             let Range { start, end } = logs.get(partition).cloned().unwrap_or(0..i64::MAX);

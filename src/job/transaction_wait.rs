@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const SLOW_WAIT: Duration = Duration::from_secs(1);
 
 /// One wait for the transactions of any number of partitions.
-pub(super) struct TransactionWait {
+pub(crate) struct TransactionWait {
     /// `stop.wait.ms`.
     timeout: Duration,
     since: Option<Instant>,
@@ -26,7 +26,7 @@ pub(super) struct TransactionWait {
 }
 
 impl TransactionWait {
-    pub(super) fn new(timeout: Duration) -> Self {
+    pub(crate) fn new(timeout: Duration) -> Self {
         Self {
             timeout,
             since: None,
@@ -35,7 +35,7 @@ impl TransactionWait {
     }
 
     /// Pauses because the transaction at `offset` is still open. Warns once of a slow wait, and fails at the timeout.
-    pub(super) fn pause(
+    pub(crate) fn pause(
         &mut self,
         partition: &TopicPartition,
         offset: i64,

@@ -161,6 +161,35 @@ fn a_hanging_transaction_delays_no_other_partition() {
 }
 
 #[test]
+fn a_range_waits_for_the_transaction_that_hides_it() {
+    simulate(|| {
+        // The log has the offsets 0 to 3, and the transaction begins at 2.
+        let cluster = start(modern(), 1);
+        let (id, _) = open_transaction(&cluster, Some(0));
+        cluster.produce(TOPIC, 0, ["hidden"]).unwrap();
+        let config = job(&cluster).build().unwrap();
+        let read = move |range| {
+            let connector = ConsumerConnector::connect_without_group(config.clone())?;
+            let streams = connector.create_message_streams_for_ranges([(orders(0), range)], 1)?;
+            Ok::<_, Error>(streams.into_iter().flatten().map(Result::unwrap).count())
+        };
+        assert_eq!([0..2, 4..4].map(|it| read(it).unwrap()), [2, 0]);
+        let error = read(0..4).unwrap_err();
+        assert!(
+            matches!(error, Error::OpenTransaction { offset: 2, .. }),
+            "{error}"
+        );
+        let (error, took) = timed(|| read(0..5).unwrap_err().to_string());
+        assert!(error.contains("has 0..4") && took < seconds(1), "{error}");
+
+        let reader = spawn(move || read(0..4).unwrap());
+        sleep(WAIT / 2);
+        cluster.commit_transaction(id).unwrap();
+        assert_eq!(reader.join().unwrap(), 4);
+    });
+}
+
+#[test]
 fn a_short_time_limit_reports_an_old_transaction() {
     let log = warnings_of(|| {
         simulate(|| {
