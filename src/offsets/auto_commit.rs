@@ -71,16 +71,20 @@ impl AutoCommit {
 
     fn commit(&self, is_periodic: bool, stop: &StopSignal) -> Result<Offsets, Error> {
         let attempts = self.context.config.commit_attempts();
-        if is_periodic {
+        let positions = if is_periodic {
             // A periodic commit is complete, because old brokers expire single offsets. Revoked partitions are left to
             // the commit after `on_revoke`.
             self.committer
-                .commit_consumed(1, stop, |it| !it.is_revoked())?;
+                .commit_consumed(1, stop, |it| !it.is_revoked())
         } else if self.interval.is_some() {
-            self.committer.commit_changed(attempts, stop, |_| true)?;
-        }
-        // The commits above omit a partition whose position in a new topic is still unknown.
-        self.committer.lower_void_offsets(attempts, stop)
+            self.committer.commit_changed(attempts, stop, |_| true)
+        } else {
+            Ok(Offsets::new())
+        };
+        // The commits above omit a partition whose position in a new topic is still unknown, and the application's hook
+        // can fail them forever. A lowered offset covers no message, so it needs no hook.
+        let lowered = self.committer.lower_void_offsets(attempts, stop);
+        positions.and(lowered)
     }
 
     /// Whether the next owner would start after messages that this member has yet to deliver.

@@ -52,6 +52,16 @@ fn a_refused_lowering_is_retried_without_the_new_messages() {
 }
 
 #[test]
+fn a_failing_hook_does_not_keep_a_void_offset_stored() {
+    in_each_kind_of_group(|cluster, config| {
+        let (connector, _stream) = at_offset_10(cluster, config);
+        connector.set_commit_hook(|_| Err("the disk is full".into()));
+        truncate(cluster, 6);
+        assert_eq!(next_start(&connector, 0), Some(6));
+    });
+}
+
+#[test]
 fn a_shutdown_lowers_an_offset_that_is_still_void() {
     simulate(|| {
         let cluster = start(modern(), 1);
