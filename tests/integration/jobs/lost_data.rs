@@ -45,7 +45,9 @@ fn a_worker_reports_expired_messages_of_any_partition() {
         for partition in 0..2 {
             cluster.servers.set_log_start(TOPIC, partition, 6).unwrap();
         }
-        let [(_, first), (_, second)] = cluster.pair(cluster.config().fail_on_data_loss(true));
+        // The second worker would report the losses too, if it started before the first has committed past them.
+        let configs = [cluster.config(), cluster.config().fail_on_data_loss(false)];
+        let [(_, first), (_, second)] = cluster.pair_of(configs);
         let reader = Reader::read_to_the_end([first, second]);
         assert_eq!(
             incomplete(&reader),

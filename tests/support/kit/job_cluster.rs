@@ -46,7 +46,15 @@ impl JobCluster {
         &self,
         first: ConsumerConfigBuilder,
     ) -> [(ConsumerConnector, MessageStream); 2] {
-        let workers = [first, self.config()].map(worker);
+        self.pair_of([first, self.config()])
+    }
+
+    /// As [`pair`](Self::pair), with the settings of both workers.
+    pub(crate) fn pair_of(
+        &self,
+        configs: [ConsumerConfigBuilder; 2],
+    ) -> [(ConsumerConnector, MessageStream); 2] {
+        let workers = configs.map(worker);
         wait_until(LIMIT, "a share for each worker", || {
             let shares = workers
                 .each_ref()
