@@ -7,10 +7,14 @@ use super::*;
 #[test]
 fn a_worker_ends_with_its_own_partitions_and_commits_nothing() {
     in_both_modes(2, 5, |cluster| {
-        let [(connector, stream), _other] =
+        let [(connector, mut stream), (other, _unread)] =
             cluster.pair(cluster.config().auto_commit_enable(false));
         let own = connector.owned_partitions()[0].partition();
-        assert_eq!(read_all([stream]).all_values(), values(own, 0..5));
+        let read = Vec::from_iter(stream.by_ref().map(|it| value(&it.unwrap())));
+        assert_eq!(read, values(own, 0..5));
+        // The other worker must leave first, or it would take the partition over and store its start.
+        other.shutdown();
+        connector.shutdown();
         assert_eq!(cluster.committed()[usize::try_from(own).unwrap()], None);
     });
 }
