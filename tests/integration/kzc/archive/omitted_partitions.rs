@@ -38,7 +38,8 @@ fn a_run_fails_if_an_archived_partition_is_not_listed() {
 
     (1..3).for_each(|broker| cluster.stop(broker).unwrap());
     let lenient = ["--property", "fail.on.data.loss=false"];
-    for (more, expected) in [(&[][..], 1), (&lenient, 0)] {
+    let of_service = ["--property", "stop.at.end=false"];
+    for (more, expected) in [(&[][..], 1), (&of_service, 1), (&lenient, 0)] {
         let (status, stdout, stderr) = run(0, more);
         assert_eq!(status, expected, "{more:?}: {stderr}");
         assert!(stdout.contains("from 1 partition"), "{more:?}: {stdout}");
