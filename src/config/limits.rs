@@ -59,7 +59,7 @@ pub(super) fn raised_to(_: &str, text: String, least: i64) -> Result<String, Err
     }
 }
 
-/// Turns a valid duration into `largest`, because the enum of the key cannot get another variant.
+/// Turns a valid duration into `largest`, whose rules apply to it. Only its lookup differs, which requests a past time.
 pub(super) fn by_duration(key: &str, text: String) -> Result<String, Error> {
     match reset_duration::duration_text(&text) {
         None => Ok(text),
