@@ -56,7 +56,11 @@ pub(super) fn await_partitions(
         return Ok(Vec::new());
     }
     let skipped = first_of_each_topic(source, |_, it| first_skipped(&it.partitions));
-    Ok(skipped.iter().chain(&unlisted).map(to_text).collect())
+    let to_error = |partition| {
+        let text = to_text(partition);
+        format!("{text}; to accept that, pass --property fail.on.data.loss=false")
+    };
+    Ok(skipped.iter().chain(&unlisted).map(to_error).collect())
 }
 
 fn first_of_each_topic(
