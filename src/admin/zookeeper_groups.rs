@@ -73,7 +73,7 @@ impl ZooKeeperGroups {
         Ok(self.zk.get(&path_of(group)?)?.is_some())
     }
 
-    /// Reads members, owners and offsets.
+    /// Reads members, owners and offsets. Call [`await_dual_commits`](Self::await_dual_commits) before you use those.
     ///
     /// We request Kafka's offsets by partition: for each topic that the group's nodes name, and for `topics`.
     /// If that fails, the description has the reason in `kafka_failure`.
@@ -113,9 +113,6 @@ impl ZooKeeperGroups {
             partition.used_storage = used_storage;
         }
         mark_outdated(&mut group, offsets, &topic_states);
-        if !group.members.is_empty() {
-            self.await_dual_commits(&mut group)?;
-        }
         Ok(group)
     }
 
@@ -123,19 +120,29 @@ impl ZooKeeperGroups {
     ///
     /// A member with dual commits writes to Kafka first, so we can see 10 in ZooKeeper, and 12 in Kafka. A busy member
     /// would differ in each further pair of reads too. So we read only the znode again, until it has reached the 12.
-    fn await_dual_commits(&self, group: &mut GroupDescription) -> Result<(), Error> {
-        let registry = self.registry(&group.name)?.offsets;
+    ///
+    /// All `groups` share one wait, because each group that has changed its storage would otherwise use it up.
+    pub(super) fn await_dual_commits<'a>(
+        &self,
+        groups: impl IntoIterator<Item = &'a mut GroupDescription>,
+    ) {
+        let mut open = Vec::new();
+        for group in groups.into_iter().filter(|it| !it.members.is_empty()) {
+            let registry = GroupRegistry::new(Arc::clone(&self.zk), &group.name).offsets;
+            let partitions = group.partitions.iter_mut();
+            open.extend(partitions.map(|(name, it)| (registry.path_of(name), it)));
+        }
         let deadline = sync::now() + DUAL_COMMIT_WAIT;
-        let mut open = Vec::from_iter(group.partitions.iter_mut());
         loop {
             open.retain(|(_, it)| it.has_conflict());
             if open.is_empty() || sync::now() >= deadline {
-                return Ok(());
+                return;
             }
             Stopper::new().signal().wait(DUAL_COMMIT_STEP);
-            let paths = Vec::from_iter(open.iter().map(|(name, _)| registry.path_of(name)));
+            let paths = Vec::from_iter(open.iter().map(|(path, _)| path.clone()));
             for ((_, partition), node) in open.iter_mut().zip(self.zk.get_all(&paths)) {
-                if let Some(node) = node?
+                // After a failed read, the offset stays unknown.
+                if let Ok(Some(node)) = node
                     && let Ok(Some(offset)) = parse_offset(&node.data)
                     && has_reached_kafka(partition, offset)
                 {

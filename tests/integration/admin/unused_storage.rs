@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
+use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 
@@ -101,6 +102,24 @@ fn a_busy_member_with_dual_commits_needs_no_settings() {
         is_done.store(true, Ordering::Relaxed);
         result.unwrap();
     });
+}
+
+// `kzc` waits a second for the other write of a dual commit. A second for each group would add up to 15.
+#[test]
+fn running_groups_with_different_offsets_share_one_wait() {
+    let cluster = with_offsets(None, 0);
+    let members = Vec::from_iter((0..15).map(|number| {
+        let name = format!("moved-{number}");
+        let former = connect(steady_config(&cluster, &name));
+        former.commit_offsets_for([(orders(0), 20)]).unwrap();
+        let member = connect(in_kafka(&cluster).group_id(name));
+        member.commit_offsets_for([(orders(0), 90)]).unwrap();
+        (only_stream(&member, TOPIC), member)
+    }));
+    let began = Instant::now();
+    let (_, notes) = Operator::of(&cluster).run("groups list", "", 0);
+    assert_eq!(notes.matches(CURE).count(), members.len(), "{notes}");
+    assert!(began.elapsed() < Duration::from_secs(12));
 }
 
 /// Starts a cluster with 100 messages in `orders`, and these offsets of the group `g`.
