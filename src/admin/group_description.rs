@@ -84,6 +84,8 @@ pub struct GroupPartition {
     /// The topic was created again, or the offset was copied before it.
     pub is_outdated: bool,
     pub(super) used_storage: UsedStorage,
+    /// Whether the coordinator has failed to return the offset, so that Kafka may have another one than ZooKeeper.
+    pub(super) is_kafka_unknown: bool,
     /// Whether a member without a usable offset is known to read the whole log.
     pub(super) resets_to_start: bool,
 }
@@ -295,9 +297,11 @@ impl GroupPartition {
     ///
     /// If ZooKeeper and Kafka have different offsets, `offsets.storage` and `dual.commit.enabled` of the admin decide.
     /// The result is then `None`, unless the admin has `offsets.storage`, or the `group.id` of this group.
+    /// While the offset in Kafka is unknown, the one in ZooKeeper counts only if those keys show that members write it.
     pub fn offset(&self) -> Option<i64> {
         match (self.zookeeper_offset, self.kafka_offset) {
             (Some(left), Some(right)) if left != right => self.used_storage.choose(left, right),
+            (_, None) if self.is_kafka_unknown && !self.used_storage.has_current_znodes() => None,
             (in_zookeeper, in_kafka) => in_zookeeper.or(in_kafka),
         }
     }
@@ -319,19 +323,24 @@ impl GroupPartition {
         Some(end.saturating_sub(position?).max(0))
     }
 
-    /// Describes two offsets between which the settings do not decide. Only for `kzc`, which is a separate crate.
+    /// Describes why the offset is unknown despite a znode. Only for `kzc`, which is a separate crate.
     #[doc(hidden)]
     pub fn describe_conflict(&self, name: &TopicPartition) -> Option<String> {
-        let (in_zookeeper, in_kafka) = self.zookeeper_offset.zip(self.kafka_offset)?;
-        self.offset().is_none().then(|| {
-            format!(
-                "the offset of {name} is unknown, because ZooKeeper has {in_zookeeper}, and Kafka has {in_kafka}; \
-                 use the members' property file, or set offsets.storage and dual.commit.enabled as they do"
-            )
-        })
+        if !self.has_conflict() {
+            return None;
+        }
+        let in_zookeeper = self.zookeeper_offset?;
+        let in_kafka = match self.kafka_offset {
+            Some(offset) => format!("Kafka has {offset}; use"),
+            None => "Kafka may have another; if the members commit to ZooKeeper, use".into(),
+        };
+        Some(format!(
+            "the offset of {name} is unknown, because ZooKeeper has {in_zookeeper}, and {in_kafka} \
+             the members' property file, or set offsets.storage and dual.commit.enabled as they do"
+        ))
     }
 
-    /// Returns whether the storages have different offsets, and it is unknown which one the members use.
+    /// Returns whether the storages have or may have different offsets, and the one that the members use is unknown.
     pub(super) fn has_conflict(&self) -> bool {
         self.zookeeper_offset.is_some() && self.offset().is_none()
     }

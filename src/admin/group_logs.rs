@@ -24,7 +24,7 @@ pub(super) fn add_logs(
         let mut omitted = Vec::new();
         for (name, partition) in &mut group.partitions {
             // While the offsets in Kafka are unknown, a partition without a znode can still have one.
-            partition.resets_to_start = !skips_backlog && group.kafka_failure.is_none();
+            partition.resets_to_start = !skips_backlog && !partition.is_kafka_unknown;
             let is_visible = |denied: &Vec<String>| denied.iter().all(|it| it != name.topic());
             if let Some(log) = topology.logs.get(name) {
                 (partition.log_start, partition.log_end) = (log.start, log.end);

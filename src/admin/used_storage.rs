@@ -29,6 +29,11 @@ impl UsedStorage {
         }
     }
 
+    /// Returns whether the members are known to write each commit to ZooKeeper.
+    pub(super) fn has_current_znodes(self) -> bool {
+        matches!(self, Self::ZooKeeper | Self::Both)
+    }
+
     /// Returns the one of two different offsets at which a member starts.
     pub(super) fn choose(self, in_zookeeper: i64, in_kafka: i64) -> Option<i64> {
         match self {

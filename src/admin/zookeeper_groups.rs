@@ -111,6 +111,8 @@ impl ZooKeeperGroups {
         let used_storage = UsedStorage::of(name, &brokers.config);
         for partition in group.partitions.values_mut() {
             partition.used_storage = used_storage;
+            partition.is_kafka_unknown =
+                group.kafka_failure.is_some() && partition.kafka_offset.is_none();
         }
         mark_outdated(&mut group, offsets, &topic_states);
         Ok(group)
@@ -134,7 +136,7 @@ impl ZooKeeperGroups {
         }
         let deadline = sync::now() + DUAL_COMMIT_WAIT;
         loop {
-            open.retain(|(_, it)| it.has_conflict());
+            open.retain(|(_, it)| it.has_conflict() && !it.is_kafka_unknown);
             if open.is_empty() || sync::now() >= deadline {
                 return;
             }

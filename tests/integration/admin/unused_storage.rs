@@ -68,6 +68,43 @@ fn different_offsets_are_unknown_without_the_settings() {
 }
 
 #[test]
+fn without_the_coordinator_only_a_used_znode_counts() {
+    let cluster = quick_cluster().brokers(2).start().unwrap();
+    for (topic, broker) in [(TOPIC, 0), ("__consumer_offsets", 1)] {
+        cluster
+            .create_assigned_topic(topic, &[vec![broker]])
+            .unwrap();
+    }
+    produce_numbers(&cluster, TOPIC, 1, 0..100);
+    for (config, offset) in [
+        (in_kafka(&cluster), 20),
+        (steady_config(&cluster, "g"), 100),
+    ] {
+        let offsets = [(orders(0), offset)];
+        connect(config).commit_offsets_for(offsets).unwrap();
+    }
+    let member = connect(in_kafka(&cluster));
+    let _stream = only_stream(&member, TOPIC);
+    let mut kzc = Operator::of(&cluster);
+    kzc.groups("check g --wait 60");
+    cluster.stop(1).unwrap();
+    kzc.options += " --property offsets.commit.max.retries=1";
+    for (properties, offset, lag) in [
+        ("", "-", "-"),
+        (ONLY_KAFKA, "-", "-"),
+        (DUAL, "100", "0"),
+        (ZOOKEEPER, "100", "0"),
+    ] {
+        let note = "offsets in Kafka are unknown";
+        let table = kzc.reports(&format!("describe g {properties}"), 0, note);
+        assert_eq!(columns(&table, &[3, 5]), [format!("{offset} {lag}")]);
+        let table = kzc.groups(&format!("list g {properties}"));
+        assert_eq!(columns(&table, &[4]), [lag], "{properties}");
+    }
+    kzc.reports("check g --progress", 3, CURE);
+}
+
+#[test]
 fn an_unused_offset_does_not_hide_a_hung_member() {
     let cluster = with_offsets(Some(100), 20);
     let connector = connect(steady_config(&cluster, "g").auto_commit_enable(false));
