@@ -243,28 +243,27 @@ fn an_import_notes_each_group_that_it_creates() {
 }
 
 #[test]
-fn an_import_notes_copies_beside_the_group_of_the_file() {
+fn an_import_copies_nothing_beside_the_group_of_the_file() {
     let cluster = cluster_with_orders(1, 10);
     let kzc = Operator::of(&cluster);
     kzc.import("a", "orders,0,7");
     let (export, _) = kzc.run("groups export-offsets a", "", 0);
-    for (label, names, file, expected) in [
-        ("beside the source", "a b c", export.as_str(), "b c"),
-        ("groups that exist", "b a", &export, "b"),
-        ("only copies", "d e", &export, ""),
-        ("only the source", "a", &export, ""),
-        ("no group in the file", "a f", "orders,0,7", ""),
-        ("both in the file", "a g", "a,orders,0,7\ng,orders,0,7", ""),
-    ] {
-        println!("{label}");
+    kzc.import("a b", "orders,0,1");
+    for names in ["a b", "b a", "a c"] {
         let words = format!("groups reset-offsets {names} --from-file - --execute");
-        let (_, stderr) = kzc.run(&words, file, 0);
-        let notes = stderr.lines().filter(|it| it.contains("copies those of a"));
-        let noted = Vec::from_iter(notes.map(|it| it.split_once(':').unwrap().0));
-        assert_eq!(noted.join(" "), expected, "{label}: {stderr}");
+        let (_, stderr) = kzc.run(&words, &export, 2);
+        assert!(stderr.contains("omit that group"), "{names}: {stderr}");
+        assert_eq!([kzc.offsets("a"), kzc.offsets("b")], [["1"]; 2], "{names}");
+    }
+    for (label, names, file) in [
+        ("only copies", "d e", export.as_str()),
+        ("only the source", "a", &export),
+        ("no group in the file", "a f", "orders,0,7"),
+        ("both in the file", "a g", "a,orders,0,7\ng,orders,0,7"),
+    ] {
+        kzc.import(names, file);
         for name in names.split(' ') {
-            let (stored, _) = kzc.run(&format!("groups export-offsets {name}"), "", 0);
-            assert!(stored.ends_with("7\n"), "{label}: {stored}");
+            assert_eq!(kzc.offsets(name), ["7"], "{label}");
         }
     }
 }
