@@ -22,10 +22,15 @@ fn a_key_goes_where_the_producers_of_its_time_send_it() {
     let class = "org.apache.kafka.clients.producer.internals.DefaultPartitioner";
     fs::write(&file, format!("partitioner.class={class}")).unwrap();
     let config = format!("--json --config {}", file.path().display());
+    let json_class = format!("--json --property partitioner.class={class}");
+    let console_class = format!("--property parse.key=true --property partitioner.class={class}");
     for (version, partitions, options, input, expected) in [
         (V0_10_0, 7, "--property parse.key=true", TEXT, MURMUR2),
         (V2_3, 7, "--property parse.key=true", TEXT, MURMUR2),
         (V2_3, 7, &config, JSON, MURMUR2),
+        (V2_3, 7, &json_class, JSON, MURMUR2),
+        (V0_8_2, 7, &json_class, JSON, MURMUR2),
+        (V0_8_2, 7, &console_class, TEXT, MURMUR2),
         (V0_9_0, 7, "--property parse.key=true", TEXT, HASH_CODE),
         (V0_8_2, 7, "--key-separator \t", TEXT, HASH_CODE),
         (V0_8_2, 7, "--json", JSON, HASH_CODE),
@@ -51,6 +56,23 @@ fn keys_for_several_partitions_need_a_partitioner() {
         assert!(stderr.contains("pass --partitioner murmur2"), "{stderr}");
     }
     assert_eq!(partitions_of_messages(&cluster), [""; 0]);
+}
+
+// Kafka's tool of 0.8 applies the class, and later ones ignore it.
+#[test]
+fn a_custom_class_in_property_fails_unless_kafka_ignores_it() {
+    let line = "--property parse.key=true --property partitioner.class=com.example.P";
+    for (version, more, status, partitions) in [
+        (V0_8_2, "", 2, &[][..]),
+        (V0_8_2, " --partitioner hash-code", 0, &[HASH_CODE]),
+        (V2_3, "", 0, &[MURMUR2]),
+    ] {
+        let cluster = start_with(version, 7);
+        let (found, stderr) = send(&cluster, &format!("{line}{more}"), TEXT);
+        assert_eq!(found, status, "{version}{more}: {stderr}");
+        assert_eq!(stderr.contains("pass --partitioner"), status == 2);
+        assert_eq!(partitions_of_messages(&cluster), partitions);
+    }
 }
 
 #[test]

@@ -56,12 +56,14 @@ const IGNORED: &[&str] = &[
     "value.serializer",
 ];
 
-/// Keys that `--property` does not set, because Kafka's tool passes that option only to its reader of lines.
+const PARTITIONER_CLASS: &str = "partitioner.class";
+
+/// Keys that `--property` does not set, because from 0.9 on Kafka's tool passes that option only to its reader of lines.
 const PRODUCER_ONLY: &[&str] = &[
     "compression.codec",
     "compression.type",
     "message.send.max.retries",
-    "partitioner.class",
+    PARTITIONER_CLASS,
     "partitioner.ignore.keys",
     "retries",
     "transactional.id",
@@ -75,6 +77,8 @@ pub(super) struct ProduceSettings {
     pub(super) codec: Option<Codec>,
     /// `None` unless an option or a property selects one.
     pub(super) partitioner: Option<Partitioner>,
+    /// The `partitioner.class` of `--property`. Whether it applies depends on the brokers.
+    pub(super) property_class: Option<String>,
     /// Maximum number of retries of a batch. `None` unless an option or a property sets one.
     pub(super) retries: Option<usize>,
 }
@@ -100,10 +104,15 @@ impl ProduceSettings {
             .message_send_max_retries
             .or(retries.transpose()?);
         let builder = with_addresses(builder, arguments)?;
+        let properties = arguments.console.client_properties();
+        let property_class = properties
+            .filter(|(key, _)| key == PARTITIONER_CLASS)
+            .last();
         Ok(Self {
             config: build_or_restart(builder, file)?,
             codec,
             partitioner,
+            property_class: property_class.map(|(_, class)| class.trim().to_owned()),
             retries,
         })
     }
@@ -124,7 +133,7 @@ fn properties(
         .console
         .client_properties()
         .partition(|(key, _)| PRODUCER_ONLY.contains(&key.as_str()));
-    for (key, _) in ignored {
+    for (key, _) in ignored.iter().filter(|(key, _)| key != PARTITIONER_CLASS) {
         log::warn!("property {key} is ignored in --property; use --producer-property");
     }
     for (key, value) in others
@@ -183,28 +192,34 @@ fn partitioner(
     builder: &mut ConsumerConfigBuilder,
     arguments: &ProduceArguments,
 ) -> Result<Option<Partitioner>, ExitError> {
-    let keys = ["partitioner.class", "partitioner.ignore.keys"];
+    let keys = [PARTITIONER_CLASS, "partitioner.ignore.keys"];
     if arguments.partitioner.is_some() || arguments.has_fixed_partitions() {
         remove(builder, &keys);
         return Ok(arguments.partitioner.map(KeyHash::partitioner));
     }
     let [class, ignores_keys] = keys.map(|key| take(builder, [key]));
     let class = class?.map(|(_, class)| class);
-    let refused = |setting: &str| {
-        let text = format!("{setting} is not supported; pass --partitioner or --partition");
-        Err(ExitError::Usage(printable(&text)))
-    };
     if ignores_keys?.is_some_and(|(_, it)| it.eq_ignore_ascii_case("true")) {
-        return refused("partitioner.ignore.keys=true");
+        return Err(unsupported("partitioner.ignore.keys=true"));
     }
-    match class.as_deref() {
+    partitioner_of_class(class.as_deref())
+}
+
+/// Returns the partitioner for a value of `partitioner.class`. Fails for a class that we cannot imitate.
+pub(super) fn partitioner_of_class(class: Option<&str>) -> Result<Option<Partitioner>, ExitError> {
+    match class {
         None | Some("") => Ok(None),
         Some("kafka.producer.DefaultPartitioner") => Ok(Some(Partitioner::HashCode)),
         Some(class) if class_name(class) == Some("DefaultPartitioner") => {
             Ok(Some(Partitioner::Murmur2))
         }
-        Some(class) => refused(&format!("partitioner.class={class}")),
+        Some(class) => Err(unsupported(&format!("{PARTITIONER_CLASS}={class}"))),
     }
+}
+
+fn unsupported(setting: &str) -> ExitError {
+    let text = format!("{setting} is not supported; pass --partitioner or --partition");
+    ExitError::Usage(printable(&text))
 }
 
 fn with_addresses(

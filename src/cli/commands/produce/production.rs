@@ -17,7 +17,7 @@ use crate::cli::commands::produce::line_batch::LineBatch;
 use crate::cli::commands::produce::line_format::LineFormat;
 use crate::cli::commands::produce::line_sender::{CLIENT_ID, LineSender, with_options};
 use crate::cli::commands::produce::lines::LineReader;
-use crate::cli::commands::produce::produce_settings::ProduceSettings;
+use crate::cli::commands::produce::produce_settings::{ProduceSettings, partitioner_of_class};
 use crate::cli::commands::produce::standard_input::{has_unread_bytes, read_ahead};
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
@@ -54,10 +54,7 @@ pub(crate) fn produce(arguments: &ProduceArguments, ending: &Ending) -> Result<(
     let format = arguments.console.format(key_separator, arguments.json)?;
     let leaders = find_leaders(&settings.config, &arguments.topic, ending)?;
     check_partition(arguments, &leaders.partitions())?;
-    let partitioner = match settings.partitioner {
-        Some(chosen) => chosen,
-        None => default_partitioner(arguments, &format, &leaders, ending)?,
-    };
+    let partitioner = choose_partitioner(arguments, &settings, &format, &leaders, ending)?;
     if io::stdin().is_terminal() {
         print_status("kzc: type one message per line; Ctrl-D ends the input");
     }
@@ -213,16 +210,23 @@ fn check_partition(arguments: &ProduceArguments, partitions: &[i32]) -> Result<(
     }
 }
 
-/// Returns the partitioner of a run that names none.
+/// Returns the partitioner that the run names, or else the default for its brokers.
 ///
 /// With another hash than the topic's other producers, a key loses its order, and a tombstone deletes nothing. Current
 /// producers differ in their hash, so we fail if only a guess is left.
-fn default_partitioner(
+fn choose_partitioner(
     arguments: &ProduceArguments,
+    settings: &ProduceSettings,
     format: &LineFormat,
     leaders: &TopicLeaders,
     ending: &Ending,
 ) -> Result<Partitioner, ExitError> {
+    let mut class = settings.property_class.as_deref();
+    if let Some(chosen) = settings.partitioner
+        && (class.is_none() || arguments.partitioner.is_some())
+    {
+        return Ok(chosen);
+    }
     let (has_keys, has_parse_key) = match format {
         LineFormat::Text(text) => (text.key_separator.is_some(), text.has_parse_key),
         LineFormat::Json => (true, false),
@@ -231,7 +235,17 @@ fn default_partitioner(
         // No message needs the hash.
         return Ok(Partitioner::Murmur2);
     }
-    if retry_refused(ending, || leaders.request_message_format())? == MessageFormat::V0 {
+    let is_format_0 =
+        retry_refused(ending, || leaders.request_message_format())? == MessageFormat::V0;
+    if class.is_some() && has_parse_key && !is_format_0 {
+        // As in Kafka: only the tool of 0.8 passes `--property` to its producer, so a later command line keeps its keys.
+        log::warn!("property partitioner.class is ignored in --property; use --producer-property");
+        class = None;
+    }
+    if let Some(chosen) = partitioner_of_class(class)?.or(settings.partitioner) {
+        return Ok(chosen);
+    }
+    if is_format_0 {
         return Ok(Partitioner::HashCode);
     }
     if has_parse_key || leaders.partitions() == [0] {
