@@ -346,7 +346,9 @@ impl GroupPartition {
     }
 
     /// Returns whether [`offset`](Self::offset) is outdated, and not only a znode that the members ignore.
-    pub(super) fn uses_outdated_offset(&self) -> bool {
+    /// Only for `kzc`, which is a separate crate.
+    #[doc(hidden)]
+    pub fn uses_outdated_offset(&self) -> bool {
         let is_used = |znode| self.offset() == Some(znode);
         self.is_outdated && self.zookeeper_offset.is_none_or(is_used)
     }

@@ -38,9 +38,7 @@ pub(crate) enum WarningKind {
     DeletedTopic,
     /// A topic of an archive starts again, and repeats its messages.
     RestartedTopic,
-    /// An archive starts at an offset that may belong to an earlier topic.
-    OutdatedOffset,
-    /// An archive starts at a time before the log, or at the offset in a storage that its group does not use.
+    /// An archive starts at a time before the log.
     LateStart,
     /// A window ends at its start, so the run reads nothing.
     EmptyWindow,
@@ -70,7 +68,6 @@ impl WarningKind {
             Self::MissingOutputCount
             | Self::DeletedTopic
             | Self::RestartedTopic
-            | Self::OutdatedOffset
             | Self::LateStart
             | Self::EmptyWindow => true,
         };

@@ -117,7 +117,7 @@ fn a_start_time_applies_only_to_the_first_run() {
 }
 
 #[test]
-fn warns_of_a_groups_offset_of_a_deleted_topic() {
+fn refuses_a_groups_offset_of_a_deleted_topic() {
     for (version, is_recreated) in [(V0_8_2, true), (V4_4, true), (V4_4, false)] {
         let archive = Archive::new(version, 1, 2);
         let config = archive.cluster.consumer_config("nightly").stop_at_end(true);
@@ -128,13 +128,16 @@ fn warns_of_a_groups_offset_of_a_deleted_topic() {
             archive.add(0, 0..2);
         }
         archive.add(0, 2..3);
-        let (status, _, stderr) = archive.run(&["--from-group", "nightly", "--quiet"]);
-        assert_eq!(
-            (status, stderr.contains("older than its topic")),
-            (0, is_recreated),
-            "{stderr}"
-        );
-        assert_eq!(archive.offsets(0), [2]);
+        let from_group = ["--from-group", "nightly"];
+        if is_recreated {
+            let (status, _, stderr) = archive.run(&from_group);
+            assert_eq!(status, 1, "{stderr}");
+            assert!(stderr.contains("older than its topic"), "{stderr}");
+            assert_eq!(archive.succeed(&[]), 3);
+        } else {
+            assert_eq!(archive.succeed(&from_group), 1);
+            assert_eq!(archive.offsets(0), [2]);
+        }
         let admin = GroupAdmin::connect(&config.build().unwrap()).unwrap();
         let shift = admin.plan_reset("nightly", &[], &ResetTarget::Shift(1), false);
         for notes in [
