@@ -32,6 +32,27 @@ fn a_job_succeeds_after_the_marker_of_a_limit_has_expired() {
     }
 }
 
+// `kzc` requests 1,000 messages at a time.
+#[test]
+fn a_limit_of_one_full_batch_passes_its_marker() {
+    let builder = quick_cluster().version(BrokerVersion::V4_4);
+    let cluster = builder.topic(TOPIC, 1, 1).offsets_topic(1, 1);
+    let cluster = cluster.start().unwrap();
+    let mut transaction = cluster.begin("a full batch and a marker");
+    for _ in 0..500 {
+        cluster.send(&mut transaction, (TOPIC, 0), 0);
+    }
+    cluster.commit(transaction);
+    let kzc = Operator::of_brokers(&cluster.servers());
+    let (lines, _) = kzc.run(
+        "consume --topic orders --group g --max-messages 1000",
+        "",
+        0,
+    );
+    assert_eq!(lines.lines().count(), 1000);
+    assert_eq!(kzc.offsets("g"), ["1001"]);
+}
+
 #[test]
 fn a_bad_message_after_the_limit_is_left_to_the_next_run() {
     let cluster = cluster_with_orders(1, 5);

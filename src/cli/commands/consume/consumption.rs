@@ -238,11 +238,13 @@ impl<'a> Consumption<'a> {
     }
 
     fn limits(&self) -> BatchLimits {
-        // Request one message more than the limit allows, so that the stream passes the transaction markers after our
-        // last one. A commit before a marker would fail the next job once that marker has expired.
-        let messages = self
-            .batch_size
-            .min(self.message_limit.at_most(self.batch_size) + 1);
+        let mut messages = self.batch_size;
+        let remaining = self.message_limit.at_most(self.batch_size + 1);
+        if remaining <= self.batch_size {
+            // Request one message more than the limit allows, so that the stream passes the transaction markers after
+            // our last one. A commit before a marker would fail the next job once that marker has expired.
+            messages = remaining + 1;
+        }
         batch_limits(messages, self.idle.poll_interval())
     }
 
