@@ -285,15 +285,22 @@ fn a_run_that_commits_overwrites_no_line() {
 #[test]
 fn an_early_warning_overwrites_no_line() {
     let cluster = cluster_with_orders(1, 1);
-    let (_folder, path) = ranges_file("committed\n");
-    let file = fs::File::options().write(true).open(&path).unwrap();
-    let more = [&JOB[..], &["--property", "no.such.key=1"]].concat();
-    let mut command = Command::new(KZC);
-    command.args(words(&cluster, "consume", &more));
-    command.stdout(file.try_clone().unwrap()).stderr(file);
-    assert_eq!(Running(KilledOnDrop(command.spawn().unwrap())).end(), 0);
-    let text = fs::read_to_string(&path).unwrap();
-    assert!(text.starts_with("committed\nwarning: "), "{text}");
+    let (_properties_folder, properties) = ranges_file("group.id=filed\n");
+    for group in [["--group", "g"], ["--consumer.config", &properties]] {
+        let (_folder, path) = ranges_file("committed\n");
+        let file = fs::File::options().write(true).open(&path).unwrap();
+        let more = [
+            &group[..],
+            &["--exit-at-end", "--property", "no.such.key=1"],
+        ]
+        .concat();
+        let mut command = Command::new(KZC);
+        command.args(words(&cluster, "consume", &more));
+        command.stdout(file.try_clone().unwrap()).stderr(file);
+        assert_eq!(Running(KilledOnDrop(command.spawn().unwrap())).end(), 0);
+        let text = fs::read_to_string(&path).unwrap();
+        assert!(text.starts_with("committed\nwarning: "), "{text}");
+    }
 }
 
 /// Starts a command with a redirection of the shell.
