@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::error::Error;
 use std::iter;
 
-use kafka_zk_consumer::{ArgumentFault, ErrorCode, StreamError};
+use kafka_zk_consumer::protocol::ErrorCode;
+use kafka_zk_consumer::{ArgumentFault, StreamError};
 
 use crate::cli::commit_record::OFFSETS_TOPIC;
 use crate::cli::printable::printable;

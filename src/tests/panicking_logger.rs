@@ -9,11 +9,11 @@ use parking_lot::Mutex;
 
 use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::{Api, BrokerVersion, EmbeddedCluster};
+use crate::monitoring::{ConnectorState, Event};
 use crate::support::{LIMIT, wait_until};
 use crate::tests::own_process;
 use crate::{
-    BatchLimits, ConnectorState, ConsumerConnector, Event, ListenerResult, RebalanceListener,
-    StreamError, TopicPartition,
+    BatchLimits, ConsumerConnector, ListenerResult, RebalanceListener, StreamError, TopicPartition,
 };
 
 /// The vital threads of both kinds of group.

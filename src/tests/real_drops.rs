@@ -58,8 +58,9 @@ fn async_streams_get_the_same_hints() {
 
     use async_io::block_on;
 
+    use crate::monitoring::ConnectorState;
     use crate::support::wait_for;
-    use crate::{AsyncMessageStream, ConnectorState, Message};
+    use crate::{AsyncMessageStream, Message};
 
     type Worker = fn(&mut AsyncMessageStream);
     // Only the first stream has a partition.

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::configuration::ConsumedOn;
 use crate::embedded::EmbeddedCluster;
+use crate::monitoring::ConnectorState;
 use crate::support::{LIMIT, wait_until};
-use crate::{
-    ConnectorState, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, MessageStream,
-};
+use crate::{ConsumerConfigBuilder, ConsumerConnector, Error, MessageStream};
 
 #[test]
 fn a_thread_that_drops_its_stream_outlives_the_shutdown() {

@@ -6,9 +6,10 @@ use std::time::Duration;
 use std::{io, mem, process, thread};
 
 use clap::ValueEnum;
+use kafka_zk_consumer::configuration::ConsumedOn;
 use kafka_zk_consumer::{
-    AsyncMessageStream, ConsumedOn, ConsumerConfig, ConsumerConnector, Message, MessageStream,
-    StreamError, TopicFilter,
+    AsyncMessageStream, ConsumerConfig, ConsumerConnector, Message, MessageStream, StreamError,
+    TopicFilter,
 };
 use rustix::time::{ClockId, clock_gettime};
 

@@ -3,15 +3,15 @@
 use std::fs;
 use std::time::Duration;
 
-use kafka_zk_consumer::SecurityProtocol::{SaslPlaintext, SaslSsl, Ssl};
+use kafka_zk_consumer::configuration::SecurityProtocol::{SaslPlaintext, SaslSsl, Ssl};
+use kafka_zk_consumer::configuration::{OffsetsStorage, SecurityProtocol};
 use kafka_zk_consumer::embedded::BrokerVersion::{
     V0_8_2, V0_9_0, V0_10_2, V0_11_0, V1_1, V2_3, V4_4,
 };
 use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use kafka_zk_consumer::protocol::ErrorCode;
 use kafka_zk_consumer::protocol::ProduceRequest;
-use kafka_zk_consumer::{
-    ConsumerConfigBuilder, ConsumerConnector, Error, ErrorCode, OffsetsStorage, SecurityProtocol,
-};
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, Error};
 
 use crate::kit::secure_cluster::*;
 use crate::kit::*;

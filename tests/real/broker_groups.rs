@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::thread;
 
-use kafka_zk_consumer::Event;
+use kafka_zk_consumer::monitoring::Event;
 
 use crate::brokers::{archives, old_logs};
 use crate::kit::*;

@@ -3,11 +3,13 @@
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use kafka_zk_consumer::configuration::AutoOffsetReset;
+use kafka_zk_consumer::monitoring::Event;
 use kafka_zk_consumer::net::{SyncProducer, SyncProducerOptions};
 use kafka_zk_consumer::protocol::{
     Codec, MessageFormat, MessageSetBuilder, ProducePartition, ProduceRequest, RequiredAcks,
 };
-use kafka_zk_consumer::{AutoOffsetReset, ConsumerConfig, Event, TopicFilter, TopicPartition};
+use kafka_zk_consumer::{ConsumerConfig, TopicFilter, TopicPartition};
 
 use crate::kit::*;
 use crate::support::*;

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::{ConsumerConnector, Event};
+use kafka_zk_consumer::ConsumerConnector;
+use kafka_zk_consumer::monitoring::Event;
 
 use crate::kit::*;
 use crate::support::*;

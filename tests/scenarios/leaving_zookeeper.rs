@@ -2,7 +2,8 @@
 
 use std::thread;
 
-use kafka_zk_consumer::{Event, GroupCoordination};
+use kafka_zk_consumer::configuration::GroupCoordination;
+use kafka_zk_consumer::monitoring::Event;
 
 use crate::kit::*;
 use crate::scenarios::broker_groups::is_rejected_commit;

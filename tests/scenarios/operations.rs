@@ -3,7 +3,8 @@
 use std::thread;
 use std::time::Duration;
 
-use kafka_zk_consumer::{Error, GroupAdmin};
+use kafka_zk_consumer::Error;
+use kafka_zk_consumer::admin::GroupAdmin;
 
 use crate::kit::*;
 use crate::support::*;

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use kafka_zk_consumer::{AutoOffsetReset, ConsumedOn, Error, Event, MessageStream, TopicPartition};
+use kafka_zk_consumer::configuration::{AutoOffsetReset, ConsumedOn};
+use kafka_zk_consumer::monitoring::Event;
+use kafka_zk_consumer::{Error, MessageStream, TopicPartition};
 
 use crate::kit::*;
 use crate::support::*;

@@ -1,10 +1,11 @@
 //! Sends messages with a `TopicProducer`, and reads them again.
 
+use kafka_zk_consumer::configuration::ConsumedOn;
 use kafka_zk_consumer::net::{
     OutgoingMessage, Partitioner, SyncProducer, SyncProducerOptions, TopicProducer,
 };
 use kafka_zk_consumer::protocol::{Codec, MessageFormat};
-use kafka_zk_consumer::{ConsumedOn, ConsumerConfigBuilder, Error, Message};
+use kafka_zk_consumer::{ConsumerConfigBuilder, Error, Message};
 
 use crate::kit::*;
 use crate::support::*;

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::{ConnectorState, ConsumerConnector, Error, Event, TopicPartition};
+use kafka_zk_consumer::monitoring::{ConnectorState, Event};
+use kafka_zk_consumer::{ConsumerConnector, Error, TopicPartition};
 
 use super::resuming::cluster;
 use crate::kit::*;

@@ -2,7 +2,9 @@
 
 use std::time::Instant;
 
-use kafka_zk_consumer::{AutoOffsetReset, ConnectorState, Event, TopicFilter, TopicPartition};
+use kafka_zk_consumer::configuration::AutoOffsetReset;
+use kafka_zk_consumer::monitoring::{ConnectorState, Event};
+use kafka_zk_consumer::{TopicFilter, TopicPartition};
 
 use crate::kit::*;
 use crate::support::*;

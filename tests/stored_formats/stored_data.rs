@@ -4,10 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use kafka_zk_consumer::configuration::OffsetsStorage;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::OffsetFetchRequest;
-use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, OffsetsStorage, TopicPartition};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, TopicPartition};
 use tempfile::TempDir;
 
 pub(crate) const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");

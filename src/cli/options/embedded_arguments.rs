@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 #[cfg(feature = "security")]
-use kafka_zk_consumer::SecurityProtocol;
+use kafka_zk_consumer::configuration::SecurityProtocol;
 use kafka_zk_consumer::embedded::BrokerVersion;
 
 use crate::cli::options::value_parsers::within;

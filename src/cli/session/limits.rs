@@ -142,8 +142,9 @@ mod tests {
     #[test]
     #[cfg(feature = "embedded")]
     fn two_large_messages_fill_a_batch() {
+        use kafka_zk_consumer::configuration::AutoOffsetReset;
         use kafka_zk_consumer::embedded::EmbeddedCluster;
-        use kafka_zk_consumer::{AutoOffsetReset, ConsumerConfig, ConsumerConnector};
+        use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector};
         let cluster = EmbeddedCluster::builder().topic("t", 1, 1).start().unwrap();
         for _ in 0..3 {
             cluster.produce("t", 0, ["x".repeat(800_000)]).unwrap();

@@ -6,9 +6,9 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::{
-    ConnectorState, ConsumerConnector, Event, GroupCoordination, PartitionStats,
-};
+use kafka_zk_consumer::ConsumerConnector;
+use kafka_zk_consumer::configuration::GroupCoordination;
+use kafka_zk_consumer::monitoring::{ConnectorState, Event, PartitionStats};
 
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;

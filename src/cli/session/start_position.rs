@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 
-use kafka_zk_consumer::{
-    ConnectorState, ConsumerConnector, Error, OffsetTime, Offsets, TopicPartition,
-};
+use kafka_zk_consumer::monitoring::ConnectorState;
+use kafka_zk_consumer::protocol::OffsetTime;
+use kafka_zk_consumer::{ConsumerConnector, Error, Offsets, TopicPartition};
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::options::consume_arguments::ConsumeArguments;

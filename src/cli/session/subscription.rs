@@ -1,7 +1,8 @@
 //! Creates the streams for the topics, partitions or ranges that the command line selects.
 
+use kafka_zk_consumer::configuration::Topics;
 use kafka_zk_consumer::{
-    ConsumerConfig, ConsumerConnector, MessageStream, TopicFilter, TopicPartition, Topics,
+    ConsumerConfig, ConsumerConnector, MessageStream, TopicFilter, TopicPartition,
 };
 
 use crate::cli::exit_error::ExitError;

@@ -7,7 +7,8 @@
 
 use std::collections::BTreeSet;
 
-use kafka_zk_consumer::{ConnectorState, ConsumerConnector, Event, PartitionStats, TopicPartition};
+use kafka_zk_consumer::monitoring::{ConnectorState, Event, PartitionStats};
+use kafka_zk_consumer::{ConsumerConnector, TopicPartition};
 
 /// Returns whether the brokers deny a named topic, or all topics of a filter. The connector must not be shut down yet.
 pub(crate) fn is_denied(connector: &ConsumerConnector, has_filter: bool) -> bool {

@@ -3,9 +3,9 @@
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::{
-    AutoOffsetReset, ConnectorState, ConsumerConnector, PartitionStats, StatsSnapshot,
-};
+use kafka_zk_consumer::ConsumerConnector;
+use kafka_zk_consumer::configuration::AutoOffsetReset;
+use kafka_zk_consumer::monitoring::{ConnectorState, PartitionStats, StatsSnapshot};
 
 use crate::cli::settings::Settings;
 use crate::cli::terminal::status_line::print_status;

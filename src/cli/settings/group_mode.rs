@@ -2,7 +2,8 @@
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 
-use kafka_zk_consumer::{ConsumerConfigBuilder, OffsetsStorage, PartitionAssignmentStrategy};
+use kafka_zk_consumer::ConsumerConfigBuilder;
+use kafka_zk_consumer::configuration::{OffsetsStorage, PartitionAssignmentStrategy};
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;

@@ -28,7 +28,7 @@ use crate::net::broker::cluster_identity::ClusterIdentity;
 /// `SyncProducer` uses Produce up to 7, and converts messages to the format of the broker.
 ///
 /// # Newer brokers
-/// - From 0.11 on, the broker converts no messages, and the consumer [notices a truncation](crate::Event::LogTruncated)
+/// - From 0.11 on, the broker converts no messages, and the consumer [notices a truncation](crate::monitoring::Event::LogTruncated)
 ///   (KIP-320).
 /// - From 1.1 on, a fetch request contains only changes (KIP-227).
 /// - From 2.4 on, requests contain the leader epoch, so a former leader rejects them. If a leader refers to a follower

@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use crate::config::{GroupCoordination, OffsetsStorage};
 use crate::embedded::{BrokerVersion, ConnectionFault, EmbeddedCluster};
+use crate::monitoring::Event;
 use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::kit::{GROUP, TOPIC, connect, events_so_far, orders, take};
 use crate::tests::search::search;
 use crate::tests::simulator::{SimulatedCluster, simulate_seed, sleep};
-use crate::{ConsumerConfigBuilder, ConsumerConnector, Event, MessageStream};
+use crate::{ConsumerConfigBuilder, ConsumerConnector, MessageStream};
 
 /// The messages after each election, and so the most that the next one loses.
 const WRITTEN: i64 = 4;

@@ -10,12 +10,14 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::configuration::ConsumedOn;
+use crate::monitoring::IncompleteReason;
 use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::kit::*;
 use crate::tests::search::search;
 use crate::tests::simulator::{simulate_seed, sleep_until};
-use crate::{BatchLimits, ConsumedOn, IncompleteReason, Message, StreamError};
+use crate::{BatchLimits, Message, StreamError};
 
 const PARTITIONS: i32 = 2;
 

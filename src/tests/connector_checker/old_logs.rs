@@ -4,8 +4,12 @@ use std::fmt;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use crate::admin::{GroupAdmin, ResetTarget, TopicSelection};
 use crate::cluster::OFFSETS_TOPIC;
+use crate::configuration::IsolationLevel;
 use crate::embedded::{BrokerVersion, EmbeddedCluster};
+use crate::monitoring::{Event, IncompleteReason};
+use crate::protocol::OffsetTime;
 use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::kit::old_logs::{
@@ -15,8 +19,7 @@ use crate::tests::kit::{GROUP, TOPIC, connect, events_so_far, orders};
 use crate::tests::search::search;
 use crate::tests::simulator::{SimulatedCluster, simulate_seed};
 use crate::{
-    ConsumerConfigBuilder, ConsumerConnector, Error, Event, GroupAdmin, IncompleteReason,
-    IsolationLevel, MessageStream, OffsetTime, ResetTarget, StreamError, TopicScan, TopicSelection,
+    ConsumerConfigBuilder, ConsumerConnector, Error, MessageStream, StreamError, TopicScan,
 };
 
 #[test]

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::{Receiver, Sender, TryRecvError};
 
 use crate::embedded::{BrokerVersion, EmbeddedCluster};
+use crate::monitoring::IncompleteReason;
 use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::kit::old_logs::{PRESENT, system_time, timed_message};
@@ -17,7 +18,7 @@ use crate::tests::search::search;
 use crate::tests::simulator::{
     SimulatedCluster, network, now, simulate_seed, sleep, spawn, wait_for,
 };
-use crate::{ConsumerConfigBuilder, Error, IncompleteReason, StreamError, TopicScan};
+use crate::{ConsumerConfigBuilder, Error, StreamError, TopicScan};
 
 /// Also the brokers.
 const PARTITIONS: [i32; 3] = [0, 1, 2];

@@ -6,12 +6,13 @@
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use crate::configuration::ConsumedOn;
+use crate::monitoring::IncompleteReason;
 use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::kit::*;
 use crate::tests::search::search;
 use crate::tests::simulator::simulate_seed;
-use crate::{ConsumedOn, IncompleteReason};
 
 /// Leaves time for both joins and some messages, but not for a whole partition.
 const TIME_LIMIT: Duration = seconds(15);

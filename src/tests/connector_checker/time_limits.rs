@@ -6,14 +6,15 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use crate::ConsumerConnector;
 use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::{AccessRight, BrokerVersion, EmbeddedCluster};
+use crate::monitoring::IncompleteReason;
 use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::kit::{GROUP, TOPIC, connect, timed};
 use crate::tests::search::search;
 use crate::tests::simulator::{SimulatedCluster, simulate_seed, sleep};
-use crate::{ConsumerConnector, IncompleteReason};
 
 /// The time after its limit in which a run finishes its message and leaves.
 const SHUTDOWN_TIME: Duration = Duration::from_secs(3);

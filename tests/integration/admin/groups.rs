@@ -1,8 +1,10 @@
 //! Describing, resetting and deleting groups.
 
+use kafka_zk_consumer::admin::{GroupAdmin, ResetTarget};
 use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use kafka_zk_consumer::protocol::ErrorCode;
 use kafka_zk_consumer::protocol::NewMessage;
-use kafka_zk_consumer::{ConsumerConfig, Error, ErrorCode, GroupAdmin, ResetTarget};
+use kafka_zk_consumer::{ConsumerConfig, Error};
 
 use crate::kit::*;
 use crate::scenarios::operations;

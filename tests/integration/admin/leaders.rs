@@ -1,7 +1,8 @@
 //! `ClusterLeaders` and its producers.
 
+use kafka_zk_consumer::Error;
+use kafka_zk_consumer::admin::ClusterLeaders;
 use kafka_zk_consumer::net::SyncProducerOptions;
-use kafka_zk_consumer::{ClusterLeaders, Error};
 
 use crate::kit::*;
 

@@ -1,6 +1,6 @@
 //! The Prometheus text of a running member.
 
-use kafka_zk_consumer::prometheus_text;
+use kafka_zk_consumer::monitoring::prometheus_text;
 
 use crate::kit::*;
 use crate::support::*;

@@ -1,7 +1,7 @@
 //! How `kzc groups` shows and checks the members of other clients.
 
-use kafka_zk_consumer::ErrorCode;
 use kafka_zk_consumer::embedded::ResponseFault;
+use kafka_zk_consumer::protocol::ErrorCode;
 
 use crate::kit::*;
 use crate::support::*;

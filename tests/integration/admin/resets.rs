@@ -1,7 +1,7 @@
 //! What a reset stores in ZooKeeper and in Kafka, also after a failure.
 
-use kafka_zk_consumer::ErrorCode;
 use kafka_zk_consumer::embedded::{AccessRight, ResponseFault};
+use kafka_zk_consumer::protocol::ErrorCode;
 
 use crate::kit::*;
 use crate::support::*;

@@ -1,7 +1,7 @@
 //! Brokers that deny access to a topic.
 
-use kafka_zk_consumer::Event;
 use kafka_zk_consumer::embedded::{AccessRight, Api, BrokerVersion};
+use kafka_zk_consumer::monitoring::Event;
 
 use super::{fault, kafka_4};
 use crate::kit::*;

@@ -1,6 +1,6 @@
 //! Group ids that ZooKeeper could not store.
 
-use kafka_zk_consumer::GroupAdmin;
+use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::embedded::Api;
 
 use super::{kafka_4, requests_of};

@@ -4,8 +4,10 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
+use kafka_zk_consumer::StreamError;
+use kafka_zk_consumer::admin::GroupAdmin;
 use kafka_zk_consumer::embedded::Api;
-use kafka_zk_consumer::{Event, GroupAdmin, StreamError};
+use kafka_zk_consumer::monitoring::Event;
 
 use super::{kafka_4, requests_of, wait_for_requests};
 use crate::kit::*;

@@ -1,7 +1,8 @@
 //! Brokers that advertise an address that the client cannot reach.
 
+use kafka_zk_consumer::configuration::BrokerAddressMap;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
-use kafka_zk_consumer::{BrokerAddressMap, Event};
+use kafka_zk_consumer::monitoring::Event;
 
 use crate::kit::*;
 use crate::support::*;

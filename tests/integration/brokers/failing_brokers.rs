@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kafka_zk_consumer::embedded::{Api, ConnectionFault, CreateMode, ResponseFault};
+use kafka_zk_consumer::monitoring::Event;
+use kafka_zk_consumer::protocol::ErrorCode;
 use kafka_zk_consumer::protocol::{MessageSetBuilder, RequiredAcks};
-use kafka_zk_consumer::{ErrorCode, Event};
 
 use crate::kit::*;
 use crate::support::*;

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::net::{
     SimpleConsumer, SimpleConsumerOptions, SyncProducer, SyncProducerOptions,
 };
+use kafka_zk_consumer::protocol::ErrorCode;
 use kafka_zk_consumer::protocol::{
     MessageSetBuilder, OffsetTime, ProducePartition, ProduceRequest, RequiredAcks,
 };
-use kafka_zk_consumer::{ErrorCode, TopicPartition};
 
 #[test]
 fn isolated_broker_keeps_its_old_view() {

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use kafka_zk_consumer::ConsumerConnector;
+use kafka_zk_consumer::admin::{GroupAdmin, ResetTarget};
+use kafka_zk_consumer::configuration::{AutoOffsetReset, OffsetsStorage};
 use kafka_zk_consumer::embedded::{Api, BrokerVersion, ResponseFault};
+use kafka_zk_consumer::monitoring::{ConnectorState, Event};
 use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
+use kafka_zk_consumer::protocol::ErrorCode;
 use kafka_zk_consumer::protocol::{
     NewMessage, OffsetCommitPartition, OffsetCommitRequest, OffsetFetchRequest,
-};
-use kafka_zk_consumer::{
-    AutoOffsetReset, ConnectorState, ConsumerConnector, ErrorCode, Event, GroupAdmin,
-    OffsetsStorage, ResetTarget,
 };
 
 use crate::kit::two_brokers::*;

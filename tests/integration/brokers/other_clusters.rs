@@ -4,12 +4,14 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use kafka_zk_consumer::ConsumerConfigBuilder;
+use kafka_zk_consumer::admin::GroupAdmin;
+use kafka_zk_consumer::configuration::{AutoOffsetReset, OffsetsStorage};
 use kafka_zk_consumer::embedded::{
     Api, BrokerVersion, ClusterBuilder, EmbeddedCluster, EmbeddedZooKeeperOptions,
 };
 use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::{OffsetCommitPartition, OffsetCommitRequest, OffsetFetchRequest};
-use kafka_zk_consumer::{AutoOffsetReset, ConsumerConfigBuilder, GroupAdmin, OffsetsStorage};
 
 use crate::kit::*;
 use crate::support::*;

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use kafka_zk_consumer::ConsumerConnector;
 use kafka_zk_consumer::embedded::{
     Api, BrokerVersion, ConnectionFault, EmbeddedCluster, ResponseFault,
 };
-use kafka_zk_consumer::{ConsumerConnector, ErrorCode, Event};
+use kafka_zk_consumer::monitoring::Event;
+use kafka_zk_consumer::protocol::ErrorCode;
 
 use crate::kit::*;
 use crate::support::*;

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kafka_zk_consumer::configuration::{PartitionAssignmentStrategy, RoundRobinVersion};
 use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::{
-    ConnectorState, ConsumerConfigBuilder, ConsumerConnector, Error, PartitionAssignmentStrategy,
-    RoundRobinVersion,
-};
+use kafka_zk_consumer::monitoring::ConnectorState;
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, Error};
 
 use crate::kit::*;
 use crate::support::*;

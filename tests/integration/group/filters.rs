@@ -5,7 +5,8 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::{ConsumerConnector, Error, Event, Events, TopicFilter};
+use kafka_zk_consumer::monitoring::{Event, Events};
+use kafka_zk_consumer::{ConsumerConnector, Error, TopicFilter};
 
 use crate::kit::*;
 use crate::support::*;

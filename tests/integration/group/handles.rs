@@ -1,9 +1,9 @@
 //! Lifetime of a member: clones, streams, drops and panics.
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::monitoring::{ConnectorState, Event, IncompleteReason};
 use kafka_zk_consumer::{
-    ConnectorState, ConsumerConnector, Event, IncompleteReason, ListenerResult, MessageStream,
-    RebalanceListener, TopicPartition,
+    ConsumerConnector, ListenerResult, MessageStream, RebalanceListener, TopicPartition,
 };
 
 use crate::kit::*;

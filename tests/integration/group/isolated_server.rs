@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
-use kafka_zk_consumer::{ConnectorState, Event};
+use kafka_zk_consumer::monitoring::{ConnectorState, Event};
 
 use crate::kit::*;
 use crate::support::*;

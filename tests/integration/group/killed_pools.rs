@@ -7,8 +7,9 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 use std::{env, thread};
 
+use kafka_zk_consumer::Message;
+use kafka_zk_consumer::configuration::ConsumedOn;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::{ConsumedOn, Message};
 
 use crate::kit::{KilledOnDrop, connect, quick_cluster, stored, zookeeper_config};
 use crate::support::Random;

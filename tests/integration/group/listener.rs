@@ -4,9 +4,10 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::monitoring::{ConnectorState, Event, Events};
 use kafka_zk_consumer::{
-    ConnectorState, ConsumerConfigBuilder, ConsumerConnector, Error, Event, Events, ListenerResult,
-    MessageStream, RebalanceListener, TopicPartition,
+    ConsumerConfigBuilder, ConsumerConnector, Error, ListenerResult, MessageStream,
+    RebalanceListener, TopicPartition,
 };
 
 use crate::kit::*;

@@ -1,7 +1,8 @@
 //! Pauses during rebalances.
 
+use kafka_zk_consumer::ConsumerConnector;
 use kafka_zk_consumer::embedded::{BrokerVersion, CreateMode};
-use kafka_zk_consumer::{ConnectorState, ConsumerConnector};
+use kafka_zk_consumer::monitoring::ConnectorState;
 
 use crate::kit::*;
 use crate::support::*;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use kafka_zk_consumer::configuration::{AutoOffsetReset, OffsetsStorage};
 use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::{
-    AutoOffsetReset, ConsumerConfigBuilder, ConsumerConnector, Event, OffsetsStorage, TopicFilter,
-};
+use kafka_zk_consumer::monitoring::Event;
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, TopicFilter};
 
 use crate::kit::*;
 use crate::support::*;

@@ -2,8 +2,9 @@
 
 use std::sync::mpsc;
 
+use kafka_zk_consumer::ConsumerConnector;
 use kafka_zk_consumer::embedded::CreateMode;
-use kafka_zk_consumer::{ConsumerConnector, Event};
+use kafka_zk_consumer::monitoring::Event;
 
 use crate::kit::*;
 use crate::support::*;

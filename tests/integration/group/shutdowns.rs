@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use kafka_zk_consumer::embedded::{BrokerVersion, CreateMode, EmbeddedCluster};
-use kafka_zk_consumer::{ConnectorState, ConsumerConfigBuilder, ConsumerConnector, Error, Event};
+use kafka_zk_consumer::monitoring::{ConnectorState, Event};
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, Error};
 
 use crate::kit::*;
 use crate::support::*;

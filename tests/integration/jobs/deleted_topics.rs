@@ -1,9 +1,11 @@
 //! The ends of a job belong to the topics that existed at its start.
 
-use kafka_zk_consumer::IncompleteReason::TopicDeleted;
 use kafka_zk_consumer::TopicFilter;
+use kafka_zk_consumer::configuration::ConsumedOn;
 use kafka_zk_consumer::embedded::{Api, ResponseFault};
-use kafka_zk_consumer::{ConsumedOn, ErrorCode, Event};
+use kafka_zk_consumer::monitoring::Event;
+use kafka_zk_consumer::monitoring::IncompleteReason::TopicDeleted;
+use kafka_zk_consumer::protocol::ErrorCode;
 
 use super::*;
 

@@ -1,8 +1,10 @@
 //! A stream ends without an error only when the group has committed everything.
 
-use kafka_zk_consumer::IncompleteReason::ShutDown;
+use kafka_zk_consumer::configuration::AutoOffsetReset;
 use kafka_zk_consumer::embedded::{Api, ResponseFault};
-use kafka_zk_consumer::{AutoOffsetReset, ErrorCode, Event};
+use kafka_zk_consumer::monitoring::Event;
+use kafka_zk_consumer::monitoring::IncompleteReason::ShutDown;
+use kafka_zk_consumer::protocol::ErrorCode;
 
 use super::*;
 
@@ -164,7 +166,7 @@ fn statistics_show_the_start_the_end_and_the_rest() {
         (it.start, it.end, it.remaining()),
         (Some(2), Some(10), Some(5))
     );
-    let text = kafka_zk_consumer::prometheus_text(&[(&[("group", "g")], &stats)]);
+    let text = kafka_zk_consumer::monitoring::prometheus_text(&[(&[("group", "g")], &stats)]);
     assert!(
         text.contains("kzc_job_remaining_offsets{group=\"g\"} 5\n"),
         "{text}"

@@ -1,7 +1,7 @@
 //! A job reports messages that it cannot read any more.
 
-use kafka_zk_consumer::AutoOffsetReset;
-use kafka_zk_consumer::IncompleteReason::MissingMessages;
+use kafka_zk_consumer::configuration::AutoOffsetReset;
+use kafka_zk_consumer::monitoring::IncompleteReason::MissingMessages;
 
 use super::*;
 

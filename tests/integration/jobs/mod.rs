@@ -13,9 +13,8 @@ mod times;
 use std::time::Duration;
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
-use kafka_zk_consumer::{
-    ConsumerConfigBuilder, ConsumerConnector, IncompleteReason, MessageStream,
-};
+use kafka_zk_consumer::monitoring::IncompleteReason;
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, MessageStream};
 
 use crate::kit::job_cluster::*;
 use crate::kit::*;

@@ -1,6 +1,6 @@
 //! A worker does not join if the group has committed everything, unless its offsets can expire.
 
-use kafka_zk_consumer::{AutoOffsetReset, OffsetsStorage};
+use kafka_zk_consumer::configuration::{AutoOffsetReset, OffsetsStorage};
 
 use super::*;
 

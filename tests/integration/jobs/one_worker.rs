@@ -1,9 +1,9 @@
 //! A job with one worker.
 
+use kafka_zk_consumer::configuration::AutoOffsetReset;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::{
-    AutoOffsetReset, ConsumerConfigBuilder, ConsumerConnector, Error, StreamError, TopicFilter,
-    TopicPartition,
+    ConsumerConfigBuilder, ConsumerConnector, Error, StreamError, TopicFilter, TopicPartition,
 };
 
 use super::read_all;

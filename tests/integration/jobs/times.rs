@@ -2,9 +2,12 @@
 
 use std::thread;
 
+use kafka_zk_consumer::Error;
+use kafka_zk_consumer::admin::{GroupAdmin, ResetTarget, TopicSelection};
 use kafka_zk_consumer::embedded::{Api, TransactionId};
+use kafka_zk_consumer::monitoring::Event;
+use kafka_zk_consumer::protocol::OffsetTime;
 use kafka_zk_consumer::protocol::{MessageFormat, NewMessage};
-use kafka_zk_consumer::{Error, Event, GroupAdmin, OffsetTime, ResetTarget, TopicSelection};
 
 use super::*;
 

@@ -1,6 +1,6 @@
 //! `kzc consume` with Kafka's formatter for `__consumer_offsets`.
 
-use kafka_zk_consumer::OffsetsStorage;
+use kafka_zk_consumer::configuration::OffsetsStorage;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
 use super::kzc;

@@ -40,7 +40,7 @@ fn a_quiet_compacted_log_is_not_searched() {
     let large = "x".repeat(600_000);
     (0..8).for_each(|_| cluster.append(&orders(0), timed_message(&large, PRESENT)));
     let connector = connect(cluster.consumer_config(GROUP));
-    let time = kafka_zk_consumer::OffsetTime::Timestamp(PRESENT + 1);
+    let time = kafka_zk_consumer::protocol::OffsetTime::Timestamp(PRESENT + 1);
     let found = connector.offsets_for_times([(orders(0), time)]).unwrap();
     let requests = cluster.take_requests();
     let fetches = requests.iter().filter(|it| it.0 == Api::Fetch).count();

@@ -4,8 +4,8 @@ use std::io::Write;
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::ErrorCode;
 use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use kafka_zk_consumer::protocol::ErrorCode;
 use rustix::process::Signal;
 
 use super::running::{Running, cluster, consume, produce, run};

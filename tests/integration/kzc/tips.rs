@@ -1,6 +1,6 @@
 //! The advice for command lines that were written for other tools.
 
-use kafka_zk_consumer::Event;
+use kafka_zk_consumer::monitoring::Event;
 
 use super::kzc;
 use super::running::cluster;

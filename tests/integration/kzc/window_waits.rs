@@ -3,10 +3,10 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
-use kafka_zk_consumer::ErrorCode;
 use kafka_zk_consumer::embedded::{
     Api, BrokerVersion, ConnectionFault, EmbeddedCluster, ResponseFault,
 };
+use kafka_zk_consumer::protocol::ErrorCode;
 use rustix::process::Signal;
 
 use super::kzc;

@@ -7,11 +7,10 @@ use std::thread;
 use std::time::Duration;
 
 use futures_lite::future::block_on;
+use kafka_zk_consumer::configuration::OffsetsStorage;
 use kafka_zk_consumer::net::{BrokerAddress, SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::{FetchRequest, OffsetCommitPartition, OffsetCommitRequest};
-use kafka_zk_consumer::{
-    ConsumerConfig, ConsumerConnector, OffsetsStorage, RebalanceListener, TopicPartition,
-};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, RebalanceListener, TopicPartition};
 use parking_lot::Mutex;
 use zookeeper_client::{Acls, Client, CreateMode};
 

@@ -3,8 +3,10 @@
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread;
 
+use kafka_zk_consumer::Error;
+use kafka_zk_consumer::configuration::OffsetsStorage;
 use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
-use kafka_zk_consumer::{Error, ErrorCode, OffsetsStorage};
+use kafka_zk_consumer::protocol::ErrorCode;
 
 use crate::kit::kafka_offsets::*;
 use crate::kit::*;

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use kafka_zk_consumer::Error;
+use kafka_zk_consumer::configuration::AutoOffsetReset;
 use kafka_zk_consumer::embedded::CreateMode;
-use kafka_zk_consumer::{AutoOffsetReset, Error, Event};
+use kafka_zk_consumer::monitoring::Event;
 
 use crate::kit::*;
 use crate::support::*;

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use kafka_zk_consumer::configuration::OffsetsStorage;
 use kafka_zk_consumer::embedded::{Api, EmbeddedCluster, ResponseFault};
 use kafka_zk_consumer::net::{ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
+use kafka_zk_consumer::protocol::ErrorCode;
 use kafka_zk_consumer::protocol::{
     FetchedOffset, OffsetCommitPartition, OffsetCommitRequest, OffsetFetchRequest,
 };
-use kafka_zk_consumer::{ConsumerConfigBuilder, Error, ErrorCode, OffsetsStorage, embedded};
+use kafka_zk_consumer::{ConsumerConfigBuilder, Error, embedded};
 
 use crate::kit::*;
 use crate::support::*;

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kafka_zk_consumer::ErrorCode;
 use kafka_zk_consumer::embedded::{
     Api, BrokerVersion, ConnectionFault, EmbeddedCluster, ResponseFault,
 };
+use kafka_zk_consumer::protocol::ErrorCode;
 
 use crate::random_group::topic::Topic;
 use crate::random_group::world::World;

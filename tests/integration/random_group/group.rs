@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kafka_zk_consumer::{ConsumedOn, ConsumerConfigBuilder};
+use kafka_zk_consumer::ConsumerConfigBuilder;
+use kafka_zk_consumer::configuration::ConsumedOn;
 use parking_lot::Mutex;
 
 use crate::kit::*;

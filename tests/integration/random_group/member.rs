@@ -6,9 +6,11 @@ use std::sync::mpsc::Sender;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use kafka_zk_consumer::configuration::ConsumedOn;
+use kafka_zk_consumer::monitoring::Event;
 use kafka_zk_consumer::{
-    BatchLimits, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, Event, Message,
-    MessageStream, TopicPartition,
+    BatchLimits, ConsumerConfigBuilder, ConsumerConnector, Error, Message, MessageStream,
+    TopicPartition,
 };
 use parking_lot::Mutex;
 

@@ -6,9 +6,10 @@ use std::time::Duration;
 use std::{env, thread};
 
 use futures_lite::future::{block_on, poll_once, yield_now};
+use kafka_zk_consumer::configuration::ConsumedOn;
+use kafka_zk_consumer::monitoring::{Event, IncompleteReason, prometheus_text};
 use kafka_zk_consumer::{
-    AsyncMessageStream, BatchLimits, ConsumedOn, ConsumerConfigBuilder, Event, IncompleteReason,
-    Message, StreamError, prometheus_text,
+    AsyncMessageStream, BatchLimits, ConsumerConfigBuilder, Message, StreamError,
 };
 
 use crate::kit::*;

@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use futures_lite::StreamExt;
 use futures_lite::future::{block_on, poll_once};
+use kafka_zk_consumer::configuration::ConsumedOn;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::monitoring::{ConnectorState, IncompleteReason};
 use kafka_zk_consumer::{
-    AsyncMessageStream, BatchLimits, ConnectorState, ConsumedOn, ConsumerConfigBuilder,
-    ConsumerConnector, Error, IncompleteReason, Message, StreamError,
+    AsyncMessageStream, BatchLimits, ConsumerConfigBuilder, ConsumerConnector, Error, Message,
+    StreamError,
 };
 
 use crate::kit::*;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kafka_zk_consumer::{ConnectorState, Error, Event};
+use kafka_zk_consumer::Error;
+use kafka_zk_consumer::monitoring::{ConnectorState, Event};
 
 use crate::kit::*;
 use crate::support::*;

@@ -2,8 +2,10 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use kafka_zk_consumer::configuration::AutoOffsetReset;
+use kafka_zk_consumer::monitoring::Event;
 use kafka_zk_consumer::protocol::OffsetTime;
-use kafka_zk_consumer::{AutoOffsetReset, Error, Event, StreamError};
+use kafka_zk_consumer::{Error, StreamError};
 
 use crate::kit::*;
 

@@ -1,6 +1,6 @@
 //! A leader that loses ZooKeeper, but still responds to clients.
 
-use kafka_zk_consumer::Event;
+use kafka_zk_consumer::monitoring::Event;
 
 use crate::kit::*;
 use crate::support::*;

@@ -4,7 +4,8 @@ use std::collections::HashSet;
 use std::fs;
 use std::path::Path;
 
-use kafka_zk_consumer::{OnBadMessage, StreamError};
+use kafka_zk_consumer::StreamError;
+use kafka_zk_consumer::configuration::OnBadMessage;
 
 use crate::kit::*;
 use crate::support::*;

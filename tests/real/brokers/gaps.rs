@@ -3,9 +3,11 @@
 use std::fs;
 use std::path::Path;
 
+use kafka_zk_consumer::ConsumerConfigBuilder;
+use kafka_zk_consumer::configuration::IsolationLevel;
+use kafka_zk_consumer::monitoring::Event;
 use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::OffsetTime;
-use kafka_zk_consumer::{ConsumerConfigBuilder, Event, IsolationLevel};
 
 use crate::kit::*;
 use crate::support::*;

@@ -2,9 +2,10 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use kafka_zk_consumer::MessageStream;
+use kafka_zk_consumer::configuration::IsolationLevel;
 use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::{OffsetTime, Timestamp, TimestampType};
-use kafka_zk_consumer::{IsolationLevel, MessageStream};
 
 use crate::kit::*;
 use crate::support::*;

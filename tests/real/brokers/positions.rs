@@ -2,8 +2,9 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use kafka_zk_consumer::StreamError;
+use kafka_zk_consumer::configuration::AutoOffsetReset;
 use kafka_zk_consumer::protocol::OffsetTime;
-use kafka_zk_consumer::{AutoOffsetReset, StreamError};
 
 use crate::kit::*;
 use crate::support::*;

@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kafka_zk_consumer::TopicFilter;
+use kafka_zk_consumer::configuration::RoundRobinVersion;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::{RoundRobinVersion, TopicFilter};
 
 use super::members::*;
 use super::mixed_round_robin::{round_robin_owners, store_offsets};

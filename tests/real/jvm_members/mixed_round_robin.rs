@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kafka_zk_consumer::RoundRobinVersion;
+use kafka_zk_consumer::configuration::RoundRobinVersion;
 use kafka_zk_consumer::net::java_hash;
 
 use super::members::*;

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 
 use jiff::Timestamp;
-use kafka_zk_consumer::prometheus_text;
+use kafka_zk_consumer::monitoring::prometheus_text;
 use tempfile::TempDir;
 
 use super::members::*;

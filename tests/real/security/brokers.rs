@@ -5,7 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use assert_cmd::Command;
-use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, OffsetsStorage};
+use kafka_zk_consumer::configuration::OffsetsStorage;
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector};
 
 use super::zookeeper::{assert_acls, assert_fails, secure_zookeeper};
 use crate::kit::*;

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, Error, Event, OauthToken};
+use kafka_zk_consumer::configuration::OauthToken;
+use kafka_zk_consumer::monitoring::Event;
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, Error};
 use tempfile::NamedTempFile;
 
 use crate::kit::*;

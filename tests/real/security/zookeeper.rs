@@ -3,7 +3,8 @@
 use std::fs;
 use std::time::Duration;
 
-use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, Error, Event};
+use kafka_zk_consumer::monitoring::Event;
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, Error};
 
 use crate::kit::*;
 use crate::support::*;

@@ -1,11 +1,11 @@
 //! Real brokers with an authorizer, and embedded brokers that deny as they do.
 
+use kafka_zk_consumer::configuration::OffsetsStorage;
 use kafka_zk_consumer::embedded::{AccessRight, BrokerVersion};
 use kafka_zk_consumer::net::{ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
+use kafka_zk_consumer::protocol::{ErrorCode, OffsetTime};
 use kafka_zk_consumer::protocol::{FetchRequest, ListOffsetsRequest, OffsetFetchRequest};
-use kafka_zk_consumer::{
-    ConsumerConfig, ConsumerConnector, Error, ErrorCode, OffsetTime, OffsetsStorage, TopicPartition,
-};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Error, TopicPartition};
 
 use crate::kit::*;
 use crate::support::*;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::Event;
+use kafka_zk_consumer::monitoring::Event;
 
 use crate::kit::*;
 use crate::support::*;

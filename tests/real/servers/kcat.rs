@@ -5,9 +5,10 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use kafka_zk_consumer::configuration::AutoOffsetReset;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::protocol::NewMessage;
-use kafka_zk_consumer::{AutoOffsetReset, ConsumerConfig, ConsumerConnector, Message};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, Message};
 
 /// Time limit in seconds for one run.
 const LIMIT: &str = "60";

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use crossbeam_channel::{RecvTimeoutError, Sender, unbounded};
 use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::monitoring::ConnectorState;
 use kafka_zk_consumer::protocol::{MessageSet, RequiredAcks};
-use kafka_zk_consumer::{
-    ConnectorState, ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, TopicPartition,
-};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, TopicPartition};
 
 use super::{Journal, Member, NumberedProducer, PAUSE, connect, streams};
 use crate::runtime::{JoinHandle, receive_within, spawn};

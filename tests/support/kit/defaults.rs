@@ -2,10 +2,10 @@
 
 pub(crate) use std::time::Duration;
 
+pub(crate) use kafka_zk_consumer::configuration::SecurityProtocol;
 pub(crate) use kafka_zk_consumer::embedded::{Api, BrokerVersion, ClusterBuilder, EmbeddedCluster};
-pub(crate) use kafka_zk_consumer::{
-    ConsumerConfigBuilder, ConsumerConnector, Event, MessageStream, SecurityProtocol,
-};
+pub(crate) use kafka_zk_consumer::monitoring::Event;
+pub(crate) use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, MessageStream};
 
 use super::{GROUP, Servers, TOPIC, connect, events_so_far, start_servers};
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kafka_zk_consumer::{ConsumerConnector, Event, Events};
+use kafka_zk_consumer::ConsumerConnector;
+use kafka_zk_consumer::monitoring::{Event, Events};
 
 use crate::runtime::now;
 use crate::support::LIMIT;

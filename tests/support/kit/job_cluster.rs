@@ -1,9 +1,8 @@
 //! Batch jobs in both kinds of groups.
 
 use kafka_zk_consumer::embedded::BrokerVersion;
-use kafka_zk_consumer::{
-    ConsumerConfigBuilder, ConsumerConnector, IncompleteReason, MessageStream, StreamError,
-};
+use kafka_zk_consumer::monitoring::IncompleteReason;
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, MessageStream, StreamError};
 
 use super::*;
 use crate::support::{LIMIT, wait_until};

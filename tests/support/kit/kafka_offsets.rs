@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use kafka_zk_consumer::configuration::OffsetsStorage;
 use kafka_zk_consumer::embedded::{BrokerVersion, ClusterBuilder, EmbeddedCluster};
-use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, OffsetsStorage};
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector};
 
 use super::*;
 

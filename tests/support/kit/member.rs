@@ -3,9 +3,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use kafka_zk_consumer::{
-    ConsumerConfigBuilder, ConsumerConnector, Event, MessageStream, TopicPartition,
-};
+use kafka_zk_consumer::monitoring::Event;
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, MessageStream, TopicPartition};
 
 use super::{Delivery, Journal, TOPIC, parse_numbered, streams, value};
 use crate::runtime::{JoinHandle, now, spawn};

@@ -1,9 +1,9 @@
 //! An embedded cluster with one coordinator, and the requests that it receives.
 
-use kafka_zk_consumer::ErrorCode;
 use kafka_zk_consumer::embedded::{
     Api, BrokerVersion, ClusterBuilder, EmbeddedCluster, ResponseFault,
 };
+use kafka_zk_consumer::protocol::ErrorCode;
 
 use super::quick_cluster;
 use crate::support::{LIMIT, wait_until};

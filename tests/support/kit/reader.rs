@@ -5,9 +5,11 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use kafka_zk_consumer::configuration::ConsumedOn;
+use kafka_zk_consumer::monitoring::Event;
 use kafka_zk_consumer::{
-    BatchLimits, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Event, Message,
-    MessageStream, StreamError, TopicFilter, TopicPartition,
+    BatchLimits, ConsumerConfigBuilder, ConsumerConnector, Message, MessageStream, StreamError,
+    TopicFilter, TopicPartition,
 };
 
 use super::{Numbers, TOPIC, connect, events_so_far, numbers, value, values};

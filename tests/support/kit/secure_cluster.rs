@@ -1,8 +1,9 @@
 //! Embedded clusters with TLS or logins, and their clients.
 
+use kafka_zk_consumer::ConsumerConfigBuilder;
+use kafka_zk_consumer::configuration::SecurityProtocol;
 use kafka_zk_consumer::embedded::{BrokerVersion, ClusterBuilder, EmbeddedCluster};
 use kafka_zk_consumer::net::{SyncProducer, SyncProducerOptions};
-use kafka_zk_consumer::{ConsumerConfigBuilder, SecurityProtocol};
 
 use super::*;
 use crate::support::Cluster;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use kafka_zk_consumer::configuration::OffsetsStorage;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
-use kafka_zk_consumer::{ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, OffsetsStorage};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector};
 
 use crate::support::{LIMIT, init_logger};
 

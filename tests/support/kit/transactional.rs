@@ -3,10 +3,11 @@
 use std::thread;
 use std::time::Duration;
 
+use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::configuration::OffsetsStorage;
 use kafka_zk_consumer::embedded::{EmbeddedCluster, TransactionId};
 use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::{NewMessage, OffsetCommitPartition, OffsetCommitRequest};
-use kafka_zk_consumer::{OffsetsStorage, TopicPartition};
 
 use super::Coordinators;
 use crate::support::{KRaftNode, LIMIT, RecordBatch, Transaction, wait_until};

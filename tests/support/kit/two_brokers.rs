@@ -1,7 +1,8 @@
 //! Two brokers and one partition, whose log is replaced or whose leader is cut off.
 
+use kafka_zk_consumer::ConsumerConfigBuilder;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
-use kafka_zk_consumer::{ConsumerConfigBuilder, Event};
+use kafka_zk_consumer::monitoring::Event;
 
 use super::*;
 

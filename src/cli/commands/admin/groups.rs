@@ -6,9 +6,10 @@ use std::io::{self, IsTerminal};
 use kafka_zk_consumer::admin::{
     GroupAdmin, GroupDescription, GroupMember, GroupPartition, GroupType, TopicSelection,
 };
+use kafka_zk_consumer::configuration::{GroupCoordination, OffsetsStorage};
 use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
-use kafka_zk_consumer::{ConsumerConfig, Error, GroupCoordination, OffsetsStorage, TopicPartition};
+use kafka_zk_consumer::{ConsumerConfig, Error, TopicPartition};
 
 use crate::cli::commands::admin::arguments::{Format, GroupArguments, GroupsCommand};
 use crate::cli::commands::admin::changes::{print_changes, print_note, print_notes, result};

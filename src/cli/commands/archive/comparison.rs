@@ -4,7 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use kafka_zk_consumer::{IncompleteReason, Message, StreamError, TopicPartition};
+use kafka_zk_consumer::monitoring::IncompleteReason;
+use kafka_zk_consumer::{Message, StreamError, TopicPartition};
 
 use crate::cli::commands::archive::setback::Setback;
 use crate::cli::commands::archive::source::{Source, TopicSetback};

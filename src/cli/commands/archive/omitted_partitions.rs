@@ -7,7 +7,9 @@
 use std::path::Path;
 use std::time::Instant;
 
-use kafka_zk_consumer::{Error, GroupCoordination, TopicDescription, TopicPartition};
+use kafka_zk_consumer::configuration::GroupCoordination;
+use kafka_zk_consumer::monitoring::TopicDescription;
+use kafka_zk_consumer::{Error, TopicPartition};
 
 use crate::cli::commands::archive::backlog::Backlog;
 use crate::cli::commands::archive::folder::chains;

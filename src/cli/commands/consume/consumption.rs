@@ -6,10 +6,9 @@ use std::io::IsTerminal;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use kafka_zk_consumer::{
-    BatchLimits, ConsumerConnector, Event, IncompleteReason, Message, MessageStream, OnBadMessage,
-    StreamError,
-};
+use kafka_zk_consumer::configuration::OnBadMessage;
+use kafka_zk_consumer::monitoring::{Event, IncompleteReason};
+use kafka_zk_consumer::{BatchLimits, ConsumerConnector, Message, MessageStream, StreamError};
 use parking_lot::Mutex;
 
 use crate::cli::commands::consume::checkpoint::Checkpoint;

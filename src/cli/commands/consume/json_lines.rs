@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use clap::ValueEnum;
-use kafka_zk_consumer::{Headers, Timestamp};
+use kafka_zk_consumer::protocol::{Headers, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::cli::commands::consume::json_string::append_string;

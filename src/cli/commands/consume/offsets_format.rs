@@ -131,7 +131,7 @@ fn json_value(value: &CommitValue<'_>) -> JsonObject {
 mod tests {
     use std::sync::LazyLock;
 
-    use kafka_zk_consumer::Headers;
+    use kafka_zk_consumer::protocol::Headers;
     use proptest::prelude::*;
     use proptest::sample::Index;
     use proptest::test_runner::RngSeed;

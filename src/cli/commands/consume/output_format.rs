@@ -1,7 +1,7 @@
 //! Formats messages as lines.
 
 use clap::ValueEnum;
-use kafka_zk_consumer::{Headers, Timestamp};
+use kafka_zk_consumer::protocol::{Headers, Timestamp};
 
 use crate::cli::commands::consume::deserializer::Deserializer;
 use crate::cli::commands::consume::json_lines::{ValueForm, append_short_line};
@@ -172,8 +172,9 @@ fn append_timestamp(timestamp: Option<Timestamp>, line: &mut Vec<u8>) {
 
 #[cfg(test)]
 mod tests {
+    use kafka_zk_consumer::protocol;
+    use kafka_zk_consumer::protocol::TimestampType;
     use kafka_zk_consumer::protocol::{MessageSetBuilder, NewMessage};
-    use kafka_zk_consumer::{TimestampType, protocol};
 
     use super::*;
 

@@ -1,6 +1,7 @@
 //! The parts of a message that a line can contain.
 
-use kafka_zk_consumer::{Headers, Message, Timestamp, TimestampType};
+use kafka_zk_consumer::Message;
+use kafka_zk_consumer::protocol::{Headers, Timestamp, TimestampType};
 
 /// The printable parts of a message.
 #[derive(Clone, Debug)]

@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use kafka_zk_consumer::json_object::JsonObject;
-use kafka_zk_consumer::{IncompleteReason, StreamError, TopicPartition};
+use kafka_zk_consumer::monitoring::IncompleteReason;
+use kafka_zk_consumer::{StreamError, TopicPartition};
 
 use crate::cli::commands::consume::incomplete_report::partition;
 use crate::cli::files::summary_file::JsonSummary;

@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kafka_zk_consumer::{ConnectorState, ConsumerConnector, IncompleteReason};
+use kafka_zk_consumer::ConsumerConnector;
+use kafka_zk_consumer::monitoring::{ConnectorState, IncompleteReason};
 
 use crate::cli::commands::consume::incomplete_report::incomplete_lines;
 use crate::cli::exit_error::ExitError;

@@ -7,10 +7,12 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use console::style;
+use kafka_zk_consumer::configuration::AutoOffsetReset;
+use kafka_zk_consumer::monitoring::Event;
 use kafka_zk_consumer::net::BrokerAddress;
 use kafka_zk_consumer::{
-    AutoOffsetReset, BatchLimits, ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, Event,
-    MessageStream, StreamError,
+    BatchLimits, ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, MessageStream,
+    StreamError,
 };
 
 use crate::cli::commands::demo::ledger::Ledger;

@@ -3,10 +3,11 @@
 //! Polling the stored offsets would miss a wrong commit that the owner overwrites at once.
 
 use crossbeam_channel::Receiver;
+use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::configuration::OffsetsStorage;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::net::{SimpleConsumer, SimpleConsumerOptions};
 use kafka_zk_consumer::protocol::{FetchRequest, MessageAndOffset};
-use kafka_zk_consumer::{OffsetsStorage, TopicPartition};
 
 use crate::cli::commands::drill::drill_history::SeenCommit;
 use crate::cli::commands::drill::drill_message::TOPIC;

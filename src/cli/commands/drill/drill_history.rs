@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use kafka_zk_consumer::OffsetsStorage;
+use kafka_zk_consumer::configuration::OffsetsStorage;
 
 use crate::cli::commands::demo::Ledger;
 use crate::cli::commands::drill::drill_message::{DrillMessage, PARTITIONS, TOPIC};

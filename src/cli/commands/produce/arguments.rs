@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::builder::{EnumValueParser, NonEmptyStringValueParser, PossibleValue, TypedValueParser};
 use clap::parser::ValueSource;
 use clap::{Arg, Args, ValueEnum};
-use kafka_zk_consumer::BrokerAddressMap;
+use kafka_zk_consumer::configuration::BrokerAddressMap;
 use kafka_zk_consumer::net::{BrokerAddress, Partitioner};
 use kafka_zk_consumer::protocol::Codec;
 

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use kafka_zk_consumer::configuration::GroupCoordination;
 use kafka_zk_consumer::net::Partitioner;
 use kafka_zk_consumer::protocol::Codec;
-use kafka_zk_consumer::{ConsumerConfig, ConsumerConfigBuilder, GroupCoordination};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConfigBuilder};
 
 use crate::cli::commands::produce::arguments::{Compression, KeyHash, ProduceArguments};
 use crate::cli::exit_error::ExitError;

@@ -8,9 +8,10 @@ use kafka_zk_consumer::net::Partitioner;
 use kafka_zk_consumer::net::for_kzc::{
     BACKOFF, BatchFormat, GRANT_WRITE, MessageBatch, TopicLeaders,
 };
+use kafka_zk_consumer::protocol::ErrorCode;
 use kafka_zk_consumer::protocol::MessageFormat;
 use kafka_zk_consumer::quoting::shell_option;
-use kafka_zk_consumer::{ConsumerConfig, Error, ErrorCode};
+use kafka_zk_consumer::{ConsumerConfig, Error};
 
 use crate::cli::commands::produce::arguments::ProduceArguments;
 use crate::cli::commands::produce::line_batch::LineBatch;

@@ -3,12 +3,15 @@
 use std::sync::Arc;
 
 use super::harness::{admin_of, import, reset};
+use crate::Error;
+use crate::admin::{GroupAdmin, ResetTarget};
 use crate::config::GroupCoordination::{Kafka, ZooKeeper};
+use crate::configuration::OffsetsStorage;
 use crate::embedded::ResponseFault;
+use crate::protocol::ErrorCode;
 use crate::protocol::FullCommitRequest;
 use crate::tests::kit::*;
 use crate::tests::simulator::before_requests;
-use crate::{Error, ErrorCode, GroupAdmin, OffsetsStorage, ResetTarget};
 
 #[test]
 fn a_member_that_joins_after_the_plan_fails_the_reset() {

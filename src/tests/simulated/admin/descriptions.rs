@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::harness::{admin_of, import, reset};
+use crate::Error;
+use crate::admin::ResetTarget;
 use crate::config::GroupCoordination::{Kafka, ZooKeeper};
 use crate::embedded::{AccessRight, ResponseFault};
+use crate::protocol::ErrorCode;
 use crate::tests::kit::*;
 use crate::tests::simulator::before_requests;
-use crate::{Error, ErrorCode, ResetTarget};
 
 #[test]
 fn describing_all_groups_omits_only_a_deleted_one() {

@@ -1,9 +1,10 @@
 //! Denied, missing and unreachable groups, seen from outside.
 
+use crate::Error;
+use crate::admin::{GroupAdmin, GroupMonitor, ResetTarget};
 use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::AccessRight::{DescribeGroup, DescribeTopic};
 use crate::tests::kit::*;
-use crate::{Error, GroupAdmin, GroupMonitor, ResetTarget};
 
 #[test]
 fn an_unlisted_group_is_denied_or_missing() {

@@ -1,8 +1,9 @@
 //! An admin for either kind of group.
 
+use crate::Error;
+use crate::admin::{GroupAdmin, ResetTarget};
 use crate::config::GroupCoordination;
 use crate::tests::kit::*;
-use crate::{Error, GroupAdmin, ResetTarget};
 
 /// Connects an admin that knows ZooKeeper, and writes offsets to Kafka too.
 pub(super) fn admin_of(cluster: &EmbeddedCluster, coordination: GroupCoordination) -> GroupAdmin {

@@ -4,14 +4,15 @@ use std::cell::RefCell;
 use std::num::NonZeroU32;
 use std::rc::Rc;
 
+use crate::StreamError;
 use crate::cluster::OFFSETS_TOPIC;
 use crate::config::IsolationLevel;
+use crate::configuration::OffsetsStorage;
 use crate::embedded::AccessRight;
 use crate::monitoring::prometheus_text;
 use crate::protocol::NewMessage;
 use crate::support::observe_log;
 use crate::tests::kit::*;
-use crate::{OffsetsStorage, StreamError};
 
 /// The documented age of the lag.
 const FRESH: Duration = seconds(15);

@@ -1,11 +1,11 @@
 //! The lag and the resets of a group while the brokers omit some of its partitions.
 
 use super::harness::{admin_of, import};
+use crate::admin::{GroupAdmin, ResetTarget, TopicSelection};
 use crate::config::GroupCoordination::{self, Kafka, ZooKeeper};
 use crate::protocol::FullMetadata;
 use crate::tests::kit::*;
 use crate::tests::simulator::edit_responses;
-use crate::{GroupAdmin, ResetTarget, TopicSelection};
 
 /// The kind of the group, its partitions with an offset, and those of three that the brokers list.
 const ROWS: [(GroupCoordination, &[i32], &[i32]); 6] = [

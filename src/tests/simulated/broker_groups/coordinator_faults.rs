@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::Event;
 use crate::embedded::{Api, ConnectionFault};
+use crate::monitoring::Event;
 use crate::tests::kit::one_coordinator::*;
 use crate::tests::kit::*;
 use crate::tests::simulator::{FOREVER, NetworkFault, Route, network};

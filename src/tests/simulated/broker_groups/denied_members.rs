@@ -108,7 +108,7 @@ fn a_job_without_commits_fails_if_its_topic_gets_hidden() {
         cluster.set_denied(DescribeTopic, TOPIC, true);
         sleep(seconds(30));
         let reasons = Vec::from_iter(stream.filter_map(|it| it.err()?.incomplete_reason()));
-        assert_eq!(reasons, [crate::IncompleteReason::Denied]);
+        assert_eq!(reasons, [crate::monitoring::IncompleteReason::Denied]);
     });
 }
 
@@ -138,7 +138,8 @@ fn hidden_offsets_stop_only_their_topic_in_zookeeper() {
         );
         cluster.produce("secret", 0, ["s"]).unwrap();
         cluster.set_denied(DescribeTopic, "secret", true);
-        let connector = connect(config(&cluster).offsets_storage(crate::OffsetsStorage::Kafka));
+        let connector =
+            connect(config(&cluster).offsets_storage(crate::configuration::OffsetsStorage::Kafka));
         let mut stream = connector.create_message_stream([TOPIC, "secret"]).unwrap();
         assert_eq!(take(&mut stream, 2), ["0", "1"]);
         assert!(!connector.stats().is_consuming);

@@ -1,9 +1,10 @@
 //! How long a first join waits for its coordinator.
 
 use crate::embedded::ResponseFault;
+use crate::protocol::ErrorCode;
 use crate::runtime::spawn;
 use crate::tests::kit::*;
-use crate::{Error, ErrorCode, ListenerResult, RebalanceListener};
+use crate::{Error, ListenerResult, RebalanceListener};
 
 const STOP_WAIT: Duration = seconds(60);
 

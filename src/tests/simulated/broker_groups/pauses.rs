@@ -1,7 +1,7 @@
 //! A pause ends when another member can have had the partition.
 
-use crate::ErrorCode;
 use crate::embedded::ResponseFault;
+use crate::protocol::ErrorCode;
 use crate::tests::kit::*;
 
 #[test]

@@ -1,10 +1,11 @@
 //! An open transaction holds an offset of the group.
 
+use crate::admin::{GroupAdmin, ResetTarget};
 use crate::embedded::Api;
 use crate::embedded::TransactionId;
+use crate::monitoring::Event;
 use crate::tests::kit::one_coordinator::*;
 use crate::tests::kit::*;
-use crate::{Event, GroupAdmin, ResetTarget};
 
 const SHORT: Duration = millis(1);
 

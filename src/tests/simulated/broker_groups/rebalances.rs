@@ -1,9 +1,10 @@
 //! Rebalances that wait for a member or a timer.
 
 use crate::embedded::Api;
+use crate::monitoring::Event;
 use crate::tests::kit::one_coordinator::*;
 use crate::tests::kit::*;
-use crate::{ConsumerConfig, Error, Event};
+use crate::{ConsumerConfig, Error};
 
 const SHORT: Duration = seconds(8);
 

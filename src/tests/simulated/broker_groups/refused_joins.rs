@@ -1,8 +1,10 @@
 //! Members that cannot join their group.
 
+use crate::Error;
+use crate::admin::GroupAdmin;
 use crate::embedded::ResponseFault;
+use crate::protocol::ErrorCode;
 use crate::tests::kit::*;
-use crate::{Error, ErrorCode, GroupAdmin};
 
 const STRATEGY: &str = "partition.assignment.strategy";
 

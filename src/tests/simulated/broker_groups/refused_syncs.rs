@@ -1,10 +1,11 @@
 //! A coordinator that accepts each JoinGroup, and refuses the SyncGroup as if another rebalance had begun.
 
-use crate::ErrorCode::{IllegalGeneration, NotCoordinator, RebalanceInProgress};
+use crate::Error;
 use crate::embedded::ResponseFault;
+use crate::protocol::ErrorCode;
+use crate::protocol::ErrorCode::{IllegalGeneration, NotCoordinator, RebalanceInProgress};
 use crate::runtime::spawn;
 use crate::tests::kit::*;
-use crate::{Error, ErrorCode};
 
 const SESSION: Duration = seconds(6);
 const STOP_WAIT: Duration = seconds(10);

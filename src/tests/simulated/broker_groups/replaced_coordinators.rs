@@ -2,11 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use crate::ConsumerConfigBuilder;
 use crate::embedded::{Api, ClusterBuilder, ConnectionFault, EmbeddedCluster, ResponseFault};
+use crate::monitoring::Event;
+use crate::protocol::ErrorCode;
 use crate::tests::kit::one_coordinator::*;
 use crate::tests::kit::*;
 use crate::tests::simulator::network;
-use crate::{ConsumerConfigBuilder, ErrorCode, Event};
 
 const SESSION: Duration = seconds(10);
 

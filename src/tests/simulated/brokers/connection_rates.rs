@@ -1,8 +1,9 @@
 //! Brokers that close all new connections of a member, as at `connection_creation_rate`.
 
+use crate::configuration::OffsetsStorage;
 use crate::embedded::ResponseFault;
+use crate::protocol::ErrorCode;
 use crate::tests::kit::*;
-use crate::{ErrorCode, OffsetsStorage};
 
 /// With and without ZooKeeper.
 const VERSIONS: [BrokerVersion; 2] = [BrokerVersion::V2_3, BrokerVersion::V4_4];

@@ -1,8 +1,9 @@
 //! Topics that are created again with fewer partitions, and brokers that do not know an added one.
 
+use crate::admin::{GroupAdmin, GroupMonitor, PartitionStatus};
+use crate::configuration::OffsetsStorage;
 use crate::tests::kit::old_logs::OldCluster;
 use crate::tests::kit::*;
-use crate::{GroupAdmin, GroupMonitor, OffsetsStorage, PartitionStatus};
 
 #[test]
 fn a_group_forgets_the_partitions_that_its_topic_has_lost() {

@@ -1,11 +1,13 @@
 //! Empty responses before the end of a log: gaps, tiered storage and high watermarks that lag.
 
 use crate::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
+use crate::monitoring::Event;
+use crate::protocol::ErrorCode;
 use crate::protocol::{ListOffsetsRequest, OffsetTime};
 use crate::sync::random;
 use crate::tests::kit::*;
 use crate::tests::simulator::{fail_requests, sleep};
-use crate::{ConsumerConfigBuilder, ConsumerConnector, ErrorCode, Event};
+use crate::{ConsumerConfigBuilder, ConsumerConnector};
 
 /// A remote read that no fetch waits for.
 const ENDLESS: Duration = seconds(3600);

@@ -2,12 +2,13 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::TopicFilter;
 use crate::cluster::TopicId;
+use crate::configuration::AutoOffsetReset;
 use crate::protocol::{ApiVersionsResponse, FullMetadata};
 use crate::tests::kit::two_brokers::*;
 use crate::tests::kit::*;
 use crate::tests::simulator::edit_responses;
-use crate::{AutoOffsetReset, TopicFilter};
 
 #[test]
 fn a_partition_that_was_not_fetched_notices_a_new_topic() {

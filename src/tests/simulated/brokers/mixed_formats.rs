@@ -1,6 +1,6 @@
 //! Logs in which record batches follow an older format, which has no leader epochs.
 
-use crate::Event;
+use crate::monitoring::Event;
 use crate::tests::kit::two_brokers::*;
 use crate::tests::kit::*;
 

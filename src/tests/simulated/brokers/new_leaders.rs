@@ -1,9 +1,10 @@
 //! Lookups of offsets at a leader that has just been elected.
 
+use crate::Error;
 use crate::embedded::ResponseFault;
+use crate::protocol::ErrorCode;
 use crate::protocol::OffsetTime;
 use crate::tests::kit::*;
-use crate::{Error, ErrorCode};
 
 /// Starts a broker with seven messages that refuses the next lookups.
 fn refusing(lookups: usize) -> SimulatedCluster {

@@ -1,12 +1,13 @@
 //! Jobs, lookups and resets that begin while the brokers omit partitions. Broker 0 lists the partitions 0 and 3.
 
 use super::starting_clusters::{PHASE, SKIPPING_LIST, count, outcome, starting, without_zookeeper};
+use crate::admin::{GroupAdmin, ResetPlan, ResetTarget, TopicSelection};
 use crate::protocol::FullMetadata;
 use crate::tests::kit::old_logs::system_time;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulator::{StartPhase, edit_responses};
-use crate::{Error, GroupAdmin, ResetPlan, ResetTarget, TopicFilter, TopicScan, TopicSelection};
+use crate::{Error, TopicFilter, TopicScan};
 
 /// `stop.wait.ms`.
 const WAIT: Duration = seconds(40);

@@ -2,8 +2,8 @@
 
 use std::num::NonZeroU32;
 
-use crate::Event;
 use crate::embedded::BrokerVersion;
+use crate::monitoring::Event;
 use crate::tests::kit::*;
 
 /// Starts a broker with a quota and one message of 1,000 bytes.

@@ -1,11 +1,12 @@
 //! Decisions that need a second broker, because the first one is cut off.
 
+use crate::ConsumerConnector;
 use crate::embedded::{BrokerVersion, ConnectionFault, EmbeddedCluster};
+use crate::monitoring::Event;
 use crate::protocol::OffsetTime;
 use crate::tests::kit::two_brokers::*;
 use crate::tests::kit::*;
 use crate::tests::simulator::sleep;
-use crate::{ConsumerConnector, Event};
 
 /// Returns the end of the log for a client that starts at broker 0.
 fn end(cluster: &EmbeddedCluster, timeout: Duration) -> Result<i64, crate::Error> {

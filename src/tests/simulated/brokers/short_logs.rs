@@ -1,6 +1,6 @@
 //! Brokers that return with a shorter log, with and without an election.
 
-use crate::AutoOffsetReset;
+use crate::configuration::AutoOffsetReset;
 use crate::error::StreamError;
 use crate::tests::kit::*;
 

@@ -1,12 +1,14 @@
 //! Clusters whose first broker lists no topic, or only some partitions, after a power cut.
 
+use crate::configuration::AutoOffsetReset;
 use crate::embedded::AccessRight;
+use crate::monitoring::IncompleteReason;
 use crate::protocol::FullMetadata;
 use crate::tests::kit::old_logs::system_time;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulator::{StartPhase, edit_responses};
-use crate::{AutoOffsetReset, Error, IncompleteReason, StreamError, TopicFilter, TopicScan};
+use crate::{Error, StreamError, TopicFilter, TopicScan};
 
 use BrokerVersion::{V2_3, V4_4};
 

@@ -1,9 +1,11 @@
 //! Coordinators whose version no registration shows.
 
+use crate::admin::{GroupAdmin, ResetTarget};
 use crate::cluster::OFFSETS_TOPIC;
+use crate::configuration::OffsetsStorage;
 use crate::embedded::BrokerVersion::{V0_9_0, V2_3, V4_4};
 use crate::tests::kit::*;
-use crate::{ConsumerConfig, Error, GroupAdmin, OffsetsStorage, ResetTarget};
+use crate::{ConsumerConfig, Error};
 
 #[test]
 fn no_commit_follows_an_address_to_another_cluster() {

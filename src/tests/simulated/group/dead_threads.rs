@@ -1,9 +1,10 @@
 //! The shutdown after the death of a thread. A real panic would fail a simulation; `tests::panicking_logger` has those.
 
+use crate::monitoring::ConnectorState;
 use crate::sync::random;
 use crate::tests::kit::*;
 use crate::tests::simulator::{interrupt_after, spawn};
-use crate::{ConnectorState, Error, StreamError};
+use crate::{Error, StreamError};
 
 #[test]
 fn a_death_at_any_step_ends_the_stream_and_loses_nothing() {

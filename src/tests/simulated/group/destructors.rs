@@ -1,7 +1,8 @@
 //! Listeners and commit hooks that call `shutdown` when they are dropped.
 
+use crate::RebalanceListener;
+use crate::monitoring::ConnectorState;
 use crate::tests::kit::*;
-use crate::{ConnectorState, RebalanceListener};
 
 /// The time that a destructor takes after its call.
 const DROP_TIME: Duration = seconds(5);

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use crate::configuration::ConsumedOn;
 use crate::embedded::EmbeddedCluster;
+use crate::monitoring::ConnectorState;
 use crate::tests::kit::*;
 use crate::{
-    ConnectorState, ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Error, ListenerResult,
-    Message, MessageStream, RebalanceListener, TopicPartition,
+    ConsumerConfigBuilder, ConsumerConnector, Error, ListenerResult, Message, MessageStream,
+    RebalanceListener, TopicPartition,
 };
 
 const MINUTE: Duration = seconds(60);

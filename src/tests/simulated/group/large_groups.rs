@@ -1,9 +1,10 @@
 //! The requests that members send to ZooKeeper, and the warnings while a group grows.
 
+use crate::TopicFilter;
+use crate::monitoring::ConnectorState;
 use crate::tests::kit::*;
 use crate::tests::simulator::{simulate_seed, spawn};
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
-use crate::{ConnectorState, TopicFilter};
 
 const OWNER: &str = "/consumers/g/owners/orders/1";
 const HINT: &str = "partition.assignment.strategy";

@@ -1,9 +1,10 @@
 //! A coordinator or ZooKeeper fails just before a shutdown.
 
+use crate::ConsumerConnector;
 use crate::embedded::{BrokerVersion, ConnectionFault};
+use crate::monitoring::Event;
 use crate::tests::kit::*;
 use crate::zk::SHUTDOWN_GRACE;
-use crate::{ConsumerConnector, Event};
 
 #[test]
 fn failed_last_commit_names_the_coordinator() {

@@ -2,12 +2,11 @@
 
 use crossbeam_channel::Sender;
 
+use crate::configuration::OffsetsStorage;
 use crate::runtime::JoinHandle;
 use crate::tests::kit::*;
 use crate::zk::SHUTDOWN_GRACE;
-use crate::{
-    ConsumerConnector, Error, ListenerResult, OffsetsStorage, RebalanceListener, TopicPartition,
-};
+use crate::{ConsumerConnector, Error, ListenerResult, RebalanceListener, TopicPartition};
 
 #[test]
 fn slow_listener_can_commit_during_a_shutdown() {
@@ -58,7 +57,7 @@ fn a_failed_on_revoke_is_reported_with_its_cause() {
         let connector = connect(steady_config(&cluster, "g"));
         connector.set_rebalance_listener(FullDisk).unwrap();
         drop(only_stream(&connector, "orders"));
-        let expected = crate::Event::ListenerFailed {
+        let expected = crate::monitoring::Event::ListenerFailed {
             call: "on_revoke",
             reason: String::from("cannot flush: the disk is full"),
         };

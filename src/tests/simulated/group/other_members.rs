@@ -1,6 +1,6 @@
 //! Members that delay or disturb their group.
 
-use crate::GroupAdmin;
+use crate::admin::GroupAdmin;
 use crate::tests::kit::*;
 
 #[test]

@@ -1,6 +1,6 @@
 //! Jobs that had nothing to do, and join their group later.
 
-use crate::ConnectorState;
+use crate::monitoring::ConnectorState;
 use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
 

@@ -2,9 +2,10 @@
 
 use std::thread;
 
+use crate::configuration::ConsumedOn;
+use crate::monitoring::ConnectorState;
 use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
-use crate::{ConnectorState, ConsumedOn};
 
 #[test]
 fn the_drop_of_the_last_stream_waits_for_the_commit() {

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use crate::embedded::CreateMode;
+use crate::monitoring::ConnectorState;
 use crate::tests::kit::*;
-use crate::{ConnectorState, Error, TopicFilter};
+use crate::{Error, TopicFilter};
 
 #[test]
 fn failed_start_returns_and_can_be_retried() {

@@ -1,13 +1,14 @@
 //! Scans that continue a checkpoint: what they deliver, when they have the next one, and what they refuse.
 
 use crate::config::OnBadMessage;
+use crate::configuration::IsolationLevel;
 use crate::embedded::AccessRight;
 use crate::protocol::OffsetForLeaderEpochResponse;
 use crate::tests::kit::old_logs::{PRESENT, system_time, timed_message};
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulator::{StartPhase, before_requests, edit_responses};
-use crate::{Checkpoint, Error, IsolationLevel, StreamError, TopicFilter, TopicScan};
+use crate::{Checkpoint, Error, StreamError, TopicFilter, TopicScan};
 use BrokerVersion::{V0_8_2, V2_3, V4_4};
 
 const NOTHING: [&str; 0] = [];

@@ -1,9 +1,10 @@
 //! A rebalance between the drop of an unacknowledged message and the limit of `stop_after`.
 
 use super::time_limits::{job, reach_limit, reasons};
-use crate::IncompleteReason::{Abandoned, ShutDown};
+use crate::configuration::ConsumedOn;
+use crate::monitoring::IncompleteReason::{Abandoned, ShutDown};
 use crate::tests::kit::*;
-use crate::{ConsumedOn, ListenerResult, Message, RebalanceListener};
+use crate::{ListenerResult, Message, RebalanceListener};
 
 #[test]
 fn a_leaving_worker_hides_no_dropped_message() {

@@ -1,9 +1,10 @@
 //! Jobs whose unread messages have expired before their start.
 
-use crate::IncompleteReason::MissingMessages;
+use crate::ConsumerConfigBuilder;
+use crate::configuration::AutoOffsetReset;
+use crate::monitoring::IncompleteReason::MissingMessages;
 use crate::tests::kit::job_cluster::*;
 use crate::tests::kit::*;
-use crate::{AutoOffsetReset, ConsumerConfigBuilder};
 
 const COMMITTED: &str = "has continued at offset 20, and has committed the rest";
 const UNCOMMITTED: &str = "the rest is not committed, so the next run fails too; to accept the loss, run once with fail.on.data.loss=false";

@@ -1,9 +1,10 @@
 //! A message that is stamped in the future fails the windows that it ends.
 
+use crate::TopicScan;
+use crate::monitoring::IncompleteReason;
 use crate::sync::unix_millis;
 use crate::tests::kit::old_logs::{system_time, timed_message};
 use crate::tests::kit::*;
-use crate::{IncompleteReason, TopicScan};
 
 const HOUR: i64 = 3_600_000;
 

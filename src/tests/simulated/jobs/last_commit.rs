@@ -1,6 +1,8 @@
 //! Jobs that are shut down before their end, and cannot commit.
 
-use crate::IncompleteReason::{self, CommitFailed, MissingMessages, ShutDown, TopicDeleted};
+use crate::monitoring::IncompleteReason::{
+    self, CommitFailed, MissingMessages, ShutDown, TopicDeleted,
+};
 use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
 use crate::{BatchLimits, ListenerResult, RebalanceListener};

@@ -1,6 +1,6 @@
 //! Jobs with `fail.on.data.loss` that look up several times before they seek to an expired start.
 
-use crate::IncompleteReason::MissingMessages;
+use crate::monitoring::IncompleteReason::MissingMessages;
 use crate::protocol::OffsetTime::{Earliest, Latest, Timestamp};
 use crate::protocol::{NewMessage, OffsetTime};
 use crate::tests::kit::job_cluster::incomplete;

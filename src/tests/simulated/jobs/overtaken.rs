@@ -2,12 +2,14 @@
 
 use std::ops::Range;
 
-use crate::IncompleteReason::{Kept, MissingMessages, ShutDown};
+use crate::configuration::ConsumedOn;
+use crate::monitoring::Event;
+use crate::monitoring::IncompleteReason::{Kept, MissingMessages, ShutDown};
 use crate::offsets::GroupSession;
 use crate::tests::kit::job_cluster::*;
 use crate::tests::kit::*;
 use crate::thread::Stopper;
-use crate::{ConsumedOn, ConsumerConfigBuilder, ConsumerConnector, Event, Message, MessageStream};
+use crate::{ConsumerConfigBuilder, ConsumerConnector, Message, MessageStream};
 
 #[test]
 fn the_ranges_of_a_single_worker_omit_exactly_two_gaps() {

@@ -1,13 +1,14 @@
 //! Jobs that reach `stop.wait.ms`, or must not reach it.
 
-use crate::IncompleteReason::{CommitFailed, OtherMember, Stalled};
-use crate::IsolationLevel::{ReadCommitted, ReadUncommitted};
+use crate::configuration::ConsumedOn;
+use crate::configuration::IsolationLevel::{ReadCommitted, ReadUncommitted};
 use crate::embedded::{BrokerVersion, EmbeddedCluster};
+use crate::monitoring::IncompleteReason::{CommitFailed, OtherMember, Stalled};
 use crate::protocol::NewMessage;
 use crate::tests::kit::job_cluster::*;
 use crate::tests::kit::one_coordinator::kafka_4;
 use crate::tests::kit::*;
-use crate::{ConsumedOn, ConsumerConnector, MessageStream};
+use crate::{ConsumerConnector, MessageStream};
 
 /// `stop.wait.ms` of a worker that must give up.
 const SHORT_WAIT: Duration = millis(700);

@@ -1,14 +1,16 @@
 //! Jobs and services that reach the limit of `stop_after`.
 
-use crate::IncompleteReason::{
+use crate::configuration::ConsumedOn;
+use crate::embedded::AccessRight::ReadTopic;
+use crate::monitoring::ConnectorState;
+use crate::monitoring::IncompleteReason::{
     self, Abandoned, CommitFailed, Denied, MissingMessages, ShutDown, Stalled,
 };
-use crate::embedded::AccessRight::ReadTopic;
 use crate::support::observe_log;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulator::spawn;
-use crate::{ConnectorState, ConsumedOn, Error, StreamError};
+use crate::{Error, StreamError};
 
 const LIMIT: Duration = seconds(5);
 

@@ -2,13 +2,15 @@
 
 use std::time::SystemTime;
 
+use crate::configuration::IsolationLevel;
 use crate::embedded::AccessRight;
+use crate::monitoring::IncompleteReason;
 use crate::protocol::MessageFormat;
 use crate::runtime::spawn;
 use crate::tests::kit::old_logs::{OldCluster, PRESENT, Past, RECENT, system_time, timed_message};
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
-use crate::{Error, IncompleteReason, IsolationLevel, TopicFilter, TopicScan};
+use crate::{Error, TopicFilter, TopicScan};
 
 use BrokerVersion::{V0_8_2, V0_10_0, V2_3, V4_4};
 

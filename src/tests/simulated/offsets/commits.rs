@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::{Api, ConnectionFault, EmbeddedCluster, ResponseFault};
+use crate::monitoring::Event;
+use crate::protocol::ErrorCode;
 use crate::tests::kit::kafka_offsets::*;
 use crate::tests::kit::*;
 use crate::zk::tests::in_memory::{Fault, Target, Trap};
-use crate::{ConsumerConnector, Error, ErrorCode, Event, MessageStream};
+use crate::{ConsumerConnector, Error, MessageStream};
 
 #[test]
 fn loading_coordinator_causes_no_reset() {

@@ -1,12 +1,13 @@
 //! Offsets that have outlasted their topic.
 
 use crate::admin::OffsetChange;
+use crate::admin::{GroupAdmin, ResetTarget};
 use crate::config::{AutoOffsetReset, GroupCoordination, OffsetsStorage};
 use crate::embedded::CreateMode;
+use crate::monitoring::IncompleteReason;
 use crate::tests::kit::job_cluster::incomplete;
 use crate::tests::kit::old_logs::OldCluster;
 use crate::tests::kit::*;
-use crate::{GroupAdmin, IncompleteReason, ResetTarget};
 
 #[test]
 fn one_old_offset_starts_all_partitions_at_their_beginning() {

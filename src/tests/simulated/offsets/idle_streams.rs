@@ -1,6 +1,6 @@
 //! Partitions without an offset that a commit of the application does not cover.
 
-use crate::AutoOffsetReset::Largest;
+use crate::configuration::AutoOffsetReset::Largest;
 use crate::tests::kit::*;
 
 #[test]

@@ -1,7 +1,7 @@
 //! Offsets stored in Kafka.
 
-use crate::ErrorCode;
 use crate::embedded::ResponseFault;
+use crate::protocol::ErrorCode;
 use crate::tests::kit::kafka_offsets::*;
 use crate::tests::kit::*;
 use crate::thread::Stopper;

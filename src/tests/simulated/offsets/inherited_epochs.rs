@@ -1,6 +1,6 @@
 //! Logs that change while a member with offsets in ZooKeeper rebalances.
 
-use crate::AutoOffsetReset::{self, Largest, Smallest};
+use crate::configuration::AutoOffsetReset::{self, Largest, Smallest};
 use crate::tests::kit::*;
 
 #[test]

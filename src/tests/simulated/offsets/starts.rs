@@ -1,13 +1,11 @@
 //! Partitions without a stored offset.
 
+use crate::configuration::{AutoOffsetReset, GroupCoordination, OffsetsStorage, Topics};
 use crate::embedded::{AccessRight, ResponseFault};
 use crate::error::ErrorCode;
 use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
-use crate::{
-    AutoOffsetReset, GroupCoordination, ListenerResult, OffsetsStorage, RebalanceListener,
-    TopicFilter, Topics,
-};
+use crate::{ListenerResult, RebalanceListener, TopicFilter};
 
 #[test]
 fn a_kept_partition_skips_nothing_before_its_first_commit() {

@@ -1,6 +1,6 @@
 //! Members that have begun their group, and lose its offsets.
 
-use crate::AutoOffsetReset;
+use crate::configuration::AutoOffsetReset;
 use crate::events::POSSIBLE_LOSS;
 use crate::support::observe_log;
 use crate::tests::kit::*;

@@ -1,6 +1,6 @@
 //! Logins that expire or fail.
 
-use crate::SecurityProtocol::{SaslPlaintext, SaslSsl};
+use crate::configuration::SecurityProtocol::{SaslPlaintext, SaslSsl};
 use crate::embedded::BrokerVersion::{V2_3, V4_4};
 use crate::embedded::{Api, EmbeddedCluster};
 use crate::protocol::ProduceRequest;

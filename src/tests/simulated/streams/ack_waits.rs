@@ -1,9 +1,11 @@
 //! Streams that wait for an acknowledgement or a seek.
 
+use crate::configuration::ConsumedOn;
+use crate::monitoring::IncompleteReason;
 use crate::stream::{SEEK_WAIT, WARNING_WAIT};
 use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
-use crate::{ConsumedOn, IncompleteReason, Message, StreamError};
+use crate::{Message, StreamError};
 
 #[test]
 fn a_job_that_holds_a_batch_warns_once_and_succeeds() {

@@ -1,10 +1,12 @@
 //! Damaged and oversized messages, after which a partition stays silent.
 
+use crate::configuration::OnBadMessage;
 use crate::embedded::EmbeddedCluster;
+use crate::monitoring::Event;
 use crate::protocol::{Codec, MessageSetBuilder, RequiredAcks};
 use crate::support::Random;
 use crate::tests::kit::*;
-use crate::{ConsumerConfigBuilder, Event, MessageStream, OnBadMessage, StreamError};
+use crate::{ConsumerConfigBuilder, MessageStream, StreamError};
 
 const FETCH_SIZE: i32 = 1000;
 

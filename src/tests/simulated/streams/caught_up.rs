@@ -5,13 +5,14 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::config::AutoOffsetReset::{Largest, Smallest};
+use crate::configuration::ConsumedOn;
 use crate::embedded::AccessRight::{DescribeTopic, ReadTopic};
 use crate::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
 use crate::protocol::NewMessage;
 use crate::support::wait_until;
 use crate::tests::kit::*;
 use crate::tests::simulator::without_stable_offsets;
-use crate::{ConsumedOn, ListenerResult, RebalanceListener, StreamError};
+use crate::{ListenerResult, RebalanceListener, StreamError};
 
 #[test]
 fn waits_for_the_transactions_of_the_first_fetch() {

@@ -1,9 +1,10 @@
 //! Batches of a job that cannot become full.
 
 use super::calls::BATCH_CALLS;
+use crate::BatchLimits;
+use crate::monitoring::IncompleteReason;
 use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
-use crate::{BatchLimits, IncompleteReason};
 
 const STOP_WAIT: Duration = seconds(3);
 

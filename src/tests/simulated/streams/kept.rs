@@ -1,7 +1,9 @@
 //! Programs that keep messages beyond their next request, or beyond a handler.
 
+use crate::configuration::ConsumedOn;
+use crate::monitoring::IncompleteReason;
 use crate::tests::kit::*;
-use crate::{BatchLimits, ConsumedOn, IncompleteReason, Message, StreamError};
+use crate::{BatchLimits, Message, StreamError};
 
 const END: i64 = 10;
 

@@ -1,6 +1,6 @@
 //! The counter of losses.
 
-use crate::OnBadMessage;
+use crate::configuration::OnBadMessage;
 use crate::monitoring::prometheus_text;
 use crate::tests::kit::*;
 

@@ -2,10 +2,11 @@
 
 use super::ack_waits::with_acks;
 use super::calls::{BATCH_CALLS, Call, SINGLE_CALLS};
+use crate::monitoring::IncompleteReason;
 use crate::stream::SEEK_WAIT;
 use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
-use crate::{IncompleteReason, Message, StreamError};
+use crate::{Message, StreamError};
 
 /// Longer than the wait for a seek and the `stop.wait.ms` of `recover` together.
 const OUTAGE: Duration = SEEK_WAIT.saturating_add(seconds(15));

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use crate::StreamError;
+use crate::configuration::AutoOffsetReset;
+use crate::monitoring::Event;
 use crate::tests::kit::*;
-use crate::{AutoOffsetReset, Event, StreamError};
 
 #[test]
 fn paused_partition_delivers_nothing_even_if_queued() {

@@ -1,8 +1,10 @@
 //! The counter of possible skips.
 
+use crate::TopicFilter;
+use crate::configuration::{AutoOffsetReset, OffsetsStorage};
 use crate::monitoring::prometheus_text;
+use crate::protocol::OffsetTime;
 use crate::tests::kit::*;
-use crate::{AutoOffsetReset, OffsetTime, OffsetsStorage, TopicFilter};
 
 #[test]
 fn a_topic_created_between_two_runs_counts_once() {

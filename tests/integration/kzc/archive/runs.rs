@@ -2,9 +2,10 @@
 
 use std::fs;
 
+use kafka_zk_consumer::ConsumerConnector;
+use kafka_zk_consumer::admin::{GroupAdmin, ResetTarget};
 use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V4_4};
 use kafka_zk_consumer::protocol::NewMessage;
-use kafka_zk_consumer::{ConsumerConnector, GroupAdmin, ResetTarget};
 
 use super::fixture::Archive;
 use crate::kit::*;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Instant;
 
 use console::style;
-use kafka_zk_consumer::Event;
+use kafka_zk_consumer::monitoring::Event;
 
 use crate::cli::commands::demo::partition_list::numbers;
 use crate::cli::printable::printable;

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use console::style;
-use kafka_zk_consumer::PartitionStats;
 use kafka_zk_consumer::embedded::{LocalSession, PartitionDescription};
+use kafka_zk_consumer::monitoring::PartitionStats;
 
 use crate::cli::commands::demo::demo_cluster::TOPIC;
 use crate::cli::commands::demo::demo_member::GROUP;

@@ -1,8 +1,8 @@
 //! Arranges the picture of the tour, the table of offsets, the captions and the keys.
 
 use console::{Alignment, pad_str, style};
-use kafka_zk_consumer::ConnectorState;
 use kafka_zk_consumer::embedded::BrokerDescription;
+use kafka_zk_consumer::monitoring::ConnectorState;
 
 use crate::cli::commands::demo::partition_list::ranges;
 use crate::cli::commands::demo::view::partition_row::PartitionRow;

@@ -7,7 +7,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use std::{io, thread};
 
-use kafka_zk_consumer::{BatchLimits, ConsumerConnector, Event, MessageStream};
+use kafka_zk_consumer::monitoring::Event;
+use kafka_zk_consumer::{BatchLimits, ConsumerConnector, MessageStream};
 
 use crate::cli::commands::demo::demo_cluster::TOPIC;
 use crate::cli::commands::demo::demo_member::{config, read_batch};
