@@ -51,7 +51,6 @@ page!(shutdown, "reference/shutdown.md");
 page!(times, "reference/times.md");
 page!(tour, "tour.md", "threads.svg", "demo.svg");
 page!(troubleshooting, "troubleshooting.md");
-page!(upgrading, "upgrading.md");
 page!(watching, "watching.md");
 
 /// Programs to [copy](guide#examples), rules for alerts, and a script that moves a topic.
