@@ -70,6 +70,13 @@ pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
+/// Returns `value` as one line of JSON. The fields of a struct keep their order, while `json!` sorts them.
+pub fn to_json(value: &impl serde::Serialize) -> String {
+    let text = serde_json::to_string(value);
+    debug_assert!(text.is_ok(), "only a map with compound keys fails");
+    text.unwrap_or_default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use indexmap::IndexMap;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::coordination::topic_filter::{TopicFilter, WildcardPattern, invalid_filter};
 use crate::error::{ArgumentFault, Error};
-use crate::json_object::JsonObject;
+use crate::quoting::to_json;
 
 /// The most streams of one member. Protects the memory from registrations with huge numbers.
 pub(crate) const MAX_STREAMS: usize = 1_000_000;
@@ -144,17 +144,24 @@ impl TopicCount {
 
     /// Returns the registration, with a timestamp in milliseconds since 1970.
     pub(crate) fn registration(&self, unix_millis: i64) -> String {
+        /// Has the same order of keys as in Kafka.
+        #[derive(Serialize)]
+        struct WrittenRegistration<'a> {
+            version: i32,
+            subscription: BTreeMap<&'a str, usize>,
+            pattern: &'a str,
+            timestamp: String,
+        }
         let subscription = match self {
-            Self::Static(_) => JsonObject::from_iter(self.counts()),
-            Self::Wildcard { regex, streams, .. } => JsonObject::new().with(regex, *streams),
+            Self::Static(_) => self.counts().collect(),
+            Self::Wildcard { regex, streams, .. } => [(regex.as_str(), *streams)].into(),
         };
-        // The same order of keys as in Kafka.
-        JsonObject::new()
-            .with("version", 1)
-            .with_object("subscription", &subscription)
-            .with("pattern", self.pattern())
-            .with("timestamp", unix_millis.to_string())
-            .to_string()
+        to_json(&WrittenRegistration {
+            version: 1,
+            subscription,
+            pattern: self.pattern(),
+            timestamp: unix_millis.to_string(),
+        })
     }
 
     /// Returns the subscription without `topics`. `None` if that removes none, or all.

@@ -4,8 +4,9 @@ use std::fs;
 use std::time::{Duration, Instant, SystemTime};
 
 use jiff::Timestamp;
-use kafka_zk_consumer::json_object::JsonObject;
+use kafka_zk_consumer::quoting::to_json;
 use parking_lot::Mutex;
+use serde::Serialize;
 
 pub(crate) const SUMMARY_HEADER: &str =
     "start.time, end.time, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec";
@@ -106,28 +107,34 @@ impl PerfSummary {
         row(self.start, &end, self.volume, self.volume, self.elapsed)
     }
 
-    pub(crate) fn json(&self) -> JsonObject {
-        JsonObject::new()
-            .with("start_time", utc_time(self.start))
-            .with("end_time", utc_time(self.start + self.elapsed))
-            .with("elapsed_seconds", self.elapsed.as_secs_f64())
-            .with("megabytes", self.volume.megabytes())
-            .with(
-                "megabytes_per_second",
-                per_second(self.volume.megabytes(), self.elapsed),
-            )
-            .with("messages", self.volume.messages)
-            .with(
-                "messages_per_second",
-                per_second(self.volume.messages as f64, self.elapsed),
-            )
-            .with("cpu_seconds", self.cpu.map(|time| time.as_secs_f64()))
-            .with(
-                "cpu_seconds_consuming",
-                self.cpu_consuming.map(|time| time.as_secs_f64()),
-            )
-            .with("peak_resident_bytes", self.peak_resident_bytes)
+    pub(crate) fn json(&self) -> String {
+        to_json(&JsonResults {
+            start_time: utc_time(self.start),
+            end_time: utc_time(self.start + self.elapsed),
+            elapsed_seconds: self.elapsed.as_secs_f64(),
+            megabytes: self.volume.megabytes(),
+            megabytes_per_second: per_second(self.volume.megabytes(), self.elapsed),
+            messages: self.volume.messages,
+            messages_per_second: per_second(self.volume.messages as f64, self.elapsed),
+            cpu_seconds: self.cpu.map(|time| time.as_secs_f64()),
+            cpu_seconds_consuming: self.cpu_consuming.map(|time| time.as_secs_f64()),
+            peak_resident_bytes: self.peak_resident_bytes,
+        })
     }
+}
+
+#[derive(Serialize)]
+struct JsonResults {
+    start_time: String,
+    end_time: String,
+    elapsed_seconds: f64,
+    megabytes: f64,
+    megabytes_per_second: f64,
+    messages: u64,
+    messages_per_second: f64,
+    cpu_seconds: Option<f64>,
+    cpu_seconds_consuming: Option<f64>,
+    peak_resident_bytes: Option<u64>,
 }
 
 /// Formats the total volume, and the rates of a `recent` part of it.
@@ -231,12 +238,12 @@ mod tests {
 
     #[test]
     fn json_has_null_for_unknown_values() {
-        let json = summary(2_500, VOLUME).json();
-        assert_eq!(json.get("megabytes_per_second"), 2.0);
-        assert_eq!(json.get("messages"), 1_000);
-        assert_eq!(json.get("cpu_seconds"), 0.75);
-        assert!(json.get("cpu_seconds_consuming").is_null());
-        assert_eq!(json.get("peak_resident_bytes"), 7);
+        let json: serde_json::Value = summary(2_500, VOLUME).json().parse().unwrap();
+        assert_eq!(json["megabytes_per_second"], 2.0);
+        assert_eq!(json["messages"], 1_000);
+        assert_eq!(json["cpu_seconds"], 0.75);
+        assert!(json["cpu_seconds_consuming"].is_null());
+        assert_eq!(json["peak_resident_bytes"], 7);
     }
 
     #[test]

@@ -6,7 +6,8 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use kafka_zk_consumer::json_object::JsonObject;
+use kafka_zk_consumer::quoting::to_json;
+use serde::Serialize;
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::result_file::{ResultFile, remove_unless_among};
@@ -17,21 +18,35 @@ pub(crate) trait JsonSummary {
     /// Names the cause of the end.
     fn ended_by(&self) -> &'static str;
 
-    /// Adds the fields that only this command has.
-    fn add_fields(&self, summary: JsonObject) -> JsonObject;
+    /// Returns the fields that only this command has.
+    fn details(&self) -> impl Serialize;
 
     /// Returns one line of JSON. `result` is `None` before the end of the run.
     fn text(&self, result: Option<&Result<(), ExitError>>) -> String {
         let failure = result.and_then(|it| it.as_ref().err());
         let status = result.map(|_| failure.map_or(0, ExitError::status));
-        let head = JsonObject::new()
-            .with("status", status)
-            .with("ended_by", result.map(|_| self.ended_by()))
-            .with("error", failure.map(ExitError::text));
         let warnings = warnings::recorded();
-        let summary = self.add_fields(head).with("warnings", warnings.texts);
-        format!("{}\n", summary.with("warnings_omitted", warnings.omitted))
+        let summary = Summary {
+            status,
+            ended_by: result.map(|_| self.ended_by()),
+            error: failure.map(|it| it.text().to_owned()),
+            details: self.details(),
+            warnings: warnings.texts,
+            warnings_omitted: warnings.omitted,
+        };
+        to_json(&summary) + "\n"
     }
+}
+
+#[derive(Serialize)]
+struct Summary<D> {
+    status: Option<u8>,
+    ended_by: Option<&'static str>,
+    error: Option<String>,
+    #[serde(flatten)]
+    details: D,
+    warnings: Vec<String>,
+    warnings_omitted: u64,
 }
 
 /// Calls `run`, and writes its summary to `path`, which must not be the file of one of the `other` options.

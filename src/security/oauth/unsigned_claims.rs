@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::config::invalid;
 use crate::error::Error;
-use crate::json_object::JsonObject;
+use crate::quoting::to_json;
 use crate::security::jaas::JaasLogin;
 use crate::security::oauth::token::OauthToken;
 
@@ -48,11 +48,11 @@ impl UnsignedClaims {
 
     pub(super) fn token(&self) -> OauthToken {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let claims = JsonObject::from_iter(self.claims.clone())
-            .with("iat", now.as_secs())
-            .with("exp", (now + self.lifetime).as_secs_f64());
+        let mut claims = self.claims.clone();
+        claims.insert("iat".into(), now.as_secs().into());
+        claims.insert("exp".into(), (now + self.lifetime).as_secs_f64().into());
         let [header, payload] =
-            [r#"{"alg":"none"}"#, &claims.to_string()].map(|json| URL_SAFE_NO_PAD.encode(json));
+            [r#"{"alg":"none"}"#, &to_json(&claims)].map(|json| URL_SAFE_NO_PAD.encode(json));
         OauthToken::new(format!("{header}.{payload}."))
     }
 }

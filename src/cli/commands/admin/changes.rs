@@ -1,7 +1,7 @@
 //! Prints the changes that a command plans or applies, and the notes on a group.
 
-use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
+use serde::Serialize;
 
 use crate::cli::commands::admin::arguments::Format;
 use crate::cli::commands::admin::table::print_table;
@@ -9,20 +9,31 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
 use crate::cli::terminal::status_line::print_status;
 
+/// One row of [`print_changes`]. `details` has the fields that only its command has.
+#[derive(Serialize)]
+pub(super) struct Change<'a, D> {
+    pub(super) group: &'a str,
+    pub(super) topic: Option<&'a str>,
+    #[serde(flatten)]
+    pub(super) details: D,
+    pub(super) result: &'static str,
+    pub(super) error: Option<String>,
+}
+
 /// Prints planned or applied changes. Fails with the first `error` of each group and topic.
 pub(super) fn print_changes(
     columns: &str,
-    rows: &[JsonObject],
+    rows: &[Change<'_, impl Serialize>],
     execute: bool,
     format: Format,
 ) -> Result<(), ExitError> {
-    let mut failed = Vec::from_iter(rows.iter().filter(|it| !it.get("error").is_null()));
-    failed.dedup_by_key(|it| (it.get("group"), it.get("topic")));
+    let mut failed = Vec::from_iter(rows.iter().filter(|it| it.error.is_some()));
+    failed.dedup_by_key(|it| (it.group, it.topic));
     if !failed.is_empty() {
         print_table(&format!("{columns} result"), rows, format)?;
         return ExitError::all(failed.into_iter().map(|row| {
-            let group = encode_name(row.get("group").as_str().unwrap_or_default());
-            let error = printable(row.get("error").as_str().unwrap_or_default());
+            let group = encode_name(row.group);
+            let error = printable(row.error.as_deref().unwrap_or_default());
             ExitError::Runtime(format!("group {group}: {error}"))
         }));
     }

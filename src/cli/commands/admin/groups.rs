@@ -7,12 +7,14 @@ use kafka_zk_consumer::admin::{
     GroupAdmin, GroupDescription, GroupMember, GroupPartition, GroupType, TopicSelection,
 };
 use kafka_zk_consumer::configuration::{GroupCoordination, OffsetsStorage};
-use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
 use kafka_zk_consumer::{ConsumerConfig, Error, TopicPartition};
+use serde::Serialize;
 
 use crate::cli::commands::admin::arguments::{Format, GroupArguments, GroupsCommand};
-use crate::cli::commands::admin::changes::{print_changes, print_note, print_notes, result};
+use crate::cli::commands::admin::changes::{
+    Change, print_changes, print_note, print_notes, result,
+};
 use crate::cli::commands::admin::check::check;
 use crate::cli::commands::admin::reset_offsets::reset_offsets;
 use crate::cli::commands::admin::skipped_groups::{GroupAccess, SkippedGroups};
@@ -133,42 +135,69 @@ fn list_names(config: &ConsumerConfig, names: &[String]) -> Result<(), ExitError
     })
 }
 
-fn summary(group: &GroupDescription) -> JsonObject {
+#[derive(Serialize)]
+struct GroupRow<'a> {
+    group: &'a str,
+    members: Option<usize>,
+    partitions: usize,
+    unowned: Option<usize>,
+    lag: Option<i64>,
+    last_commit: Option<i64>,
+    r#type: String,
+}
+
+fn summary(group: &GroupDescription) -> GroupRow<'_> {
     let unowned = group
         .active_partitions()
         .filter(|(_, it)| group.owner_of(it).is_none());
-    JsonObject::new()
-        .with("group", group.name.as_str())
-        .with("members", member_count(group))
-        .with("partitions", group.active_partitions().count())
-        .with("unowned", (!group.hides_members).then_some(unowned.count()))
-        .with("lag", group.lag())
-        .with("last_commit", group.last_commit())
-        .with("type", group.group_type.to_string())
+    GroupRow {
+        group: &group.name,
+        members: member_count(group),
+        partitions: group.active_partitions().count(),
+        unowned: (!group.hides_members).then_some(unowned.count()),
+        lag: group.lag(),
+        last_commit: group.last_commit(),
+        r#type: group.group_type.to_string(),
+    }
 }
 
 fn member_count(group: &GroupDescription) -> Option<usize> {
     (!group.hides_members).then_some(group.members.len())
 }
 
-fn rows(group: &GroupDescription, with_idle_members: bool) -> Vec<JsonObject> {
-    let row = |name: Option<&TopicPartition>, it: &GroupPartition, member: Option<&GroupMember>| {
-        JsonObject::new()
-            .with("group", group.name.as_str())
-            .with("topic", name.map(TopicPartition::topic))
-            .with("partition", name.map(TopicPartition::partition))
-            .with("offset", it.offset())
-            .with("zookeeper_offset", it.zookeeper_offset)
-            .with("kafka_offset", it.kafka_offset)
-            .with("log_start_offset", it.log_start)
-            .with("log_end_offset", it.log_end)
-            .with("lag", it.lag())
-            .with(
-                "owner",
-                it.owner.as_ref().or(member.map(|it| &it.id)).cloned(),
-            )
-            .with("host", member.and_then(|it| it.host.clone()))
-            .with("last_commit", it.last_commit)
+/// A partition, an idle member, or a group that has neither.
+#[derive(Serialize)]
+struct PartitionRow<'a> {
+    group: &'a str,
+    topic: Option<&'a str>,
+    partition: Option<i32>,
+    offset: Option<i64>,
+    zookeeper_offset: Option<i64>,
+    kafka_offset: Option<i64>,
+    log_start_offset: Option<i64>,
+    log_end_offset: Option<i64>,
+    lag: Option<i64>,
+    owner: Option<String>,
+    host: Option<&'a str>,
+    last_commit: Option<i64>,
+}
+
+fn rows<'a>(group: &'a GroupDescription, with_idle_members: bool) -> Vec<PartitionRow<'a>> {
+    let row = |name: Option<&'a TopicPartition>,
+               it: &GroupPartition,
+               member: Option<&'a GroupMember>| PartitionRow {
+        group: &group.name,
+        topic: name.map(TopicPartition::topic),
+        partition: name.map(TopicPartition::partition),
+        offset: it.offset(),
+        zookeeper_offset: it.zookeeper_offset,
+        kafka_offset: it.kafka_offset,
+        log_start_offset: it.log_start,
+        log_end_offset: it.log_end,
+        lag: it.lag(),
+        owner: it.owner.as_ref().or(member.map(|it| &it.id)).cloned(),
+        host: member.and_then(|it| it.host.as_deref()),
+        last_commit: it.last_commit,
     };
     let mut rows = Vec::from_iter(
         group
@@ -192,7 +221,17 @@ fn rows(group: &GroupDescription, with_idle_members: bool) -> Vec<JsonObject> {
     rows
 }
 
-fn member_rows(group: &GroupDescription) -> Vec<JsonObject> {
+#[derive(Serialize)]
+struct MemberRow<'a> {
+    group: &'a str,
+    member: &'a str,
+    host: Option<&'a str>,
+    name: &'a str,
+    partitions: usize,
+    assignment: String,
+}
+
+fn member_rows(group: &GroupDescription) -> Vec<MemberRow<'_>> {
     let mut owned: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (name, partition) in &group.partitions {
         if let Some(member) = group.owner_of(partition) {
@@ -201,13 +240,14 @@ fn member_rows(group: &GroupDescription) -> Vec<JsonObject> {
     }
     let rows = group.members.iter().map(|member| {
         let owned = owned.remove(member.id.as_str()).unwrap_or_default();
-        JsonObject::new()
-            .with("group", group.name.as_str())
-            .with("member", member.id.as_str())
-            .with("host", member.host.clone())
-            .with("name", member.name.as_str())
-            .with("partitions", owned.len())
-            .with("assignment", owned.join(","))
+        MemberRow {
+            group: &group.name,
+            member: &member.id,
+            host: member.host.as_deref(),
+            name: &member.name,
+            partitions: owned.len(),
+            assignment: owned.join(","),
+        }
     });
     rows.collect()
 }
@@ -293,6 +333,13 @@ fn conflict(group: &GroupDescription) -> Option<String> {
     partitions.find_map(|(name, it)| it.describe_conflict(name))
 }
 
+#[derive(Serialize)]
+struct DeletionDetails {
+    members: Option<usize>,
+    offsets: usize,
+    last_commit: Option<i64>,
+}
+
 fn delete(
     arguments: &GroupArguments,
     topics: &[String],
@@ -347,14 +394,17 @@ fn delete(
             .and_then(Result::err);
         let partitions = group.partitions.values();
         let offsets = partitions.filter_map(|it| it.zookeeper_offset.or(it.kafka_offset));
-        JsonObject::new()
-            .with("group", group.name.as_str())
-            .with("topic", topic)
-            .with("members", member_count(group))
-            .with("offsets", offsets.count())
-            .with("last_commit", group.last_commit())
-            .with("result", result(execute, error.is_some()))
-            .with("error", error.map(|it| it.chain()))
+        Change {
+            group: &group.name,
+            topic,
+            details: DeletionDetails {
+                members: member_count(group),
+                offsets: offsets.count(),
+                last_commit: group.last_commit(),
+            },
+            result: result(execute, error.is_some()),
+            error: error.map(|it| it.chain()),
+        }
     });
     let columns = "group topic members offsets last_commit";
     skipped.run_then_report(groups.len(), || {

@@ -4,9 +4,9 @@ use std::fmt::Display;
 
 use console::{Alignment, measure_text_width, pad_str};
 use jiff::Timestamp;
-use kafka_zk_consumer::json_object::JsonObject;
-use kafka_zk_consumer::quoting::encode_name;
-use serde_json::Value;
+use kafka_zk_consumer::quoting::{encode_name, to_json};
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use crate::cli::commands::admin::arguments::Format;
 use crate::cli::exit_error::ExitError;
@@ -17,23 +17,27 @@ use crate::cli::terminal::standard_output::write;
 /// Spaces separate the columns. Each is a key, or `key=HEADER` if the header is not the key in capitals.
 pub(super) fn print_table(
     columns: &str,
-    rows: &[JsonObject],
+    rows: &[impl Serialize],
     format: Format,
 ) -> Result<(), ExitError> {
     if format.json {
-        print_lines(rows)
+        print_lines(rows.iter().map(to_json))
     } else {
         print_lines(table(columns, rows))
     }
 }
 
 /// Returns the header and one line per row. See [`print_table`] for `columns`.
-pub(super) fn table(columns: &str, rows: &[JsonObject]) -> Vec<String> {
+pub(super) fn table(columns: &str, rows: &[impl Serialize]) -> Vec<String> {
+    let rows = Vec::from_iter(rows.iter().map(|row| json!(row)));
     let mut lines = vec![String::new(); rows.len() + 1];
     for column in columns.split_whitespace() {
         let (key, header) = column.split_once('=').unwrap_or((column, column));
         let mut cells = vec![header.to_uppercase().replace('_', "-")];
-        cells.extend(rows.iter().map(|row| cell(key, &row.get(key))));
+        cells.extend(
+            rows.iter()
+                .map(|row| cell(key, row.get(key).unwrap_or(&Value::Null))),
+        );
         let width = cells
             .iter()
             .map(|it| measure_text_width(it))
@@ -83,11 +87,8 @@ mod tests {
     fn cells_are_aligned_and_single_words() {
         let time = Timestamp::now().as_millisecond() - 300_000_000;
         let rows = [
-            JsonObject::new()
-                .with("a", "x y\n")
-                .with("b", [1, 2])
-                .with("last_commit", time),
-            JsonObject::new().with("a", "").with("b", [0; 0]),
+            json!({"a": "x y\n", "b": [1, 2], "last_commit": time}),
+            json!({"a": "", "b": []}),
         ];
         assert_eq!(
             table("a b=C last_commit", &rows),

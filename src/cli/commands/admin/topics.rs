@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_zk_consumer::admin::{GroupAdmin, PartitionLog};
-use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::quoting::encode_name;
 use kafka_zk_consumer::{Error, TopicPartition};
+use serde::Serialize;
 
 use crate::cli::commands::admin::arguments::TopicsArguments;
 use crate::cli::commands::admin::table::{print_lines, print_table};
@@ -38,6 +38,17 @@ fn with_list_tip(error: Error) -> ExitError {
     }
 }
 
+#[derive(Serialize)]
+struct LogRow<'a> {
+    topic: &'a str,
+    partition: i32,
+    leader: Option<i32>,
+    replicas: &'a [i32],
+    isr: &'a [i32],
+    earliest: Option<i64>,
+    latest: Option<i64>,
+}
+
 fn print(
     logs: &BTreeMap<TopicPartition, PartitionLog>,
     arguments: &TopicsArguments,
@@ -46,15 +57,14 @@ fn print(
         let names = BTreeSet::from_iter(logs.keys().map(|it| it.topic()));
         return print_lines(names.into_iter().map(encode_name));
     }
-    let rows = logs.iter().map(|(name, log)| {
-        JsonObject::new()
-            .with("topic", name.topic())
-            .with("partition", name.partition())
-            .with("leader", log.leader)
-            .with("replicas", log.replicas.clone())
-            .with("isr", log.isr.clone())
-            .with("earliest", log.start)
-            .with("latest", log.end)
+    let rows = logs.iter().map(|(name, log)| LogRow {
+        topic: name.topic(),
+        partition: name.partition(),
+        leader: log.leader,
+        replicas: &log.replicas,
+        isr: &log.isr,
+        earliest: log.start,
+        latest: log.end,
     });
     let columns = "topic partition leader replicas isr earliest latest";
     print_table(columns, &Vec::from_iter(rows), arguments.format)

@@ -2,8 +2,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use kafka_zk_consumer::json_object::JsonObject;
-use serde_json::Value;
+use kafka_zk_consumer::quoting::to_json;
+use serde::Serialize;
 
 use crate::cli::commands::consume::record::Record;
 use crate::cli::commit_record::{CommitRecord, CommitValue};
@@ -38,7 +38,7 @@ impl OffsetsFormat {
             Self::V0_8 => text_line(&commit, value_of_0_8),
             Self::V0_9 => text_line(&commit, value_of_0_9),
             Self::V2 => text_line(&commit, value_of_2),
-            Self::Json => json_object(&commit).to_string(),
+            Self::Json => json_line(&commit),
         };
         line.extend_from_slice(text.as_bytes());
         // Unlike Kafka 4.4: a JSON object ends its line too, so that tools such as `grep` can select commits.
@@ -94,37 +94,69 @@ fn value_of_2(value: &CommitValue<'_>) -> String {
     )
 }
 
-fn json_object(commit: &CommitRecord<'_>) -> JsonObject {
-    let data = JsonObject::new()
-        .with("group", &*commit.group)
-        .with("topic", &*commit.topic)
-        .with("partition", commit.partition);
-    let key = JsonObject::new()
-        .with("type", commit.key_version)
-        .with_object("data", &data);
-    let object = JsonObject::new().with_object("key", &key);
-    match &commit.value {
-        Some(value) => object.with_object("value", &json_value(value)),
-        None => object.with("value", Value::Null),
-    }
+#[derive(Serialize)]
+struct JsonCommit<'a> {
+    key: JsonKey<'a>,
+    value: Option<JsonValue<'a>>,
 }
 
-fn json_value(value: &CommitValue<'_>) -> JsonObject {
-    let mut data = JsonObject::new().with("offset", value.offset);
-    if let Some(epoch) = value.leader_epoch {
-        data = data.with("leaderEpoch", epoch);
-    }
-    data = data.with("metadata", &*value.metadata);
-    data = data.with("commitTimestamp", value.commit_time);
-    if let Some(time) = value.expiry_time {
-        data = data.with("expireTimestamp", time);
-    }
-    if let Some(id) = value.topic_id.filter(|id| *id != [0; 16]) {
-        data = data.with("topicId", URL_SAFE_NO_PAD.encode(id));
-    }
-    JsonObject::new()
-        .with("version", value.version)
-        .with_object("data", &data)
+#[derive(Serialize)]
+struct JsonKey<'a> {
+    r#type: i16,
+    data: KeyData<'a>,
+}
+
+#[derive(Serialize)]
+struct KeyData<'a> {
+    group: &'a str,
+    topic: &'a str,
+    partition: i32,
+}
+
+#[derive(Serialize)]
+struct JsonValue<'a> {
+    version: i16,
+    data: ValueData<'a>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ValueData<'a> {
+    offset: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    leader_epoch: Option<i32>,
+    metadata: &'a str,
+    commit_timestamp: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expire_timestamp: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic_id: Option<String>,
+}
+
+fn json_line(commit: &CommitRecord<'_>) -> String {
+    let key = JsonKey {
+        r#type: commit.key_version,
+        data: KeyData {
+            group: &commit.group,
+            topic: &commit.topic,
+            partition: commit.partition,
+        },
+    };
+    let value = commit.value.as_ref().map(|value| {
+        let topic_id = value.topic_id.filter(|id| *id != [0; 16]);
+        JsonValue {
+            version: value.version,
+            data: ValueData {
+                offset: value.offset,
+                leader_epoch: value.leader_epoch,
+                metadata: &value.metadata,
+                commit_timestamp: value.commit_time,
+                expire_timestamp: value.expiry_time,
+                topic_id: topic_id.map(|id| URL_SAFE_NO_PAD.encode(id)),
+            },
+        }
+    });
+    to_json(&JsonCommit { key, value })
 }
 
 #[cfg(test)]
@@ -136,6 +168,7 @@ mod tests {
     use proptest::sample::Index;
     use proptest::test_runner::RngSeed;
     use proptest::{collection, option};
+    use serde_json::Value;
 
     use super::*;
 

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use kafka_zk_consumer::json_object::JsonObject;
 use kafka_zk_consumer::monitoring::IncompleteReason;
 use kafka_zk_consumer::{StreamError, TopicPartition};
+use serde::Serialize;
 
 use crate::cli::commands::consume::incomplete_report::partition;
 use crate::cli::files::summary_file::JsonSummary;
@@ -49,26 +49,53 @@ impl JsonSummary for RunSummary {
         }
     }
 
-    fn add_fields(&self, summary: JsonObject) -> JsonObject {
-        let range = |(topic_partition, range): &(TopicPartition, Range<i64>)| {
-            JsonObject::new()
-                .with("topic", topic_partition.topic())
-                .with("partition", topic_partition.partition())
-                .with("start", range.start)
-                .with("end", range.end)
-        };
+    fn details(&self) -> impl Serialize {
+        let ranges = self.ranges.iter().map(|(partition, range)| ReadRange {
+            topic: partition.topic(),
+            partition: partition.partition(),
+            start: range.start,
+            end: range.end,
+        });
         let mut incomplete = Vec::from_iter(&self.incomplete);
         incomplete.sort_by_key(|error| partition(error));
-        summary
-            .with("messages", self.messages)
-            .with("skipped", self.skipped)
-            .with("remaining", self.remaining)
-            .with_objects("ranges", self.ranges.iter().map(range))
-            .with_objects("incomplete", incomplete.into_iter().filter_map(describe))
+        RunDetails {
+            messages: self.messages,
+            skipped: self.skipped,
+            remaining: self.remaining,
+            ranges: ranges.collect(),
+            incomplete: incomplete.into_iter().filter_map(describe).collect(),
+        }
     }
 }
 
-fn describe(error: &StreamError) -> Option<JsonObject> {
+#[derive(Serialize)]
+struct RunDetails<'a> {
+    messages: u64,
+    skipped: u64,
+    remaining: Option<u64>,
+    ranges: Vec<ReadRange<'a>>,
+    incomplete: Vec<IncompletePartition<'a>>,
+}
+
+#[derive(Serialize)]
+struct ReadRange<'a> {
+    topic: &'a str,
+    partition: i32,
+    start: i64,
+    end: i64,
+}
+
+#[derive(Serialize)]
+struct IncompletePartition<'a> {
+    topic: &'a str,
+    partition: i32,
+    position: Option<i64>,
+    end: Option<i64>,
+    reason: String,
+    text: &'a str,
+}
+
+fn describe(error: &StreamError) -> Option<IncompletePartition<'_>> {
     let StreamError::Incomplete {
         topic_partition,
         position,
@@ -82,13 +109,12 @@ fn describe(error: &StreamError) -> Option<JsonObject> {
     let kind = error
         .incomplete_reason()
         .unwrap_or(IncompleteReason::Stalled);
-    Some(
-        JsonObject::new()
-            .with("topic", topic_partition.topic())
-            .with("partition", topic_partition.partition())
-            .with("position", *position)
-            .with("end", *end)
-            .with("reason", format!("{kind:?}").as_str())
-            .with("text", reason.as_str()),
-    )
+    Some(IncompletePartition {
+        topic: topic_partition.topic(),
+        partition: topic_partition.partition(),
+        position: *position,
+        end: *end,
+        reason: format!("{kind:?}"),
+        text: reason,
+    })
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use serde::Serialize;
 use serde_json::Value;
 use uuid::Uuid;
 
@@ -13,7 +14,7 @@ use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::zookeeper::{
     CreateMode, EmbeddedZooKeeper, LocalSession, NodeError, optional,
 };
-use crate::json_object::JsonObject;
+use crate::quoting::to_json;
 use crate::sync::unix_millis;
 
 /// Nodes that a broker of 0.8.2 creates when it starts.
@@ -62,7 +63,10 @@ impl Registry {
             return Ok(id.to_owned());
         }
         let id = Uuid::new_v4().simple().to_string();
-        let data = JsonObject::from_iter([("version", "1"), ("id", &id)]).to_string();
+        let data = to_json(&ClusterNode {
+            version: "1",
+            id: &id,
+        });
         self.write(path, data.as_bytes()).map(|()| id)
     }
 
@@ -74,7 +78,7 @@ impl Registry {
         protocol: SecurityProtocol,
     ) -> Result<(), NodeError> {
         let path = format!("/brokers/ids/{id}");
-        let data = broker_json(broker, protocol).to_string();
+        let data = to_json(&broker_node(broker, protocol));
         self.write_ephemeral(id, &path, data.as_bytes())
     }
 
@@ -95,11 +99,11 @@ impl Registry {
     }
 
     pub(crate) fn write_controller(&mut self, id: i32, epoch: i32) -> Result<(), NodeError> {
-        let data = JsonObject::new()
-            .with("version", 1)
-            .with("brokerid", id)
-            .with("timestamp", unix_millis().to_string())
-            .to_string();
+        let data = to_json(&ControllerNode {
+            version: 1,
+            brokerid: id,
+            timestamp: unix_millis().to_string(),
+        });
         self.write_ephemeral(id, "/controller", data.as_bytes())?;
         self.write("/controller_epoch", epoch.to_string().as_bytes())
     }
@@ -109,17 +113,16 @@ impl Registry {
         topic: &str,
         partitions: &[Partition],
     ) -> Result<(), NodeError> {
-        let numbers = (0..partitions.len()).map(|number| number.to_string());
         let replicas = partitions
             .iter()
             .map(|partition| partition.replicas.as_slice());
-        let partitions = JsonObject::from_iter(numbers.zip(replicas));
+        let partitions = replicas.enumerate().collect();
         let config = r#"{"version":1,"config":{}}"#;
         self.create(&format!("/config/topics/{topic}"), config.as_bytes())?;
-        let data = JsonObject::new()
-            .with("version", 1)
-            .with_object("partitions", &partitions)
-            .to_string();
+        let data = to_json(&TopicNode {
+            version: 1,
+            partitions,
+        });
         self.write(&format!("/brokers/topics/{topic}"), data.as_bytes())
     }
 
@@ -134,18 +137,19 @@ impl Registry {
         partition: &Partition,
         controller_epoch: i32,
     ) -> Result<(), NodeError> {
-        let data = JsonObject::new()
-            .with("controller_epoch", controller_epoch)
-            .with("leader", partition.leader.unwrap_or(-1))
-            .with("version", 1)
-            .with("leader_epoch", partition.leader_epoch)
-            .with("isr", partition.isr.as_slice());
+        let data = to_json(&StateNode {
+            controller_epoch,
+            leader: partition.leader.unwrap_or(-1),
+            version: 1,
+            leader_epoch: partition.leader_epoch,
+            isr: &partition.isr,
+        });
         let path = format!(
             "/brokers/topics/{}/partitions/{}/state",
             tp.topic(),
             tp.partition()
         );
-        self.write(&path, data.to_string().as_bytes())
+        self.write(&path, data.as_bytes())
     }
 
     /// Writes a persistent node. Creates it and its parents if necessary.
@@ -216,24 +220,64 @@ fn is_open(session: &LocalSession) -> bool {
     session.exists("/") != Err(NodeError::SessionExpired)
 }
 
-fn broker_json(broker: &BrokerState, protocol: SecurityProtocol) -> JsonObject {
+// The fields of each node have the order in which Kafka writes them.
+
+#[derive(Serialize)]
+struct ClusterNode<'a> {
+    version: &'a str,
+    id: &'a str,
+}
+
+#[derive(Serialize)]
+struct ControllerNode {
+    version: i32,
+    brokerid: i32,
+    timestamp: String,
+}
+
+#[derive(Serialize)]
+struct TopicNode<'a> {
+    version: i32,
+    partitions: BTreeMap<usize, &'a [i32]>,
+}
+
+#[derive(Serialize)]
+struct StateNode<'a> {
+    controller_epoch: i32,
+    leader: i32,
+    version: i32,
+    leader_epoch: i32,
+    isr: &'a [i32],
+}
+
+#[derive(Serialize)]
+struct BrokerNode<'a> {
+    jmx_port: i32,
+    timestamp: String,
+    host: Option<&'a str>,
+    version: i32,
+    port: i32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    endpoints: Option<[String; 1]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    listener_security_protocol_map: Option<BTreeMap<String, String>>,
+}
+
+fn broker_node(broker: &BrokerState, protocol: SecurityProtocol) -> BrokerNode<'_> {
     let version = broker.protocol.behaviour().registration;
     let address = &broker.advertised;
-    let mut registration = JsonObject::new()
-        .with("jmx_port", -1)
-        .with("timestamp", unix_millis().to_string())
-        .with("host", address.host.as_str())
-        .with("version", version)
-        .with("port", address.port);
-    if protocol != SecurityProtocol::Plaintext {
-        registration = registration.with("host", Value::Null).with("port", -1);
+    let (host, port) = match protocol {
+        SecurityProtocol::Plaintext => (Some(address.host.as_str()), address.port.into()),
+        _ => (None, -1),
+    };
+    BrokerNode {
+        jmx_port: -1,
+        timestamp: unix_millis().to_string(),
+        host,
+        version,
+        port,
+        endpoints: (version >= 2).then(|| [format!("{protocol}://{address}")]),
+        listener_security_protocol_map: (version >= 4)
+            .then(|| [(protocol.to_string(), protocol.to_string())].into()),
     }
-    if version >= 2 {
-        registration = registration.with("endpoints", [format!("{protocol}://{address}")]);
-    }
-    if version >= 4 {
-        let protocols = JsonObject::new().with(&protocol.to_string(), protocol.to_string());
-        registration = registration.with_object("listener_security_protocol_map", &protocols);
-    }
-    registration
 }
