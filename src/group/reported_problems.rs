@@ -8,23 +8,35 @@ use crate::events::Event;
 
 /// The problems that the last assignment found.
 #[derive(Default)]
-pub(super) struct ReportedProblems(Vec<Event>);
+pub(super) struct ReportedProblems {
+    problems: Vec<Event>,
+    has_warned_of_idle_thread: bool,
+}
 
 impl ReportedProblems {
     /// Replaces the problems, and reports the new ones.
     pub(super) fn update(&mut self, found: Vec<Event>, context: &Context) {
-        for event in found.iter().filter(|event| !self.0.contains(event)) {
+        for event in found.iter().filter(|event| !self.problems.contains(event)) {
             if matches!(event, Event::UnusableZnode { .. }) {
                 context.stats.unusable_znodes.increment();
             }
-            context.events.send(event.clone());
+            // After a restart, the killed process can own all partitions until its session expires. Each stream is
+            // then idle, but the program is right, so it must not get a warning for each of them.
+            let is_idle = matches!(event, Event::IdleThread { .. });
+            if is_idle && self.has_warned_of_idle_thread {
+                log::info!("likewise, {event}");
+                context.events.send_unlogged(event.clone());
+            } else {
+                self.has_warned_of_idle_thread |= is_idle;
+                context.events.send(event.clone());
+            }
         }
-        self.0 = found;
+        self.problems = found;
     }
 
     /// Returns whether the node at `path` was unusable.
     pub(super) fn is_unusable(&self, path: &str) -> bool {
-        let mut all = self.0.iter();
+        let mut all = self.problems.iter();
         all.any(|it| matches!(it, Event::UnusableZnode { path: found, .. } if found == path))
     }
 }

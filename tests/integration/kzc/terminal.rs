@@ -226,6 +226,18 @@ fn consume_reports_that_other_members_own_all_partitions() {
 }
 
 #[test]
+fn several_idle_streams_cause_one_warning() {
+    let cluster = cluster(1);
+    // For the new member, this one is like its own killed process, whose session has not expired yet.
+    let _first = member(&cluster, "consumer.id=a");
+    let restart = "--topic orders --group g --streams 3 --property consumer.id=b";
+    let shown = consume(&cluster, &format!("--timeout-ms 1000 -v {restart}"));
+    let idle = Vec::from_iter(shown.lines().filter(|it| it.contains(" is idle")));
+    let warnings = idle.iter().filter(|it| it.contains("warning"));
+    assert_eq!((idle.len(), warnings.count()), (3, 1), "{shown}");
+}
+
+#[test]
 fn uses_colours_unless_no_color_is_set() {
     let cluster = EmbeddedCluster::builder().start().unwrap();
     let of = format!("--zookeeper {} --topic orders", cluster.connect_string());
