@@ -362,8 +362,8 @@ impl GroupPartition {
         }
         if offset < start {
             return Some(format!(
-                "{name}: {} messages from offset {offset} no longer exist; \
-                 to read the rest, reset this partition with kzc groups reset-offsets and --to-earliest",
+                "{name}: {} messages from offset {offset} no longer exist; a member of this library continues at the \
+                 oldest message; for another client, reset this partition with kzc groups reset-offsets and --to-earliest",
                 start.saturating_sub(offset)
             ));
         }

@@ -24,7 +24,7 @@ use crate::security::Security;
 /// let config = ConsumerConfig::builder()
 ///     .zookeeper_connect("zk1:2181,zk2:2181/kafka")
 ///     .group_id("billing")
-///     .set("auto.offset.reset", "smallest")
+///     .set("auto.commit.interval.ms", "5000")
 ///     .build()?;
 /// assert_eq!(config.client_id(), "billing");
 /// # Ok::<(), kafka_zk_consumer::Error>(())

@@ -73,9 +73,13 @@ impl<'a> WaitReport<'a> {
         let reason = if is_at_start || partitions.iter().all(|it| it.consumed == Some(0)) {
             "; there are none yet"
         } else if has_offsets && self.settings.has_named_group() {
+            let start = match config.auto_offset_reset() {
+                AutoOffsetReset::Smallest => "",
+                _ => " with --from-beginning",
+            };
             return Some(format!(
                 "; group {} has offsets, where it continues even with --from-beginning; to read old messages, use \
-                 a new --group with --from-beginning",
+                 a new --group{start}",
                 config.group_id()
             ));
         } else if config.auto_offset_reset() == AutoOffsetReset::Largest {

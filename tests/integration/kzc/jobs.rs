@@ -541,7 +541,7 @@ fn from_beginning_at_the_end_is_explained_except_in_a_job() {
         assert!(status == 0 && !text.contains("a new --group"), "{text}");
     }
     Running::on(&cluster, "consume", &JOB[..3])
-        .wait_for_error("use a new --group with --from-beginning");
+        .wait_for_error("to read old messages, use a new --group");
 }
 
 #[test]

@@ -48,7 +48,7 @@ const ROWS: &[Row] = &[
             skip_to_the_end(scene);
             summary("has lost messages")
         },
-        advice: "stop the group, set auto.offset.reset=smallest, and reset that partition with \
+        advice: "stop the group, and reset that partition with \
                  `kzc groups reset-offsets` and --to-earliest",
         follow: reset_while_retention_continues,
         delivers: 25..40,
@@ -62,8 +62,11 @@ const ROWS: &[Row] = &[
             summary("may have skipped messages")
         },
         advice: "stop the group, reset them with `kzc groups reset-offsets` and --to-earliest, \
-                 and set auto.offset.reset=smallest",
-        follow: reset_while_retention_continues,
+                 and remove any auto.offset.reset=largest",
+        follow: |scene, text| {
+            scene.run("sed -i /largest/d consumer.properties");
+            reset_while_retention_continues(scene, text)
+        },
         delivers: 25..40,
     },
 ];
@@ -90,8 +93,7 @@ fn skip_to_the_end(scene: &mut Scene) {
 /// The first messages expire between the reset and the restart, which must not skip the others.
 fn reset_while_retention_continues(scene: &mut Scene, _: &str) -> Vec<i64> {
     scene.run(
-        "echo auto.offset.reset=smallest >>consumer.properties
-        kzc groups reset-offsets --config consumer.properties --topic orders:0 --to-earliest --execute",
+        "kzc groups reset-offsets --config consumer.properties --topic orders:0 --to-earliest --execute",
     );
     scene.cluster.set_log_start(TOPIC, 0, 25).unwrap();
     scene.read("consume --max-messages 15")

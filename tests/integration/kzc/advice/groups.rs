@@ -110,7 +110,7 @@ const ROWS: &[Row] = &[
         follow: |scene, _| {
             scene.read(&format!(
                 "echo auto.offset.reset=smallest >>consumer.properties
-                job --fail-on-data-loss {ONLY_IN_KAFKA}"
+                job {ONLY_IN_KAFKA}"
             ))
         },
         delivers: 0..40,
@@ -132,17 +132,17 @@ const ROWS: &[Row] = &[
     Row {
         label: "retention has passed the offset of a stopped service",
         setups: EACH_STORAGE,
-        cause: |scene| {
-            scene.cluster.set_log_start(TOPIC, 0, 20).unwrap();
-            scene.run("kzc groups describe --config consumer.properties 2>&1")
-        },
-        advice: "to read the rest, reset this partition with kzc groups reset-offsets and --to-earliest",
-        follow: |scene, _| {
-            scene.read(
-                "kzc groups reset-offsets --config consumer.properties --topic orders:0 --to-earliest --execute >plan
-                consume --max-messages 20",
-            )
-        },
+        cause: describe_after_retention,
+        advice: "a member of this library continues at the oldest message;",
+        follow: |scene, _| scene.with_largest().read("consume --max-messages 20"),
+        delivers: 20..40,
+    },
+    Row {
+        label: "retention has passed the offset of another client",
+        setups: EACH_STORAGE,
+        cause: describe_after_retention,
+        advice: "for another client, reset this partition with kzc groups reset-offsets and --to-earliest",
+        follow: |scene, _| reset_and_read(scene),
         delivers: 20..40,
     },
     Row {
@@ -239,7 +239,7 @@ const ROWS: &[Row] = &[
         follow: |scene, _| {
             scene.read(
                 "kzc groups reset-offsets --config consumer.properties --topic orders:0 --to-offset 5 --execute >plan
-                job --group readers --property auto.offset.reset=smallest",
+                job --group readers",
             )
         },
         delivers: 5..50,
@@ -283,10 +283,12 @@ const ROWS: &[Row] = &[
             scene.cluster.add_partitions(TOPIC, 2).unwrap();
             scene.produce(1, 40..60);
             scene.join(TOPIC);
-            scene.fail("echo auto.commit.enable=false >>consumer.properties; job")
+            scene
+                .with_largest()
+                .fail("echo auto.commit.enable=false >>consumer.properties; job")
         },
-        advice: "if they are not workers of this job, use a new group with auto.offset.reset=smallest",
-        follow: |scene, _| scene.read("job --group new --property auto.offset.reset=smallest"),
+        advice: "if they are not workers of this job, use a new group, and remove any auto.offset.reset=largest",
+        follow: |scene, _| scene.read("sed -i /largest/d consumer.properties; job --group new"),
         delivers: 0..60,
     },
     Row {
@@ -396,6 +398,11 @@ fn add_bootstrap_servers(scene: &mut Scene) -> String {
         .run("echo bootstrap.servers=$BROKERS >>consumer.properties; consume --max-messages 5 2>&1")
 }
 
+fn describe_after_retention(scene: &mut Scene) -> String {
+    scene.cluster.set_log_start(TOPIC, 0, 20).unwrap();
+    scene.run("kzc groups describe --config consumer.properties 2>&1")
+}
+
 /// Runs the first job of a new group with `largest`, and returns its log.
 fn skip_as_new_group(scene: &mut Scene) -> String {
     scene
@@ -406,7 +413,7 @@ fn skip_as_new_group(scene: &mut Scene) -> String {
 fn reset_and_read(scene: &Scene) -> Vec<i64> {
     scene.read(
         "kzc groups reset-offsets --config consumer.properties --topic orders:0 --to-earliest --execute >plan
-        job --fail-on-data-loss",
+        job",
     )
 }
 
