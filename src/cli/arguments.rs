@@ -22,6 +22,8 @@ use crate::cli::options::embedded_arguments::DevClusterArguments;
 #[command(name = "kzc", version, arg_required_else_help = true, after_help = BEGIN, after_long_help = format!("{BEGIN}{EXIT_STATUS}"))]
 pub(crate) struct Arguments {
     /// Log more; -vv adds connections and retries, -vvv each fetch
+    ///
+    /// The log goes to standard error. RUST_LOG overrides this option; modules that it omits still log warnings.
     #[arg(short, long, global = true, display_order = LAST, action = ArgAction::Count)]
     pub(crate) verbose: u8,
 

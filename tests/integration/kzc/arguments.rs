@@ -69,8 +69,8 @@ fn help_and_version_go_to_standard_output() {
     }
     let (_, long, _) = kzc(&["consume", "--help"], &[]);
     assert!(long.contains("kzc consume --zookeeper"), "{long}");
-    // Corner cases belong in the manual.
-    assert!(long.lines().count() <= 200, "{long}");
+    // Rare cases belong in the comments of their code.
+    assert!(long.lines().count() <= 230, "{long}");
     let (_, short, _) = kzc(&["consume", "-h"], &[]);
     assert!(
         short.contains("ZooKeeper servers [env: ZOOKEEPER]"),

@@ -29,7 +29,16 @@ Each run stores what is new since the last one. Any number of runs can work
 on one folder at the same time, and each can be killed at any moment.
 Status 0 proves that every message that existed at the start is stored,
 up to the first open transaction of each partition. A warning names such a
-transaction, and a later run stores the messages from there on.";
+transaction, and a later run stores the messages from there on. Aborted messages
+are omitted, unless the first run has isolation.level=read_uncommitted.
+
+Each worker waits for the others, and takes over from one that was killed, or
+has made no progress for stop.wait.ms. Added partitions, and new topics of a
+filter, are stored from offset 0.
+
+A missing topic stops the first run, because its name may be misspelt. A tool
+from before Kafka 2.8 that adds partitions, such as CMAK, gives the topic a new
+id, so that it seems created again; docs/archive.md#recovery has the cure.";
 
 /// The options that only a run has. `--verify` must not be mistaken for a run with a check.
 const OF_A_RUN: [&str; 14] = [
@@ -74,6 +83,8 @@ pub(crate) struct ArchiveArguments {
     pub(super) blacklist: Option<String>,
 
     /// Compression of the files
+    ///
+    /// For Spark, choose gzip, because PySpark 3.5 from pip cannot read zstd.
     #[arg(long, value_name = "CODEC", value_enum, default_value_t, help_heading = headings::FILES)]
     pub(super) compression: FileCompression,
 
@@ -89,6 +100,13 @@ pub(crate) struct ArchiveArguments {
     /// Form of the values in the lines
     ///
     /// All runs of a topic must agree on this option.
+    ///
+    /// Each line has every field. An unused one is null, or "" if it is for base64, and `tombstone` distinguishes a null
+    /// value from an empty one.
+    ///
+    /// `value_json` has the bytes of the value unchanged, so the value `null`, and JSON with line breaks or with blanks
+    /// around it, go to `value_base64`. So does JSON for which DuckDB or pandas would refuse the whole file, such as an
+    /// integer above 64 bits, or over 100 nested levels. For lines above 16 MiB, raise DuckDB's `maximum_object_size`.
     #[arg(long, value_name = "FORM", value_enum, default_value = "text", help_heading = headings::FILES)]
     pub(super) values: ValueForm,
 
@@ -112,6 +130,7 @@ pub(crate) struct ArchiveArguments {
     /// Begin the first run at the offsets of this group
     ///
     /// The group is not changed. The option applies only to a new archive, so a topic that comes later is stored whole.
+    /// If the group has different offsets in ZooKeeper and Kafka, pass its property file with --config.
     #[arg(long, value_name = "GROUP", conflicts_with = "from_time", help_heading = headings::POSITION)]
     pub(super) from_group: Option<String>,
 
@@ -131,6 +150,10 @@ pub(crate) struct ArchiveArguments {
     /// Print the lines of --topic for a restore; needs no broker
     ///
     /// Each partition is in the order of its offsets. A missing or changed file is an error before the first line.
+    /// The command needs no temporary files, and less than 150 MiB of memory.
+    ///
+    /// Restore with `kzc produce --compression`, or a message that its first producer has compressed can exceed
+    /// max.message.bytes.
     #[arg(long, requires = "topic", conflicts_with = "json", conflicts_with_all = OF_A_RUN, help_heading = headings::RESTORE)]
     pub(super) print: bool,
 
@@ -153,7 +176,7 @@ pub(crate) struct ArchiveArguments {
     ///
     /// `base64_values`: the number of those messages with bytes in `value_base64`, which a query of the values omits.
     ///
-    /// `position`: the offset at which the next run continues.
+    /// `position`: the offset at which the next run continues; the lag is `log_end` minus `position`.
     ///
     /// `log_end`, `stable_end`: the end of the log at the start of the run; with `read_committed`, the second stops at
     /// an open transaction.

@@ -1,4 +1,7 @@
 //! Prints commits like Kafka's four classes named `OffsetsMessageFormatter`.
+//!
+//! Kafka 0.11 to 2.0 has the class of `V2`, but prints the form of `V0_9`. We cannot see the version of the user's old
+//! tool, so a script for those releases must name the class of `V0_9`.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -16,13 +16,16 @@ Examples:
 The program gets $ZOOKEEPER, $BROKERS, $TOPIC, $GROUP, and the path of a
 property file in $CONSUMER_PROPERTIES. When it has processed a message, it must
 print a line with the value, and flush: buffered output counts as lost in a
-crash. Other output is ignored.
+crash. Other output is ignored, only the first value in a line counts, and
+standard input is empty. Signals do not reach into a container, and the drill
+cannot detect that, so run kzc in the same one.
 
 The topic has six partitions on three brokers. The file sets a session of 4 s,
 and a commit every 500 ms. A drill also fails if a copy exits without a signal,
 prints no message in its first 60 s, or later makes no progress for 15 s. It
 waits a minute for the session of a copy that has not closed its consumer. At
 the end, each copy gets SIGTERM and then SIGKILL. It cannot read the terminal.
+`crash` finds a wrong commit only if it comes within 6 s of the last line.
 
 The exit status is 3 if a drill fails, and 1 if the command cannot be started
 or ended, or the run is interrupted.";

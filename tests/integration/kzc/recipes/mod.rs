@@ -45,7 +45,7 @@ const NOT_RUN: [(&str, &str, &str); 8] = [
 
 /// Starts a member of `readers`, and waits until it has committed the last message.
 const MEMBER: &str =
-    "kzc consume --config consumer.properties --group readers --topic orders --from-beginning >/dev/null &
+    "kzc consume --config consumer.properties --group readers --topic orders >/dev/null &
     trap \"kill $!; wait\" EXIT
     until kzc groups describe readers $CLUSTER | grep -E ' 6 +[34] '; do sleep 0.1; done";
 
@@ -167,8 +167,10 @@ fn readme() -> Vec<Recipe> {
 
 fn consuming() -> Vec<Recipe> {
     vec![
-        Recipe::new(KZC, "--fail-on-data-loss\n```").prints(ALL),
-        Recipe::new(KZC, "--no-group").prints(ALL),
+        Recipe::new(KZC, "--topic orders --exit-at-end\n```").prints(ALL),
+        Recipe::new(KZC, "--no-group")
+            .before("echo auto.offset.reset=largest >>consumer.properties")
+            .prints(ALL),
         Recipe::new(KZC, "--offset -10").prints(ALL),
         Recipe::new(KZC, "--max-messages 10").prints(ALL),
         Recipe::new(KZC, "line.separator")

@@ -19,7 +19,7 @@ const NIGHTLY: &str = "\n30 1 * * * ";
 const FUNCTIONS: &str = r#"
     date() { case $2 in [0-9]*) command date "$@" ;; *) command date -d "$TODAY $2" "$3" ;; esac; }
     export -f date
-    read_all() { kzc consume $CLUSTER --from-beginning --exit-at-end --topic "$@"; }
+    read_all() { kzc consume $CLUSTER --exit-at-end --topic "$@"; }
     values() { sed -E 's/.*"value(_json)?":"?([0-9.]*).*/\2/'; }
     column() { tail -n +2 out | tr -s ' ' | cut -d' ' -f"$1"; }
     mkdir data

@@ -44,7 +44,7 @@ fn a_second_attempt_with_no_group_copies_all() {
     let consume = "consume --config consumer.properties --topic orders --no-group";
     // The first attempt reads all messages, and sends none.
     let before = format!(
-        "sed -i 's/consume.*--from-beginning/{consume}/' recipe
+        "sed -i 's/consume.*--topic orders/{consume}/' recipe
         sed 's/kzc produce.*/cat >unsent/' recipe | bash; test -s unsent"
     );
     check(vec![
