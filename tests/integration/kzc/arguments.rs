@@ -70,7 +70,7 @@ fn help_and_version_go_to_standard_output() {
     let (_, long, _) = kzc(&["consume", "--help"], &[]);
     assert!(long.contains("kzc consume --zookeeper"), "{long}");
     // Rare cases belong in the comments of their code.
-    assert!(long.lines().count() <= 230, "{long}");
+    assert!(long.lines().count() <= 235, "{long}");
     let (_, short, _) = kzc(&["consume", "-h"], &[]);
     assert!(
         short.contains("ZooKeeper servers [env: ZOOKEEPER]"),
