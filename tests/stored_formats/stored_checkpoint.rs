@@ -3,7 +3,10 @@
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::{Checkpoint, Error, TopicScan};
 
-use crate::stored_data::{WITH_IDS, WITH_ZOOKEEPER, open, read};
+use crate::stored_data::{WITH_IDS, open, read};
+
+/// Earlier folders have no id of their cluster, so each start is another cluster.
+const WITH_ZOOKEEPER: (BrokerVersion, &str) = (BrokerVersion::V2_3, "v0_4_0/data-dir-2.3");
 
 #[test]
 fn a_stored_checkpoint_keeps_its_offsets_and_its_topic() {
