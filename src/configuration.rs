@@ -36,6 +36,10 @@
 //! connection: after a rebalance, a new leader, a timeout, or `connections.max.idle.ms`. If a login has a limited
 //! lifetime, the client reconnects before it expires, without a rebalance.
 //!
+//! After a failed login, the pause doubles with each retry from 1 s to 60 s, or from 5 s to 30 s if a keytab gets no new
+//! Kerberos ticket. The client then reads its stores and its JAAS file again, at most once per minute, but a pipe only
+//! once.
+//!
 //! # Hidden topics and groups
 //!
 //! Kafka 0.10.1 to 0.11 report a topic without any right as unknown, so check the ACLs if only ZooKeeper lists a topic.
@@ -100,6 +104,9 @@
 //! `zookeeper.connect`. By default, MIT Kerberos replaces that host by its name in DNS, so an alias or a forged DNS
 //! response selects another principal. To prevent that, set `dns_canonicalize_hostname = false` and `rdns = false` in
 //! `[libdefaults]` of `krb5.conf`.
+//!
+//! `kzc` restarts itself with the environment variables that the GSSAPI library needs, unless `--config` or the JAAS file
+//! is a pipe. Beside other pipes, set the variables yourself.
 //!
 //! If the principals of the members contain their hosts, set `kerberos.removeHostFromPrincipal=true` on the ZooKeeper
 //! servers, so that all members have the same identity.
