@@ -45,15 +45,14 @@ page!(kzc, "kzc.md", "top.svg");
 page!(labs, "labs.md");
 page!(losses, "reference/losses.md");
 page!(migration, "migration.md");
-page!(names, "reference/names.md");
+page!(moving, "moving.md");
 page!(security, "reference/security.md");
 page!(shutdown, "reference/shutdown.md");
-page!(times, "reference/times.md");
 page!(tour, "tour.md", "threads.svg", "demo.svg");
 page!(troubleshooting, "troubleshooting.md");
 page!(watching, "watching.md");
 
-/// Programs to [copy](guide#examples), rules for alerts, and a script that moves a topic.
+/// Programs to [copy](guide#examples), rules for alerts, and scripts that export a day and move a topic.
 pub mod examples {
     example!(alerts, ".yml", "yaml");
     example!(batch_job);
@@ -61,8 +60,10 @@ pub mod examples {
     example!(classic_group);
     example!(env);
     example!(exactly_once);
+    example!(export_orders, ".sh", "sh");
     example!(metrics);
     example!(move_topic, ".sh", "sh");
+    example!(probes);
     example!(rebalance_listener);
     example!(relay);
     example!(service);

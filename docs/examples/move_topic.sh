@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Copies a topic to another cluster, and translates the offsets of its stopped groups. See docs/migration.md.
+# Copies a topic to another cluster, and translates the offsets of its stopped groups. See docs/moving.md.
 #
 # The copy omits aborted messages, and fails at an open transaction. If the groups use ZooKeeper on the new
 # cluster with `offsets.storage=kafka`, add that to `NEW.properties`. The script takes the offsets that `kzc groups
@@ -34,7 +34,7 @@ old_offsets() {
 copy() {
     [ "$2" -lt "$3" ] || return 0
     echo "copying $topic/$1 from offset $2 to $3" >&2
-    echo "$topic,$1,$2,$3" | kzc consume "${old[@]}" --ranges - --json --fail-on-data-loss --property on.bad.message=fail |
+    echo "$topic,$1,$2,$3" | kzc consume "${old[@]}" --ranges - --json --property on.bad.message=fail |
         file=$work/count awk '{ print } END { printf "%.0f\n", NR > ENVIRON["file"] }' |
         kzc produce "${new[@]}" --topic "$topic" --json --keep-partitions
     at=$((at + $(<"$work/count")))

@@ -205,8 +205,8 @@ mod tests {
             include_str!("../../docs/jobs.md"),
             include_str!("../../docs/kzc.md"),
             include_str!("../../docs/migration.md"),
+            include_str!("../../docs/moving.md"),
             include_str!("../../docs/reference/security.md"),
-            include_str!("../../docs/reference/times.md"),
             include_str!("../../docs/troubleshooting.md"),
         ] {
             for command in page.replace("\\\n", "").split("kzc ").skip(1) {

@@ -17,6 +17,7 @@ pub(crate) trait Fetchers: Send + Sync {
     /// Starts to fetch `infos`. Called by a rebalance, after [`stop`](Self::stop).
     ///
     /// In Kafka 0.8.2: `ConsumerFetcherManager.startConnections`.
+    #[doc(alias = "ConsumerFetcherManager.startConnections")]
     fn start(&self, infos: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error>;
 
     /// Stops all fetching. Afterwards no messages reach a queue.

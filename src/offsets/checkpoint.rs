@@ -47,7 +47,24 @@ const ACCEPTED: &str = "accepted";
 /// # }
 /// ```
 ///
-/// [Batch jobs](crate::manual::jobs#a-total) has a whole program, and the cures if a checkpoint does not fit its log.
+/// [Batch jobs](crate::manual::jobs#a-total) has a whole program.
+///
+/// # If the checkpoint does not fit
+/// [`open`](crate::TopicScan::open) fails before the first message if the log has changed under the checkpoint. Keep
+/// the stored result, because it is still right. Apply the cure for one run, and then remove it, or it hides the next
+/// change:
+///
+/// | the error names | cure | effect |
+/// |---|---|---|
+/// | expired offsets | `fail_on_data_loss(false)` on the scan | the expired messages do not count |
+/// | a topic that was created again | [`forget`](Self::forget) | all messages of the new topic count |
+/// | another cluster | correct the address; after a move to a copy with the same offsets, [`accept`](Self::accept) | the scan continues at the same offsets |
+/// | other messages before the offset | `accept` | the messages that have replaced lost ones do not count |
+/// | an offset past the end | `forget` if the topic is new; otherwise `accept` and `fail_on_data_loss(false)` | as in the rows above |
+/// | a partition that the cluster does not list | run again when all brokers have started | none |
+///
+/// Old brokers hide some changes: a new topic before Kafka 2.8 without ZooKeeper, and a log that has lost its end and
+/// grown back before Kafka 0.11. There, call `forget` yourself after you create a topic again.
 ///
 /// # The stored form
 /// A checkpoint is one line of text for `Display` and `FromStr`, and that string for serde. Each later release reads

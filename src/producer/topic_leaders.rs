@@ -86,7 +86,8 @@ impl TopicLeaders {
 
     /// Waits until the topic has partitions, because brokers need time to create it. Otherwise returns its error code.
     ///
-    /// In Kafka 0.10.2: `KafkaProducer.waitOnMetadata`.
+    /// In Kafka 0.10.2: `KafkaProducer.waitOnMetadata`. Our producer has a separate cache, without versions.
+    #[doc(alias = "KafkaProducer.waitOnMetadata")]
     pub fn await_partitions(&mut self) -> Result<Option<ErrorCode>, Error> {
         let never = Stopper::new();
         let stop = never.signal();

@@ -40,6 +40,7 @@ use crate::sync::{self, AtomicU64, Condvar, Mutex, MutexGuard};
 ///
 /// In Kafka 4.4: `FetchBuffer`.
 #[derive(Debug)]
+#[doc(alias = "FetchBuffer")]
 pub(crate) struct ChunkQueue {
     state: Mutex<QueueState>,
     /// Signalled after each change of `state` for which a stream may wait.
@@ -377,6 +378,7 @@ impl QueueEntry {
 
 /// A message set from a fetcher, or a part of a large one. In Kafka 0.8.2: `FetchedDataChunk`.
 #[derive(Debug)]
+#[doc(alias = "FetchedDataChunk")]
 pub(crate) struct Chunk {
     pub(crate) info: Arc<PartitionTopicInfo>,
     /// The fetch offset, position version and leader at the time of the request. The set may begin before that offset.

@@ -13,8 +13,6 @@ const LOOP_CALL: &str = "let result = read(";
 /// With this call, a blocking program waits for its last commit, also after an error.
 const SIGNALS_CALL: &str = ".shutdown_on_signals()?";
 
-const NAMES: &str = "docs/reference/names.md";
-
 const FIRST_PROGRAM: &str =
     "a first program sets a logger, and shuts down at a signal and after an error";
 
@@ -156,26 +154,7 @@ fn tour_and_design_name_only_what_exists() {
         let missing = prose.flat_map(|line| missing_names(line, &sources));
         violations.extend(missing.map(|name| format!("{page}: {name} does not exist")));
     }
-    for (_, ours) in table_of_names() {
-        let missing = missing_names(&ours, &sources).into_iter();
-        violations.extend(missing.map(|name| format!("{NAMES}: {name} does not exist")));
-    }
     assert_none(&violations, "correct the name on that page");
-}
-
-#[test]
-fn a_search_of_the_source_finds_kafkas_names() {
-    let mut violations = Vec::new();
-    for (kafkas, ours) in table_of_names() {
-        let file = ours.rsplit('`').nth(1).unwrap();
-        let text = fs::read_to_string(root().join(file)).unwrap_or_default();
-        let missing = kafkas.split(", ").filter(|name| !text.contains(name));
-        violations.extend(missing.map(|name| format!("{file} lacks {name}")));
-    }
-    assert_none(
-        &violations,
-        &format!("name it in a comment, or correct {NAMES}"),
-    );
 }
 
 #[test]
@@ -240,18 +219,6 @@ fn assert_logs_and_handles_signals(program: &str) {
 fn before_join(program: &str) -> &str {
     let (set_up, _) = program.split_once("create_message_stream").expect(program);
     set_up
-}
-
-/// Returns the cells with Kafka's names and with ours, for each row of [`NAMES`].
-fn table_of_names() -> Vec<(String, String)> {
-    let text = fs::read_to_string(root().join(NAMES)).unwrap();
-    let mut rows = Vec::new();
-    for line in text.lines().filter(|it| it.contains("| `")) {
-        let cells = Vec::from_iter(line.split('|').map(str::trim));
-        rows.push((cells[2].to_owned(), cells[3].to_owned()));
-    }
-    assert!(!rows.is_empty(), "{NAMES} has no table");
-    rows
 }
 
 /// Returns the link targets and the names in backticks that the project lacks. The line is from a page in `docs`.

@@ -1,4 +1,4 @@
-//! The plan "From ZooKeeper to brokers" of docs/migration.md.
+//! The plan "From ZooKeeper to brokers" of docs/moving.md.
 
 use std::thread;
 

@@ -19,6 +19,7 @@ use crate::thread::StopSignal;
 ///
 /// In Kafka 0.8.2: `ConsumerFetcherManager.noLeaderPartitionSet`.
 #[derive(Debug)]
+#[doc(alias = "ConsumerFetcherManager.noLeaderPartitionSet")]
 pub(crate) struct LeaderlessPartitions {
     state: Mutex<LeaderlessState>,
     token: Sender<()>,

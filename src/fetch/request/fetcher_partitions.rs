@@ -57,6 +57,7 @@ const MAX_OMITTED: usize = 64;
 /// until the request times out.
 ///
 /// In Kafka 0.8.2: `AbstractFetcherThread.partitionMap`.
+#[doc(alias = "AbstractFetcherThread.partitionMap")]
 pub(crate) struct FetcherPartitions {
     slots: Slots,
     /// Overrides the ranks: a line comes last after one of its messages has exceeded `fetch.max.bytes`.
@@ -129,7 +130,12 @@ impl FetcherPartitions {
     ///
     /// The request lacks the idle partitions, which `session` keeps.
     ///
-    /// In Kafka 4.4: `AbstractFetch.prepareFetchRequests` and `SubscriptionState.fetchablePartitions`.
+    /// In Kafka 4.4: `AbstractFetch.prepareFetchRequests` and `SubscriptionState.fetchablePartitions`. Unlike them,
+    /// we also fetch a partition that has queued messages.
+    #[doc(alias(
+        "AbstractFetch.prepareFetchRequests",
+        "SubscriptionState.fetchablePartitions"
+    ))]
     pub(crate) fn plan(&mut self, config: &ConsumerConfig, session: &mut FetchSession) -> Plan {
         let wake = self.changes.wake.clone();
         let mut draft = Draft {

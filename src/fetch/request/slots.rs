@@ -101,6 +101,7 @@ impl Slots {
     /// a quota has emptied, or the same ones could meet each such response.
     ///
     /// In Kafka 4.4: `SubscriptionState.movePartitionToEnd`.
+    #[doc(alias = "SubscriptionState.movePartitionToEnd")]
     pub(super) fn rank_requested(&mut self, response: ResponseKind) {
         let requested = self.due.iter().filter_map(|partition| {
             let (index, _, slot) = self.slots.get_full(partition)?;

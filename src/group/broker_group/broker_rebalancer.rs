@@ -83,6 +83,7 @@ impl Rebalancer for BrokerRebalancer {
     }
 
     /// In Kafka 4.4: `ClassicKafkaConsumer.updateAssignmentMetadataIfNeeded`, which runs within `poll`.
+    #[doc(alias = "ClassicKafkaConsumer.updateAssignmentMetadataIfNeeded")]
     fn run(mut self: Box<Self>) {
         while let Some(trigger) = self.await_trigger() {
             if self.delivery.release_after_job() {

@@ -37,6 +37,7 @@ pub(super) const FROM_LEADERS: RangeInclusive<i16> = 0..=10;
 /// A partition whose stream has no room is removed from the session and added again later. Sessions are not closed:
 /// the broker evicts old ones.
 #[derive(Debug)]
+#[doc(alias = "FetchSessionHandler")]
 pub(crate) struct FetchSession {
     /// The session id and epoch of the next request.
     next: FetchMetadata,

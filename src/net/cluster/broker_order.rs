@@ -19,6 +19,7 @@ impl BrokerOrder {
     /// Random, so that no broker gets the requests of all clients (KAFKA-890).
     ///
     /// In Kafka 0.10.2: `NetworkClient.leastLoadedNode`.
+    #[doc(alias = "NetworkClient.leastLoadedNode")]
     pub(crate) fn sort(&self, brokers: &[Broker]) -> Vec<Broker> {
         let unresponsive = self.unresponsive.lock();
         let mut brokers = brokers.to_vec();

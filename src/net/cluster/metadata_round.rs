@@ -145,6 +145,7 @@ impl MetadataRound<'_> {
     /// Accepts the first response that needs no confirmation, or else the response that the [`Quorum`] chooses.
     ///
     /// In Kafka 0.10.2: `DefaultMetadataUpdater.maybeUpdate`.
+    #[doc(alias = "DefaultMetadataUpdater.maybeUpdate")]
     pub(super) fn run(&self, registered: &RegisteredBrokers) -> RoundOutcome {
         let mut queue = self.initial_queue(&registered.brokers);
         let mut tried = Vec::new();

@@ -18,6 +18,7 @@ mod drill;
 mod ending;
 mod group_of_file;
 mod jobs;
+mod joining;
 #[cfg(target_os = "linux")]
 mod live_view;
 mod local_times;

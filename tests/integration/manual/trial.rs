@@ -67,7 +67,7 @@ impl Trial {
         };
         let properties = format!(
             "{address}\nzookeeper.session.timeout.ms=30000\ngroup.id={GROUP}\n\
-             auto.offset.reset=smallest\nmax.poll.records=50\n{keys}\n"
+             max.poll.records=50\n{keys}\n"
         );
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("consumer.properties"), properties).unwrap();

@@ -52,7 +52,7 @@ impl RunningExample {
         let path = |name| folder.path().join(name);
         let properties = format!(
             "zookeeper.connect={}\nzookeeper.connection.timeout.ms=30000\ngroup.id={name}\n\
-             auto.offset.reset=smallest\nrebalance.backoff.ms=500\nrebalance.max.retries=100\n{keys}\n",
+             rebalance.backoff.ms=500\nrebalance.max.retries=100\n{keys}\n",
             cluster.connect_string()
         );
         fs::write(path("properties"), properties).unwrap();

@@ -247,6 +247,7 @@ impl ClusterState {
 /// Returns the partition of the offsets topic whose leader coordinates `group`.
 ///
 /// In Kafka 0.10.2: `GroupMetadataManager.partitionFor`.
+#[doc(alias = "GroupMetadataManager.partitionFor")]
 pub(crate) fn partition_of(state: &ClusterState, group: &str) -> TopicPartition {
     let partitions = state.topics.get(OFFSETS_TOPIC).map_or(1, Vec::len).max(1);
     let partitions = u32::try_from(partitions).unwrap_or(u32::MAX);

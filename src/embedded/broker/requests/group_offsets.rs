@@ -176,6 +176,7 @@ impl RequestHandler {
     /// Appends the offsets to the offsets topic. They can be fetched after all replicas have them.
     ///
     /// In Kafka 0.10.2: `GroupCoordinator.handleCommitOffsets`.
+    #[doc(alias = "GroupCoordinator.handleCommitOffsets")]
     fn commit_to_log(
         &self,
         request: &FullCommitRequest,
@@ -209,6 +210,7 @@ impl RequestHandler {
     }
 
     /// Returns offsets from the cache of the offsets topic. In Kafka 0.10.2: `GroupCoordinator.handleFetchOffsets`.
+    #[doc(alias = "GroupCoordinator.handleFetchOffsets")]
     fn offsets_of_log(
         &self,
         request: &FullOffsetFetchRequest,
@@ -263,6 +265,7 @@ impl RequestHandler {
     /// Appends records of a group, waits until the replicas have them, and updates the cache.
     ///
     /// In Kafka 0.10.2: `GroupMetadataManager.prepareStoreOffsets` and `DelayedStore`.
+    #[doc(alias("GroupMetadataManager.prepareStoreOffsets", "DelayedStore"))]
     fn store(
         &self,
         group: &str,

@@ -53,6 +53,10 @@ impl LoadedOffsets {
     /// Reads the new messages below the high watermark. Starts again after a change of the leader or its epoch.
     ///
     /// In Kafka 0.10.2: `GroupMetadataManager.putCacheCallback` and `GroupMetadataManager.loadGroupsForPartition`.
+    #[doc(alias(
+        "GroupMetadataManager.putCacheCallback",
+        "GroupMetadataManager.loadGroupsForPartition"
+    ))]
     pub(crate) fn catch_up(&mut self, partition: &Partition) -> CacheChange {
         let leadership = Some((partition.term().1, partition.leader_epoch));
         let starts_again = self.leadership != leadership;

@@ -20,6 +20,7 @@ impl RequestHandler {
     /// Describes topics, and creates missing ones if `auto.create.topics.enable` is set.
     ///
     /// In Kafka 0.10.2: `KafkaApis.handleTopicMetadataRequest`.
+    #[doc(alias = "KafkaApis.handleTopicMetadataRequest")]
     pub(crate) fn metadata(
         &self,
         FullMetadataRequest(request): &FullMetadataRequest,

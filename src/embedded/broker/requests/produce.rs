@@ -74,6 +74,7 @@ impl RequestHandler {
     }
 
     /// Appends a message set to any topic, even an internal one. In Kafka 0.9.0: `ReplicaManager.appendMessages`.
+    #[doc(alias = "ReplicaManager.appendMessages")]
     pub(super) fn append_set(
         &self,
         tp: &TopicPartition,

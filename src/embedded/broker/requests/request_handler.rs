@@ -104,6 +104,7 @@ impl RequestHandler {
     }
 
     /// Handles one request. In Kafka 0.10.2: `KafkaApis.handle`.
+    #[doc(alias = "KafkaApis.handle")]
     pub(crate) fn handle(&self, body: &mut Reader<'_>, stop: &StopSignal) -> Reaction {
         let header = match RequestHeader::decode(body) {
             Ok(header) => header,

@@ -7,7 +7,7 @@
 //! - `harness`: an admin for either kind of group
 //! - `lags`: the lag of members that do not fetch
 //! - `omitted_partitions`: the lag and the resets of a group while its cluster starts
-//! - `probes`: the guide's probes for readiness and liveness
+//! - `probes`: the example's probes for readiness and liveness
 //! - `total_lag`: the guide's sum of the lags
 
 #[cfg(feature = "real-brokers")]

@@ -1,4 +1,4 @@
-//! The guide's probes under faults, beside the two values that it advises against.
+//! The example `probes` under faults, beside the two values of the statistics that make bad probes.
 
 use std::sync::Arc;
 
@@ -127,7 +127,7 @@ mod block {
 
     /// Shadows the standard library, so that the unchanged block reads the simulated clock.
     mod std {
-        pub(super) use ::std::{error, sync};
+        pub(super) use ::std::error;
 
         pub(super) mod time {
             pub(crate) use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The guide's total lag, which must be unknown instead of too low.
+//! The total lag on the page of `stats`, which must be unknown instead of too low.
 
 use crate::RebalanceListener;
 use crate::tests::kit::*;

@@ -1,4 +1,4 @@
-//! The steps of `docs/migration.md` that have no block of their own.
+//! The steps of `docs/moving.md` that have no block of their own.
 
 use kafka_zk_consumer::embedded::BrokerVersion::V2_3;
 
@@ -6,7 +6,7 @@ use super::scene::Setup;
 use super::{Row, between, check};
 use crate::kit::*;
 
-const PAGE: &str = include_str!("../../../../docs/migration.md");
+const PAGE: &str = include_str!("../../../../docs/moving.md");
 const MOVE_TOPIC: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/examples/move_topic.sh");
 
 const ROWS: &[Row] = &[

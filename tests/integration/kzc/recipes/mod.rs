@@ -11,13 +11,14 @@ use crate::support::assert_none;
 use old_topic::{ALICE, ALL, DAY, FROM_DAY};
 use recipe::{Recipe, blocks, check};
 
-const PAGES: [&str; 8] = [
+const PAGES: [&str; 9] = [
     README,
     GUARANTEES,
     KZC,
     JOBS,
     ARCHIVE,
     MIGRATION,
+    MOVING,
     TOUR,
     TROUBLESHOOTING,
 ];
@@ -27,8 +28,10 @@ const KZC: &str = "docs/kzc.md";
 const JOBS: &str = "docs/jobs.md";
 const ARCHIVE: &str = "docs/archive.md";
 const MIGRATION: &str = "docs/migration.md";
+const MOVING: &str = "docs/moving.md";
 const TOUR: &str = "docs/tour.md";
 const TROUBLESHOOTING: &str = "docs/troubleshooting.md";
+const EXPORT_ORDERS: &str = "docs/examples/export_orders.sh";
 
 /// The blocks that cannot run here: the page, a part of the block, and the reason.
 #[rustfmt::skip]
@@ -236,11 +239,11 @@ fn groups() -> Vec<Recipe> {
 fn jobs() -> Vec<Recipe> {
     let day = Recipe::new(JOBS, "yesterday 00:00").prints(DAY);
     let day = day.warns("the start time is before the log");
-    let cron = Recipe::new(JOBS, "#!/bin/bash").prints(DAY);
+    let cron = Recipe::new(EXPORT_ORDERS, "#!/bin/bash").prints(DAY);
     let cron = cron.after("cat out data/orders-2020-10-25.txt");
     vec![
         // The second run has nothing left.
-        Recipe::new(JOBS, "--fail-on-data-loss\n```")
+        Recipe::new(JOBS, "--exit-at-end\n```")
             .after("cat out; bash recipe")
             .prints(ALL),
         // The disk is full in the first night, and the third must keep the lines of the second.
@@ -314,19 +317,19 @@ fn migration() -> Vec<Recipe> {
             .before(MEMBER)
             .after("grep '^readers  *orders' out | tr -s ' ' | cut -d' ' -f3")
             .prints("0 1 2 3 4 5 6"),
-        Recipe::new(MIGRATION, "--zookeeper $ZOOKEEPER --all-topics")
+        Recipe::new(MOVING, "--zookeeper $ZOOKEEPER --all-topics")
             .on(&[V0_8_2, V2_3])
             .before(STOPPED)
             .after(
                 "read_all orders --group readers --property offsets.storage=kafka --property dual.commit.enabled=false",
             )
             .prints(REST),
-        Recipe::new(MIGRATION, "zookeeper.connect=$ZOOKEEPER")
+        Recipe::new(MOVING, "zookeeper.connect=$ZOOKEEPER")
             .on(&[V4_4])
             .before(&STOPPED.replace("$CLUSTER", "--zookeeper $ZOOKEEPER"))
             .after("read_all orders --group readers")
             .prints(REST),
-        Recipe::new(MIGRATION, "move_topic.sh")
+        Recipe::new(MOVING, "move_topic.sh")
             .on(&[V2_3])
             .before(&STOPPED.replace("readers", "billing audit"))
             .after("CLUSTER=\"--bootstrap-server $NEW_BROKERS\"; read_all orders --group billing")

@@ -166,9 +166,12 @@ pub(super) fn check(recipes: Vec<Recipe>) {
     assert_none(&faults, "correct the block, its Recipe, or kzc");
 }
 
-/// Returns the shell blocks and crontabs of a page, each with its closing fence.
+/// Returns the shell blocks and crontabs of a page, each with its closing fence. A script is one block.
 pub(super) fn blocks(page: &str) -> Vec<String> {
     let text = read(page);
+    if text.starts_with("#!") {
+        return vec![text];
+    }
     let fenced = text.split("```").skip(1).step_by(2);
     let split = fenced.filter_map(|it| it.split_once('\n'));
     let shell = split.filter(|it| ["sh", "bash"].contains(&it.0) || it.1.contains(NIGHTLY));

@@ -4,7 +4,7 @@ use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
 
 use super::old_topic::{ALL, DAY, FROM_DAY};
 use super::recipe::{Recipe, check, quoted};
-use super::{ARCHIVE, JOBS, KZC, REST, STOPPED};
+use super::{ARCHIVE, EXPORT_ORDERS, JOBS, KZC, REST, STOPPED};
 
 /// Makes the group of `consumer.properties` ignore offsets in ZooKeeper.
 const ONLY_IN_KAFKA: &str =
@@ -77,7 +77,7 @@ fn a_new_group_gets_offsets_in_the_storage_of_its_file() {
 
 #[test]
 fn a_day_whose_sync_fails_gets_no_file() {
-    let export = Recipe::new(JOBS, "#!/bin/bash").on(&[V2_3]);
+    let export = Recipe::new(EXPORT_ORDERS, "#!/bin/bash").on(&[V2_3]);
     check(vec![
         export.after(UNSYNCED_EXPORT).prints(&format!("{DAY} 1")),
     ]);

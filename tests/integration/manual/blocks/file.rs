@@ -11,7 +11,6 @@ fn main() -> Result<(), Box<dyn Error>> {
         .auto_commit_enable(true)
         .auto_offset_reset(AutoOffsetReset::Smallest)
         .stop_at_end(true)
-        .fail_on_data_loss(true)
         .build()?;
     let mut stream = ConsumerConnector::connect(config)?.create_message_stream("orders")?;
     while stream.process_batch(Duration::from_secs(1), append)?.is_some() {}

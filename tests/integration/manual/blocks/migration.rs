@@ -1,32 +1,33 @@
-use kafka_zk_consumer::StreamError::{self, Corrupt, NoOffset, TooLarge};
 use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, MessageStream};
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
+type Outcome = Result<(), Box<dyn std::error::Error + Send + Sync>>;
+
+fn main() -> Outcome {
     env_logger::init_from_env(env_logger::Env::new().default_filter_or("warn"));
-    let config = ConsumerConfig::from_properties_file("consumer.properties")?;
+    let config = ConsumerConfig::builder()
+        .load("consumer.properties")?
+        // The loop depends on these keys, so they override the file.
+        .auto_commit_enable(true)
+        .consumer_timeout(None)
+        .build()?;
     let connector = ConsumerConnector::connect(config)?;
     connector.shutdown_on_signals()?;
-    let streams = connector.create_message_streams([("orders", 4)])?;
-    let streams = streams.into_values().flatten();
-    let readers: Vec<_> = streams.map(|it| std::thread::spawn(|| read(it))).collect();
-    let results: Vec<_> = readers.into_iter().map(|it| it.join()).collect();
-    for result in results {
-        result.map_err(|_| "a reader has panicked")??;
+    let mut readers = Vec::new();
+    for mut stream in connector.create_message_streams([("orders", 4)])?.into_values().flatten() {
+        let connector = connector.clone();
+        // A failure must end all streams, because no other takes over its partitions.
+        let reader = move || read(&mut stream).inspect_err(|_| connector.shutdown());
+        readers.push(std::thread::spawn(reader));
+    }
+    for reader in readers {
+        reader.join().map_err(|_| "a reader has panicked")??;
     }
     Ok(())
 }
 
-fn read(stream: MessageStream) -> Result<(), StreamError> {
-    let mut result = Ok(());
+fn read(stream: &mut MessageStream) -> Outcome {
     for message in stream {
-        match message {
-            Ok(message) => println!("{}", message.offset()),
-            // Leaves the loop as `ConsumerTimeoutException` does. The next call would wait again.
-            Err(StreamError::Timeout) => break,
-            // A bad message stops only its partition, and the others continue.
-            Err(error @ (Corrupt { .. } | TooLarge { .. } | NoOffset { .. })) => eprintln!("{error}"),
-            Err(error) => result = Err(error),
-        }
+        println!("{}", message?.offset());
     }
-    result
+    Ok(())
 }

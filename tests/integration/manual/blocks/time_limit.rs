@@ -9,7 +9,6 @@ fn run(limit: Duration) -> Result<(), Box<dyn std::error::Error>> {
         .auto_commit_enable(true)
         .auto_offset_reset(AutoOffsetReset::Smallest)
         .stop_at_end(true)
-        .fail_on_data_loss(true)
         .build()?;
     let connector = ConsumerConnector::connect(config)?;
     connector.stop_after(limit)?;
