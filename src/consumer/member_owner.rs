@@ -34,10 +34,6 @@ impl StreamOwner for MemberOwner {
     fn shut_down(&self) {
         self.core.lifecycle.try_shut_down();
     }
-
-    fn on_stream_drop(&self) {
-        self.core.lifecycle.on_stream_drop();
-    }
 }
 
 impl Drop for MemberOwner {
@@ -53,7 +49,7 @@ impl Drop for MemberOwner {
     }
 }
 
-/// Shared by the application's handles, so that dropping the last one can wait for a signal's or the timer's shutdown.
+/// Shared by the application's handles, so that dropping the last one can wait for a running shutdown.
 ///
 /// Their `MemberOwner` cannot notice that drop, because the streams of other threads may still hold it.
 pub(super) struct HandleWait(pub(super) Arc<ConnectorCore>);

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
-use crate::consumer::lifecycle::{Lifecycle, ShutdownCause};
+use crate::consumer::lifecycle::Lifecycle;
 use crate::error::Error;
 use crate::thread::{ShutdownableThread, ignore_panic, log_in_background, wait};
 
@@ -59,10 +59,10 @@ fn shut_down_later_member(member: &Arc<Lifecycle>) -> Result<(), Error> {
     if member.is_called_by_listener() {
         // The shutdown waits for the listener, so this thread must wait neither for the shutdown nor for the logger.
         log_in_background(Duration::ZERO, warn_of_later_member);
-        return member.start_shutdown(ShutdownCause::Signal);
+        return member.start_shutdown();
     }
     let was_live = !member.is_shut_down();
-    member.shut_down_for(ShutdownCause::Signal);
+    member.shut_down();
     if was_live {
         ignore_panic(warn_of_later_member);
     }
@@ -152,7 +152,7 @@ fn on_first_signal(signal: &'static str, next_exits: &AtomicBool) {
     let mut without_thread = Vec::new();
     for member in members.iter().filter_map(Weak::upgrade) {
         is_any_live |= !member.is_shut_down();
-        if member.start_shutdown(ShutdownCause::Signal).is_err() {
+        if member.start_shutdown().is_err() {
             without_thread.push(member);
         }
     }
@@ -164,6 +164,6 @@ fn on_first_signal(signal: &'static str, next_exits: &AtomicBool) {
         log::warn!("a signal found no connector to shut down; a second signal ends the process");
     }
     for member in without_thread {
-        member.shut_down_for(ShutdownCause::Signal);
+        member.shut_down();
     }
 }

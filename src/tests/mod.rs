@@ -14,7 +14,6 @@
 //! - `search`: the seeds of the checkers, and the shrinking of a failure
 //! - `simulated`: named tests of whole clients and clusters, on the simulated clock and network
 //! - `simulator`: runs threads in an order that a seed chooses
-//! - `thread_exits`: threads that end during a shutdown
 
 #[cfg(feature = "embedded")]
 mod blocked_logger;
@@ -38,7 +37,5 @@ mod search;
 #[cfg(feature = "embedded")]
 mod simulated;
 pub(crate) mod simulator;
-#[cfg(all(feature = "embedded", unix))]
-mod thread_exits;
 
 pub(crate) use crate::support::init_logger;

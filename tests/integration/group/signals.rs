@@ -6,12 +6,14 @@ use std::sync::{Arc, Barrier, Mutex};
 use std::time::Duration;
 use std::{env, thread};
 
+use futures_lite::future::block_on;
 use kafka_zk_consumer::monitoring::{ConnectorState, IncompleteReason};
 use kafka_zk_consumer::{
-    ConsumerConfigBuilder, ConsumerConnector, Error, ListenerResult, RebalanceListener,
-    TopicPartition,
+    AsyncMessageStream, ConsumerConfigBuilder, ConsumerConnector, Error, ListenerResult, Message,
+    MessageStream, RebalanceListener, TopicPartition,
 };
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
 use signal_hook::low_level::{exit, raise};
 
 use crate::kit::*;
@@ -46,16 +48,57 @@ fn a_signal_fails_a_job_that_has_a_time_limit() {
 
 #[test]
 fn a_handler_that_fails_in_the_shutdown_keeps_its_commit() {
-    let run = run_program(|config| {
+    assert_commits_three(|config| {
         let connector = connect_with_signals(config);
-        let mut stream = connector.create_message_stream(TOPIC).unwrap();
-        let _failed = stream.nth(3).unwrap().unwrap();
-        raise(SIGTERM).unwrap();
-        // The handler is slow, so the shutdown is waiting for its message when it returns with an error.
-        thread::sleep(Duration::from_millis(300));
+        read_until_error(connector.create_message_stream(TOPIC).unwrap()).unwrap_err();
     });
-    assert_eq!(run.output.status.code(), Some(0));
-    assert_eq!(run.stored_offset, Some(3));
+}
+
+#[test]
+fn a_break_after_a_signal_keeps_the_commit() {
+    assert_commits_three(|config| {
+        // The stream outlives the last handle.
+        let stream = connect_with_signals(config).create_message_stream(TOPIC);
+        for message in stream.unwrap() {
+            if handle(&message.unwrap()).is_err() {
+                break;
+            }
+        }
+    });
+}
+
+#[test]
+fn an_error_after_a_signal_to_an_own_thread_keeps_the_commit() {
+    assert_commits_three(|config| {
+        let connector = connect(config);
+        let mut signals = Signals::new([SIGTERM]).unwrap();
+        let handle = connector.clone();
+        thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
+        read_until_error(connector.create_message_stream(TOPIC).unwrap()).unwrap_err();
+    });
+}
+
+#[test]
+fn an_error_after_a_signal_waits_for_a_listener() {
+    assert_commits_three(|config| {
+        let connector = connect_with_signals(config);
+        let listener = WaitsInRevoke(Arc::new(Barrier::new(1)));
+        connector.set_rebalance_listener(listener).unwrap();
+        read_until_error(connector.create_message_stream(TOPIC).unwrap()).unwrap_err();
+    });
+}
+
+#[test]
+fn an_error_after_a_signal_keeps_an_async_commit() {
+    async fn read(config: ConsumerConfigBuilder) -> Result<(), Failure> {
+        let mut stream = AsyncMessageStream::connect(config.build()?, TOPIC).await?;
+        stream.connector().shutdown_on_signals()?;
+        while let Some(message) = stream.next().await {
+            handle(&message?)?;
+        }
+        Ok(())
+    }
+    assert_commits_three(|config| drop(block_on(read(config)).unwrap_err()));
 }
 
 #[test]
@@ -210,7 +253,7 @@ struct ProgramRun {
 fn run_program(program: impl FnOnce(ConsumerConfigBuilder)) -> ProgramRun {
     if let Ok(zookeeper) = env::var(ZOOKEEPER) {
         program(zookeeper_config(&zookeeper, GROUP).zookeeper_session_timeout(STEADY));
-        // As with musl, no destructor of the thread runs after `main`.
+        // As at the end of `main`, no other thread may finish its work.
         exit(0);
     }
     let cluster = cluster_with_orders(1, 5);
@@ -229,6 +272,34 @@ fn run_program(program: impl FnOnce(ConsumerConfigBuilder)) -> ProgramRun {
         output,
         stored_offset: stored(&cluster, 0),
     }
+}
+
+/// Runs a program whose loop calls [`handle`], and checks that it has committed the messages before the failed one.
+#[track_caller]
+fn assert_commits_three(program: impl FnOnce(ConsumerConfigBuilder)) {
+    let run = run_program(program);
+    assert_eq!(run.output.status.code(), Some(0));
+    assert_eq!(run.stored_offset, Some(3));
+}
+
+type Failure = Box<dyn std::error::Error>;
+
+fn read_until_error(stream: MessageStream) -> Result<(), Failure> {
+    for message in stream {
+        handle(&message?)?;
+    }
+    Ok(())
+}
+
+/// Receives SIGTERM during message 3, and then fails.
+fn handle(message: &Message) -> Result<(), Failure> {
+    if message.offset() < 3 {
+        return Ok(());
+    }
+    raise(SIGTERM).unwrap();
+    // The handler is slow, so the shutdown is waiting for its message when it returns.
+    thread::sleep(Duration::from_millis(300));
+    Err("broken pipe".into())
 }
 
 fn connect_with_signals(config: ConsumerConfigBuilder) -> ConsumerConnector {

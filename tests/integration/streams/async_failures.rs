@@ -37,9 +37,28 @@ fn a_failed_assertion_ends_its_test() {
 
 #[test]
 fn an_error_of_main_ends_the_process_and_the_member() {
+    let name = "an_error_of_main_ends_the_process_and_the_member";
+    run_failing_main(name, Ending::Drop);
+}
+
+#[test]
+fn a_shutdown_after_an_error_commits_despite_a_hung_task() {
+    let name = "a_shutdown_after_an_error_commits_despite_a_hung_task";
+    run_failing_main(name, Ending::ShutdownWithHungTask);
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    Drop,
+    /// A task never acknowledges its message, so a drop would not wait for the commit.
+    ShutdownWithHungTask,
+}
+
+/// Runs [`failing_main`] in a new process of the test `name`, and checks that its member has committed and left.
+fn run_failing_main(name: &str, ending: Ending) {
     if let Ok(zookeeper) = env::var(MEMBER_OF) {
         // As the return from `main`.
-        process::exit(if failing_main(&zookeeper).is_err() {
+        process::exit(if failing_main(&zookeeper, ending).is_err() {
             3
         } else {
             0
@@ -47,9 +66,9 @@ fn an_error_of_main_ends_the_process_and_the_member() {
     }
     repeat_after_stall(|| {
         let cluster = cluster_with_orders(1, 3);
-        let name = "streams::async_failures::an_error_of_main_ends_the_process_and_the_member";
+        let name = format!("streams::async_failures::{name}");
         let child = Command::new(env::current_exe().unwrap())
-            .args([name, "--exact"])
+            .args([&name, "--exact"])
             .env(MEMBER_OF, cluster.connect_string())
             .stdout(Stdio::null())
             .spawn();
@@ -61,22 +80,25 @@ fn an_error_of_main_ends_the_process_and_the_member() {
     });
 }
 
-/// Fails while a task still has a message. Only a shutdown commits or ends the session within the test.
+/// Fails after one finished message. Only a shutdown commits or ends the session within the test.
 #[tokio::main]
-async fn failing_main(zookeeper: &str) -> Result<(), Box<dyn std::error::Error>> {
+async fn failing_main(zookeeper: &str, ending: Ending) -> Result<(), Box<dyn std::error::Error>> {
     let config = zookeeper_config(zookeeper, GROUP)
         .consumer_id("a")
         .zookeeper_session_timeout(Duration::from_secs(60))
-        .consumed_on(ConsumedOn::Ack)
-        .drain_timeout(2 * LIMIT);
+        .consumed_on(ConsumedOn::Ack);
     let mut stream = join(config).await;
     receive(&mut stream).await.ack();
     let message = receive(&mut stream).await;
-    tokio::spawn(async move {
-        std::future::pending::<()>().await;
-        message.ack();
-    });
-    value(&receive(&mut stream).await).parse::<u32>()?;
+    let result = value(&message).parse::<u32>();
+    if ending == Ending::ShutdownWithHungTask {
+        tokio::spawn(async move {
+            std::future::pending::<()>().await;
+            message.ack();
+        });
+        stream.shutdown().await;
+    }
+    result?;
     Ok(())
 }
 

@@ -1,11 +1,12 @@
-//! Drops during a shutdown that the time limit has begun, which wait for the last commit. A signal has the same rules.
+//! Drops during a shutdown in another thread, which wait for the last commit.
 
-use std::thread;
+use parking_lot::Mutex;
 
 use crate::configuration::ConsumedOn;
 use crate::monitoring::ConnectorState;
 use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
+use crate::{Error, MessageStream, RebalanceListener};
 
 #[test]
 fn the_drop_of_the_last_stream_waits_for_the_commit() {
@@ -20,47 +21,117 @@ fn the_drop_of_the_last_stream_waits_for_the_commit() {
 }
 
 #[test]
-fn main_waits_at_the_drop_of_any_stream_despite_a_hook() {
-    in_thread("main", |_, config| {
-        let connector = connect(config);
-        let mut streams = connector.create_message_streams([(TOPIC, 2)]).unwrap();
-        let mut stream = streams.get_mut(TOPIC).unwrap().remove(0);
+fn the_last_stream_waits_for_a_call_of_shutdown() {
+    in_each_kind_of_group(|_, config| {
+        let (connector, mut stream) = join(config);
         take(&mut stream, 2);
-        begin_shutdown(&connector);
-        delay_commit(&connector, seconds(1));
+        let handle = connector.clone();
+        let shutdown = spawn(move || handle.shutdown());
+        sleep(millis(100));
         drop(stream);
         assert_eq!(connector.state(), ConnectorState::ShutDown);
+        assert_eq!(connector.stats().partitions[0].committed, Some(1));
+        shutdown.join().unwrap();
     });
 }
 
 #[test]
-fn another_thread_does_not_wait_if_a_hook_could_join_it() {
-    in_thread("reader", |_, config| {
-        let (connector, mut stream) = join(config);
+fn only_the_last_handle_waits_with_a_listener() {
+    struct Slow;
+    impl RebalanceListener for Slow {
+        fn on_revoke(
+            &mut self,
+            _: &ConsumerConnector,
+            _: &[crate::TopicPartition],
+        ) -> crate::ListenerResult {
+            sleep(seconds(1));
+            Ok(())
+        }
+    }
+    in_each_kind_of_group(|_, config| {
+        let connector = connect(config.clone());
+        connector.set_rebalance_listener(Slow).unwrap();
+        let mut stream = connector.create_message_stream(TOPIC).unwrap();
         take(&mut stream, 2);
         begin_shutdown(&connector);
-        delay_commit(&connector, seconds(1));
         assert_returns_at_once(|| drop(stream));
+        let state = connector.core.delivery.state.clone();
+        drop(connector);
+        assert_eq!(state.get(), ConnectorState::ShutDown);
+        assert_eq!(take(&mut join(config).1, 1), ["1"]);
+    });
+}
+
+#[test]
+fn a_hook_can_join_the_thread_that_drops_the_stream() {
+    in_each_kind_of_group(|_, config| {
+        let (connector, mut stream) = join(config);
+        take(&mut stream, 2);
+        let reader = Mutex::new(Some(spawn(move || {
+            sleep(millis(500));
+            assert_returns_at_once(|| drop(stream));
+        })));
+        begin_shutdown(&connector);
+        connector.set_commit_hook(move |_| {
+            let reader = reader.lock().take();
+            reader.into_iter().for_each(|it| it.join().unwrap());
+            Ok(())
+        });
+        connector.shutdown();
+        assert_eq!(connector.stats().partitions[0].committed, Some(1));
+    });
+}
+
+#[test]
+fn the_drop_of_a_hook_can_join_the_reading_thread() {
+    struct LateReader(Mutex<Option<MessageStream>>);
+    impl Drop for LateReader {
+        fn drop(&mut self) {
+            let stream = self.0.get_mut().take();
+            let reader = spawn(move || assert_returns_at_once(|| drop(stream)));
+            reader.join().unwrap();
+        }
+    }
+    in_each_kind_of_group(|_, config| {
+        let (connector, stream) = join(config);
+        let reader = LateReader(Mutex::new(Some(stream)));
+        connector.set_commit_hook(move |_| {
+            let _owned = &reader;
+            Ok(())
+        });
         connector.shutdown();
     });
 }
 
 #[test]
+fn a_join_that_a_shutdown_ends_waits_for_that_shutdown() {
+    in_each_kind_of_group(|_, config| {
+        let config = config.drain_timeout(seconds(5));
+        // The owner keeps its partition while this message is in flight.
+        let (_owner, mut stream) = join(config.clone().consumer_id("b"));
+        take(&mut stream, 1);
+        let connector = connect(config.consumer_id("a"));
+        connector.stop_after(millis(500)).unwrap();
+        let joined = connector.create_message_stream(TOPIC);
+        assert!(matches!(joined, Err(Error::Closed)), "{joined:?}");
+        assert_eq!(connector.state(), ConnectorState::ShutDown);
+    });
+}
+
+#[test]
 fn an_acknowledgement_after_the_drop_of_a_stream_counts() {
-    for name in ["main", "reader"] {
-        in_thread(name, |_, config| {
-            let (connector, mut stream) = join(config.clone().consumed_on(ConsumedOn::Ack));
-            let message = next(&mut stream).unwrap();
-            connector.stop_after(millis(100)).unwrap();
-            // The stream then holds the last handle.
-            drop(connector);
-            sleep(millis(200));
-            assert_returns_at_once(|| drop(stream));
-            message.ack();
-            sleep(seconds(1));
-            assert_eq!(take(&mut join(config).1, 1), ["1"]);
-        });
-    }
+    in_each_kind_of_group(|_, config| {
+        let (connector, mut stream) = join(config.clone().consumed_on(ConsumedOn::Ack));
+        let message = next(&mut stream).unwrap();
+        connector.stop_after(millis(100)).unwrap();
+        // The stream then holds the last handle.
+        drop(connector);
+        sleep(millis(200));
+        assert_returns_at_once(|| drop(stream));
+        message.ack();
+        sleep(seconds(1));
+        assert_eq!(take(&mut join(config).1, 1), ["1"]);
+    });
 }
 
 #[test]
@@ -84,7 +155,7 @@ fn the_last_handle_waits_for_a_pool() {
 
 #[test]
 fn the_last_handle_waits_while_another_thread_has_a_stream() {
-    in_thread("main", |_, config| {
+    in_each_kind_of_group(|_, config| {
         let (connector, mut stream) = join(config);
         take(&mut stream, 2);
         begin_shutdown(&connector);
@@ -101,7 +172,7 @@ fn the_last_handle_waits_while_another_thread_has_a_stream() {
 
 #[test]
 fn all_drops_share_one_deadline_if_the_shutdown_hangs() {
-    in_thread("main", |_, config| {
+    in_each_kind_of_group(|_, config| {
         let (connector, mut stream) = join(config.drain_timeout(seconds(3)));
         take(&mut stream, 2);
         begin_shutdown(&connector);
@@ -110,28 +181,6 @@ fn all_drops_share_one_deadline_if_the_shutdown_hangs() {
         assert_eq!(took.as_secs(), 3 + 10);
         sleep(seconds(60));
     });
-}
-
-#[test]
-fn no_drop_waits_for_a_shutdown_by_the_application() {
-    in_thread("main", |_, config| {
-        let (connector, mut stream) = join(config);
-        take(&mut stream, 2);
-        let handle = connector.clone();
-        let shutdown = spawn(move || handle.shutdown());
-        sleep(millis(100));
-        delay_commit(&connector, seconds(1));
-        assert_returns_at_once(|| drop(stream));
-        shutdown.join().unwrap();
-    });
-}
-
-/// Runs a test in a thread with this name, which all its simulated threads share.
-fn in_thread(name: &str, test: fn(&SimulatedCluster, ConsumerConfigBuilder)) {
-    println!("thread {name}");
-    let builder = thread::Builder::new().name(name.into());
-    let thread = builder.spawn(move || in_each_kind_of_group(test));
-    thread.unwrap().join().unwrap();
 }
 
 /// Lets the time limit begin a shutdown, which waits for the message in flight.
