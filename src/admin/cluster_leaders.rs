@@ -16,7 +16,7 @@ use crate::net::{
     ForeignBroker, RegisteredBrokers, SimpleConsumerOptions, SyncProducer, SyncProducerOptions,
 };
 use crate::offsets::ZooKeeperDirectory;
-use crate::protocol::{FullMetadata, MetadataResponse};
+use crate::protocol::MetadataResponse;
 use crate::thread::{StopSignal, Stopper};
 use crate::zk::ZkClient;
 
@@ -47,7 +47,7 @@ pub struct ClusterLeaders {
 
 /// What the brokers and ZooKeeper report of one topic.
 pub(crate) struct TopicListing {
-    pub(crate) metadata: FullMetadata,
+    pub(crate) metadata: MetadataResponse,
     /// The replicas of each partition, even if the brokers omit it. `None` unless ZooKeeper has returned them.
     pub(crate) assignment: Option<BTreeMap<i32, Vec<i32>>>,
 }
@@ -106,7 +106,7 @@ impl ClusterLeaders {
         let full = self
             .metadata
             .find_or_create(topic, 0, Duration::MAX, &never.signal())?;
-        Ok(full.basic)
+        Ok(full)
     }
 
     /// As [`ClusterMetadata::find_or_create`], and also reads the topic's partitions from ZooKeeper.

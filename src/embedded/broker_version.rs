@@ -12,8 +12,8 @@ use crate::protocol::init_producer_id::InitProducerIdRequest;
 #[cfg(feature = "security")]
 use crate::protocol::sasl::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use crate::protocol::{
-    ApiVersion, ApiVersionsRequest, FetchRequest, FindCoordinatorRequest, ListOffsetsRequest,
-    MessageFormat, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
+    ApiVersion, ApiVersionsRequest, FetchRequest, FindCoordinatorRequest, FullCommitRequest,
+    FullOffsetFetchRequest, ListOffsetsRequest, MessageFormat, MetadataRequest,
     OffsetForLeaderEpochRequest, ProduceRequest, Request,
 };
 
@@ -232,8 +232,8 @@ pub(crate) const SERVED: &[(i16, Api)] = &[
     (FetchRequest::KEY, Api::Fetch),
     (ListOffsetsRequest::KEY, Api::ListOffsets),
     (MetadataRequest::KEY, Api::Metadata),
-    (OffsetCommitRequest::KEY, Api::OffsetCommit),
-    (OffsetFetchRequest::KEY, Api::OffsetFetch),
+    (FullCommitRequest::KEY, Api::OffsetCommit),
+    (FullOffsetFetchRequest::KEY, Api::OffsetFetch),
     (FindCoordinatorRequest::KEY, Api::FindCoordinator),
     (JoinGroupRequest::KEY, Api::JoinGroup),
     (HeartbeatRequest::KEY, Api::Heartbeat),
@@ -367,7 +367,7 @@ impl Behaviour {
 mod tests {
     use super::*;
     use crate::protocol::{
-        FetchRequestWithIds, FullCommitRequest, FullMetadataRequest, FullOffsetFetchRequest,
+        FetchRequest, FullCommitRequest, FullOffsetFetchRequest, MetadataRequest,
     };
 
     #[test]
@@ -391,9 +391,9 @@ mod tests {
     fn all_supported_versions_can_be_decoded() {
         let known = [
             ProduceRequest::VERSIONS,
-            FetchRequestWithIds::VERSIONS,
+            FetchRequest::VERSIONS,
             ListOffsetsRequest::VERSIONS,
-            FullMetadataRequest::VERSIONS,
+            MetadataRequest::VERSIONS,
             FullCommitRequest::VERSIONS,
             FullOffsetFetchRequest::VERSIONS,
             FindCoordinatorRequest::VERSIONS,

@@ -254,7 +254,7 @@ impl TopicLeaders {
     fn update_leaders(&mut self, listing: TopicListing) -> Option<ErrorCode> {
         let full = listing.metadata;
         let stamp = TopicStamp::from(full.topic_ids.get(&self.topic).copied());
-        let response = full.basic;
+        let response = full;
         let brokers: HashMap<i32, BrokerAddress> = response
             .brokers
             .into_iter()

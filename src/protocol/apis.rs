@@ -1,10 +1,10 @@
 //! The table of all APIs.
 //!
 //! ```text
-//! Name = key { Request => Response, versions, options; }
+//! Name = key: Request => Response, versions, options;
 //! ```
 //!
-//! Each option sets a constant of [`Request`]. An API has a second row if its public types lack later fields.
+//! Each option sets a constant of [`Request`].
 
 use std::ops::RangeInclusive;
 
@@ -16,9 +16,10 @@ use crate::protocol::sasl::*;
 use crate::protocol::*;
 
 macro_rules! apis {
-    ($($(#[$cfg:meta])? $api:ident = $key:literal {$(
-        $request:ident => $response:ident, $versions:expr $(, $option:ident = $value:literal)*;
-    )+})+) => {$($(#[$cfg])? const _: () = {$(
+    ($(
+        $(#[$cfg:meta])?
+        $api:ident = $key:literal: $request:ident => $response:ident, $versions:expr $(, $option:ident = $value:literal)*;
+    )+) => {$($(#[$cfg])? const _: () = {
         impl Request for $request {
             const API: &'static str = stringify!($api);
             const KEY: i16 = $key;
@@ -30,7 +31,7 @@ macro_rules! apis {
         impl Response for $response {
             type Request = $request;
         }
-    )+};)+};
+    };)+};
 
     (prompt, $value:literal) => { const IS_PROMPT: bool = $value; };
     (known, $value:literal) => { const FIRST_KNOWN: i16 = $value; };
@@ -38,42 +39,29 @@ macro_rules! apis {
 }
 
 apis! {
-    Produce = 0 { ProduceRequest => ProduceResponse, 0..=7; }
-    Fetch = 1 {
-        FetchRequest => FetchResponse, 0..=11;
-        FetchRequestWithIds => FetchResponseWithIds, 0..=HIGHEST_FETCH, flexible = 12;
-    }
-    ListOffsets = 2 { ListOffsetsRequest => ListOffsetsResponse, 0..=8, flexible = 6, prompt = true; }
-    Metadata = 3 {
-        MetadataRequest => MetadataResponse, 0..=5, prompt = true;
-        FullMetadataRequest => FullMetadata, 0..=metadata::HIGHEST_METADATA, flexible = 9, prompt = true;
-    }
-    OffsetCommit = 8 {
-        OffsetCommitRequest => OffsetCommitResponse, 0..=3;
-        FullCommitRequest => FullCommitResponse, 0..=6;
-    }
-    OffsetFetch = 9 {
-        OffsetFetchRequest => OffsetFetchResponse, 0..=3, prompt = true;
-        FullOffsetFetchRequest => FullOffsetFetchResponse, 0..=7, flexible = 6, prompt = true;
-    }
-    FindCoordinator = 10 { FindCoordinatorRequest => FindCoordinatorResponse, 0..=2, prompt = true; }
-    JoinGroup = 11 { JoinGroupRequest => JoinGroupResponse, 5..=5, known = 0; }
-    Heartbeat = 12 { HeartbeatRequest => HeartbeatResponse, 3..=3, known = 0, prompt = true; }
-    LeaveGroup = 13 { LeaveGroupRequest => LeaveGroupResponse, 3..=3, known = 0, prompt = true; }
-    SyncGroup = 14 { SyncGroupRequest => SyncGroupResponse, 3..=3, known = 0; }
-    DescribeGroups = 15 { DescribeGroupsRequest => DescribeGroupsResponse, 0..=4, prompt = true; }
-    ListGroups = 16 { ListGroupsRequest => ListGroupsResponse, 0..=4, flexible = 3, prompt = true; }
+    Produce = 0: ProduceRequest => ProduceResponse, 0..=7;
+    Fetch = 1: FetchRequest => FetchResponse, 0..=HIGHEST_FETCH, flexible = 12;
+    ListOffsets = 2: ListOffsetsRequest => ListOffsetsResponse, 0..=8, flexible = 6, prompt = true;
+    Metadata = 3: MetadataRequest => MetadataResponse, 0..=10, flexible = 9, prompt = true;
+    OffsetCommit = 8: FullCommitRequest => OffsetCommitResponse, 0..=6;
+    OffsetFetch = 9: FullOffsetFetchRequest => OffsetFetchResponse, 0..=7, flexible = 6, prompt = true;
+    FindCoordinator = 10: FindCoordinatorRequest => FindCoordinatorResponse, 0..=2, prompt = true;
+    JoinGroup = 11: JoinGroupRequest => JoinGroupResponse, 5..=5, known = 0;
+    Heartbeat = 12: HeartbeatRequest => HeartbeatResponse, 3..=3, known = 0, prompt = true;
+    LeaveGroup = 13: LeaveGroupRequest => LeaveGroupResponse, 3..=3, known = 0, prompt = true;
+    SyncGroup = 14: SyncGroupRequest => SyncGroupResponse, 3..=3, known = 0;
+    DescribeGroups = 15: DescribeGroupsRequest => DescribeGroupsResponse, 0..=4, prompt = true;
+    ListGroups = 16: ListGroupsRequest => ListGroupsResponse, 0..=4, flexible = 3, prompt = true;
     #[cfg(feature = "security")]
-    SaslHandshake = 17 { SaslHandshakeRequest => SaslHandshakeResponse, 0..=1; }
-    ApiVersions = 18 { ApiVersionsRequest => ApiVersionsResponse, 0..=2, prompt = true; }
+    SaslHandshake = 17: SaslHandshakeRequest => SaslHandshakeResponse, 0..=1;
+    ApiVersions = 18: ApiVersionsRequest => ApiVersionsResponse, 0..=2, prompt = true;
     #[cfg(feature = "embedded")]
-    InitProducerId = 22 { InitProducerIdRequest => InitProducerIdResponse, 0..=1; }
-    OffsetForLeaderEpoch = 23 { OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse, 0..=3, prompt = true; }
+    InitProducerId = 22: InitProducerIdRequest => InitProducerIdResponse, 0..=1;
+    OffsetForLeaderEpoch = 23: OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse, 0..=3, prompt = true;
     #[cfg(feature = "security")]
-    SaslAuthenticate = 36 { SaslAuthenticateRequest => SaslAuthenticateResponse, 0..=1; }
-    DeleteGroups = 42 { DeleteGroupsRequest => DeleteGroupsResponse, 0..=1; }
-    OffsetDelete = 47 { OffsetDeleteRequest => OffsetDeleteResponse, 0..=0; }
-    ConsumerGroupDescribe = 69 {
+    SaslAuthenticate = 36: SaslAuthenticateRequest => SaslAuthenticateResponse, 0..=1;
+    DeleteGroups = 42: DeleteGroupsRequest => DeleteGroupsResponse, 0..=1;
+    OffsetDelete = 47: OffsetDeleteRequest => OffsetDeleteResponse, 0..=0;
+    ConsumerGroupDescribe = 69:
         ConsumerGroupDescribeRequest => ConsumerGroupDescribeResponse, 0..=0, flexible = 0, prompt = true;
-    }
 }

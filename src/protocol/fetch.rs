@@ -1,5 +1,7 @@
 //! The Fetch request.
 
+use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
@@ -13,14 +15,29 @@ use crate::protocol::field::{Field, fields};
 use crate::protocol::message_set::{AbortedTransaction, MessageSet};
 use crate::protocol::reader::Reader;
 use crate::protocol::replica::Replica;
+use crate::protocol::request::begin_reading;
+use crate::protocol::topic_table::TopicTable;
 use crate::protocol::writer::Writer;
+
+/// The versions that we send with the names of topics. Version 12 adds nothing for a consumer.
+pub(crate) const FETCH_BY_NAME: RangeInclusive<i16> = 0..=11;
+
+/// The first version that has the ids of topics in place of their names, from Kafka 3.1 on.
+pub(crate) const FETCH_BY_ID: i16 = 13;
+
+/// The highest version that this client supports.
+pub(crate) const HIGHEST_FETCH: i16 = 13;
 
 fields! {
     /// Requests messages. Versions 0 to 11.
     ///
-    /// Fields that the version lacks are ignored.
+    /// Begin with [`default`](Self::default), and set the fields that you need. Fields that the version lacks are
+    /// ignored.
     #[derive(Clone, Debug, PartialEq, Eq)]
+    #[non_exhaustive]
     pub struct FetchRequest {
+        /// The ids that replace the names of topics, for the connector's fetchers. Takes no bytes itself.
+        pub(crate) topics: Arc<TopicTable> where version >= 13,
         /// The kind of client. Default [`Replica::Consumer`].
         pub replica: Replica,
         /// How long the broker may wait for `min_bytes`. Zero requests an immediate response.
@@ -114,6 +131,7 @@ pub struct FetchResponse {
 impl Default for FetchRequest {
     fn default() -> Self {
         Self {
+            topics: Arc::default(),
             replica: Replica::default(),
             max_wait: Duration::ZERO,
             min_bytes: 0,
@@ -145,10 +163,24 @@ impl FetchRequest {
         });
         self
     }
+
+    /// Reads the header of the response. Before version 3, each message set may have `max_set_bytes` bytes.
+    pub(crate) fn begin_response(
+        &self,
+        version: i16,
+        max_set_bytes: usize,
+        body: &mut Reader<'_>,
+    ) -> Result<FetchDecoder, DecodeError> {
+        body.topics = (version >= FETCH_BY_ID).then(|| Arc::clone(&self.topics));
+        begin_reading::<Self>(version, body)?;
+        FetchDecoder::new(max_set_bytes, body)
+    }
 }
 
+/// Without its request, a response has no table of topics, so each topic id is an alias.
 impl Field for FetchResponse {
     fn write(&self, _: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
+        body.topics = (body.version >= FETCH_BY_ID).then(Arc::default);
         if body.version >= 1 {
             self.throttle_time.write("throttle_time", body)?;
         }
@@ -162,6 +194,7 @@ impl Field for FetchResponse {
     }
 
     fn read(_: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        body.topics = (body.version >= FETCH_BY_ID).then(Arc::default);
         Self::collect(FetchDecoder::new(usize::MAX, body)?, body)
     }
 }

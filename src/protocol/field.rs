@@ -27,6 +27,7 @@ use crate::error::ErrorCode;
 use crate::protocol::decode_error::DecodeError;
 use crate::protocol::encode_error::EncodeError;
 use crate::protocol::reader::Reader;
+use crate::protocol::topic_table::TopicTable;
 use crate::protocol::writer::Writer;
 
 macro_rules! fields {
@@ -246,6 +247,18 @@ impl Field for Uuid {
             high.cast_unsigned(),
             low.cast_unsigned(),
         ))
+    }
+}
+
+/// Makes the fields after it name their topics by id. A reader starts with an empty table, so each id becomes an alias.
+impl Field for Arc<TopicTable> {
+    fn write(&self, _: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
+        body.topics = Some(Arc::clone(self));
+        Ok(())
+    }
+
+    fn read(_: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(Arc::clone(body.topics.insert(Arc::default())))
     }
 }
 

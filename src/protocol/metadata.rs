@@ -15,7 +15,7 @@ use crate::protocol::reader::Reader;
 use crate::protocol::request::Request;
 use crate::protocol::writer::Writer;
 
-/// Requests the metadata of topics and brokers. Versions 0 to 5.
+/// Requests the metadata of topics and brokers. Versions 0 to 10.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MetadataRequest {
     /// The names of the topics. `None` requests all topics, an empty list none. Version 0 cannot request none.
@@ -34,6 +34,7 @@ impl MetadataRequest {
 
 /// The response to a [`MetadataRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct MetadataResponse {
     /// How long a quota delayed the response. `None` before version 3.
     pub throttle_time: Option<Duration>,
@@ -47,6 +48,10 @@ pub struct MetadataResponse {
     pub controller: Option<i32>,
     /// The topics, each once.
     pub topics: Vec<TopicMetadata>,
+    /// From version 10 on.
+    pub(crate) topic_ids: BTreeMap<String, TopicId>,
+    /// From version 9 on. Brokers without it report wrong epochs during a reassignment (KAFKA-9212).
+    pub(crate) leader_epochs: BTreeMap<TopicPartition, i32>,
 }
 
 /// One topic of a [`MetadataResponse`].
@@ -79,25 +84,8 @@ pub struct PartitionMetadata {
     pub offline_replicas: Vec<i32>,
 }
 
-/// A [`MetadataRequest`] in versions 0 to 10.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FullMetadataRequest(pub(crate) MetadataRequest);
-
-/// A [`MetadataResponse`] with the fields of later versions, which the public types cannot get.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FullMetadata {
-    pub(crate) basic: MetadataResponse,
-    /// From version 10 on.
-    pub(crate) topic_ids: BTreeMap<String, TopicId>,
-    /// From version 9 on. Brokers without it report wrong epochs during a reassignment (KAFKA-9212).
-    pub(crate) leader_epochs: BTreeMap<TopicPartition, i32>,
-}
-
 /// The first version with topic ids.
 pub(crate) const FIRST_WITH_TOPIC_IDS: i16 = 10;
-
-/// The highest version that this client supports.
-pub(super) const HIGHEST_METADATA: i16 = 10;
 
 fields! {
     struct RequestedTopic {
@@ -197,39 +185,18 @@ impl Field for MetadataRequest {
     }
 }
 
-impl Field for FullMetadataRequest {
-    fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
-        self.0.write(name, body)
-    }
-
-    fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Field::read(name, body).map(Self)
-    }
-}
-
 impl Field for MetadataResponse {
     fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
-        FullMetadata::from(self.clone()).write(name, body)
-    }
-
-    fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        FullMetadata::read(name, body).map(|it| it.basic)
-    }
-}
-
-impl Field for FullMetadata {
-    fn write(&self, name: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
-        let basic = &self.basic;
-        let brokers = basic.brokers.iter().map(|broker| BrokerEntry {
+        let brokers = self.brokers.iter().map(|broker| BrokerEntry {
             broker: Some(broker.clone()),
-            rack: basic.racks.get(&broker.id).cloned(),
+            rack: self.racks.get(&broker.id).cloned(),
         });
         let fields = MetadataBody {
-            throttle_time: basic.throttle_time,
+            throttle_time: self.throttle_time,
             brokers: brokers.collect(),
-            cluster_id: basic.cluster_id.clone(),
-            controller: basic.controller,
-            topics: basic.topics.iter().map(|it| self.entry(it)).collect(),
+            cluster_id: self.cluster_id.clone(),
+            controller: self.controller,
+            topics: self.topics.iter().map(|it| self.entry(it)).collect(),
             cluster_authorized_operations: NO_OPERATIONS,
         };
         fields.write(name, body)
@@ -237,18 +204,17 @@ impl Field for FullMetadata {
 
     fn read(name: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let fields = MetadataBody::read(name, body)?;
-        let mut basic = MetadataResponse {
+        let mut response = Self {
             throttle_time: fields.throttle_time,
             cluster_id: fields.cluster_id,
             controller: fields.controller,
-            ..MetadataResponse::default()
+            ..Self::default()
         };
         for BrokerEntry { broker, rack } in fields.brokers {
             let Some(broker) = broker else { continue };
-            basic.racks.extend(rack.map(|rack| (broker.id, rack)));
-            basic.brokers.push(broker);
+            response.racks.extend(rack.map(|rack| (broker.id, rack)));
+            response.brokers.push(broker);
         }
-        let mut response = Self::from(basic);
         for entry in fields.topics {
             response.add(entry, body.version >= 9);
         }
@@ -259,7 +225,7 @@ impl Field for FullMetadata {
 /// The value of authorized operations that were not requested.
 const NO_OPERATIONS: i32 = i32::MIN;
 
-impl FullMetadata {
+impl MetadataResponse {
     fn add(&mut self, entry: TopicEntry, has_epochs: bool) {
         let name: Arc<str> = entry.topic.as_str().into();
         self.topic_ids
@@ -278,7 +244,7 @@ impl FullMetadata {
                 offline_replicas: it.offline_replicas,
             }
         });
-        self.basic.topics.push(TopicMetadata {
+        self.topics.push(TopicMetadata {
             error: entry.error,
             topic: entry.topic,
             is_internal: entry.is_internal,
@@ -307,15 +273,6 @@ impl FullMetadata {
             is_internal: topic.is_internal,
             partitions: partitions.collect(),
             authorized_operations: NO_OPERATIONS,
-        }
-    }
-}
-
-impl From<MetadataResponse> for FullMetadata {
-    fn from(basic: MetadataResponse) -> Self {
-        Self {
-            basic,
-            ..Self::default()
         }
     }
 }

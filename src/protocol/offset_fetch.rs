@@ -22,6 +22,15 @@ pub struct OffsetFetchRequest {
     pub partitions: Option<Vec<TopicPartition>>,
 }
 
+/// An [`OffsetFetchRequest`] on the wire. Programs build that type with literals, so it cannot gain a field.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FullOffsetFetchRequest {
+    pub(crate) group: String,
+    pub(crate) partitions: Option<Vec<TopicPartition>>,
+    /// Whether an offset in an open transaction causes an error (KIP-447). From version 7 on.
+    pub(crate) require_stable: bool,
+}
+
 fields! {
     /// The response to an [`OffsetFetchRequest`].
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,11 +45,14 @@ fields! {
 
     /// The offset of one partition.
     #[derive(Clone, Debug, PartialEq, Eq)]
+    #[non_exhaustive]
     pub struct FetchedOffset of TopicPartition {
         /// The offset of the next message to consume. `None` after an error, or if none was committed.
         ///
         /// In version 0, a missing offset is the error [`ErrorCode::UnknownTopicOrPartition`].
         pub offset: Option<i64>,
+        /// The leader epoch of the message before the offset (KIP-320).
+        pub(crate) leader_epoch: Option<i32> where version >= 5,
         /// The text stored with the offset.
         pub metadata: Option<String>,
         /// The error of the partition.
@@ -48,7 +60,7 @@ fields! {
     }
 }
 
-impl Field for OffsetFetchRequest {
+impl Field for FullOffsetFetchRequest {
     fn write(&self, _: &'static str, body: &mut Writer) -> Result<(), EncodeError> {
         body.string("group", &self.group)?;
         if self.partitions.is_none() && body.version < 2 {
@@ -58,42 +70,23 @@ impl Field for OffsetFetchRequest {
                 field: "all partitions",
             });
         }
-        self.partitions.write("partitions", body)
+        self.partitions.write("partitions", body)?;
+        if body.version >= 7 {
+            self.require_stable.write("require_stable", body)?;
+        }
+        body.tags();
+        Ok(())
     }
 
     fn read(_: &'static str, body: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let group = body.string("group")?;
         let partitions = TopicPartition::read_all("partitions", body)?;
-        Ok(Self {
+        let request = Self {
             group,
             // Before version 2, null means none.
             partitions: partitions.or((body.version < 2).then(Vec::new)),
-        })
-    }
-}
-
-fields! {
-    /// An [`OffsetFetchResponse`] with the field that the public types cannot get.
-    #[derive(Clone, Debug, Default, PartialEq, Eq)]
-    pub(crate) struct FullOffsetFetchResponse {
-        pub(crate) throttle_time: Option<Duration> where version >= 3,
-        pub(crate) partitions: Vec<FullFetchedOffset>,
-        pub(crate) error: Option<ErrorCode> where version >= 2,
-    }
-
-    #[derive(Clone, Debug, PartialEq, Eq)]
-    pub(crate) struct FullFetchedOffset of TopicPartition {
-        pub(crate) offset: Option<i64>,
-        pub(crate) leader_epoch: Option<i32> where version >= 5,
-        pub(crate) metadata: Option<String>,
-        pub(crate) error: Option<ErrorCode>,
-    }
-
-    /// An [`OffsetFetchRequest`] in versions 0 to 7.
-    #[derive(Clone, Debug, Default, PartialEq, Eq)]
-    pub(crate) struct FullOffsetFetchRequest {
-        pub(crate) basic: OffsetFetchRequest,
-        /// Whether an offset in an open transaction causes an error (KIP-447). From version 7 on.
-        pub(crate) require_stable: bool where version >= 7,
+            require_stable: body.version >= 7 && Field::read("require_stable", body)?,
+        };
+        body.tags().map(|()| request)
     }
 }

@@ -12,7 +12,7 @@ const ALIAS: char = '#';
 ///
 /// Each partition has its own, because they follow a recreated topic one by one. An id outside the table is decoded
 /// as an *alias*, which is encoded as that id again.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TopicTable {
     ids: HashMap<TopicPartition, TopicId>,
     names: HashMap<TopicId, Arc<str>>,

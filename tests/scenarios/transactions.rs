@@ -114,10 +114,9 @@ pub(crate) fn view(
     offset: i64,
     isolation: IsolationLevel,
 ) -> String {
-    let request = FetchRequest {
-        isolation,
-        ..FetchRequest::default().fetch(TopicPartition::new(topic, partition), offset, 1 << 20)
-    };
+    let name = TopicPartition::new(topic, partition);
+    let mut request = FetchRequest::default().fetch(name, offset, 1 << 20);
+    request.isolation = isolation;
     let FetchedPartition {
         header,
         message_set,

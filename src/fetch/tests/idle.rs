@@ -292,7 +292,7 @@ impl Rounds {
 
     /// Applies the next request to the session of the broker.
     fn receive(&mut self, wanted: &FetchRequest) -> Absence {
-        let request = &self.session.request(self.version, wanted).basic;
+        let request = &self.session.request(self.version, wanted);
         let (session, is_incremental) = (
             &mut self.session_of_broker,
             request.metadata.is_incremental(),

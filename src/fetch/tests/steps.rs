@@ -7,7 +7,7 @@ use crate::fetch::request::{FetcherPartitions, Plan};
 use crate::fetch::response::ResponseHandler;
 use crate::net::{Absence, ArrivingResponse, FetchSession};
 use crate::partition::{Next, StoppedAt, Ticket, bad_messages};
-use crate::protocol::{ArrivingPartition, ArrivingSet, FetchDecoder, FetchRequestWithIds, Reader};
+use crate::protocol::{ArrivingPartition, ArrivingSet, FetchDecoder, FetchRequest, Reader};
 use crate::queue::{Chunk, PooledBuffer};
 use crate::sync;
 
@@ -125,7 +125,7 @@ pub(crate) struct ReplayedResponse<'a> {
 impl<'a> ReplayedResponse<'a> {
     /// Reads the header. A message set may have `most` bytes.
     pub(crate) fn new(version: i16, most: usize, mut body: Reader<'a>) -> Result<Self, Error> {
-        let decoder = FetchRequestWithIds::default().begin_response(version, most, &mut body);
+        let decoder = FetchRequest::default().begin_response(version, most, &mut body);
         Ok(Self {
             decoder: decoder.map_err(|_| Error::Closed)?,
             body,

@@ -34,9 +34,7 @@ use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
 use crate::net::broker::transport::{DeadlineSocket, Transport, is_closed, is_timeout};
 #[cfg(feature = "security")]
 use crate::net::broker::transport::{log_in, or_tls_failure, probe_login, start_tls};
-use crate::protocol::{
-    ApiVersionsRequest, FetchRequest, FullMetadataRequest, MetadataRequest, Request, Response,
-};
+use crate::protocol::{ApiVersionsRequest, FetchRequest, MetadataRequest, Request, Response};
 use crate::sync;
 use crate::thread::guarded_log;
 
@@ -317,13 +315,13 @@ impl Dialer {
         stream: &mut RequestStream,
         supported: &NodeApiVersions,
     ) -> Result<(), Error> {
-        let ours = FullMetadataRequest::VERSIONS;
-        let version = supported.common::<FullMetadataRequest>(ours, &self.address)?;
+        let ours = MetadataRequest::VERSIONS;
+        let version = supported.common::<MetadataRequest>(ours, &self.address)?;
         if version < FIRST_WITH_CLUSTER_ID {
             return Ok(());
         }
-        let request = FullMetadataRequest(MetadataRequest::NO_TOPICS);
-        let id = self.call(stream, &request, version)?.basic.cluster_id;
+        let request = MetadataRequest::NO_TOPICS;
+        let id = self.call(stream, &request, version)?.cluster_id;
         self.cluster.check(&self.address, id.as_deref())
     }
 

@@ -22,8 +22,7 @@ use indexmap::{IndexMap, IndexSet};
 use crate::cluster::{TopicId, TopicPartition};
 use crate::error::ErrorCode;
 use crate::protocol::{
-    FETCH_BY_ID, FetchMetadata, FetchPartition, FetchRequest, FetchRequestWithIds, FetchResponse,
-    Request,
+    FETCH_BY_ID, FETCH_BY_NAME, FetchMetadata, FetchPartition, FetchRequest, FetchResponse,
 };
 
 /// The first version of Fetch with sessions.
@@ -50,7 +49,7 @@ pub(crate) struct FetchSession {
     /// and unchanged, so the next request compares only these and its wanted ones.
     dirty: IndexSet<TopicPartition>,
     /// The last request, and the topic ids of all partitions so far.
-    request: FetchRequestWithIds,
+    request: FetchRequest,
     /// The partitions without a topic id. A request has ids for all its partitions or for none.
     without_id: HashSet<TopicPartition>,
     /// Whether the last request had topic ids.
@@ -77,12 +76,12 @@ impl FetchSession {
             kept: IndexMap::new(),
             kept_sizes: RequestedSizes::default(),
             dirty: IndexSet::new(),
-            request: FetchRequestWithIds::default(),
+            request: FetchRequest::default(),
             without_id: HashSet::new(),
             is_by_id: false,
             round: 0,
             connection: 0,
-            versions: FetchRequest::VERSIONS,
+            versions: FETCH_BY_NAME,
         }
     }
 
@@ -198,12 +197,12 @@ impl FetchSession {
 
     /// Whether the last request contained only changes.
     pub(super) fn was_incremental(&self) -> bool {
-        self.request.basic.metadata.is_incremental()
+        self.request.metadata.is_incremental()
     }
 
     /// Returns the request to send in `version`. Ignores the session fields of `wanted`.
-    pub(crate) fn request(&mut self, version: i16, wanted: &FetchRequest) -> &FetchRequestWithIds {
-        let request = &mut self.request.basic;
+    pub(crate) fn request(&mut self, version: i16, wanted: &FetchRequest) -> &FetchRequest {
+        let request = &mut self.request;
         request.replica = wanted.replica;
         request.max_wait = wanted.max_wait;
         request.min_bytes = wanted.min_bytes;
@@ -240,7 +239,7 @@ impl FetchSession {
         for partition in wanted.iter().chain(kept) {
             let has_changed = record_sent(&mut self.sent, partition, self.round);
             if has_changed {
-                self.request.basic.partitions.push(partition.clone());
+                self.request.partitions.push(partition.clone());
             }
         }
         // A dirty partition that the loop above has not marked with this round is neither wanted nor kept.
@@ -248,7 +247,7 @@ impl FetchSession {
             let sent = self.sent.get(topic_partition);
             if sent.is_some_and(|it| it.round != self.round) {
                 self.sent.remove(topic_partition);
-                self.request.basic.forgotten.push(topic_partition.clone());
+                self.request.forgotten.push(topic_partition.clone());
             }
         }
     }
@@ -269,7 +268,7 @@ impl FetchSession {
         let is_new_session = self.next.is_incremental() && !previous.is_incremental();
         if is_new_session {
             self.sent.clear();
-            for partition in &self.request.basic.partitions {
+            for partition in &self.request.partitions {
                 record_sent(&mut self.sent, partition, self.round);
             }
         }

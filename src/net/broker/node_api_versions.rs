@@ -7,8 +7,8 @@ use crate::cluster::BrokerAddress;
 use crate::error::Error;
 use crate::net::broker::protocol_version::ProtocolVersion;
 use crate::protocol::{
-    ApiVersionsResponse, FetchRequest, FindCoordinatorRequest, ListOffsetsRequest, MetadataRequest,
-    OffsetCommitRequest, OffsetFetchRequest, ProduceRequest, Request,
+    ApiVersionsResponse, FetchRequest, FindCoordinatorRequest, FullCommitRequest,
+    FullOffsetFetchRequest, ListOffsetsRequest, MetadataRequest, ProduceRequest, Request,
 };
 
 /// The versions that a broker supports, by API key.
@@ -34,8 +34,8 @@ impl NodeApiVersions {
             (FetchRequest::KEY, 0..=0),
             (ListOffsetsRequest::KEY, 0..=0),
             (MetadataRequest::KEY, 0..=0),
-            (OffsetCommitRequest::KEY, 0..=1),
-            (OffsetFetchRequest::KEY, 0..=1),
+            (FullCommitRequest::KEY, 0..=1),
+            (FullOffsetFetchRequest::KEY, 0..=1),
             (FindCoordinatorRequest::KEY, 0..=0),
         ])
     }
@@ -47,8 +47,8 @@ impl NodeApiVersions {
             (FetchRequest::KEY, 0..=1),
             (ListOffsetsRequest::KEY, 0..=0),
             (MetadataRequest::KEY, 0..=0),
-            (OffsetCommitRequest::KEY, 0..=2),
-            (OffsetFetchRequest::KEY, 0..=1),
+            (FullCommitRequest::KEY, 0..=2),
+            (FullOffsetFetchRequest::KEY, 0..=1),
             (FindCoordinatorRequest::KEY, 0..=0),
         ])
     }
@@ -138,7 +138,7 @@ mod tests {
             let supported = fetch(least, most);
             assert_eq!(
                 supported
-                    .common::<FetchRequest>(FetchRequest::VERSIONS, &address())
+                    .common::<FetchRequest>(crate::protocol::FETCH_BY_NAME, &address())
                     .unwrap(),
                 common
             );
@@ -149,11 +149,11 @@ mod tests {
     fn missing_common_version_error_contains_both_ranges() {
         let text = "broker broker:9092 supports Fetch v12-v18, this client supports v0-v11";
         let error = fetch(12, 18)
-            .common::<FetchRequest>(FetchRequest::VERSIONS, &address())
+            .common::<FetchRequest>(crate::protocol::FETCH_BY_NAME, &address())
             .unwrap_err();
         assert_eq!(error.to_string(), text);
         assert!(!error.is_retriable());
-        let text = "broker broker:9092 does not support Metadata, this client supports v0-v5";
+        let text = "broker broker:9092 does not support Metadata, this client supports v0-v10";
         let error = fetch(0, 1)
             .common::<MetadataRequest>(MetadataRequest::VERSIONS, &address())
             .unwrap_err();
@@ -162,7 +162,7 @@ mod tests {
             let invalid = fetch(least, most);
             assert!(
                 invalid
-                    .common::<FetchRequest>(FetchRequest::VERSIONS, &address())
+                    .common::<FetchRequest>(crate::protocol::FETCH_BY_NAME, &address())
                     .is_err()
             );
         }
@@ -171,12 +171,12 @@ mod tests {
     #[test]
     fn never_uses_versions_outside_the_given_range() {
         // OffsetFetch v0 reads ZooKeeper, so it must not replace v1, which reads Kafka.
-        let supported = NodeApiVersions::of([(OffsetFetchRequest::KEY, 0..=3)]);
-        let common = |ours| supported.common::<OffsetFetchRequest>(ours, &address());
+        let supported = NodeApiVersions::of([(FullOffsetFetchRequest::KEY, 0..=3)]);
+        let common = |ours| supported.common::<FullOffsetFetchRequest>(ours, &address());
         assert_eq!(common(1..=2).unwrap(), 2);
         assert_eq!(common(0..=1).unwrap(), 1);
-        let supported = NodeApiVersions::of([(OffsetFetchRequest::KEY, 0..=0)]);
-        let error = supported.common::<OffsetFetchRequest>(1..=2, &address());
+        let supported = NodeApiVersions::of([(FullOffsetFetchRequest::KEY, 0..=0)]);
+        let error = supported.common::<FullOffsetFetchRequest>(1..=2, &address());
         let text = "broker broker:9092 supports OffsetFetch v0-v0, this client supports v1-v2";
         assert_eq!(error.unwrap_err().to_string(), text);
     }

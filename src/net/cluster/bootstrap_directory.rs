@@ -16,7 +16,7 @@ use crate::net::cluster::cluster_metadata::FIRST_TIMEOUT;
 use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
 };
-use crate::protocol::{FullMetadataRequest, MetadataRequest, MetadataResponse, Request};
+use crate::protocol::{MetadataRequest, MetadataResponse, Request};
 use crate::thread::StopSignal;
 
 /// A version of registrations that means [`ProtocolVersion::V0_10`].
@@ -186,14 +186,14 @@ fn request_brokers(
         Err(Error::UnsupportedVersion { .. }) if !needs_group => true,
         checked => checked.map(|()| false)?,
     };
-    let version = channel.common_version::<FullMetadataRequest>(FullMetadataRequest::VERSIONS)?;
+    let version = channel.common_version::<MetadataRequest>(MetadataRequest::VERSIONS)?;
     let request = MetadataRequest {
         // Version 0 cannot request an empty list of topics.
         topics: (version > 0).then(Vec::new),
         allow_auto_topic_creation: false,
     };
-    let response = channel.call(&FullMetadataRequest(request), version)?;
-    Ok((response.basic, is_old))
+    let response = channel.call(&request, version)?;
+    Ok((response, is_old))
 }
 
 fn check_group_versions(channel: &mut RequestChannel) -> Result<(), Error> {

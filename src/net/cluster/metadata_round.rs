@@ -32,9 +32,7 @@ use crate::net::cluster::broker_order::BrokerOrder;
 use crate::net::cluster::metadata_round::open_ties::OpenTies;
 use crate::net::cluster::metadata_round::quorum::{BrokerResponse, ChosenResponse, Quorum};
 use crate::net::cluster::metadata_round::tie_breaker::TieBreaker;
-use crate::protocol::{
-    FullMetadata, FullMetadataRequest, MetadataRequest, MetadataResponse, Request,
-};
+use crate::protocol::{MetadataRequest, MetadataResponse, Request};
 use crate::thread::guarded_log;
 
 /// The version that all brokers from 0.8.0 on support.
@@ -77,7 +75,7 @@ pub(super) struct MetadataQuery<'a> {
     pub(super) first_timeout: Duration,
     pub(super) confirmation: Confirmation,
     /// Whether a response contradicts what is known. A broker that is cut off from its cluster sends such ones.
-    pub(super) is_doubtful: &'a dyn Fn(&FullMetadata) -> bool,
+    pub(super) is_doubtful: &'a dyn Fn(&MetadataResponse) -> bool,
     /// If set, receives the partitions whose leaders only one broker names. The caller then reads their state nodes.
     pub(super) deferred: Option<&'a Cell<Vec<TopicPartition>>>,
 }
@@ -117,7 +115,7 @@ pub(super) struct MetadataRound<'a> {
 
 pub(super) enum RoundOutcome {
     Accepted {
-        response: FullMetadata,
+        response: MetadataResponse,
         /// Whether the response would also have passed [`Confirmation::Required`].
         is_confirmed: bool,
     },
@@ -188,7 +186,7 @@ impl MetadataRound<'_> {
                 };
                 return self.accept(chosen, registered, false);
             }
-            self.learn_brokers(&broker, &response.basic.brokers, &mut queue);
+            self.learn_brokers(&broker, &response.brokers, &mut queue);
             let sender = real_id(&broker, &response);
             quorum.add(BrokerResponse::new(sender, response, is_doubtful));
             self.prune_queue(&mut queue, &tried, &quorum);
@@ -311,7 +309,7 @@ impl MetadataRound<'_> {
         chosen: &mut ChosenResponse,
         registered: &RegisteredBrokers,
     ) -> Result<(), Error> {
-        let has_several = shows_several(&chosen.response.basic) || registered.brokers.len() > 1;
+        let has_several = shows_several(&chosen.response) || registered.brokers.len() > 1;
         let needs_second = has_several && self.query.confirmation == Confirmation::Required;
         self.tie_breaker.forget_agreed(chosen);
         let mut unproven = self.tie_breaker.unproven(chosen, needs_second);
@@ -370,7 +368,11 @@ impl MetadataRound<'_> {
         line
     }
 
-    fn request(&self, broker: &Broker, version: ProtocolVersion) -> Result<FullMetadata, Error> {
+    fn request(
+        &self,
+        broker: &Broker,
+        version: ProtocolVersion,
+    ) -> Result<MetadataResponse, Error> {
         let options = self.options.with_version(version);
         let query = self.query;
         let pool = self.directory.connections();
@@ -378,8 +380,8 @@ impl MetadataRound<'_> {
             if self.is_background {
                 channel.use_only_spare_connections();
             }
-            let ours = FullMetadataRequest::VERSIONS;
-            let version = match channel.common_version::<FullMetadataRequest>(ours)? {
+            let ours = MetadataRequest::VERSIONS;
+            let version = match channel.common_version::<MetadataRequest>(ours)? {
                 common @ FIRST_WITHOUT_CREATION.. => common,
                 _ => OLDEST_VERSION,
             };
@@ -393,18 +395,17 @@ impl MetadataRound<'_> {
             } else {
                 query.topics
             };
-            let mut response = FullMetadata::default();
+            let mut response = MetadataResponse::default();
             request_in_parts(channel, version, topics, query.may_create, &mut response)?;
             self.hides_topics
                 .store(channel.hides_topics(), Ordering::Relaxed);
             if avoids_names && !query.finds_all {
                 response
-                    .basic
                     .topics
                     .retain(|it| query.topics.contains(&it.topic));
             }
             // The handshake has checked the cluster only if the client already knew its cluster's id.
-            let found = response.basic.cluster_id.as_deref();
+            let found = response.cluster_id.as_deref();
             if let Err(error) = pool.cluster.check(&broker.address, found) {
                 channel.disconnect();
                 return Err(error);
@@ -428,8 +429,8 @@ fn has_timeout(failures: &[(Broker, Error)]) -> bool {
 }
 
 /// Returns the id of the broker that sent `response`. `None` for a bootstrap server that it does not list.
-fn real_id(source: &Broker, response: &FullMetadata) -> Option<i32> {
-    let mut listed = response.basic.brokers.iter();
+fn real_id(source: &Broker, response: &MetadataResponse) -> Option<i32> {
+    let mut listed = response.brokers.iter();
     let broker = listed
         .find(|it| it.address == source.address)
         .unwrap_or(source);
@@ -444,23 +445,23 @@ fn request_in_parts(
     version: i16,
     topics: &[String],
     may_create: bool,
-    response: &mut FullMetadata,
+    response: &mut MetadataResponse,
 ) -> Result<(), Error> {
     let request = MetadataRequest {
         topics: Some(topics.to_vec()).filter(|topics| !topics.is_empty()),
         allow_auto_topic_creation: may_create,
     };
-    let part = channel.call(&FullMetadataRequest(request), version)?;
-    if topics.len() > 1 && has_failed(&part.basic) {
+    let part = channel.call(&request, version)?;
+    if topics.len() > 1 && has_failed(&part) {
         let (left, right) = topics.split_at(topics.len() / 2);
         request_in_parts(channel, version, left, may_create, response)?;
         return request_in_parts(channel, version, right, may_create, response);
     }
-    response.basic.cluster_id = part.basic.cluster_id;
-    response.basic.controller = part.basic.controller;
-    response.basic.racks.extend(part.basic.racks);
-    response.basic.brokers.extend(part.basic.brokers);
-    response.basic.topics.extend(part.basic.topics);
+    response.cluster_id = part.cluster_id;
+    response.controller = part.controller;
+    response.racks.extend(part.racks);
+    response.brokers.extend(part.brokers);
+    response.topics.extend(part.topics);
     response.topic_ids.extend(part.topic_ids);
     response.leader_epochs.extend(part.leader_epochs);
     Ok(())

@@ -12,9 +12,7 @@ use crate::net::cluster::broker_directory::BrokerDirectory;
 use crate::net::coordinator::coordinator_channel::{
     CoordinatorChannel, CoordinatorOptions, is_elsewhere,
 };
-use crate::protocol::{
-    FullCommitPartition, FullCommitRequest, FullOffsetFetchRequest, OffsetFetchRequest, Request,
-};
+use crate::protocol::{FullCommitPartition, FullCommitRequest, FullOffsetFetchRequest, Request};
 
 /// Version 0 reads ZooKeeper. Version 5 adds leader epochs, and 7 knows of transactions.
 const FETCH_VERSIONS: RangeInclusive<i16> = 1..=7;
@@ -200,12 +198,9 @@ impl OffsetChannel {
         require_stable: bool,
         end: &CallEnd,
     ) -> Result<Vec<Result<Option<KafkaOffset>, Error>>, Error> {
-        let basic = OffsetFetchRequest {
+        let request = FullOffsetFetchRequest {
             group: self.channel.options.group.clone(),
             partitions: Some(partitions.to_vec()),
-        };
-        let request = FullOffsetFetchRequest {
-            basic,
             require_stable,
         };
         let (Broker { address, .. }, response) =
@@ -216,7 +211,7 @@ impl OffsetChannel {
             }
             return Err(Error::Refused {
                 address,
-                api: OffsetFetchRequest::API,
+                api: FullOffsetFetchRequest::API,
                 code,
             });
         }
@@ -236,7 +231,7 @@ impl OffsetChannel {
             });
             (it.topic_partition, error.map_or(Ok(offset), Err))
         });
-        Ok(self.results(&address, OffsetFetchRequest::API, partitions, found))
+        Ok(self.results(&address, FullOffsetFetchRequest::API, partitions, found))
     }
 
     /// Sends another request about the group. Fails with the code that `error_of` finds.

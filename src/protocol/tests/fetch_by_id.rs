@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::cluster::{TopicId, TopicPartition};
 use crate::protocol::{
-    DecodeError, FetchRequestWithIds, FetchResponse, Reader, TopicTable, request_frame,
+    DecodeError, FetchRequest, FetchResponse, Reader, TopicTable, request_frame,
 };
 
 #[test]
@@ -53,19 +53,19 @@ fn orders(partition: i32) -> TopicPartition {
     TopicPartition::new("orders", partition)
 }
 
-fn request() -> FetchRequestWithIds {
+fn request() -> FetchRequest {
     let mut topics = TopicTable::default();
     for (partition, byte) in [(0, 7), (1, 8), (2, 8)] {
         let id = TopicId::new(u128::from_be_bytes([byte; 16])).unwrap();
         assert!(topics.insert(&orders(partition), id));
         assert!(!topics.insert(&TopicPartition::new("other", 0), id));
     }
-    let mut basic = FetchRequestWithIds::default().basic;
-    basic.forgotten.push(orders(2));
-    FetchRequestWithIds {
-        basic: basic.fetch(orders(0), 5, 9).fetch(orders(1), 5, 9),
+    let request = FetchRequest {
         topics: Arc::new(topics),
-    }
+        forgotten: vec![orders(2)],
+        ..FetchRequest::default()
+    };
+    request.fetch(orders(0), 5, 9).fetch(orders(1), 5, 9)
 }
 
 /// Returns a body with partition 1, which has an aborted transaction and a tagged field.

@@ -8,10 +8,9 @@ use serde_json::Value;
 
 use crate::cluster::TopicPartition;
 use crate::protocol::{
-    ApiVersionsRequest, FetchPartition, FetchRequest, FindCoordinatorRequest, ListOffsetsPartition,
-    ListOffsetsRequest, MetadataRequest, OffsetCommitPartition, OffsetCommitRequest,
-    OffsetFetchRequest, OffsetTime, ProducePartition, ProduceRequest, Replica, Request,
-    RequiredAcks,
+    ApiVersionsRequest, FetchPartition, FetchRequest, FindCoordinatorRequest, FullCommitPartition,
+    FullCommitRequest, FullOffsetFetchRequest, ListOffsetsPartition, ListOffsetsRequest,
+    MetadataRequest, OffsetTime, ProducePartition, ProduceRequest, Replica, Request, RequiredAcks,
 };
 
 /// A request that the index describes.
@@ -60,12 +59,10 @@ pub(super) fn replica(index: &Value) -> Replica {
 
 impl Indexed for MetadataRequest {
     fn from_index(index: &Value, decoded: &Self) -> Self {
-        let topics = index["topics"].as_array().unwrap().iter();
-        let topics = topics.map(|topic| topic.as_str().unwrap().to_owned());
+        let topics: Option<Vec<String>> = serde_json::from_value(index["topics"].clone()).unwrap();
         let is_everything = decoded.topics.is_none();
         Self {
-            topics: Some(topics.collect())
-                .filter(|it: &Vec<String>| !is_everything || !it.is_empty()),
+            topics: topics.filter(|it| !is_everything || !it.is_empty()),
             allow_auto_topic_creation: decoded.allow_auto_topic_creation,
         }
     }
@@ -139,7 +136,7 @@ impl Indexed for ApiVersionsRequest {
 }
 
 /// The index contains the group and its partitions, or a single offset instead.
-impl Indexed for OffsetCommitRequest {
+impl Indexed for FullCommitRequest {
     fn is_incomplete(index: &Value) -> bool {
         index["group"].is_null()
     }
@@ -164,16 +161,17 @@ impl Indexed for OffsetCommitRequest {
     }
 }
 
-fn committed_partition(topic_partition: TopicPartition, index: &Value) -> OffsetCommitPartition {
-    OffsetCommitPartition {
+fn committed_partition(topic_partition: TopicPartition, index: &Value) -> FullCommitPartition {
+    FullCommitPartition {
         topic_partition,
         offset: int(&index["offset"]),
+        leader_epoch: index.get("leader_epoch").map(int),
         timestamp: index["timestamp"].as_i64().filter(|it| *it >= 0),
         metadata: index["metadata"].as_str().map(str::to_owned),
     }
 }
 
-impl Indexed for OffsetFetchRequest {
+impl Indexed for FullOffsetFetchRequest {
     fn is_incomplete(index: &Value) -> bool {
         index["group"].is_null()
     }
@@ -192,6 +190,7 @@ impl Indexed for OffsetFetchRequest {
                 Some(topics) => Some(topics.iter().flat_map(named).collect()),
                 None => decoded.partitions.clone(),
             },
+            require_stable: index["require_stable"] == true,
         }
     }
 }

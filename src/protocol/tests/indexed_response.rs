@@ -54,11 +54,15 @@ impl InIndex for OffsetCommitResponse {
 impl InIndex for OffsetFetchResponse {
     fn to_index(&self, version: i16) -> Value {
         let partition = |p: &FetchedOffset| {
-            json!({
+            let mut index = json!({
                 "offset": p.offset.unwrap_or(-1),
                 "metadata": p.metadata,
                 "error_code": code(p.error),
-            })
+            });
+            if version >= 5 {
+                index["leader_epoch"] = json!(p.leader_epoch.unwrap_or(-1));
+            }
+            index
         };
         let topics = grouped(&self.partitions, |p| &p.topic_partition, partition);
         let mut index = throttled(json!({ "topics": topics }), self.throttle_time);
@@ -102,6 +106,16 @@ impl InIndex for ApiVersionsResponse {
 }
 
 impl InIndex for MetadataResponse {
+    /// The decoder must drop the epochs of versions 7 and 8 (KAFKA-9212).
+    fn check_more(&self, name: &str, expected: &mut Value, _request: Option<&FetchRequest>) {
+        if name.ends_with("-v7") || name.ends_with("-v8") {
+            for partition in expected["topics"][0]["partitions"].as_array_mut().unwrap() {
+                let fields = partition.as_object_mut().unwrap();
+                fields.remove("leader_epoch").unwrap();
+            }
+        }
+    }
+
     fn to_index(&self, version: i16) -> Value {
         let brokers = self.brokers.iter().map(|broker| {
             let address = &broker.address;
@@ -124,6 +138,10 @@ impl InIndex for MetadataResponse {
                 if version >= 5 {
                     index["offline_replicas"] = json!(partition.offline_replicas);
                 }
+                let name = TopicPartition::new(topic.topic.as_str(), partition.partition);
+                if let Some(epoch) = self.leader_epochs.get(&name) {
+                    index["leader_epoch"] = json!(epoch);
+                }
                 index
             });
             let mut index = json!({
@@ -133,6 +151,10 @@ impl InIndex for MetadataResponse {
             });
             if version >= 1 {
                 index["is_internal"] = json!(topic.is_internal);
+            }
+            if version >= 10 {
+                let id = self.topic_ids.get(&topic.topic);
+                index["topic_id"] = json!(id.map_or("0".repeat(32), ToString::to_string));
             }
             index
         });

@@ -7,7 +7,7 @@ use crate::error::ErrorCode;
 use crate::protocol::encode_error::EncodeError;
 use crate::protocol::{
     DecodeError, EpochEndOffset, EpochOfPartition, FetchRequest, FetchResponse,
-    FindCoordinatorRequest, MetadataRequest, MetadataResponse, OffsetFetchRequest,
+    FindCoordinatorRequest, FullOffsetFetchRequest, MetadataRequest, MetadataResponse,
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ProducePartition, ProduceRequest,
     ProduceResponse, ProducedPartition, Reader, Request, RequestHeader, RequiredAcks, Response,
     request_frame, response_frame,
@@ -164,13 +164,13 @@ fn rejects_too_long_values() {
 
 #[test]
 fn rejects_unsupported_versions() {
-    let (api, version) = ("Fetch", 12);
+    let (api, version) = ("Fetch", 14);
     let request = FetchRequest::default();
     let error = request_frame(&request, version, 1, None, Vec::new()).unwrap_err();
     assert_eq!(error, EncodeError::Version { api, version });
     let error = FetchResponse::decode(version, &mut Reader::new(&[])).unwrap_err();
     assert!(matches!(error, DecodeError::Version { .. }), "{error}");
-    assert_eq!(error.to_string(), "version 12 of Fetch is not supported");
+    assert_eq!(error.to_string(), "version 14 of Fetch is not supported");
 }
 
 #[test]
@@ -199,15 +199,16 @@ fn metadata_without_topics_fails_in_version_0() {
 
 #[test]
 fn fetches_offsets_of_all_partitions_from_version_2_on() {
-    let request = OffsetFetchRequest {
+    let request = FullOffsetFetchRequest {
         group: String::from("g"),
         partitions: None,
+        require_stable: false,
     };
     for version in [0, 1] {
         let text = format!("version {version} of OffsetFetch cannot express all partitions");
         assert_eq!(encode_error(&request, version), text);
     }
-    let none = OffsetFetchRequest {
+    let none = FullOffsetFetchRequest {
         partitions: Some(Vec::new()),
         ..request.clone()
     };

@@ -2,22 +2,18 @@
 
 use serde_json::{Value, json};
 
-use crate::cluster::TopicPartition;
 use crate::protocol::tests::indexed_request::{Indexed, int, partitions, replica};
 use crate::protocol::tests::indexed_response::{InIndex, code, grouped, throttled};
 use crate::protocol::tests::recorded;
 use crate::protocol::tests::vectors::{check_request, check_response};
 use crate::protocol::{
-    EpochEndOffset, EpochOfPartition, FetchRequest, FullCommitPartition, FullCommitRequest,
-    FullCommitResponse, FullFetchedOffset, FullMetadata, FullMetadataRequest,
-    FullOffsetFetchRequest, FullOffsetFetchResponse, MetadataRequest, OffsetCommitResponse,
-    OffsetFetchRequest, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, Reader,
-    RequestHeader,
+    EpochEndOffset, EpochOfPartition, FullCommitRequest, FullOffsetFetchRequest, MetadataRequest,
+    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, Reader, RequestHeader,
 };
 
 #[test]
 fn recorded_metadata_has_topic_ids_and_leader_epochs() {
-    assert_eq!(check::<FullMetadataRequest>(), [6, 7, 8, 9, 10, 10]);
+    assert_eq!(check::<MetadataRequest>(), [6, 7, 8, 9, 10, 10]);
 }
 
 #[test]
@@ -45,99 +41,6 @@ fn check<Q: Indexed<Response: InIndex>>() -> Vec<i16> {
         version
     });
     versions.collect()
-}
-
-impl Indexed for FullMetadataRequest {
-    fn from_index(index: &Value, _decoded: &Self) -> Self {
-        Self(MetadataRequest {
-            topics: serde_json::from_value(index["topics"].clone()).unwrap(),
-            allow_auto_topic_creation: false,
-        })
-    }
-}
-
-impl InIndex for FullMetadata {
-    fn to_index(&self, version: i16) -> Value {
-        let mut index = self.basic.to_index(version);
-        for topic in index["topics"].as_array_mut().unwrap() {
-            let name = topic["topic"].as_str().unwrap().to_owned();
-            if version >= 10 {
-                let id = self.topic_ids.get(&name);
-                topic["topic_id"] = json!(id.map_or("0".repeat(32), ToString::to_string));
-            }
-            for partition in topic["partitions"].as_array_mut().unwrap() {
-                let key = TopicPartition::new(name.as_str(), int(&partition["partition"]));
-                if let Some(epoch) = self.leader_epochs.get(&key) {
-                    partition["leader_epoch"] = json!(epoch);
-                }
-            }
-        }
-        index
-    }
-
-    /// The decoder must drop the epochs of versions 7 and 8 (KAFKA-9212).
-    fn check_more(&self, name: &str, expected: &mut Value, _request: Option<&FetchRequest>) {
-        if name.ends_with("-v7") || name.ends_with("-v8") {
-            for partition in expected["topics"][0]["partitions"].as_array_mut().unwrap() {
-                let fields = partition.as_object_mut().unwrap();
-                fields.remove("leader_epoch").unwrap();
-            }
-        }
-    }
-}
-
-impl Indexed for FullCommitRequest {
-    fn from_index(index: &Value, _decoded: &Self) -> Self {
-        Self {
-            group: index["group"].as_str().unwrap().to_owned(),
-            partitions: partitions(index, |topic_partition, partition| FullCommitPartition {
-                topic_partition,
-                offset: int(&partition["offset"]),
-                leader_epoch: partition.get("leader_epoch").map(int),
-                timestamp: None,
-                metadata: partition["metadata"].as_str().map(str::to_owned),
-            }),
-            ..Self::default()
-        }
-    }
-}
-
-impl InIndex for FullCommitResponse {
-    fn to_index(&self, version: i16) -> Value {
-        let basic = OffsetCommitResponse {
-            throttle_time: self.throttle_time,
-            partitions: self.partitions.clone(),
-        };
-        basic.to_index(version)
-    }
-}
-
-impl Indexed for FullOffsetFetchRequest {
-    fn from_index(index: &Value, _decoded: &Self) -> Self {
-        Self {
-            basic: OffsetFetchRequest::from_index(index, &OffsetFetchRequest::default()),
-            require_stable: index["require_stable"] == true,
-        }
-    }
-}
-
-impl InIndex for FullOffsetFetchResponse {
-    fn to_index(&self, version: i16) -> Value {
-        let partition = |p: &FullFetchedOffset| {
-            let mut index = json!({
-                "offset": p.offset.unwrap_or(-1),
-                "metadata": p.metadata,
-                "error_code": code(p.error),
-            });
-            if version >= 5 {
-                index["leader_epoch"] = json!(p.leader_epoch.unwrap_or(-1));
-            }
-            index
-        };
-        let topics = grouped(&self.partitions, |p| &p.topic_partition, partition);
-        let index = json!({ "topics": topics, "error_code": code(self.error) });
-        throttled(index, self.throttle_time)
-    }
 }
 
 impl Indexed for OffsetForLeaderEpochRequest {

@@ -11,8 +11,8 @@ use crate::protocol::tests::recorded;
 use crate::protocol::tests::recorded::Vector;
 use crate::protocol::{
     ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FetchResponse, FindCoordinatorRequest,
-    FindCoordinatorResponse, ListOffsetsRequest, ListOffsetsResponse, MessageSet, MetadataRequest,
-    MetadataResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
+    FindCoordinatorResponse, FullCommitRequest, FullOffsetFetchRequest, ListOffsetsRequest,
+    ListOffsetsResponse, MessageSet, MetadataRequest, MetadataResponse, OffsetCommitResponse,
     OffsetFetchResponse, ProduceRequest, ProduceResponse, Reader, Request, RequestHeader, Response,
     request_frame, response_frame,
 };
@@ -47,8 +47,10 @@ fn recorded_requests_round_trip() {
                 1 => check_request::<FetchRequest>(vector, &header, reader, &frame, index),
                 2 => check_request::<ListOffsetsRequest>(vector, &header, reader, &frame, index),
                 3 => check_request::<MetadataRequest>(vector, &header, reader, &frame, index),
-                8 => check_request::<OffsetCommitRequest>(vector, &header, reader, &frame, index),
-                9 => check_request::<OffsetFetchRequest>(vector, &header, reader, &frame, index),
+                8 => check_request::<FullCommitRequest>(vector, &header, reader, &frame, index),
+                9 => {
+                    check_request::<FullOffsetFetchRequest>(vector, &header, reader, &frame, index)
+                }
                 10 => {
                     check_request::<FindCoordinatorRequest>(vector, &header, reader, &frame, index);
                 }

@@ -8,7 +8,7 @@ use std::panic::catch_unwind;
 use std::sync::Arc;
 
 use crate::embedded::TransactionId;
-use crate::protocol::FullMetadata;
+use crate::protocol::MetadataResponse;
 use crate::support::Random;
 use crate::sync::unix_millis;
 use crate::tests::group_checker::pick;
@@ -202,8 +202,8 @@ impl BrokerFault {
             Self::None => None,
             Self::NoStableOffsets => Some(without_stable_offsets()),
             Self::Omits { partition, .. } => {
-                Some(edit_responses(move |response: &mut FullMetadata| {
-                    for topic in &mut response.basic.topics {
+                Some(edit_responses(move |response: &mut MetadataResponse| {
+                    for topic in &mut response.topics {
                         topic.partitions.retain(|it| it.partition != partition);
                     }
                 }))

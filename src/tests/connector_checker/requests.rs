@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use crate::cluster::LogOrigin;
 use crate::embedded::{Api, ResponseFault};
 use crate::error::ErrorCode;
-use crate::protocol::{FullCommitRequest, FullCommitResponse, ListOffsetsRequest, OffsetTime};
+use crate::protocol::{FullCommitRequest, ListOffsetsRequest, OffsetCommitResponse, OffsetTime};
 use crate::tests::connector_checker::history::BrokerFault;
 use crate::tests::connector_checker::rules::Ledger;
 use crate::tests::connector_checker::servers::Servers;
@@ -56,7 +56,7 @@ impl Requests {
         Some(traps.remove(due).2)
     }
 
-    fn record(&self, request: &FullCommitRequest, response: &FullCommitResponse) {
+    fn record(&self, request: &FullCommitRequest, response: &OffsetCommitResponse) {
         let results = request.partitions.iter().zip(&response.partitions);
         for (commit, _) in results.filter(|it| it.1.error.is_none()) {
             let (partition, text) = (&commit.topic_partition, commit.metadata.as_deref());

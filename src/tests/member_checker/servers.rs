@@ -350,9 +350,7 @@ impl LeaderConnection for ModelBroker {
     ) -> Result<Box<dyn ArrivingResponse + 'a>, Error> {
         let reply = self.servers.faults.lock().reply;
         let has_session = self.servers.setup.format == MessageFormat::V2;
-        let request = &session
-            .request(if has_session { 7 } else { 4 }, wanted)
-            .basic;
+        let request = &session.request(if has_session { 7 } else { 4 }, wanted);
         let (mut body, has_data) = self.response(request, &mut self.session.lock(), reply);
         let absence = if request.metadata.is_incremental() {
             Absence::Unchanged

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::embedded::{Api, ConnectionFault, ResponseFault};
 use crate::error::ErrorCode;
-use crate::protocol::FullMetadata;
+use crate::protocol::MetadataResponse;
 use crate::tests::simulator::{SimulatedCluster, in_network, network, sleep};
 
 /// What the first broker lists, in the order of its start.
@@ -82,10 +82,10 @@ pub(crate) fn fault_of_start(api: Api) -> Option<ResponseFault> {
 
 /// Removes what a starting broker does not know from a response with metadata.
 pub(crate) fn as_at_start<R: Any>(request: &dyn Any, mut response: R) -> R {
-    let metadata = (&mut response as &mut dyn Any).downcast_mut::<FullMetadata>();
+    let metadata = (&mut response as &mut dyn Any).downcast_mut::<MetadataResponse>();
     if let Some((broker, metadata)) = starting().zip(metadata) {
-        let request: &crate::protocol::FullMetadataRequest = request.downcast_ref().unwrap();
-        broker.shorten(metadata, request.0.topics.is_none());
+        let request: &crate::protocol::MetadataRequest = request.downcast_ref().unwrap();
+        broker.shorten(metadata, request.topics.is_none());
     }
     response
 }
@@ -95,15 +95,17 @@ fn starting() -> Option<StartingBroker> {
 }
 
 impl StartingBroker {
-    fn shorten(self, metadata: &mut FullMetadata, finds_all: bool) {
-        let FullMetadata {
-            basic,
+    fn shorten(self, metadata: &mut MetadataResponse, finds_all: bool) {
+        let MetadataResponse {
+            brokers,
+            topics,
             topic_ids,
             leader_epochs,
+            ..
         } = metadata;
         let is_registered = self.phase != StartPhase::NoBrokers;
-        basic.brokers.retain(|it| is_registered && it.id == self.id);
-        for topic in basic.topics.iter_mut().filter(|it| it.error.is_none()) {
+        brokers.retain(|it| is_registered && it.id == self.id);
+        for topic in topics.iter_mut().filter(|it| it.error.is_none()) {
             let partitions = &mut topic.partitions;
             let has_topics = self.phase == StartPhase::OwnPartitions;
             partitions.retain(|it| has_topics && it.replicas.contains(&self.id));
@@ -123,6 +125,6 @@ impl StartingBroker {
                 topic_ids.remove(&topic.topic);
             }
         }
-        basic.topics.retain(|it| !finds_all || it.error.is_none());
+        topics.retain(|it| !finds_all || it.error.is_none());
     }
 }

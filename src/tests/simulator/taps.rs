@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use crate::embedded::{Api, ResponseFault};
-use crate::protocol::FetchResponseWithIds;
+use crate::protocol::FetchResponse;
 use crate::tests::simulator::{RequestTap, set_tap, tap};
 
 /// Gives each request of the type `Q` the fault that `choose` returns.
@@ -37,8 +37,8 @@ pub(crate) fn edit_responses<R: 'static>(
 /// Removes the last stable offset from each Fetch response, as Kafka 2.0.0 does.
 #[must_use]
 pub(crate) fn without_stable_offsets() -> Arc<dyn RequestTap> {
-    edit_responses(|response: &mut FetchResponseWithIds| {
-        for partition in &mut response.basic.partitions {
+    edit_responses(|response: &mut FetchResponse| {
+        for partition in &mut response.partitions {
             partition.header.last_stable_offset = None;
         }
     })

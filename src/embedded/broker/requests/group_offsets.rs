@@ -12,9 +12,9 @@ use crate::embedded::broker::requests::produce::replication;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
 use crate::protocol::{
-    CommittedOffset, FindCoordinatorRequest, FindCoordinatorResponse, FullCommitPartition,
-    FullCommitRequest, FullCommitResponse, FullFetchedOffset, FullOffsetFetchRequest,
-    FullOffsetFetchResponse, MessageSetBuilder, OffsetFetchRequest, RequiredAcks,
+    CommittedOffset, FetchedOffset, FindCoordinatorRequest, FindCoordinatorResponse,
+    FullCommitPartition, FullCommitRequest, FullOffsetFetchRequest, MessageSetBuilder,
+    OffsetCommitResponse, OffsetFetchResponse, RequiredAcks,
 };
 use crate::quoting::counted;
 use crate::sync;
@@ -72,7 +72,7 @@ impl RequestHandler {
         &self,
         request: &FullCommitRequest,
         context: &RequestContext<'_>,
-    ) -> FullCommitResponse {
+    ) -> OffsetCommitResponse {
         if let Err(code) = self.authorize(AccessRight::ReadGroup, &request.group) {
             return commit_response(request, |_| Err(code));
         }
@@ -86,9 +86,9 @@ impl RequestHandler {
         &self,
         request: &FullOffsetFetchRequest,
         context: &RequestContext<'_>,
-    ) -> FullOffsetFetchResponse {
+    ) -> OffsetFetchResponse {
         match context.version {
-            0 => self.offsets_of_zookeeper(&request.basic, context),
+            0 => self.offsets_of_zookeeper(&request, context),
             _ => self.offsets_of_log(request, context),
         }
     }
@@ -134,7 +134,7 @@ impl RequestHandler {
         &self,
         request: &FullCommitRequest,
         context: &RequestContext<'_>,
-    ) -> FullCommitResponse {
+    ) -> OffsetCommitResponse {
         commit_response(request, |partition| {
             context.check()?;
             self.authorize(AccessRight::ReadTopic, partition.topic_partition.topic())?;
@@ -152,9 +152,9 @@ impl RequestHandler {
     /// As in Kafka 0.8.2.2: a missing offset is reported as an unknown partition.
     fn offsets_of_zookeeper(
         &self,
-        request: &OffsetFetchRequest,
+        request: &FullOffsetFetchRequest,
         context: &RequestContext<'_>,
-    ) -> FullOffsetFetchResponse {
+    ) -> OffsetFetchResponse {
         fetch_response(request.partitions.iter().flatten(), |tp| {
             context.check()?;
             self.authorize(self.behaviour().right_to_fetch_offsets, &request.group)?;
@@ -181,7 +181,7 @@ impl RequestHandler {
         &self,
         request: &FullCommitRequest,
         context: &RequestContext<'_>,
-    ) -> FullCommitResponse {
+    ) -> OffsetCommitResponse {
         let behaviour = self.behaviour();
         let now = sync::unix_millis();
         let admitted = if behaviour.checks_generations {
@@ -215,9 +215,9 @@ impl RequestHandler {
         &self,
         request: &FullOffsetFetchRequest,
         context: &RequestContext<'_>,
-    ) -> FullOffsetFetchResponse {
+    ) -> OffsetFetchResponse {
         let behaviour = self.behaviour();
-        let group = &request.basic.group;
+        let group = &request.group;
         let loaded = |()| self.with_loaded(group, |it| (it.of_group(group), it.pending_of(group)));
         let admitted = context
             .check()
@@ -226,9 +226,9 @@ impl RequestHandler {
             |tp: &TopicPartition| self.authorize(AccessRight::DescribeTopic, tp.topic());
         let stored = match admitted.and_then(loaded) {
             Err(code) if context.version >= GROUP_ERROR_VERSION && concerns_group(code) => {
-                return FullOffsetFetchResponse {
+                return OffsetFetchResponse {
                     error: Some(code),
-                    ..FullOffsetFetchResponse::default()
+                    ..OffsetFetchResponse::default()
                 };
             }
             stored => stored,
@@ -242,7 +242,7 @@ impl RequestHandler {
         }
         let all = stored.iter().flat_map(|(offsets, _)| offsets.keys());
         let is_all = |named: &Vec<_>| named.is_empty() && behaviour.returns_all_without_partitions;
-        let named = request.basic.partitions.as_ref();
+        let named = request.partitions.as_ref();
         let wanted = match named.filter(|named| !is_all(named)) {
             Some(partitions) => partitions.iter().collect::<Vec<_>>(),
             None => all.filter(|tp| check_topic(tp).is_ok()).collect(),
@@ -401,14 +401,14 @@ fn record(
 fn commit_response(
     request: &FullCommitRequest,
     mut commit: impl FnMut(&FullCommitPartition) -> Result<(), ErrorCode>,
-) -> FullCommitResponse {
+) -> OffsetCommitResponse {
     let partitions = request.partitions.iter().map(|partition| CommittedOffset {
         topic_partition: partition.topic_partition.clone(),
         error: commit(partition).err(),
     });
-    FullCommitResponse {
+    OffsetCommitResponse {
         partitions: partitions.collect(),
-        ..FullCommitResponse::default()
+        ..OffsetCommitResponse::default()
     }
 }
 
@@ -417,12 +417,12 @@ fn fetch_response<'a>(
     mut fetch: impl FnMut(
         &TopicPartition,
     ) -> Result<Option<(i64, Option<i32>, Option<String>)>, ErrorCode>,
-) -> FullOffsetFetchResponse {
+) -> OffsetFetchResponse {
     let partitions = partitions.into_iter().map(|tp| {
         let found = fetch(tp);
         let error = found.as_ref().err().copied();
         let found = found.ok().flatten();
-        FullFetchedOffset {
+        FetchedOffset {
             topic_partition: tp.clone(),
             offset: found.as_ref().map(|(offset, ..)| *offset),
             leader_epoch: found.as_ref().and_then(|(_, epoch, _)| *epoch),
@@ -430,9 +430,9 @@ fn fetch_response<'a>(
             error,
         }
     });
-    FullOffsetFetchResponse {
+    OffsetFetchResponse {
         partitions: partitions.collect(),
-        ..FullOffsetFetchResponse::default()
+        ..OffsetFetchResponse::default()
     }
 }
 

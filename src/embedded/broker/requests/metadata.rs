@@ -11,10 +11,7 @@ use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::embedded::broker_version::Behaviour;
 use crate::error::ErrorCode;
-use crate::protocol::{
-    FullMetadata, FullMetadataRequest, MetadataRequest, MetadataResponse, PartitionMetadata,
-    TopicMetadata,
-};
+use crate::protocol::{MetadataRequest, MetadataResponse, PartitionMetadata, TopicMetadata};
 
 impl RequestHandler {
     /// Describes topics, and creates missing ones if `auto.create.topics.enable` is set.
@@ -23,9 +20,9 @@ impl RequestHandler {
     #[doc(alias = "KafkaApis.handleTopicMetadataRequest")]
     pub(crate) fn metadata(
         &self,
-        FullMetadataRequest(request): &FullMetadataRequest,
+        request: &MetadataRequest,
         context: &RequestContext<'_>,
-    ) -> FullMetadata {
+    ) -> MetadataResponse {
         let cluster_id = self.shared.read(|state| state.settings.cluster_id.clone());
         if let Some(code) = context.fault {
             let mut response = refused(request, code);
@@ -34,7 +31,7 @@ impl RequestHandler {
             if code == ErrorCode::TopicAuthorizationFailed {
                 response.brokers = self.shared.read(ClusterState::registered);
             }
-            return response.into();
+            return response;
         }
         let behaviour = self.behaviour();
         // Duplicate topics get one response.
@@ -46,7 +43,7 @@ impl RequestHandler {
             .collect();
         let failures = match self.admit(&wanted, request.allow_auto_topic_creation) {
             Ok(failures) => failures,
-            Err(code) => return refused(request, code).into(),
+            Err(code) => return refused(request, code),
         };
         self.shared.read(|state| {
             let is_visible = |it: &&str| {
@@ -126,9 +123,8 @@ impl RequestHandler {
 }
 
 /// Adds the topic ids and leader epochs.
-fn identified(state: &ClusterState, basic: MetadataResponse) -> FullMetadata {
-    let mut response = FullMetadata::from(basic);
-    for topic in response.basic.topics.iter().filter(|it| it.error.is_none()) {
+fn identified(state: &ClusterState, mut response: MetadataResponse) -> MetadataResponse {
+    for topic in response.topics.iter().filter(|it| it.error.is_none()) {
         let (name, partitions) = (&topic.topic, state.topics.get(&topic.topic));
         let id = partitions.and_then(|it| it.first()?.topic_id);
         response.topic_ids.extend(id.map(|id| (name.clone(), id)));

@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
-use crate::protocol::{
-    FetchRequestWithIds, FetchResponseWithIds, MessageSet, ProduceRequest, ProduceResponse,
-};
+use crate::protocol::{FetchRequest, FetchResponse, MessageSet, ProduceRequest, ProduceResponse};
 
 /// The longest time that a response can contain.
 const LONGEST: Duration = Duration::from_millis(i32::MAX.unsigned_abs() as u64);
@@ -13,18 +11,15 @@ const LONGEST: Duration = Duration::from_millis(i32::MAX.unsigned_abs() as u64);
 impl RequestHandler {
     pub(super) fn fetch_within_quota(
         &self,
-        request: &FetchRequestWithIds,
+        request: &FetchRequest,
         context: &RequestContext<'_>,
-    ) -> FetchResponseWithIds {
-        let mut response = self.fetch(&request.basic, context);
+    ) -> FetchResponse {
+        let mut response = self.fetch(&request, context);
         let sets = response.partitions.iter().map(|it| &it.message_set);
         response.throttle_time = self
             .throttle(sets, true, context)
             .or(response.throttle_time);
-        FetchResponseWithIds {
-            basic: response,
-            ..FetchResponseWithIds::default()
-        }
+        response
     }
 
     pub(super) fn produce_within_quota(

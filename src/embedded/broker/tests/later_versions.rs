@@ -4,8 +4,8 @@ use super::*;
 use crate::error::ErrorCode;
 use crate::protocol::{
     ApiVersionsRequest, Codec, FetchMetadata, FetchRequest, FindCoordinatorRequest,
-    ListOffsetsRequest, MessageFormat, MessageSetBuilder, MetadataRequest, NewMessage,
-    OffsetCommitPartition, OffsetCommitRequest, OffsetFetchRequest, OffsetTime, OuterEntries,
+    FullCommitPartition, FullCommitRequest, FullOffsetFetchRequest, ListOffsetsRequest,
+    MessageFormat, MessageSetBuilder, MetadataRequest, NewMessage, OffsetTime, OuterEntries,
     PartitionOffsets, ProducePartition, ProduceRequest, ProducedPartition, Request, Timestamp,
     TimestampType, request_frame,
 };
@@ -51,24 +51,26 @@ fn an_offset_fetch_can_return_all_offsets_of_a_group() {
         });
         cluster.move_leader("__consumer_offsets", 0, 0).unwrap();
         for group in ["f", "g", "h"] {
-            let request = OffsetCommitRequest {
+            let request = FullCommitRequest {
                 group: group.into(),
                 partitions: (1..3)
-                    .map(|partition| OffsetCommitPartition {
+                    .map(|partition| FullCommitPartition {
                         topic_partition: orders(partition),
                         offset: 10 + i64::from(partition),
+                        leader_epoch: None,
                         timestamp: None,
                         metadata: None,
                     })
                     .collect(),
-                ..OffsetCommitRequest::default()
+                ..FullCommitRequest::default()
             };
             let response = client.call(&request, 2);
             assert!(response.partitions.iter().all(|it| it.error.is_none()));
         }
-        let request = |partitions| OffsetFetchRequest {
+        let request = |partitions| FullOffsetFetchRequest {
             group: "g".into(),
             partitions,
+            require_stable: false,
         };
         let offsets = |response: OffsetFetchResponse| -> Vec<(i32, Option<i64>)> {
             assert_eq!(response.error, None);

@@ -14,8 +14,8 @@ use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Received, Then};
 use crate::net::{ProtocolVersion, SimpleConsumer};
 use crate::protocol::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FetchResponse,
-    FullMetadataRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest,
-    MetadataResponse, OffsetTime, PartitionOffsets, TopicMetadata, response_frame,
+    ListOffsetsRequest, ListOffsetsResponse, MetadataRequest, MetadataResponse, OffsetTime,
+    PartitionOffsets, TopicMetadata, response_frame,
 };
 use crate::runtime::TcpStream;
 use crate::runtime::{now, spawn};
@@ -43,7 +43,7 @@ fn never_sends_api_versions_to_0_8_and_0_9() {
 fn sends_api_versions_first_on_each_connection() {
     let broker = builder().respond(|_: ApiVersionsRequest| of_2_8()).start();
     let consumer = consumer_of(&broker, ProtocolVersion::V0_10, LONG);
-    let expected = [API_VERSIONS, (1, 11), (2, 5), (3, 5)];
+    let expected = [API_VERSIONS, (1, 11), (2, 5), (3, 10)];
     send_all(&consumer).unwrap();
     assert_eq!(requests(&broker), expected);
     broker.hang_up();
@@ -79,7 +79,7 @@ fn unsupported_version_fails_without_a_request() {
     let text = format!("broker {address} supports Fetch v12-v18, this client supports v0-v11");
     assert_eq!(error.to_string(), text);
     let error = consumer.topic_metadata(&[]).unwrap_err();
-    let text = format!("broker {address} does not support Metadata, this client supports v0-v5");
+    let text = format!("broker {address} does not support Metadata, this client supports v0-v10");
     assert_eq!(error.to_string(), text);
     assert_eq!(requests(&broker), [API_VERSIONS], "no version is tried");
 }
@@ -241,7 +241,7 @@ fn the_check_of_the_cluster_survives_a_downgrade() {
             received.send(stream, &serving(&[(3, 0, most), (1, 0, 11)]));
             Then::Continue
         })
-        .respond(|_: FullMetadataRequest| MetadataResponse::default().into())
+        .respond(|_: MetadataRequest| MetadataResponse::default())
         .respond(|_: FetchRequest| FetchResponse::default())
         .start();
     let cluster = ClusterIdentity::default();

@@ -13,8 +13,8 @@ use crate::net::broker::simple_consumer::{
 };
 use crate::protocol::{
     FETCH_BY_ID, FIRST_WITH_TOPIC_IDS, FetchDecoder, FetchMetadata, FetchRequest, FetchResponse,
-    FullMetadataRequest, HIGHEST_FETCH, IsolationLevel, MetadataRequest,
-    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetTime, Reader, Request,
+    HIGHEST_FETCH, IsolationLevel, MetadataRequest, OffsetForLeaderEpochRequest,
+    OffsetForLeaderEpochResponse, OffsetTime, Reader, Request,
 };
 use crate::quoting::counted;
 use crate::sync;
@@ -137,13 +137,13 @@ impl LeaderConnection for SimpleConsumer {
     }
 
     fn topic_ids(&self, topics: Vec<String>) -> Result<TopicIds, Error> {
-        let request = FullMetadataRequest(MetadataRequest {
+        let request = MetadataRequest {
             topics: Some(topics),
             allow_auto_topic_creation: false,
-        });
-        let versions = FIRST_WITH_TOPIC_IDS..=*FullMetadataRequest::VERSIONS.end();
+        };
+        let versions = FIRST_WITH_TOPIC_IDS..=*MetadataRequest::VERSIONS.end();
         let response = self.call(&request, versions)?;
-        let ids = response.basic.topics.into_iter().map(|it| {
+        let ids = response.topics.into_iter().map(|it| {
             let id = response.topic_ids.get(&it.topic).copied();
             (it.topic, it.error.map_or(Ok(id), Err))
         });
@@ -159,7 +159,7 @@ impl LeaderConnection for SimpleConsumer {
     }
 }
 
-/// Returns the version for the next request of a session. Never 12, which adds nothing for a consumer.
+/// Returns the version for the next request of a session.
 fn fetch_version(channel: &mut RequestChannel, session: &FetchSession) -> Result<i16, Error> {
     if session.allows_ids() {
         match channel.common_version::<FetchRequest>(FETCH_BY_ID..=HIGHEST_FETCH) {
@@ -180,11 +180,11 @@ fn fetch_once(
     let sizes = session.sizes_with(&wanted.partitions);
     let max_response_bytes = largest_response(version, wanted, sizes);
     let request = session.request(version, wanted);
-    if let FetchMetadata::Incremental { session_id, epoch } = request.basic.metadata {
+    if let FetchMetadata::Incremental { session_id, epoch } = request.metadata {
         log::trace!(
             "fetch session {session_id}, epoch {epoch}: {} changed and {}",
-            request.basic.partitions.len(),
-            counted(request.basic.forgotten.len(), "forgotten partition")
+            request.partitions.len(),
+            counted(request.forgotten.len(), "forgotten partition")
         );
     }
     let mut body = channel.begin_response(request, version, max_response_bytes)?;

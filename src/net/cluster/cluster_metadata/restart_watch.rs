@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use crate::error::ErrorCode;
 use crate::net::cluster::metadata_round::{Confirmation, MetadataQuery};
-use crate::protocol::FullMetadata;
+use crate::protocol::MetadataResponse;
 use crate::topics::TopicStamp;
 
 /// The longest doubt, from the first response after an outage. A broker can need 7 s to list 1,000 partitions.
@@ -47,27 +47,27 @@ impl RestartWatch {
     pub(super) fn on_response(
         &mut self,
         query: MetadataQuery<'_>,
-        full: &FullMetadata,
+        full: &MetadataResponse,
         time: Range<Instant>,
     ) -> bool {
-        if full.basic.brokers.is_empty() {
+        if full.brokers.is_empty() {
             // Each broker starts like this, also in a rolling restart. So it is an outage only if no other has more.
             if query.confirmation != Confirmation::IfDoubtful || self.brokers.len() == 1 {
                 self.on_outage();
             }
             return true;
         }
-        if full.basic.cluster_id != self.cluster {
+        if full.cluster_id != self.cluster {
             *self = Self::default();
-            self.cluster.clone_from(&full.basic.cluster_id);
+            self.cluster.clone_from(&full.cluster_id);
         }
         if mem::take(&mut self.is_down) {
             for known in self.topics.values_mut() {
                 known.doubt_ends = Some(time.end + START_TIME);
             }
         }
-        let listed = BTreeMap::from_iter(full.basic.topics.iter().map(|it| (&it.topic, it)));
-        let live = full.basic.brokers.iter().map(|it| it.id);
+        let listed = BTreeMap::from_iter(full.topics.iter().map(|it| (&it.topic, it)));
+        let live = full.brokers.iter().map(|it| it.id);
         self.brokers.extend(live);
         let has_topics = listed.values().any(|it| !it.partitions.is_empty());
         self.lists_no_topic = !has_topics && (query.finds_all || self.lists_no_topic);

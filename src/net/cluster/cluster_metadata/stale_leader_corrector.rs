@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::net::cluster::broker_directory::{BrokerDirectory, RegisteredBrokers};
-use crate::protocol::FullMetadata;
+use crate::protocol::MetadataResponse;
 use crate::thread::StopSignal;
 
 /// How long reading the stored leaders may delay metadata that has already arrived.
@@ -26,16 +26,16 @@ impl StaleLeaderCorrector {
     /// Corrects leaders that are missing, unregistered, or differ from an earlier correction.
     pub(super) fn correct(
         &self,
-        response: &mut FullMetadata,
+        response: &mut MetadataResponse,
         registered: &RegisteredBrokers,
         directory: &dyn BrokerDirectory,
         stop: &StopSignal,
     ) {
         let is_live = |id: &i32| registered.versions.contains_key(id);
-        let listed = response.basic.brokers.iter().map(|broker| broker.id);
+        let listed = response.brokers.iter().map(|broker| broker.id);
         let usable: BTreeSet<i32> = listed.filter(is_live).collect();
         let mut doubtful = BTreeMap::new();
-        for topic in &mut response.basic.topics {
+        for topic in &mut response.topics {
             for partition in &mut topic.partitions {
                 let name = TopicPartition::new(topic.topic.as_str(), partition.partition);
                 let earlier = self.unconfirmed.lock().remove(&name);

@@ -311,9 +311,9 @@ fn requests_to(registration: Option<i32>, most: i16) -> (Vec<(i16, i16)>, Vec<bo
     let (sender, may_create) = unbounded();
     let broker = FakeBrokerBuilder::default()
         .respond(move |_: ApiVersionsRequest| serving(most))
-        .respond(move |crate::protocol::FullMetadataRequest(request)| {
+        .respond(move |request: MetadataRequest| {
             sender.send(request.allow_auto_topic_creation).unwrap();
-            healthy(request).into()
+            healthy(request)
         })
         .start();
     let directory = Directory::of(vec![broker.as_broker(1)]);

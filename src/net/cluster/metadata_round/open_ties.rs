@@ -22,10 +22,10 @@ pub(crate) struct OpenTies(Mutex<BTreeSet<TopicPartition>>);
 impl OpenTies {
     /// Records the ties that the `chosen` response begins or ends, and removes the leaders of all open ones from it.
     pub(super) fn apply(&self, chosen: &mut ChosenResponse) {
-        let is_only_broker = chosen.response.basic.brokers.len() == 1;
+        let is_only_broker = chosen.response.brokers.len() == 1;
         let mut open = self.0.lock();
         let new = Vec::from_iter(chosen.tied.difference(&open).cloned());
-        for topic in &mut chosen.response.basic.topics {
+        for topic in &mut chosen.response.topics {
             for partition in &mut topic.partitions {
                 let name = TopicPartition::new(topic.topic.as_str(), partition.partition);
                 let is_decided = match chosen.support.get(&name) {

@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::{TopicId, TopicPartition};
-use crate::protocol::FullMetadata;
+use crate::protocol::MetadataResponse;
 use crate::topics::TopicStamp;
 
 /// The most brokers whose responses are compared.
@@ -35,7 +35,7 @@ pub(super) struct Quorum {
 pub(super) struct BrokerResponse {
     /// `None` for a bootstrap server that the response does not list. It can be another name of any broker.
     broker: Option<i32>,
-    response: FullMetadata,
+    response: MetadataResponse,
     /// Whether it contradicts what the client knows.
     is_doubtful: bool,
     leaders: BTreeMap<TopicPartition, Option<i32>>,
@@ -43,7 +43,7 @@ pub(super) struct BrokerResponse {
 
 /// The response that a round has chosen.
 pub(super) struct ChosenResponse {
-    pub(super) response: FullMetadata,
+    pub(super) response: MetadataResponse,
     /// Omits the leaders that only their epochs support. Empty if the round has needed no confirmation.
     pub(super) support: BTreeMap<TopicPartition, LeaderSupport>,
     /// The disputed partitions for which an equally credible response names another leader.
@@ -113,7 +113,7 @@ impl Quorum {
             return None;
         }
         let responding = self.distinct_brokers(|_| true);
-        let lacks_second_broker = responding < 2 && best.response.basic.brokers.len() > 1;
+        let lacks_second_broker = responding < 2 && best.response.brokers.len() > 1;
         let needs_second_broker = best.is_doubtful || !accepts_single;
         if lacks_second_broker && needs_second_broker {
             return None;
@@ -184,9 +184,9 @@ impl Quorum {
 }
 
 impl BrokerResponse {
-    pub(super) fn new(broker: Option<i32>, response: FullMetadata, is_doubtful: bool) -> Self {
+    pub(super) fn new(broker: Option<i32>, response: MetadataResponse, is_doubtful: bool) -> Self {
         let mut leaders = BTreeMap::new();
-        for topic in &response.basic.topics {
+        for topic in &response.topics {
             let name = |number| TopicPartition::new(topic.topic.as_str(), number);
             let partitions = topic.partitions.iter();
             leaders.extend(partitions.map(|it| (name(it.partition), it.leader)));
@@ -200,7 +200,7 @@ impl BrokerResponse {
     }
 
     fn lists(&self, id: i32) -> bool {
-        self.response.basic.brokers.iter().any(|it| it.id == id)
+        self.response.brokers.iter().any(|it| it.id == id)
     }
 
     fn id_of(&self, topic: &str) -> Option<TopicId> {
@@ -254,7 +254,7 @@ impl BrokerResponse {
         let is_unlisted = match self.broker {
             Some(id) => !other.lists(id),
             // This bootstrap server can be any of the brokers that it lists.
-            None => (self.response.basic.brokers.iter()).any(|it| !other.lists(it.id)),
+            None => (self.response.brokers.iter()).any(|it| !other.lists(it.id)),
         };
         is_unlisted
             && other.broker.is_some_and(|id| self.lists(id))
@@ -272,15 +272,15 @@ mod tests {
     type Topic = Option<(u128, i32, Option<i32>)>;
 
     fn opinion(broker: i32, listed: &[i32], topic: Topic) -> BrokerResponse {
-        let mut response = FullMetadata::default();
+        let mut response = MetadataResponse::default();
         let address = BrokerAddress::new("host", 1);
         let broker_of = |id: &i32| Broker {
             id: *id,
             address: address.clone(),
         };
-        response.basic.brokers = listed.iter().map(broker_of).collect();
+        response.brokers = listed.iter().map(broker_of).collect();
         // Marks the response, for `choice`.
-        response.basic.controller = Some(broker);
+        response.controller = Some(broker);
         if let Some((id, leader, epoch)) = topic {
             let id = TopicId::new(id).map(|id| (String::from("t"), id));
             response.topic_ids.extend(id);
@@ -294,7 +294,7 @@ mod tests {
                 isr: Vec::new(),
                 offline_replicas: Vec::new(),
             };
-            response.basic.topics.push(TopicMetadata {
+            response.topics.push(TopicMetadata {
                 error: None,
                 topic: String::from("t"),
                 is_internal: false,
@@ -309,11 +309,7 @@ mod tests {
         let decide = |responses: Vec<&(i32, &[i32], Topic)>| {
             let opinions = responses.iter().map(|it| opinion(it.0, it.1, it.2));
             let responses = opinions.collect();
-            Quorum { responses }
-                .decide(false)?
-                .response
-                .basic
-                .controller
+            Quorum { responses }.decide(false)?.response.controller
         };
         let chosen = decide(responses.iter().collect());
         assert_eq!(chosen, decide(responses.iter().rev().collect()));

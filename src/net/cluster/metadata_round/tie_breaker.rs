@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 
 use crate::cluster::{Broker, TopicPartition};
 use crate::net::cluster::metadata_round::quorum::{ChosenResponse, LeaderSupport};
-use crate::protocol::FullMetadata;
+use crate::protocol::MetadataResponse;
 
 /// Applies the leaders that state nodes have decided. Each stays until two brokers agree on a leader of its partition.
 ///
@@ -42,7 +42,7 @@ impl TieBreaker {
     ) -> Vec<TopicPartition> {
         let decided = self.leaders.lock();
         let mut unproven = Vec::new();
-        for topic in &chosen.response.basic.topics {
+        for topic in &chosen.response.topics {
             for partition in &topic.partitions {
                 let name = TopicPartition::new(topic.topic.as_str(), partition.partition);
                 let lacks_support = match chosen.support.get(&name) {
@@ -70,10 +70,10 @@ impl TieBreaker {
         &self,
         stored: &BTreeMap<TopicPartition, i32>,
         registered: &[Broker],
-        response: &mut FullMetadata,
+        response: &mut MetadataResponse,
     ) {
-        let listed = &mut response.basic.brokers;
-        for topic in &mut response.basic.topics {
+        let listed = &mut response.brokers;
+        for topic in &mut response.topics {
             for partition in &mut topic.partitions {
                 let name = TopicPartition::new(topic.topic.as_str(), partition.partition);
                 let Some(&id) = stored.get(&name) else {

@@ -12,8 +12,8 @@ use crate::net::cluster::broker_directory::RegisteredBrokers;
 use crate::net::fake_broker::{FakeBroker, FakeBrokerBuilder, Then, await_hang_up, closed_port};
 use crate::protocol::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, CommittedOffset, FetchedOffset,
-    FindCoordinatorRequest, FindCoordinatorResponse, FullCommitResponse, FullFetchedOffset,
-    FullOffsetFetchResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchResponse,
+    FindCoordinatorRequest, FindCoordinatorResponse, FullCommitRequest, OffsetCommitResponse,
+    OffsetFetchResponse,
 };
 use crate::runtime::{now, scope, sleep};
 use crate::support::LIMIT;
@@ -48,7 +48,7 @@ fn splits_a_commit_that_the_coordinator_finds_too_large() {
     let sizes = Arc::new(Mutex::new(Vec::new()));
     let received = Arc::clone(&sizes);
     let keeper = FakeBrokerBuilder::default()
-        .respond(move |request: OffsetCommitRequest| {
+        .respond(move |request: FullCommitRequest| {
             let size = request.partitions.len();
             received.lock().push(size);
             let error = match size {
@@ -79,7 +79,7 @@ fn search_and_commit_share_a_connection() {
     let of_search = Arc::clone(&itself);
     let broker = FakeBrokerBuilder::default()
         .respond(move |_: FindCoordinatorRequest| named(of_search.lock().clone().unwrap()))
-        .respond(|request: OffsetCommitRequest| committed(&request, None))
+        .respond(|request: FullCommitRequest| committed(&request, None))
         .start();
     *itself.lock() = Some(broker.as_broker(1));
     let bench = ChannelHarness::new(vec![broker.as_broker(1)]);
@@ -194,7 +194,7 @@ fn group_error_keeps_code_and_finds_moved_coordinator() {
 #[test]
 fn commits_without_generation_member_and_retention() {
     let (sender, requests) = bounded(1);
-    let keeper = FakeBroker::responding(move |request: OffsetCommitRequest| {
+    let keeper = FakeBroker::responding(move |request: FullCommitRequest| {
         sender.send(request.clone()).unwrap();
         committed(&request, None)
     });
@@ -278,8 +278,8 @@ fn keeps_connection_while_coordinator_loads_its_log() {
 
 #[test]
 fn finds_new_coordinator_after_lost_or_silent_one() {
-    let hangs_up = FakeBroker::handling::<OffsetCommitRequest>(|_, _| Then::HangUp);
-    let silent = FakeBroker::handling::<OffsetCommitRequest>(|_, stream| await_hang_up(stream));
+    let hangs_up = FakeBroker::handling::<FullCommitRequest>(|_, _| Then::HangUp);
+    let silent = FakeBroker::handling::<FullCommitRequest>(|_, stream| await_hang_up(stream));
     let gone = Broker {
         id: 5,
         address: closed_port(),
@@ -397,7 +397,7 @@ fn stop_ends_search_and_wait_for_response() {
 
 #[test]
 fn call_ends_when_caller_is_no_longer_entitled() {
-    let keeper = FakeBroker::handling::<OffsetCommitRequest>(|_, stream| await_hang_up(stream));
+    let keeper = FakeBroker::handling::<FullCommitRequest>(|_, stream| await_hang_up(stream));
     let guide = guide(vec![named(keeper.as_broker(5))]);
     let bench = ChannelHarness::new(vec![guide.as_broker(1)]);
     let is_entitled = Arc::new(AtomicBool::new(true));
@@ -432,10 +432,11 @@ fn call_ends_when_caller_is_no_longer_entitled() {
 #[test]
 fn returns_one_result_per_partition() {
     let keeper = FakeBrokerBuilder::default()
-        .respond(|request: OffsetFetchRequest| {
+        .respond(|request: FullOffsetFetchRequest| {
             let first = &request.partitions.as_ref().unwrap()[0];
             OffsetFetchResponse {
                 partitions: vec![FetchedOffset {
+                    leader_epoch: None,
                     topic_partition: first.clone(),
                     offset: None,
                     metadata: None,
@@ -444,7 +445,7 @@ fn returns_one_result_per_partition() {
                 ..OffsetFetchResponse::default()
             }
         })
-        .respond(|request: OffsetCommitRequest| {
+        .respond(|request: FullCommitRequest| {
             let too_large = ErrorCode::OffsetMetadataTooLarge;
             let mut response = committed(&request, None);
             response.partitions[0].error = Some(too_large);
@@ -477,7 +478,7 @@ fn returns_one_result_per_partition() {
 #[test]
 fn duplicate_partition_has_its_result_twice() {
     let keeper = FakeBrokerBuilder::default()
-        .respond(|request: OffsetCommitRequest| OffsetCommitResponse {
+        .respond(|request: FullCommitRequest| OffsetCommitResponse {
             // Brokers return each partition once.
             partitions: committed(&request, None).partitions.split_off(1),
             ..OffsetCommitResponse::default()
@@ -501,7 +502,7 @@ fn duplicate_partition_has_its_result_twice() {
 
 #[test]
 fn a_small_limit_omits_only_the_text_of_the_origin() {
-    let keeper = FakeBroker::responding(|request: OffsetCommitRequest| {
+    let keeper = FakeBroker::responding(|request: FullCommitRequest| {
         let is_long = request.partitions[0].metadata.as_deref() != Some("");
         committed(
             &request,

@@ -3,7 +3,7 @@
 use super::harness::{admin_of, import};
 use crate::admin::{GroupAdmin, ResetTarget, TopicSelection};
 use crate::config::GroupCoordination::{self, Kafka, ZooKeeper};
-use crate::protocol::FullMetadata;
+use crate::protocol::MetadataResponse;
 use crate::tests::kit::*;
 use crate::tests::simulator::edit_responses;
 
@@ -52,13 +52,8 @@ fn with_each_row(test: fn(&GroupAdmin, &[i32])) {
         simulate(move || {
             let cluster = start(modern(), 3);
             import(&admin_of(&cluster, coordination), GROUP, committed, 2);
-            let _tap = edit_responses(move |response: &mut FullMetadata| {
-                for topic in response
-                    .basic
-                    .topics
-                    .iter_mut()
-                    .filter(|it| it.topic == TOPIC)
-                {
+            let _tap = edit_responses(move |response: &mut MetadataResponse| {
+                for topic in response.topics.iter_mut().filter(|it| it.topic == TOPIC) {
                     topic.partitions.retain(|it| listed.contains(&it.partition));
                 }
             });

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::starting_clusters::{outcome, without_zookeeper};
-use crate::protocol::FullMetadata;
+use crate::protocol::MetadataResponse;
 use crate::sync::unix_millis;
 use crate::tests::kit::old_logs::{system_time, timed_message};
 use crate::tests::kit::*;
@@ -161,8 +161,8 @@ fn caught_up_with_new_messages() -> SimulatedCluster {
 }
 
 fn only_first_partition() -> Arc<dyn RequestTap> {
-    edit_responses(|response: &mut FullMetadata| {
-        for topic in &mut response.basic.topics {
+    edit_responses(|response: &mut MetadataResponse| {
+        for topic in &mut response.topics {
             topic.partitions.retain(|it| it.partition == 0);
         }
     })

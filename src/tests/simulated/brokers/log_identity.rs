@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::TopicFilter;
 use crate::cluster::TopicId;
 use crate::configuration::AutoOffsetReset;
-use crate::protocol::{ApiVersionsResponse, FullMetadata};
+use crate::protocol::{ApiVersionsResponse, MetadataResponse};
 use crate::tests::kit::two_brokers::*;
 use crate::tests::kit::*;
 use crate::tests::simulator::edit_responses;
@@ -28,9 +28,10 @@ fn a_partition_that_was_not_fetched_notices_a_new_topic() {
 
 #[test]
 fn a_failed_check_of_the_topic_id_skips_and_repeats_nothing() {
-    let omit: fn(&mut FullMetadata) = |it| it.basic.topics.clear();
-    let outdate =
-        |it: &mut FullMetadata| it.topic_ids = [(TOPIC.into(), TopicId::new(7).unwrap())].into();
+    let omit: fn(&mut MetadataResponse) = |it| it.topics.clear();
+    let outdate = |it: &mut MetadataResponse| {
+        it.topic_ids = [(TOPIC.into(), TopicId::new(7).unwrap())].into()
+    };
     for (label, edit, is_new) in [("no topic", omit, true), ("an old id", outdate, false)] {
         println!("{label}");
         simulate(move || {
@@ -52,7 +53,7 @@ fn a_failed_check_of_the_topic_id_skips_and_repeats_nothing() {
                 write(&cluster, 100..108);
             }
             let is_first = AtomicBool::new(true);
-            let _tap = edit_responses(move |response: &mut FullMetadata| {
+            let _tap = edit_responses(move |response: &mut MetadataResponse| {
                 if is_first.swap(false, Ordering::SeqCst) {
                     edit(response);
                 }

@@ -2,7 +2,7 @@
 
 use super::starting_clusters::{PHASE, SKIPPING_LIST, count, outcome, starting, without_zookeeper};
 use crate::admin::{GroupAdmin, ResetPlan, ResetTarget, TopicSelection};
-use crate::protocol::FullMetadata;
+use crate::protocol::MetadataResponse;
 use crate::tests::kit::old_logs::system_time;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
@@ -172,8 +172,8 @@ fn a_scan_outlasts_an_election_after_a_futile_wait() {
     simulate(|| {
         let cluster = with_omitted_partitions();
         cluster.finish_start();
-        let _tap = edit_responses(|response: &mut FullMetadata| {
-            for topic in &mut response.basic.topics {
+        let _tap = edit_responses(|response: &mut MetadataResponse| {
+            for topic in &mut response.topics {
                 topic.partitions.retain(|it| it.partition != 1);
             }
         });

@@ -3,7 +3,7 @@
 use crate::configuration::AutoOffsetReset;
 use crate::embedded::AccessRight;
 use crate::monitoring::IncompleteReason;
-use crate::protocol::FullMetadata;
+use crate::protocol::MetadataResponse;
 use crate::tests::kit::old_logs::system_time;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
@@ -231,7 +231,7 @@ fn a_topic_that_is_replaced_after_an_outage_is_read_whole() {
         simulate(move || {
             let cluster = cluster(V4_4, &[&[0]]);
             cluster.set_denied(AccessRight::DescribeTopic, "__consumer_offsets", true);
-            let _tap = edit_responses(move |response: &mut FullMetadata| {
+            let _tap = edit_responses(move |response: &mut MetadataResponse| {
                 if !has_ids {
                     response.topic_ids.clear();
                 }

@@ -1,7 +1,7 @@
 //! Error codes, and responses that lack a part.
 
 use crate::error::ErrorCode::*;
-use crate::protocol::FullMetadata;
+use crate::protocol::MetadataResponse;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulated::producer::harness::*;
 
@@ -108,8 +108,8 @@ fn connect_fails_for_a_topic_that_stays_without_partitions() {
         println!("{code:?}");
         simulate(move || {
             let cluster = empty(modern(), 1);
-            let _tap = edit_responses(move |response: &mut FullMetadata| {
-                for topic in &mut response.basic.topics {
+            let _tap = edit_responses(move |response: &mut MetadataResponse| {
+                for topic in &mut response.topics {
                     topic.error = code;
                     topic.partitions.clear();
                 }
@@ -123,13 +123,13 @@ fn connect_fails_for_a_topic_that_stays_without_partitions() {
 
 #[test]
 fn a_useless_lookup_keeps_the_known_leaders() {
-    type Edit = fn(&mut FullMetadata);
+    type Edit = fn(&mut MetadataResponse);
     let edits: [(&str, Edit); 3] = [
         ("no response in time", |_| sleep(seconds(20))),
-        ("no topic", |it| it.basic.topics.clear()),
+        ("no topic", |it| it.topics.clear()),
         ("an error and one partition", |it| {
-            it.basic.topics[0].error = Some(LeaderNotAvailable);
-            it.basic.topics[0].partitions.truncate(1);
+            it.topics[0].error = Some(LeaderNotAvailable);
+            it.topics[0].partitions.truncate(1);
         }),
     ];
     for (label, edit) in edits {

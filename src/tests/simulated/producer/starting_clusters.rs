@@ -1,7 +1,7 @@
 //! Keys while the brokers list fewer partitions, because they start, or because the topic was created again.
 
 use crate::producer::LONGEST_DOUBT;
-use crate::protocol::FullMetadata;
+use crate::protocol::MetadataResponse;
 use crate::support::Random;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::search::seeds;
@@ -102,8 +102,8 @@ fn the_first_keys_wait_if_their_refresh_omits_a_partition() {
         begin_start(&cluster);
         let mut producer = without_zookeeper(&cluster);
         cluster.finish_start();
-        let omitting = edit_responses(|response: &mut FullMetadata| {
-            for topic in &mut response.basic.topics {
+        let omitting = edit_responses(|response: &mut MetadataResponse| {
+            for topic in &mut response.topics {
                 topic.partitions.retain(|it| it.partition % 2 == 0);
             }
         });

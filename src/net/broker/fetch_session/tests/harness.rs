@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::net::LeaderConnection;
-use crate::protocol::{ArrivingSet, FetchResponseWithIds};
+use crate::protocol::{ArrivingSet, FetchResponse};
 
 pub(super) const SESSION: i32 = 77;
 
@@ -27,17 +27,13 @@ impl SessionHarness {
         let (received, script) = (Arc::clone(&requests), Arc::clone(&responses));
         let broker = FakeBrokerBuilder::default()
             .respond(move |_: ApiVersionsRequest| serving_fetch(most))
-            .respond(move |request: FetchRequestWithIds| {
-                received.lock().push(request.basic);
+            .respond(move |request: FetchRequest| {
+                received.lock().push(request);
                 let mut script = script.lock();
-                let basic = if script.is_empty() {
+                if script.is_empty() {
                     of_session(Some(SESSION))
                 } else {
                     script.remove(0)
-                };
-                FetchResponseWithIds {
-                    basic,
-                    ..FetchResponseWithIds::default()
                 }
             })
             .start();

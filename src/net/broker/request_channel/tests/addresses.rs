@@ -87,7 +87,7 @@ fn a_closed_probe_names_zookeeper_before_the_login() {
 /// Sends one fetch, without a retry.
 fn fetch(name: &BrokerAddress, version: ProtocolVersion, timeout: Duration) -> Result<(), Error> {
     let mut channel = channel_to(name, version, timeout);
-    let version = channel.common_version::<FetchRequest>(FetchRequest::VERSIONS)?;
+    let version = channel.common_version::<FetchRequest>(crate::protocol::FETCH_BY_NAME)?;
     channel.call(&FetchRequest::default(), version).map(drop)
 }
 

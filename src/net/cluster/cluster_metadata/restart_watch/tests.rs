@@ -104,7 +104,7 @@ fn a_new_id_ends_the_doubt() {
 fn a_denial_neither_fails_nor_ends_the_doubt() {
     let (mut trial, missing) = (Trial::after_outage(), response(FIRST, &[("a", 0)]));
     let mut denied = missing.clone();
-    denied.basic.topics[0].error = Some(ErrorCode::TopicAuthorizationFailed);
+    denied.topics[0].error = Some(ErrorCode::TopicAuthorizationFailed);
     assert!(!trial.at(1, &denied));
     assert!(trial.at(2, &missing));
 }
@@ -112,7 +112,7 @@ fn a_denial_neither_fails_nor_ends_the_doubt() {
 #[test]
 fn a_wiped_cluster_is_not_doubted() {
     let mut wiped = response(FIRST, &[("a", 0)]);
-    wiped.basic.cluster_id = Some("new".into());
+    wiped.cluster_id = Some("new".into());
     assert!(!Trial::after_outage().at(1, &wiped));
 }
 
@@ -122,7 +122,7 @@ fn a_topic_without_an_id_is_not_doubted() {
     for cluster in [Some("home"), None] {
         let without_ids = |topics| {
             let mut response = response(FIRST, topics);
-            response.basic.cluster_id = cluster.map(String::from);
+            response.cluster_id = cluster.map(String::from);
             response.topic_ids.clear();
             response
         };
@@ -159,14 +159,14 @@ impl Trial {
     }
 
     /// Returns whether a response at this second is partial.
-    fn at(&mut self, second: u64, response: &FullMetadata) -> bool {
+    fn at(&mut self, second: u64, response: &MetadataResponse) -> bool {
         self.during(second..second, response)
     }
 
-    fn during(&mut self, seconds: Range<u64>, response: &FullMetadata) -> bool {
+    fn during(&mut self, seconds: Range<u64>, response: &MetadataResponse) -> bool {
         let time = |second| self.start + Duration::from_secs(second);
         let time = time(seconds.start)..time(seconds.end);
-        let mut names = Vec::from_iter(response.basic.topics.iter().map(|it| it.topic.clone()));
+        let mut names = Vec::from_iter(response.topics.iter().map(|it| it.topic.clone()));
         names.retain(|_| !self.finds_all);
         let query = MetadataQuery {
             finds_all: self.finds_all,
@@ -176,7 +176,7 @@ impl Trial {
     }
 }
 
-fn response(brokers: &[i32], topics: Topics<'_>) -> FullMetadata {
+fn response(brokers: &[i32], topics: Topics<'_>) -> MetadataResponse {
     let broker = |id: &i32| Broker {
         id: *id,
         address: BrokerAddress::new("kafka", 9092),
@@ -195,12 +195,12 @@ fn response(brokers: &[i32], topics: Topics<'_>) -> FullMetadata {
         is_internal: false,
         partitions: (0..*count).map(partition).collect(),
     };
-    let mut response = FullMetadata::from(MetadataResponse {
+    let mut response = MetadataResponse {
         brokers: brokers.iter().map(broker).collect(),
         topics: topics.iter().map(topic).collect(),
         cluster_id: Some("home".into()),
         ..MetadataResponse::default()
-    });
+    };
     let existing = topics.iter().filter(|(_, count)| *count > 0);
     response.topic_ids = existing
         .map(|(name, _)| (name.to_string(), id(1)))

@@ -102,7 +102,7 @@ fn leader_of_round(metadata: &ClusterMetadata, confirmation: Confirmation) -> Op
     let query = MetadataQuery::new(&topics, confirmation);
     let result = metadata.request(query, &CallEnd::at(&never().signal()));
     let (_, response, _) = result.unwrap();
-    response.basic.topics[0].partitions[0].leader
+    response.topics[0].partitions[0].leader
 }
 
 /// Starts a broker that names `leader` once, and lists this many `brokers`.

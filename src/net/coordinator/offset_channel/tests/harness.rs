@@ -119,7 +119,7 @@ pub(super) fn no_coordinator(code: ErrorCode) -> FindCoordinatorResponse {
 }
 
 pub(super) fn committed(
-    request: &OffsetCommitRequest,
+    request: &FullCommitRequest,
     error: Option<ErrorCode>,
 ) -> OffsetCommitResponse {
     let partitions = request.partitions.iter().map(|it| CommittedOffset {
@@ -136,7 +136,7 @@ pub(super) fn committed(
 pub(super) fn coordinator(
     code: impl Fn(usize) -> Option<ErrorCode> + Send + Sync + 'static,
 ) -> FakeBroker {
-    FakeBroker::handling::<OffsetCommitRequest>(move |received, stream| {
+    FakeBroker::handling::<FullCommitRequest>(move |received, stream| {
         received.send(
             stream,
             &committed(&received.decode(), code(received.before)),
@@ -148,15 +148,15 @@ pub(super) fn coordinator(
 /// Starts a coordinator that supports OffsetCommit and OffsetFetch up to these versions.
 pub(super) fn keeper(commit: i16, fetch: i16) -> FakeBroker {
     let keys = [
-        (OffsetCommitRequest::KEY, commit),
-        (OffsetFetchRequest::KEY, fetch),
+        (FullCommitRequest::KEY, commit),
+        (FullOffsetFetchRequest::KEY, fetch),
     ];
     let served = keys.map(|(api_key, max_version)| ApiVersion {
         api_key,
         min_version: 0,
         max_version,
     });
-    let fetched = |partition: &TopicPartition| FullFetchedOffset {
+    let fetched = |partition: &TopicPartition| FetchedOffset {
         topic_partition: partition.clone(),
         offset: Some(7),
         leader_epoch: None,
@@ -172,22 +172,14 @@ pub(super) fn keeper(commit: i16, fetch: i16) -> FakeBroker {
             api_versions: served.to_vec(),
             ..ApiVersionsResponse::default()
         })
-        .respond(move |request: FullCommitRequest| FullCommitResponse {
+        .respond(move |request: FullCommitRequest| OffsetCommitResponse {
             partitions: request.partitions.iter().map(stored).collect(),
             throttle_time: None,
         })
-        .respond(
-            move |request: FullOffsetFetchRequest| FullOffsetFetchResponse {
-                partitions: request
-                    .basic
-                    .partitions
-                    .iter()
-                    .flatten()
-                    .map(fetched)
-                    .collect(),
-                ..FullOffsetFetchResponse::default()
-            },
-        )
+        .respond(move |request: FullOffsetFetchRequest| OffsetFetchResponse {
+            partitions: request.partitions.iter().flatten().map(fetched).collect(),
+            ..OffsetFetchResponse::default()
+        })
         .start()
 }
 
@@ -198,16 +190,16 @@ pub(super) fn refusing(
     FakeBrokerBuilder::default()
         .respond(|_: ApiVersionsRequest| ApiVersionsResponse {
             api_versions: vec![ApiVersion {
-                api_key: OffsetFetchRequest::KEY,
+                api_key: FullOffsetFetchRequest::KEY,
                 min_version: 0,
                 max_version: 5,
             }],
             ..ApiVersionsResponse::default()
         })
         .on::<FullOffsetFetchRequest>(move |received, stream| {
-            let refused = FullOffsetFetchResponse {
+            let refused = OffsetFetchResponse {
                 error: code(received.before),
-                ..FullOffsetFetchResponse::default()
+                ..OffsetFetchResponse::default()
             };
             received.send(stream, &refused);
             Then::Continue
