@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::error::Error;
 use std::iter;
 
+use kafka_zk_consumer::StreamError;
+use kafka_zk_consumer::for_kzc::ArgumentFault;
 use kafka_zk_consumer::protocol::ErrorCode;
-use kafka_zk_consumer::{ArgumentFault, StreamError};
 
 use crate::cli::commit_record::OFFSETS_TOPIC;
 use crate::cli::printable::printable;

@@ -1,6 +1,6 @@
 //! Makes text from a cluster safe to print, and writes plurals.
 
-use kafka_zk_consumer::quoting::{controls_display, percent_encode};
+use kafka_zk_consumer::for_kzc::{controls_display, percent_encode};
 
 /// Encodes control characters as in a URL, so that names cannot control the terminal.
 pub(crate) fn printable(text: &str) -> String {

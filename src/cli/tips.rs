@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory};
-use kafka_zk_consumer::quoting::shell_option;
+use kafka_zk_consumer::for_kzc::shell_option;
 
 use crate::cli::arguments::Arguments;
 use crate::cli::options::value_parsers::duration_ago;

@@ -11,7 +11,8 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use crate::group::{ConnectorState, Delivery};
-use crate::{sync, thread};
+use crate::sync;
+use crate::thread;
 
 /// How much longer than the wait for messages in flight a drop waits for a shutdown.
 const DROP_GRACE: Duration = Duration::from_secs(10);

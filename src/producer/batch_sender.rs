@@ -41,14 +41,17 @@ pub trait SendObserver {
     /// Waits for `time`. Returns `false` to give up the batch.
     fn pause(&self, time: Duration) -> bool;
 
+    /// Called when a leader has stored this number of messages.
     fn on_acknowledged(&mut self, messages: usize);
 
+    /// Reports a problem that does not end the batch.
     fn warn(&self, text: &str);
 }
 
 /// Why a batch still has messages.
 #[derive(Debug)]
 pub enum BatchError {
+    /// The messages cannot be encoded.
     Encoding(Error),
     /// The observer has ended the wait for a quota.
     Interrupted,
@@ -57,6 +60,7 @@ pub enum BatchError {
 }
 
 impl BatchSender {
+    /// Creates a sender that gives a batch up after `timeout` without an acknowledgement.
     pub fn new(leaders: TopicLeaders, timeout: Duration) -> Self {
         Self {
             leaders,
@@ -69,6 +73,7 @@ impl BatchSender {
         }
     }
 
+    /// Returns the known leaders of the topic.
     pub fn leaders(&self) -> &TopicLeaders {
         &self.leaders
     }

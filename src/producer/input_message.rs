@@ -11,10 +11,13 @@ pub type ParsedMessage<'a> = InputMessage<Cow<'a, [u8]>>;
 /// `B` contains or locates the bytes of a key or value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InputMessage<B> {
+    /// `None` for a message without a key.
     pub key: Option<B>,
     /// `None` for a tombstone.
     pub value: Option<B>,
+    /// The message's own headers.
     pub headers: Vec<InputHeader>,
+    /// The time that the input gives the message.
     pub timestamp: InputTimestamp,
     /// Overrides the partitioner.
     pub partition: Option<i32>,

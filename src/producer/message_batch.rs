@@ -20,7 +20,9 @@ const RECORD_OVERHEAD: usize = 12;
 /// The settings that turn messages into message sets.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchFormat<'a> {
+    /// `None` for no compression.
     pub codec: Option<Codec>,
+    /// Maps a key to a partition.
     pub partitioner: Partitioner,
     /// The caller has chosen the partitions, so the messages must not follow a change of the topic.
     pub has_fixed_partitions: bool,
@@ -29,6 +31,7 @@ pub struct BatchFormat<'a> {
 }
 
 impl BatchFormat<'_> {
+    /// Returns a format without compression and headers.
     pub fn new(partitioner: Partitioner) -> Self {
         Self {
             codec: None,
@@ -127,6 +130,7 @@ impl<'a> MessageBatch<'a> {
         queues.map(|queue| queue.messages.len()).sum()
     }
 
+    /// Returns whether no message is left to send.
     pub fn is_empty(&self) -> bool {
         self.queues.is_empty() && self.keyless.messages.is_empty()
     }
@@ -140,6 +144,7 @@ impl<'a> MessageBatch<'a> {
         &self.keyless_partitions
     }
 
+    /// Returns the partitions to which messages can go.
     pub fn partitions(&self) -> &[i32] {
         &self.partitions
     }
@@ -149,6 +154,7 @@ impl<'a> MessageBatch<'a> {
         self.bytes
     }
 
+    /// Returns the number of messages without a key, including those of earlier batches.
     pub fn keyless_total(&self) -> usize {
         self.keyless_before
             .wrapping_add(self.keyless.messages.len())

@@ -7,7 +7,6 @@
 //! ```
 //!
 //! - `topic_producer`, `outgoing_message`, `partitioner`: the public types, which `net` exports
-//! - `for_kzc`: the parts that the tool uses
 //! - `input_message`, `message_batch`: collect and encode the messages of each partition
 //! - `batch_sender`: sends a batch, with retries
 //! - `send_window`, `send_deadline`: limit the size of requests, and the time without an acknowledgement
@@ -16,25 +15,17 @@
 //! - `leader_calls`: runs requests at the same time, and ends them at the deadline
 //! - `send_failure`: describes a failure, and decides whether a retry can help
 
-#[doc(hidden)]
-mod batch_sender;
-#[doc(hidden)]
-pub mod for_kzc;
-#[doc(hidden)]
-mod input_message;
+pub(crate) mod batch_sender;
+pub(crate) mod input_message;
 mod key_partitions;
 mod leader_calls;
-#[doc(hidden)]
-mod message_batch;
+pub(crate) mod message_batch;
 mod outgoing_message;
 mod partitioner;
-#[doc(hidden)]
-mod send_deadline;
-#[doc(hidden)]
-mod send_failure;
+pub(crate) mod send_deadline;
+pub(crate) mod send_failure;
 mod send_window;
-#[doc(hidden)]
-mod topic_leaders;
+pub(crate) mod topic_leaders;
 mod topic_producer;
 
 #[cfg(all(test, feature = "embedded"))]

@@ -13,6 +13,7 @@ pub struct SendDeadline {
 }
 
 impl SendDeadline {
+    /// Returns the deadline that is `timeout` after `now`.
     pub fn new(now: Instant, timeout: Duration) -> Self {
         let timeout = timeout.min(LONGEST);
         Self {

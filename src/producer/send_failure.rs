@@ -16,8 +16,10 @@ pub struct SendFailure {
     pub message: Option<u64>,
 }
 
+/// Classifies a failure by what can cure it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureKind {
+    /// A retry with new metadata can succeed.
     Temporary,
     /// The broker has no code for the cause, which is usually temporary.
     Unexplained,
@@ -29,6 +31,7 @@ pub enum FailureKind {
     InvalidMessage,
     /// The request has headers, and the broker is too old for them.
     Headers,
+    /// No retry can succeed.
     Permanent,
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kafka_zk_consumer::Error;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster, EmbeddedZooKeeperOptions};
-use kafka_zk_consumer::quoting::shell_option;
+use kafka_zk_consumer::for_kzc::shell_option;
 
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;

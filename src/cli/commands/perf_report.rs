@@ -4,7 +4,7 @@ use std::fs;
 use std::time::{Duration, Instant, SystemTime};
 
 use jiff::Timestamp;
-use kafka_zk_consumer::quoting::to_json;
+use kafka_zk_consumer::for_kzc::to_json;
 use parking_lot::Mutex;
 use serde::Serialize;
 

@@ -1,7 +1,7 @@
 //! Formats offsets for export. Rejects a name that would not be read back unchanged.
 
 use kafka_zk_consumer::TopicPartition;
-use kafka_zk_consumer::quoting::encode_name;
+use kafka_zk_consumer::for_kzc::encode_name;
 
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::offsets_file::is_znode;

@@ -6,7 +6,7 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use kafka_zk_consumer::quoting::to_json;
+use kafka_zk_consumer::for_kzc::to_json;
 use serde::Serialize;
 
 use crate::cli::exit_error::ExitError;

@@ -1,6 +1,6 @@
 //! Prints the changes that a command plans or applies, and the notes on a group.
 
-use kafka_zk_consumer::quoting::encode_name;
+use kafka_zk_consumer::for_kzc::encode_name;
 use serde::Serialize;
 
 use crate::cli::commands::admin::arguments::Format;

@@ -7,7 +7,7 @@ use kafka_zk_consumer::admin::{
     GroupAdmin, GroupDescription, GroupMember, GroupPartition, GroupType, TopicSelection,
 };
 use kafka_zk_consumer::configuration::{GroupCoordination, OffsetsStorage};
-use kafka_zk_consumer::quoting::encode_name;
+use kafka_zk_consumer::for_kzc::encode_name;
 use kafka_zk_consumer::{ConsumerConfig, Error, TopicPartition};
 use serde::Serialize;
 

@@ -4,7 +4,7 @@
 
 use kafka_zk_consumer::Error;
 use kafka_zk_consumer::admin::{GroupAdmin, GroupDescription};
-use kafka_zk_consumer::quoting::encode_name;
+use kafka_zk_consumer::for_kzc::encode_name;
 
 use crate::cli::exit_error::ExitError;
 

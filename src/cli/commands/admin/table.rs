@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use console::{Alignment, measure_text_width, pad_str};
 use jiff::Timestamp;
-use kafka_zk_consumer::quoting::{encode_name, to_json};
+use kafka_zk_consumer::for_kzc::{encode_name, to_json};
 use serde::Serialize;
 use serde_json::{Value, json};
 

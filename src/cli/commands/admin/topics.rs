@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_zk_consumer::admin::{GroupAdmin, PartitionLog};
-use kafka_zk_consumer::quoting::encode_name;
+use kafka_zk_consumer::for_kzc::encode_name;
 use kafka_zk_consumer::{Error, TopicPartition};
 use serde::Serialize;
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use jiff::Timestamp;
-use kafka_zk_consumer::quoting::shell_word;
+use kafka_zk_consumer::for_kzc::shell_word;
 use kafka_zk_consumer::{TopicFilter, TopicPartition};
 use rustix::fs::{Access, access};
 use uuid::Uuid;

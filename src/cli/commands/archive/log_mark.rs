@@ -3,8 +3,9 @@
 //! A run recognises a truncation by the last archived message, and misses it if the log has grown again and that offset
 //! has expired. Before Kafka 2.1, it also misses a log that is truncated and grows again between two fetches.
 
+use kafka_zk_consumer::Message;
+use kafka_zk_consumer::for_kzc::is_other_topic;
 use kafka_zk_consumer::monitoring::TopicDescription;
-use kafka_zk_consumer::{Message, is_other_topic};
 use serde::{Deserialize, Serialize};
 
 use crate::cli::commands::archive::setback::Setback;

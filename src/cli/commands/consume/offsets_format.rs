@@ -5,7 +5,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use kafka_zk_consumer::quoting::to_json;
+use kafka_zk_consumer::for_kzc::to_json;
 use serde::Serialize;
 
 use crate::cli::commands::consume::record::Record;

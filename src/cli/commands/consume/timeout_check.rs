@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kafka_zk_consumer::ConsumerConnector;
+use kafka_zk_consumer::for_kzc;
 use kafka_zk_consumer::monitoring::{ConnectorState, IncompleteReason};
 
 use crate::cli::commands::consume::incomplete_report::incomplete_lines;
@@ -35,7 +36,7 @@ impl TimeoutCheck {
     pub(super) fn unread_partitions(&self) -> Vec<String> {
         // A member has no partitions during a rebalance, so the state must be the same before and after the list.
         let state = self.connector.state();
-        let mut unread = self.connector.unread_partitions();
+        let mut unread = for_kzc::unread_partitions(&self.connector);
         for state in [state, self.connector.state()] {
             if !matches!(
                 state,
@@ -59,8 +60,7 @@ impl TimeoutCheck {
             topics.remove(partition.topic());
         }
         let describe = |topic: &String| {
-            self.connector
-                .describe_topics_within(topic.as_str(), Duration::ZERO)
+            for_kzc::describe_topics_within(&self.connector, topic.as_str(), Duration::ZERO)
         };
         let errors = topics.iter().filter_map(|it| describe(it).err());
         errors.map(|it| ExitError::from(it).text().into()).collect()

@@ -7,8 +7,8 @@ use std::thread;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use kafka_zk_consumer::for_kzc::{SendDeadline, TopicLeaders};
 use kafka_zk_consumer::net::BrokerAddress;
-use kafka_zk_consumer::net::for_kzc::{SendDeadline, TopicLeaders};
 use kafka_zk_consumer::protocol::{MessageSet, MessageSetBuilder};
 use kafka_zk_consumer::{ConsumerConfig, Error};
 

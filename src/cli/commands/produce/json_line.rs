@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use indexmap::IndexMap;
-use kafka_zk_consumer::net::for_kzc::{InputHeader, InputMessage, InputTimestamp, ParsedMessage};
+use kafka_zk_consumer::for_kzc::{InputHeader, InputMessage, InputTimestamp, ParsedMessage};
 use serde_json::Value;
 
 use crate::cli::commands::produce::header_limit::{MAX_HEADERS, too_many_headers};

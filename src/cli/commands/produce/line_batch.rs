@@ -1,7 +1,7 @@
 //! Decides which lines share a batch.
 
 use kafka_zk_consumer::Error;
-use kafka_zk_consumer::net::for_kzc::{MessageBatch, ParsedMessage, SizeLimits};
+use kafka_zk_consumer::for_kzc::{MessageBatch, ParsedMessage, SizeLimits};
 
 /// Maximum number of lines and headers. Short ones need much more memory than their text.
 const MAX_ITEMS: usize = 128 * 1024;
@@ -91,8 +91,8 @@ impl<'a> LineBatch<'a> {
 
 #[cfg(test)]
 mod tests {
+    use kafka_zk_consumer::for_kzc::{BatchFormat, InputMessage};
     use kafka_zk_consumer::net::Partitioner;
-    use kafka_zk_consumer::net::for_kzc::{BatchFormat, InputMessage};
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use kafka_zk_consumer::net::for_kzc::{InputHeader, InputMessage, ParsedMessage};
+use kafka_zk_consumer::for_kzc::{InputHeader, InputMessage, ParsedMessage};
 use regex::bytes::Regex;
 
 use crate::cli::commands::produce::header_limit::{MAX_HEADERS, too_many_headers};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kafka_zk_consumer::net::for_kzc::{
+use kafka_zk_consumer::for_kzc::{
     BatchError, BatchSender, FailureKind, MessageBatch, SendObserver, TopicLeaders,
 };
 

@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use kafka_zk_consumer::net::for_kzc::InputMessage;
+use kafka_zk_consumer::for_kzc::InputMessage;
 
 use crate::cli::commands::produce::input_encoding::{InputDecoder, UTF8_BOM};
 use crate::cli::commands::produce::line_batch::LineBatch;

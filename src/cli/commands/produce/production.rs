@@ -4,13 +4,12 @@ use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 use std::{io, panic, thread};
 
-use kafka_zk_consumer::net::Partitioner;
-use kafka_zk_consumer::net::for_kzc::{
-    BACKOFF, BatchFormat, GRANT_WRITE, MessageBatch, TopicLeaders,
+use kafka_zk_consumer::for_kzc::{
+    BACKOFF, BatchFormat, GRANT_WRITE, MessageBatch, TopicLeaders, shell_option,
 };
+use kafka_zk_consumer::net::Partitioner;
 use kafka_zk_consumer::protocol::ErrorCode;
 use kafka_zk_consumer::protocol::MessageFormat;
-use kafka_zk_consumer::quoting::shell_option;
 use kafka_zk_consumer::{ConsumerConfig, Error};
 
 use crate::cli::commands::produce::arguments::ProduceArguments;

@@ -2,6 +2,7 @@
 
 use super::starting_clusters::{PHASE, SKIPPING_LIST, count, outcome, starting, without_zookeeper};
 use crate::admin::{GroupAdmin, ResetPlan, ResetTarget, TopicSelection};
+use crate::for_kzc;
 use crate::protocol::MetadataResponse;
 use crate::tests::kit::old_logs::system_time;
 use crate::tests::kit::*;
@@ -141,11 +142,8 @@ fn a_lookup_with_a_timeout_fails_for_an_omitted_partition() {
         simulate(move || {
             let cluster = with_omitted_partitions();
             let connector = connect(without_zookeeper(&cluster));
-            let (error, took) = timed(|| {
-                connector
-                    .describe_topics_within(TOPIC, timeout)
-                    .unwrap_err()
-            });
+            let (error, took) =
+                timed(|| for_kzc::describe_topics_within(&connector, TOPIC, timeout).unwrap_err());
             assert_eq!(error.to_string(), "no leader of orders/1 is known");
             assert!((timeout..timeout + seconds(1)).contains(&took), "{took:?}");
         });

@@ -1,6 +1,7 @@
 //! What a connector reports about logs that it does not read.
 
 use crate::Error;
+use crate::for_kzc;
 use crate::protocol::OffsetTime;
 use crate::tests::kit::old_logs::*;
 use crate::tests::kit::*;
@@ -33,7 +34,7 @@ fn a_lookup_shows_whether_the_log_has_an_older_message() {
         let connector = connect(config(&cluster));
         let look_up = || {
             let times = [(orders(0), OffsetTime::Timestamp(RECENT[0] + 1))];
-            connector.offsets_with_reach(times).unwrap()[&orders(0)]
+            for_kzc::offsets_with_reach(&connector, times).unwrap()[&orders(0)]
         };
         assert_eq!(look_up(), (1, Some(true)));
         cluster.set_log_start(TOPIC, 0, 1).unwrap();

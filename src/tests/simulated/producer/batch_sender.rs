@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU32;
 
-use crate::net::for_kzc::*;
+use crate::for_kzc::*;
 use crate::tests::simulated::producer::harness::*;
 
 #[test]

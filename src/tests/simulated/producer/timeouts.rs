@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use crate::config::ConsumerConfig;
-use crate::net::for_kzc::{SendDeadline, TopicLeaders};
+use crate::for_kzc::{SendDeadline, TopicLeaders};
 use crate::protocol::{MessageSetBuilder, NewMessage};
 use crate::tests::simulated::producer::harness::*;
 

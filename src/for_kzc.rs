@@ -1,0 +1,24 @@
+//! Only for `kzc`, which is a separate crate. These items are no part of the API, and can change in any release.
+//!
+//! The same holds for five hidden methods, which stay with the private fields that they read:
+//! `GroupPartition::describe_conflict` and `uses_outdated_offset`, `ConsumerConfigBuilder::typo_hint`,
+//! `Message::is_revoking`, and `PartitionStats::is_denied`.
+
+pub use crate::config::decode_text;
+pub use crate::consumer::kzc_calls::{
+    describe_topics_within, expect_whole_topics, keep_void_offsets, offsets_with_reach,
+    suspect_transactions, unread_partitions,
+};
+pub use crate::error::ArgumentFault;
+pub use crate::producer::batch_sender::{BatchError, BatchSender, SendObserver};
+pub use crate::producer::input_message::{
+    InputHeader, InputMessage, InputTimestamp, ParsedMessage,
+};
+pub use crate::producer::message_batch::{BatchFormat, MessageBatch, SizeLimits};
+pub use crate::producer::send_deadline::SendDeadline;
+pub use crate::producer::send_failure::{FailureKind, GRANT_WRITE};
+pub use crate::producer::topic_leaders::{BACKOFF, TopicLeaders};
+pub use crate::quoting::{
+    controls_display, encode_name, percent_encode, shell_group, shell_option, shell_word, to_json,
+};
+pub use crate::topics::is_other_topic;
