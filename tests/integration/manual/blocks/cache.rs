@@ -8,6 +8,7 @@ fn run(mut update: impl FnMut(&Message), on_full: impl FnOnce()) -> Result<(), E
         .load("consumer.properties")?
         .auto_offset_reset(AutoOffsetReset::Smallest)
         .stop_at_end(false)
+        .fail_on_data_loss(false)
         .build()?;
     let connector = ConsumerConnector::connect_without_group(config)?;
     let mut stream = connector.create_message_stream("orders")?;
