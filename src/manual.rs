@@ -47,7 +47,6 @@ page!(losses, "reference/losses.md");
 page!(migration, "migration.md");
 page!(moving, "moving.md");
 page!(security, "reference/security.md");
-page!(shutdown, "reference/shutdown.md");
 page!(tour, "tour.md", "threads.svg", "demo.svg");
 page!(troubleshooting, "troubleshooting.md");
 page!(watching, "watching.md");
