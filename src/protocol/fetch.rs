@@ -26,6 +26,9 @@ pub(crate) const FETCH_BY_NAME: RangeInclusive<i16> = 0..=11;
 pub(crate) const FETCH_BY_ID: i16 = 13;
 
 /// The highest version that this client supports.
+///
+/// To add one, follow version 13 in this file, offer it in `embedded/broker_version.rs`, and test its bytes as
+/// `tests/fetch_by_id.rs` does.
 pub(crate) const HIGHEST_FETCH: i16 = 13;
 
 fields! {
