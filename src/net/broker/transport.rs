@@ -2,6 +2,8 @@
 
 mod deadline_socket;
 #[cfg(feature = "security")]
+mod gathering;
+#[cfg(feature = "security")]
 mod handshake;
 #[cfg(feature = "security")]
 mod record_buffer;

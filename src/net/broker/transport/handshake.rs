@@ -5,6 +5,7 @@ use std::io;
 use crate::cluster::BrokerAddress;
 use crate::error::Error;
 use crate::net::broker::simple_consumer_options::SimpleConsumerOptions;
+use crate::net::broker::transport::gathering::Gathering;
 use crate::net::broker::transport::tls_session::TlsSession;
 use crate::net::broker::transport::tls_socket::TlsSocket;
 use crate::net::broker::transport::{DeadlineSocket, Transport, is_closed};
@@ -25,7 +26,7 @@ pub(in crate::net) fn start_tls(
     let mut socket = Box::new(TlsSocket {
         socket,
         session,
-        gathers: options.receive_buffer_bytes == 0,
+        gathering: (options.receive_buffer_bytes == 0).then(Gathering::default),
     });
     let Err(mut source) = socket.handshake() else {
         return Ok(Transport::Tls(socket));

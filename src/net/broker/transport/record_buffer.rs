@@ -32,8 +32,8 @@ impl RecordBuffer {
         self.start = self.end.min(self.start.saturating_add(count));
     }
 
-    /// Appends the bytes of one read. `socket` must report its end as an error.
-    pub(super) fn receive(&mut self, socket: &mut impl Read) -> io::Result<()> {
+    /// Appends the bytes of one read, and returns their number. `socket` must report its end as an error.
+    pub(super) fn receive(&mut self, socket: &mut impl Read) -> io::Result<usize> {
         if self.end == self.bytes.len() {
             let larger = (2 * self.end).clamp(MIN_BYTES, MAX_BYTES);
             self.bytes.resize(larger, 0);
@@ -46,9 +46,10 @@ impl RecordBuffer {
             let reason = rustls::Error::from(rustls::InvalidMessage::HandshakePayloadTooLarge);
             return Err(io::Error::new(ErrorKind::InvalidData, reason));
         };
-        self.end += socket.read(free)?;
+        let count = socket.read(free)?;
+        self.end += count;
         self.peak = self.peak.max(self.end);
-        Ok(())
+        Ok(count)
     }
 
     /// Whether the last read has left room, so that the socket had no more bytes.

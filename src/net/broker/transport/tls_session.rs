@@ -67,8 +67,8 @@ impl TlsSession {
         mem::take(&mut self.unsent)
     }
 
-    /// Reads from `socket` once. Call it only after all received records are processed.
-    pub(super) fn receive(&mut self, socket: &mut impl Read) -> io::Result<()> {
+    /// Reads from `socket` once, and returns the number of bytes. All received records must be processed before.
+    pub(super) fn receive(&mut self, socket: &mut impl Read) -> io::Result<usize> {
         self.received.receive(socket)
     }
 

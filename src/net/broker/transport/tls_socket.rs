@@ -5,6 +5,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 use crate::net::broker::transport::deadline_socket::DeadlineSocket;
+use crate::net::broker::transport::gathering::Gathering;
 use crate::net::broker::transport::record_buffer::MAX_BYTES;
 use crate::net::broker::transport::tls_session::TlsSession;
 use crate::sync;
@@ -15,17 +16,12 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(1);
 /// The most bytes to encrypt before a write, so that a large request is not in memory twice.
 const WRITE_BYTES: usize = 64 * 1024;
 
-/// The pause in which records gather in the socket. A broker needs longer to encrypt [`MAX_BYTES`].
-///
-/// It sends one record at a time, and waking for each would cost more CPU time than decrypting it.
-const GATHERING: Duration = Duration::from_micros(200);
-
 /// A TLS connection. Errors of rustls are inside an [`io::Error`].
 pub(in crate::net) struct TlsSocket {
     pub(super) socket: DeadlineSocket,
     pub(super) session: TlsSession,
-    /// Whether reads may pause. A socket with a fixed size could fill up in that time.
-    pub(super) gathers: bool,
+    /// `None` if reads must not pause, because a socket with a fixed size could fill up in that time.
+    pub(super) gathering: Option<Gathering>,
 }
 
 impl TlsSocket {
@@ -80,10 +76,13 @@ impl Read for TlsSocket {
                 return Ok(count);
             }
             // Only the body of a large response is read into such a buffer.
-            if self.gathers && buffer.len() >= MAX_BYTES && self.session.has_drained() {
-                thread::sleep(GATHERING);
+            let may_pause = buffer.len() >= MAX_BYTES && self.session.has_drained();
+            if may_pause && let Some(gathering) = &mut self.gathering {
+                thread::sleep(gathering.pause());
+                gathering.on_read(self.session.receive(&mut self.socket)?);
+            } else {
+                self.session.receive(&mut self.socket)?;
             }
-            self.session.receive(&mut self.socket)?;
         }
     }
 }

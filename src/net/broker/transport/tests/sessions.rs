@@ -116,7 +116,7 @@ impl TlsLink {
                 return Ok(link);
             }
             let received = link.client.receive(&mut link.wire);
-            received.unwrap_or_else(assert_timeout);
+            received.map(drop).unwrap_or_else(assert_timeout);
         }
     }
 
@@ -160,7 +160,7 @@ impl TlsLink {
         let mut buffer = vec![0; size(&mut self.wire.random)];
         let count = loop {
             match self.client.decrypt(&mut buffer)? {
-                0 => self.client.receive(&mut self.wire)?,
+                0 => _ = self.client.receive(&mut self.wire)?,
                 count => break count,
             }
         };
