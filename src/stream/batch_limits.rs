@@ -30,7 +30,9 @@ pub struct BatchLimits {
     ///
     /// 0 only marks earlier messages as consumed. Such a call never returns `None`, so it cannot end a loop.
     pub messages: Option<usize>,
-    /// Bytes of keys and values that make a batch full. The last message may exceed them. Default `usize::MAX`.
+    /// Bytes of keys and values that make a batch full. The last message may exceed them. Default 16 MiB.
+    ///
+    /// The limit counts decompressed bytes, so it bounds the memory of a batch. `usize::MAX` switches it off.
     pub bytes: usize,
 }
 
@@ -40,7 +42,7 @@ impl Default for BatchLimits {
             wait: Duration::from_secs(1),
             fill: false,
             messages: None,
-            bytes: usize::MAX,
+            bytes: 16 * 1024 * 1024,
         }
     }
 }

@@ -29,6 +29,25 @@ fn one_stream_reads_several_topics_in_order() {
 }
 
 #[test]
+fn a_batch_ends_at_16_mib_by_default() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(quick_cluster().topic("orders", 1, 1));
+        let half_mebibyte = "x".repeat(512 * 1024);
+        for _ in 0..33 {
+            cluster.produce("orders", 0, [&half_mebibyte]).unwrap();
+        }
+        let connector = connect(steady_config(&cluster, "g"));
+        let mut stream = connector.create_message_stream("orders").unwrap();
+        let limits = BatchLimits {
+            fill: true,
+            ..seconds(60).into()
+        };
+        let sizes = [0; 2].map(|_| stream.next_batch(limits).unwrap().unwrap().len());
+        assert_eq!(sizes, [32, 1]);
+    });
+}
+
+#[test]
 fn seeks_and_pauses_apply_to_the_next_batch() {
     simulate(|| {
         let cluster = SimulatedCluster::start(
