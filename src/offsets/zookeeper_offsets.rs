@@ -20,7 +20,9 @@ use crate::context::Context;
 use crate::coordination::{OffsetRegistry, OwnedOffset, SeenNode, SeenOffset};
 use crate::error::Error;
 use crate::events::Event;
-use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
+use crate::offsets::offset_store::{
+    OffsetCall, OffsetStore, StartOffset, StoredOffsets, commit_due,
+};
 use crate::offsets::unchecked_writes::UncheckedWrites;
 use crate::topics::TopicStamp;
 
@@ -247,17 +249,11 @@ impl OffsetStore for ZooKeeperOffsets {
         offsets: &[(TopicPartition, i64)],
         call: &OffsetCall,
     ) -> Result<Results, Error> {
-        let is_due = self.are_due(offsets, call);
-        let due = offsets.iter().zip(&is_due).filter(|(_, is_due)| **is_due);
-        let due = Vec::from_iter(due.map(|(it, _)| it.clone()));
-        let results = self.write(&due, call.session);
-        self.check_writes(&due, &results, call);
-        let mut results = results.into_iter();
-        let mut next = || results.next().unwrap_or(Err(Error::Closed));
-        let all = is_due
-            .iter()
-            .map(|is_due| if *is_due { next() } else { Ok(()) });
-        Ok(all.collect())
+        commit_due(offsets, &self.are_due(offsets, call), |due| {
+            let results = self.write(due, call.session);
+            self.check_writes(due, &results, call);
+            Ok(results)
+        })
     }
 
     fn may_expire(&self) -> bool {

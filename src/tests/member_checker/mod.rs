@@ -8,6 +8,7 @@
 //! | stopped | no message comes during a pause or a rebalance |
 //! | ahead | no commit covers a message that the application has not processed, still keeps, or has dropped without a further request |
 //! | back | no commit goes back without a seek, a reported reset or a reported truncation |
+//! | listed | Kafka has each offset that a commit of a stream returns, even if the commit has omitted it as unchanged |
 //! | drain | a rebalance or a shutdown waits for the messages in flight, and no longer |
 //! | abandon | exactly the messages that lose their last ack handle are reported, and fail a job after the time for a seek, but not during their pause |
 //! | limit | a job delivers no message that was written after its start |

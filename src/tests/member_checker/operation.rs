@@ -157,6 +157,16 @@ pub(super) fn random_log_changes(random: &mut Random, partitions: usize) -> Vec<
     ops
 }
 
+/// As [`random_log_changes`], for an application that commits its stream after about every second operation.
+pub(super) fn random_commits(random: &mut Random, partitions: usize) -> Vec<Op> {
+    let mut ops = random_log_changes(random, partitions);
+    for _ in 0..ops.len() / 2 {
+        let commit = Op::StreamCommit(random.below(partitions));
+        ops.insert(random.below(ops.len()), commit);
+    }
+    ops
+}
+
 /// Returns operations after which a thread probably waits at `point`.
 fn lead_to(point: Point, p: usize, random: &mut Random) -> Vec<Op> {
     let (wait, fetch) = (Op::WaitAt(point), |entries| {

@@ -5,7 +5,7 @@ use std::time::Instant;
 use crate::support::{Random, is_log_printed};
 use crate::tests::member_checker::log::Content;
 use crate::tests::member_checker::operation::{
-    Op, random_keeping, random_log_changes, random_sequence,
+    Op, random_commits, random_keeping, random_log_changes, random_sequence,
 };
 use crate::tests::member_checker::servers::Reply;
 use crate::tests::member_checker::setup::{Settings, Setup};
@@ -30,6 +30,11 @@ fn random_sequences_deliver_exactly_the_ranges() {
 #[test]
 fn random_sequences_follow_a_replaced_log() {
     search(400, Setup::random_origins, random_log_changes);
+}
+
+#[test]
+fn random_commits_omit_only_offsets_that_kafka_has() {
+    search(400, Setup::random_origins, random_commits);
 }
 
 #[test]

@@ -573,12 +573,31 @@ impl World {
             }
             // A commit can fail on purpose.
             _ => {
-                if stream.commit().is_err_and(|error| error.is_retriable()) {
-                    let _ = stream.commit();
+                if self
+                    .commit_stream(stream)
+                    .is_err_and(|error| error.is_retriable())
+                {
+                    let _ = self.commit_stream(stream);
                 }
                 Ok(Some(()))
             }
         }
+    }
+
+    /// Commits a stream, and checks that Kafka has the offsets of the result.
+    fn commit_stream(&self, stream: &mut MessageStream) -> Result<(), crate::Error> {
+        let servers = self.servers();
+        let topic_id = servers.books[0].lock().topic_id();
+        for (partition, offset) in stream.commit()? {
+            let book = servers.book(&partition);
+            // The broker deletes the offsets together with their topic.
+            let is_deleted = book.is_stale || book.topic_id() != topic_id;
+            let stored = book.record.map(|(stored, _)| stored);
+            if servers.setup.settings.has_origins && !is_deleted && stored != Some(offset) {
+                servers.check(Err(format!("listed: {offset}, but Kafka has {stored:?}")));
+            }
+        }
+        Ok(())
     }
 
     /// Runs a handler of `process_batch`, during which any other operation can run.

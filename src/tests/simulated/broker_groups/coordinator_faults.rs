@@ -92,6 +92,8 @@ fn isolated_member_stops_and_its_late_commit_is_rejected() {
         let isolated = group.join_with("a", connect(config));
         group.wait_for_owners(&[&isolated]);
         isolated.connector.commit_offsets().unwrap();
+        // A commit without a changed offset would send no request.
+        group.journal.wait_for_flow(4);
 
         let since = now();
         network(|it| it.disturb(route, NetworkFault::Silence, FOREVER));
