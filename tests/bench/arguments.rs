@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Parser;
 
 use crate::ours::Mode;
+use crate::side_job::Job;
 
 /// Measures this crate beside Kafka's consumers, librdkafka and kcat
 #[derive(Debug, Parser)]
@@ -13,8 +14,8 @@ pub(crate) struct Arguments {
     /// Run only benchmarks whose names contain one of these
     ///
     /// The default is backlog, first, quiet, small, start and produce. A part such as zstd, 0.8 or TLS selects some.
-    /// The others are archive, jobs, latency, network and rebalance.
-    filters: Vec<String>,
+    /// The others are archive, jobs, latency, network, rebalance and side.
+    pub(crate) filters: Vec<String>,
     /// Rounds of each benchmark
     #[arg(long, value_name = "N", default_value_t = 3)]
     pub(crate) rounds: usize,
@@ -27,6 +28,9 @@ pub(crate) struct Arguments {
     /// Makes this process a reader
     #[arg(long, hide = true)]
     pub(crate) read: Option<Mode>,
+    /// Makes this process a job. The three arguments are then its brokers, topic and number of messages
+    #[arg(long, hide = true)]
+    pub(crate) job: Option<Job>,
     /// Passed by cargo
     #[arg(long, hide = true)]
     bench: bool,

@@ -16,6 +16,7 @@
 //! - `latency`: the time from a producer to the application
 //! - `network`: speed with round trips of 2 and 20 ms; needs root
 //! - `rebalance`: the time until two members share a topic; with `group_requests`, the load on ZooKeeper
+//! - `side_paths`: transactions, kept messages, checkpoints, pipes, commits of each batch, and large messages
 //!
 //! Their parts:
 //!
@@ -25,6 +26,7 @@
 //! - `topic`: the messages to read
 //! - `reader`: a consumer in its own process
 //! - `ours`, `peers`: the programs of those processes
+//! - `side_job`: the programs of `side_paths`
 //! - `report`, `chart`: the results as tables and as a picture
 
 // Clippy does not treat a benchmark as test code.
@@ -59,6 +61,8 @@ mod quiet;
 mod reader;
 mod rebalance;
 mod report;
+mod side_job;
+mod side_paths;
 mod slow_link;
 mod small_backlogs;
 mod start;
@@ -83,6 +87,9 @@ fn main() {
     let arguments = &Arguments::parse();
     if let Some(mode) = arguments.read {
         return ours::read(mode);
+    }
+    if let (Some(job), [brokers, topic, messages]) = (arguments.job, &arguments.filters[..]) {
+        return side_job::run(job, brokers, topic, messages.parse().unwrap());
     }
     let (report, begin) = (&mut Report::default(), Instant::now());
     let starts = |name: &str, is_default| {
@@ -128,6 +135,9 @@ fn main() {
     }
     if starts("jobs", false) {
         jobs::run(arguments, report);
+    }
+    if starts(side_paths::NAME, false) {
+        side_paths::run(arguments, report);
     }
     if starts("rebalance", false) {
         let cluster = &mut start_kafka_0_8();
