@@ -59,7 +59,7 @@ impl ConsumerConfigBuilder {
     ///
     /// # Errors
     ///
-    /// [`Error::PropertyFile`] if the file cannot be read or parsed, or contains data such as CSV.
+    /// [`Error::PropertyFile`] if the file cannot be read or parsed, is larger than 1 MiB, or contains data such as CSV.
     pub fn load(mut self, path: impl AsRef<Path>) -> Result<Self, Error> {
         let properties = property_file::read(path.as_ref(), &PipeCache::default())?;
         if property_file::is_data(&properties) && !properties.iter().any(|it| is_known(&it.key)) {

@@ -40,6 +40,7 @@ pub(crate) enum WildcardPattern {
 /// - classes within negated classes, and scripts and blocks in `\p`
 /// - `\G`, `\N`, `\R`, `\X` and `\b{g}`
 /// - quantifiers after `^`, `$` and look-around
+/// - more than about 60 levels of nested groups
 /// - more than 256 KiB, or a compiled size of more than 10 MiB; the sum of several look-arounds is only estimated
 /// - a count or a product of nested counts above 100,000, if the filter has look-around, a back reference, an atomic
 ///   group or a possessive quantifier

@@ -16,7 +16,7 @@ use crate::cli::commands::consume::record::{Record, type_name};
 pub(crate) enum ValueForm {
     /// A string in value; other bytes than UTF-8 in value_base64
     Text,
-    /// JSON in value_json; other values in value_base64
+    /// JSON of up to 100 levels in value_json; other values in value_base64
     Json,
     /// Each value in value_base64, as for Avro and Protobuf
     Base64,
