@@ -54,6 +54,9 @@
 //! store, the client trusts the system's CAs. As in Java, a trust store with a key does not trust the CAs in its chain; add
 //! those with `keytool -importcert`.
 //!
+//! A store, a PEM file, or a file with a token or a secret can have 1 MiB. A PKCS12 store can have 8 safes, and a key
+//! derivation 5 million iterations.
+//!
 //! A server's certificate must name the advertised host, even with `broker.address.map`. Old clusters often have
 //! certificates that today's rules refuse, such as X.509 version 1, `CA:TRUE`, or the host only as the common name. These
 //! work with your own trust store, but never with the system's CAs. As in Java, key usages and the extensions of an issuer
@@ -132,7 +135,7 @@
 //! Without a valid token, the time for retries counts from the first failure in a row, and the login's own timeout can
 //! end it earlier. A wrong secret fails at once, and a refused connection after three attempts.
 //!
-//! Signed assertions are not supported.
+//! The response of the endpoint can have 256 KiB and 128 headers. Signed assertions are not supported.
 
 pub use crate::config::{
     AutoOffsetReset, BrokerAddressMap, ConsumedOn, GroupCoordination, IsolationLevel,

@@ -199,7 +199,7 @@ impl ConsumerConfigBuilder {
     /// Returns the text of a property with its variables replaced, or `None` if it is not set.
     ///
     /// `config.providers` lists the providers of variables. One that is not named `file`, `directory` or `env` needs
-    /// `config.providers.NAME.class`.
+    /// `config.providers.NAME.class`. A file that a provider reads can have 1 MiB.
     ///
     /// | variable | value | class | parameter after `config.providers.NAME.param.` |
     /// |---|---|---|---|

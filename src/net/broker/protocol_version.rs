@@ -27,6 +27,8 @@ use crate::net::broker::cluster_identity::ClusterIdentity;
 /// `SimpleConsumer` reads and commits offsets in ZooKeeper with version 0, and offsets in Kafka with version 1 to 3.
 /// `SyncProducer` uses Produce up to 7, and converts messages to the format of the broker.
 ///
+/// A response other than Fetch can have 64 MiB, which is the metadata of about 600,000 partitions.
+///
 /// # Newer brokers
 /// - From 0.11 on, the broker converts no messages, and the consumer [notices a truncation](crate::monitoring::Event::LogTruncated)
 ///   (KIP-320).

@@ -19,6 +19,8 @@ use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::format::MessageFormat;
 
 /// A compression codec.
+///
+/// A compressed message may contain compressed messages, but no third level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Codec {
     /// Gzip (RFC 1952).

@@ -106,7 +106,7 @@ pub(crate) struct ArchiveArguments {
     ///
     /// `value_json` has the bytes of the value unchanged, so the value `null`, and JSON with line breaks or with blanks
     /// around it, go to `value_base64`. So does JSON for which DuckDB or pandas would refuse the whole file, such as an
-    /// integer above 64 bits, or over 100 nested levels. For lines above 16 MiB, raise DuckDB's `maximum_object_size`.
+    /// integer above 64 bits. For lines above 16 MiB, raise DuckDB's `maximum_object_size`.
     #[arg(long, value_name = "FORM", value_enum, default_value = "text", help_heading = headings::FILES)]
     pub(super) values: ValueForm,
 
