@@ -6,14 +6,13 @@ use std::str::FromStr;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use jiff::civil::{Date, DateTime, Time, date};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Span, Timestamp};
 
 use crate::cli::terminal::warnings;
 
-/// The least milliseconds that are likely to mean a time, in 1973.
-const LIKELY_MILLIS: i64 = 100_000_000_000;
+/// The number of digits of the milliseconds since 1970, in the years 2002 to 2285.
+const MILLIS_DIGITS: usize = 13;
 
 /// How far a recent local time is ahead when it is read as UTC.
 ///
@@ -60,27 +59,34 @@ pub(crate) fn start_time(text: &str) -> Result<i64, String> {
     time(text)
 }
 
-/// Parses `--until-time`, or the start of an archive. Warns of a small number; the run reports a future time.
+/// Parses a time, a day, a duration ago or a number into milliseconds since 1970.
+///
+/// The default zone is UTC. Times before 1970 become 0, because brokers give negative ones other meanings.
 pub(crate) fn time(text: &str) -> Result<i64, String> {
-    let millis = any_time(text)?;
-    if let Ok(1..LIKELY_MILLIS) = text.trim().parse() {
-        // The log starts after the arguments are parsed.
-        warnings::record(&format!(
-            "the time {millis} means milliseconds since 1970; write other times as 2026-12-17T08:30:00Z or 6h"
-        ));
+    let text = text.trim();
+    let digits = text.strip_prefix('+').unwrap_or(text);
+    if !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return millis(digits);
     }
-    Ok(millis)
+    // `08:30:00` would be a valid duration, and `+6h` means the future.
+    let ago = || {
+        duration_ago(text)
+            .ok()
+            .filter(|_| !text.contains([':', '+']))
+    };
+    let time = named_day(text, *START).or_else(|| calendar_time(text).map(|it| it.time));
+    let time = time.map(|it| it.as_millisecond().max(0));
+    time.or_else(ago).ok_or_else(|| format!("not {TIME_FORMS}"))
 }
 
-/// Parses the value of `--to-datetime`. Rejects a small number, which would rewind a group to its start.
+/// Parses the value of `--to-datetime`. Rejects the number 0, which would rewind a group to its start.
 pub(crate) fn reset_time(text: &str) -> Result<i64, String> {
-    let millis = any_time(text)?;
-    match text.trim().parse() {
-        Ok(0..LIKELY_MILLIS) => Err(String::from(
+    if text.trim().parse() == Ok(0_i64) {
+        return Err(String::from(
             "not a time such as 2026-12-17T08:30:00Z or 6h; for the start of the log, pass --to-earliest",
-        )),
-        _ => Ok(millis),
+        ));
     }
+    time(text)
 }
 
 /// Parses `PT6H`, `6h`, `06:00:00`, `2 days ago` or `now` into the milliseconds since 1970 of that long ago.
@@ -107,24 +113,17 @@ fn looks_local(text: &str, now: Timestamp) -> bool {
         .is_some_and(|it| !it.has_zone && LOCAL_TIME_AHEAD.contains(&it.time.duration_since(now)))
 }
 
-/// Parses a time, a day, a duration ago or a number into milliseconds since 1970.
+/// Parses 0 or a number of 13 digits.
 ///
-/// The default zone is UTC. Times before 1970 become 0, because brokers give negative ones other meanings.
-fn any_time(text: &str) -> Result<i64, String> {
-    let text = text.trim();
-    if let Ok(millis @ 0..) = text.parse() {
-        let error = time_of_day(text).or_else(|| other_meaning(millis));
-        return error.map_or(Ok(millis), Err);
+/// Other numbers are usually seconds or compact dates. As milliseconds they would mean 1970, and select the whole log.
+fn millis(digits: &str) -> Result<i64, String> {
+    match digits.parse() {
+        Ok(millis) if digits == "0" || digits.len() == MILLIS_DIGITS => Ok(millis),
+        _ => Err(format!(
+            "a number must be milliseconds since 1970 with {MILLIS_DIGITS} digits, such as 1766000000000; \
+             write other times as 2026-12-17T08:30:00Z or 6h"
+        )),
     }
-    // `08:30:00` would be a valid duration, and `+6h` means the future.
-    let ago = || {
-        duration_ago(text)
-            .ok()
-            .filter(|_| !text.contains([':', '+']))
-    };
-    let time = named_day(text, *START).or_else(|| calendar_time(text).map(|it| it.time));
-    let time = time.map(|it| it.as_millisecond().max(0));
-    time.or_else(ago).ok_or_else(|| format!("not {TIME_FORMS}"))
 }
 
 /// Returns the start of `today` or `yesterday` in UTC.
@@ -136,59 +135,6 @@ fn named_day(text: &str, now: Timestamp) -> Option<Timestamp> {
         _ => return None,
     };
     TimeZone::UTC.to_timestamp(day.into()).ok()
-}
-
-/// Returns the error for a number such as `0830`.
-fn time_of_day(digits: &str) -> Option<String> {
-    let fits = digits.starts_with('0') && matches!(digits.len(), 4 | 6);
-    let time = Time::strptime("%H%M%S", format!("{digits:0<6}")).ok();
-    let time = time.filter(|_| fits)?;
-    Some(format!(
-        "looks like a time of day; write it with a date, as 2026-12-17T{time}"
-    ))
-}
-
-/// Returns the error for a number of days since 1900, in the years 2000 to 2049.
-fn date_serial(days: i64) -> Option<String> {
-    let span = Span::new().try_days(days).ok()?;
-    let date = date(1899, 12, 30).checked_add(span).ok()?;
-    let is_likely = (2000..2050).contains(&date.year());
-    is_likely.then(|| format!("looks like a date of a spreadsheet; write {date}"))
-}
-
-/// Returns the error for a number that is unlikely to be milliseconds. As such, most would mean 1970.
-fn other_meaning(number: i64) -> Option<String> {
-    let digits = number.to_string();
-    let date = |ending: &str| {
-        let date = DateTime::strptime("%Y%m%d%H%M%S", format!("{digits}{ending}"));
-        date.ok().filter(|it| (1900..2200).contains(&it.year()))
-    };
-    let as_date = |kind, date: DateTime| format!("looks like a {kind}; write {}", date.date());
-    let in_unit = |unit, millis: i64| {
-        let time = Timestamp::from_millisecond(millis).ok()?;
-        Some(format!(
-            "looks like {unit} since 1970; write {time}, or {millis} for milliseconds"
-        ))
-    };
-    let with_format = |format| {
-        let date = Date::strptime(format, &digits).ok()?;
-        let is_likely = (1970..2200).contains(&date.year());
-        is_likely.then(|| String::from("looks like a date; write it as 2026-12-17"))
-    };
-    match digits.len() {
-        4 => date("0101000000").map(|it| as_date("year", it)),
-        5 => date_serial(number),
-        6 => (date("01000000").map(|it| as_date("month", it))).or_else(|| with_format("%y%m%d")),
-        8 => (date("000000").map(|it| as_date("date", it)))
-            .or_else(|| with_format("%d%m%Y"))
-            .or_else(|| with_format("%m%d%Y")),
-        9 | 10 => in_unit("seconds", number * 1000),
-        12 => date("00").map(|it| format!("looks like a time; write {it}")),
-        14 => date("").map(|it| format!("looks like a time; write {it}")),
-        16 if digits.starts_with(['1', '2']) => in_unit("microseconds", number / 1000),
-        19 if digits.starts_with(['1', '2']) => in_unit("nanoseconds", number / 1_000_000),
-        _ => None,
-    }
 }
 
 struct CalendarTime {
@@ -314,12 +260,10 @@ mod tests {
             ("2025-12-17+0100", MIDNIGHT - 3_600_000),
             ("1970-01-01T00:00:00+01:00", 0),
             ("0", 0),
-            ("1000", 1000),
-            ("86400000", 86_400_000),
-            ("946684800000", 946_684_800_000),
-            ("9223372036854775807", i64::MAX),
+            ("+1766000000000", EVENING),
+            ("0946684800000", 946_684_800_000),
         ] {
-            assert_eq!(any_time(text), Ok(millis), "{text}");
+            assert_eq!(time(text), Ok(millis), "{text}");
         }
     }
 
@@ -353,24 +297,28 @@ mod tests {
     }
 
     #[test]
-    fn rejects_ambiguous_times_with_the_right_form() {
-        for (text, form) in [
-            ("1766000000", "2025-12-17T19:33:20Z, or 1766000000000"),
-            ("1766000000000000", "1766000000000 for"),
-            ("1766000000000000000", "1766000000000 for"),
-            ("46380", "write 2026-12-24"),
-            ("0830", "T08:30:00"),
-            ("2028", "write 2028-01-01"),
-            ("202802", "write 2028-02-01"),
-            ("20280130", "write 2028-01-30"),
-            ("202801300830", "write 2028-01-30T08:30:00"),
-            ("20280130083015", "write 2028-01-30T08:30:15"),
-            ("280130", "as 2026-12-17"),
-            ("30012028", "as 2026-12-17"),
+    fn rejects_other_numbers_with_an_example() {
+        for (label, text) in [
+            ("seconds", "1766000000"),
+            ("microseconds", "1766000000000000"),
+            ("nanoseconds", "1766000000000000000"),
+            ("more than 64 bits", "17660000000000000000000"),
+            ("a date of a spreadsheet", "46380"),
+            ("a time of day", "0830"),
+            ("midnight", "0000"),
+            ("a year", "2028"),
+            ("a date", "20280130"),
+            ("a date with minutes", "202801300830"),
+            ("a date with seconds", "20280130083015"),
+            ("a duration in milliseconds", "86400000"),
         ] {
             let error = time(text).unwrap_err();
-            assert!(error.contains(form), "{text}: {error}");
+            assert!(error.contains("such as 1766000000000"), "{label}: {error}");
         }
+    }
+
+    #[test]
+    fn rejects_ambiguous_times_with_the_right_form() {
         for text in [
             "",
             "-1",
@@ -413,7 +361,7 @@ mod tests {
             ("today", false),
             ("6h", false),
         ] {
-            assert!(any_time(text).is_ok(), "{text}");
+            assert!(time(text).is_ok(), "{text}");
             assert_eq!(looks_local(text, now), is_local, "{text}");
         }
     }

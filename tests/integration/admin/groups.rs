@@ -185,7 +185,8 @@ fn invalid_arguments_and_files_write_nothing() {
         ("g --all-topics --to-offset -1", "", "--to-offset"),
         ("g --all-topics --to-datetime noon", "", "--to-datetime"),
         ("g --all-topics --to-datetime 20150301", "", "--to-datetime"),
-        ("g --all-topics --to-datetime 1500", "", "--to-earliest"),
+        ("g --all-topics --to-datetime 1500", "", "13 digits"),
+        ("g --all-topics --to-datetime 0", "", "--to-earliest"),
         (
             "g --from-file - --topic one",
             "orders,0,1",
