@@ -64,8 +64,9 @@ fn kafkas_options_work_without_warnings() {
 #[test]
 fn ambiguous_input_causes_one_warning() {
     let (_cluster, produce, consume) = cluster();
+    // UTF-16 without a byte order mark is sent as any other bytes.
+    assert_eq!(run(&produce, "A\0\n\0B\0\n").0, 0);
     for (input, warning) in [
-        ("A\0\n\0B\0\n", "iconv -f UTF-16LE"),
         ("a\rb\rc\r", "each carriage return ends a message"),
         ("d\re\n", "line 1 contains carriage returns"),
     ] {

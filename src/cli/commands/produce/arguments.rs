@@ -28,8 +28,8 @@ This tombstone deletes a key that Java's producer wrote to a compacted topic:
     kzc produce --broker localhost:9092 --topic orders --json \\
       --partitioner murmur2
 
-Lines end with `\\n` or `\\r\\n`. kzc removes a byte order mark, converts UTF-16
-text that starts with one, and sends other bytes unchanged. An empty line is an
+Lines end with `\\n` or `\\r\\n`. kzc removes a byte order mark, converts input
+with the mark of UTF-16, and sends other bytes unchanged. An empty line is an
 empty message, but is skipped if lines need a separator or JSON. A message can
 have 16 MiB and 10,000 headers. At an invalid line, kzc sends the earlier ones
 and fails with the line number.

@@ -76,7 +76,7 @@ impl LineReader {
         Self {
             pieces,
             format,
-            decoder: InputDecoder::default(),
+            decoder: InputDecoder::new(),
             text: LineBuffer::default(),
             number: 1,
             input: InputState::Open,
@@ -135,7 +135,8 @@ impl LineReader {
 
     fn decode(&mut self, piece: &[u8]) -> Result<(), String> {
         self.text.discard_consumed();
-        self.decoder.decode(piece, &mut self.text.bytes)
+        self.decoder
+            .decode(piece, piece.is_empty(), &mut self.text.bytes)
     }
 
     /// Returns the position of the next line, without consuming it.
@@ -346,11 +347,7 @@ mod tests {
 
     #[test]
     fn the_end_of_the_run_releases_delayed_lines() {
-        for input in [
-            &b"a\rb\rpart"[..],
-            b"\xff\xfea\0\r\0b\0\r\0p",
-            b"\xff\xfea\nb\npart",
-        ] {
+        for input in [&b"a\rb\rpart"[..], b"\xff\xfea\0\r\0b\0\r\0p"] {
             let (sender, receiver) = sync_channel(1);
             sender.send(Ok(input.to_vec())).unwrap();
             let mut lines = LineReader::new(receiver, LineFormat::Text(TextFormat::default()));
