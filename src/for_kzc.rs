@@ -1,10 +1,10 @@
 //! Only for `kzc`, which is a separate crate. These items are no part of the API, and can change in any release.
 //!
-//! The same holds for five hidden methods, which stay with the private fields that they read:
-//! `GroupPartition::describe_conflict` and `uses_outdated_offset`, `ConsumerConfigBuilder::typo_hint`,
-//! `Message::is_revoking`, and `PartitionStats::is_denied`.
+//! The same holds for six hidden methods, which stay with the private fields that they read:
+//! `GroupPartition::describe_conflict` and `uses_outdated_offset`, `ConsumerConfigBuilder::typo_hint` and
+//! `load_with_keys`, `Message::is_revoking`, and `PartitionStats::is_denied`.
 
-pub use crate::config::decode_text;
+pub use crate::config::TextFile;
 pub use crate::consumer::kzc_calls::{
     describe_topics_within, expect_whole_topics, keep_void_offsets, offsets_with_reach,
     suspect_transactions, unread_partitions,

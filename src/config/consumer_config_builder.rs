@@ -55,12 +55,22 @@ pub struct ConsumerConfigBuilder {
 /// [`bootstrap_servers`](Self::bootstrap_servers), and [`group_id`](Self::group_id). A job adds
 /// [`stop_at_end`](Self::stop_at_end).
 impl ConsumerConfigBuilder {
-    /// Sets all properties of a Java `.properties` file, in UTF-16, UTF-8 or else ISO 8859-1.
+    /// Sets all properties of a Java `.properties` file, in UTF-8, or in UTF-16 with a byte order mark.
+    ///
+    /// Comments can have any encoding. In the value of another program's key, an undecodable byte becomes U+FFFD, with
+    /// a warning.
     ///
     /// # Errors
     ///
-    /// [`Error::PropertyFile`] if the file cannot be read or parsed, is larger than 1 MiB, or contains data such as CSV.
-    pub fn load(mut self, path: impl AsRef<Path>) -> Result<Self, Error> {
+    /// [`Error::PropertyFile`] if the file cannot be read or parsed, is larger than 1 MiB, contains data such as CSV,
+    /// or has an undecodable byte in a value of the consumer.
+    pub fn load(self, path: impl AsRef<Path>) -> Result<Self, Error> {
+        self.load_with_keys(path, &[])
+    }
+
+    /// As [`load`](Self::load), for a caller that also uses the values of `keys`. Only for `kzc`.
+    #[doc(hidden)]
+    pub fn load_with_keys(mut self, path: impl AsRef<Path>, keys: &[&str]) -> Result<Self, Error> {
         let properties = property_file::read(path.as_ref(), &PipeCache::default())?;
         if property_file::is_data(&properties) && !properties.iter().any(|it| is_known(&it.key)) {
             return Err(Error::PropertyFile {
@@ -71,7 +81,11 @@ impl ConsumerConfigBuilder {
                         .into(),
             });
         }
-        for Property { line, key, value } in properties {
+        check_encoding(path.as_ref(), &properties, keys)?;
+        for Property {
+            line, key, value, ..
+        } in properties
+        {
             if may_be_secret(&key, &value) {
                 let place = format!("in line {line} of {}", path.as_ref().display());
                 self.hidden_keys.insert(key.clone(), place);
@@ -361,6 +375,29 @@ impl ConsumerConfigBuilder {
             }
         }
     }
+}
+
+/// Fails for an undecodable byte in a value that the consumer uses, or in one of `more_keys`. Warns of the others.
+fn check_encoding(path: &Path, properties: &[Property], more_keys: &[&str]) -> Result<(), Error> {
+    // Only the last line of a key counts.
+    let by_key = BTreeMap::from_iter(properties.iter().map(|it| (it.key.as_str(), it)));
+    for (key, property) in by_key.into_iter().filter(|(_, it)| it.is_undecodable) {
+        let error = Error::PropertyFile {
+            path: path.to_owned(),
+            line: Some(property.line),
+            reason: property_file::UNDECODABLE.into(),
+        };
+        let is_used = is_known(key)
+            || JavaKey::named(key).and_then(JavaKey::equivalent).is_some()
+            || key.starts_with("config.providers")
+            || key == BROKER_LIST
+            || more_keys.contains(&key);
+        if is_used {
+            return Err(error);
+        }
+        log::warn!("{error}");
+    }
+    Ok(())
 }
 
 /// Parses each value, and checks the limits between them.

@@ -57,4 +57,4 @@ pub use choices::{
 };
 pub use consumer_config::ConsumerConfig;
 pub use consumer_config_builder::ConsumerConfigBuilder;
-pub use text_file::decode_text;
+pub use text_file::TextFile;

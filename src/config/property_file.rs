@@ -10,7 +10,7 @@ use std::path::Path;
 use std::str::Chars;
 
 use crate::config::pipe_cache::PipeCache;
-use crate::config::text_file::decode_text;
+use crate::config::text_file::TextFile;
 use crate::error::Error;
 
 /// The largest file that is read. A configuration is much smaller.
@@ -19,6 +19,9 @@ const LARGEST_FILE: u64 = 1 << 20;
 /// The most lines of a file whose keys have no dots. A longer one is a text or a table.
 const MAX_PLAIN_WORDS: usize = 100;
 
+/// The reason to refuse a value with an undecodable byte.
+pub(super) const UNDECODABLE: &str = r"the value is not UTF-8; save the file as UTF-8, or write characters as escapes such as \u00e4";
+
 /// One entry of a file.
 #[derive(Debug)]
 pub(super) struct Property {
@@ -26,6 +29,8 @@ pub(super) struct Property {
     pub(super) line: usize,
     pub(super) key: String,
     pub(super) value: String,
+    /// The value has U+FFFD in place of an undecodable byte.
+    pub(super) is_undecodable: bool,
 }
 
 /// Returns the properties of a file in the order of their lines. A key may be repeated.
@@ -38,10 +43,9 @@ pub(super) fn read(path: &Path, pipes: &PipeCache) -> Result<Vec<Property>, Erro
     let bytes = pipes
         .read(path, read_start)
         .map_err(|error| failed(None, error.to_string()))?;
-    let last_line = || Some(decode_text(&bytes).lines().count());
-    check_size(&bytes).map_err(|reason| failed(last_line(), reason))?;
-    let properties =
-        parse(&decode_text(&bytes)).map_err(|(line, reason)| failed(Some(line), reason))?;
+    let file = TextFile::decode(&bytes);
+    check_size(&bytes).map_err(|reason| failed(Some(file.text().lines().count()), reason))?;
+    let properties = parse(&file).map_err(|(line, reason)| failed(Some(line), reason))?;
     // A variable keeps the secret in another place.
     if properties
         .iter()
@@ -98,11 +102,16 @@ fn check_size(bytes: &[u8]) -> Result<(), String> {
 }
 
 /// Fails with the line number, from 1, where the malformed property begins.
-fn parse(text: &str) -> Result<Vec<Property>, (usize, String)> {
-    logical_lines(text)
+fn parse(file: &TextFile) -> Result<Vec<Property>, (usize, String)> {
+    logical_lines(file.text())
         .into_iter()
         .map(|(line, text)| match split(&text) {
-            Ok((key, value)) => Ok(Property { line, key, value }),
+            Ok((key, value)) => Ok(Property {
+                line,
+                key,
+                is_undecodable: file.is_undecodable(&value),
+                value,
+            }),
             Err(reason) => Err((line, reason)),
         })
         .collect()
@@ -138,8 +147,13 @@ fn is_blank(c: char) -> bool {
 }
 
 /// Returns whether `c` is one of the spaces that a text from a web page can have around a key.
+///
+/// In ISO 8859-1, the no-break space is an undecodable byte. It must not turn a known key into an ignored one.
 fn is_invisible(c: char) -> bool {
-    matches!(c, '\u{a0}' | '\u{200b}' | '\u{202f}' | '\u{feff}')
+    matches!(
+        c,
+        '\u{a0}' | '\u{200b}' | '\u{202f}' | '\u{feff}' | '\u{fffd}'
+    )
 }
 
 /// Splits a line at the first `=`, `:` or blank. Ignores blanks around the separator.
@@ -154,7 +168,8 @@ fn split(line: &str) -> Result<(String, String), String> {
     // Windows PowerShell's `>>` appends UTF-16 to any file. Such a key must not be ignored as unknown.
     if key.trim_matches('\0').contains('\0') {
         return Err(
-            "a key contains NUL, as in a mix of UTF-16 and UTF-8; save the file as UTF-8".into(),
+            "a key contains NUL, as in UTF-16 without a byte order mark; save the file as UTF-8"
+                .into(),
         );
     }
     let rest = rest.trim_start_matches(is_blank);
@@ -229,12 +244,12 @@ pub(super) mod tests {
             decoder: "property file",
             name: name.into(),
             bytes,
-            decode: Box::new(|bytes| drop(parse(&decode_text(bytes)))),
+            decode: Box::new(|bytes| drop(parse(&TextFile::decode(bytes)))),
         }))
     }
 
     fn pairs(text: &str) -> Vec<(String, String)> {
-        let properties = parse(&decode_text(text.as_bytes())).unwrap();
+        let properties = parse(&TextFile::decode(text.as_bytes())).unwrap();
         Vec::from_iter(properties.into_iter().map(|it| (it.key, it.value)))
     }
 
@@ -293,7 +308,7 @@ pub(super) mod tests {
             ("a=\\ude00", 1, "`\\ude00`"),
         ] {
             println!("text {text:?}, line {line:?}");
-            let (number, reason) = parse(text).unwrap_err();
+            let (number, reason) = parse(&TextFile::decode(text.as_bytes())).unwrap_err();
             assert_eq!(number, line, "{text:?}");
             assert!(reason.contains(escape), "{reason}");
         }
@@ -310,7 +325,7 @@ pub(super) mod tests {
 
     #[test]
     fn a_line_in_another_encoding_is_an_error() {
-        let (line, reason) = parse(&decode_text(b"a=1\nb\0c\0=\0d\0")).unwrap_err();
+        let (line, reason) = parse(&TextFile::decode(b"a=1\nb\0c\0=\0d\0")).unwrap_err();
         assert!(line == 2 && reason.contains("UTF-16"), "{reason}");
     }
 }

@@ -9,7 +9,7 @@ use regex::Regex;
 use crate::config::key_table::trimmed;
 use crate::config::pipe_cache::PipeCache;
 use crate::config::property_file;
-use crate::config::text_file::decode_text;
+use crate::config::text_file::TextFile;
 use crate::config::value::invalid;
 use crate::error::Error;
 
@@ -140,7 +140,15 @@ impl ConfigProvider {
                     other => other.to_string(),
                 })?;
                 let found = properties.into_iter().rfind(|it| it.key == key);
-                Ok(found.ok_or("the file has no such key")?.value)
+                let found = found.ok_or("the file has no such key")?;
+                if found.is_undecodable {
+                    return Err(format!(
+                        "line {}: {}",
+                        found.line,
+                        property_file::UNDECODABLE
+                    ));
+                }
+                Ok(found.value)
             }
             VariableSource::Directory => {
                 if Path::new(key).file_name().is_none_or(|name| name != key) {
@@ -148,9 +156,9 @@ impl ConfigProvider {
                 }
                 let file = self.allowed(path)?.join(key);
                 let bytes = self.pipes.read(&file, property_file::read_bounded);
-                let text = decode_text(&bytes.map_err(|error| error.to_string())?);
-                // `echo` and editors add a line end, which would end a quote in `sasl.jaas.config`.
-                Ok(text.trim_end_matches('\n').to_owned())
+                whole_value(&TextFile::decode(
+                    &bytes.map_err(|error| error.to_string())?,
+                ))
             }
         }
     }
@@ -180,6 +188,18 @@ impl ConfigProvider {
     }
 }
 
+/// Returns the text of a file that contains only one value.
+fn whole_value(file: &TextFile) -> Result<String, String> {
+    // UTF-16 without a byte order mark is valid UTF-8 with NUL, which would be a wrong password.
+    let is_misread = |line: &str| file.is_undecodable(line) || line.contains('\0');
+    if let Some(index) = file.text().lines().position(is_misread) {
+        let line = index + 1;
+        return Err(format!("line {line} is not UTF-8; save the file as UTF-8"));
+    }
+    // `echo` and editors add a line end, which would end a quote in `sasl.jaas.config`.
+    Ok(file.text().trim_end_matches('\n').to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;
@@ -202,6 +222,8 @@ mod tests {
         ] {
             fs::write(folder.path().join(name), text).unwrap();
         }
+        fs::write(folder.path().join("latin1"), b"a=plain\nb=hunt\xe4r2").unwrap();
+        fs::write(folder.path().join("utf16"), b"h\0i\0").unwrap();
         let text = format!(
             "{KEY}=f,env,directory,f {KEY}.f.class={PACKAGE}FileConfigProvider client.id={value} {more}"
         );
@@ -223,6 +245,7 @@ mod tests {
         );
         for (value, more, expected) in [
             ("<${f:@/secrets:a}}${directory:@:token}>", "", "<one}two>"),
+            ("${f:@/latin1:a}", "", "plain"),
             ("${env:CARGO_PKG_NAME}", &limits, env!("CARGO_PKG_NAME")),
             (
                 "a",
@@ -251,6 +274,9 @@ mod tests {
             ("${f:@/secrets:c}", "", "no such key"),
             ("${f:@/missing:a}", "", "missing"),
             ("${f:@/malformed:a}", "", "line 1 is malformed"),
+            ("${f:@/latin1:b}", "", "line 2: the value is not UTF-8"),
+            ("${directory:@:latin1}", "", "line 2 is not UTF-8"),
+            ("${directory:@:utf16}", "", "line 1 is not UTF-8"),
             ("${f:a}", "", "expected a path"),
             ("${f:@/public/../secrets:a}", &paths, "allowed.paths"),
             ("${directory:@/public:../token}", "", "a file name"),

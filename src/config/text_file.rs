@@ -1,56 +1,61 @@
 //! Decodes text files as editors, shells and spreadsheets save them.
 
-/// The byte order mark, and its bytes of UTF-8 in a file that is read as ISO 8859-1.
+/// The byte order mark, and the same after an editor has saved its bytes as three characters.
 const MARKS: [&str; 2] = ["\u{feff}", "\u{ef}\u{bb}\u{bf}"];
 
-/// Returns the text of a file, with `\n` as line ends and without byte order marks.
+/// The text of a file in UTF-8, or in UTF-16 with a byte order mark.
 ///
-/// Detects UTF-16 and UTF-32 by the first character. Other files are UTF-8, or else ISO 8859-1 as in Java.
-pub fn decode_text(bytes: &[u8]) -> String {
-    let decoded = match bytes {
-        [0xff, 0xfe, 0, 0, ..] => utf32(bytes, u32::from_le_bytes),
-        [0, 0, 0xfe, 0xff, ..] => utf32(bytes, u32::from_be_bytes),
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => utf16(bytes, u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => utf16(bytes, u16::from_be_bytes),
-        _ => str::from_utf8(bytes).map_or_else(
-            |_| bytes.iter().copied().map(char::from).collect(),
-            str::to_owned,
-        ),
-    };
-    // `copy` on Windows ends a file with Ctrl-Z.
-    let decoded = decoded.trim_end_matches('\x1a');
-    let mut text = String::with_capacity(decoded.len());
-    for line in decoded.split("\r\n").flat_map(|it| it.split(['\n', '\r'])) {
-        // Concatenated files have marks in later lines, and a CSV writer can put one in quotes.
-        let line = without_marks(line);
-        match line.strip_prefix('"') {
-            Some(rest) => text.extend(["\"", without_marks(rest), "\n"]),
-            None => text.extend([line, "\n"]),
+/// An undecodable byte becomes U+FFFD, so a comment can have any encoding. The caller must test each value that it
+/// uses with [`is_undecodable`](Self::is_undecodable), or it could send a wrong password.
+#[derive(Debug)]
+pub struct TextFile {
+    text: String,
+    /// Without errors, U+FFFD is a character like any other, which an exported name can contain.
+    has_errors: bool,
+}
+
+impl TextFile {
+    /// Decodes the bytes of a file.
+    pub fn decode(bytes: &[u8]) -> Self {
+        // `copy` on Windows ends a file with Ctrl-Z, which can be half a character of UTF-16.
+        let bytes = match bytes {
+            [start @ .., 0x1a] if start.len() % 2 == 0 => start,
+            _ => bytes,
+        };
+        let (decoded, _, has_errors) = encoding_rs::UTF_8.decode(bytes);
+        let decoded = decoded.trim_end_matches('\x1a');
+        let mut text = String::with_capacity(decoded.len());
+        for line in decoded.split("\r\n").flat_map(|it| it.split(['\n', '\r'])) {
+            // Concatenated files have marks in later lines, and a CSV writer can put one in quotes.
+            let line = without_marks(line);
+            match line.strip_prefix('"') {
+                Some(rest) => text.extend(["\"", without_marks(rest), "\n"]),
+                None => text.extend([line, "\n"]),
+            }
         }
+        text.pop();
+        Self { text, has_errors }
     }
-    text.pop();
-    text
+
+    /// Returns the text, with `\n` as line ends and without byte order marks.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns whether a part of the text has replaced an undecodable byte.
+    pub fn is_undecodable(&self, part: &str) -> bool {
+        self.has_errors && part.contains(char::REPLACEMENT_CHARACTER)
+    }
+}
+
+impl From<TextFile> for String {
+    fn from(file: TextFile) -> Self {
+        file.text
+    }
 }
 
 fn without_marks(line: &str) -> &str {
     MARKS.into_iter().fold(line, str::trim_start_matches)
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> String {
-    let units = bytes.as_chunks().0.iter().copied().map(unit);
-    let characters = char::decode_utf16(units).map(Result::ok);
-    with_replacements(characters)
-}
-
-fn utf32(bytes: &[u8], unit: fn([u8; 4]) -> u32) -> String {
-    let units = bytes.as_chunks().0.iter().copied().map(unit);
-    with_replacements(units.map(char::from_u32))
-}
-
-fn with_replacements(characters: impl Iterator<Item = Option<char>>) -> String {
-    characters
-        .map(|it| it.unwrap_or(char::REPLACEMENT_CHARACTER))
-        .collect()
 }
 
 #[cfg(test)]
@@ -58,25 +63,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_unicode_encodings_give_the_same_text() {
+    fn utf8_and_marked_utf16_give_the_same_text() {
         let text = "a=\u{e9}\u{1f600}\n";
         let marked = format!("\u{feff}{text}");
         let mut files = vec![text.as_bytes().to_vec(), marked.as_bytes().to_vec()];
         for unit in [u16::to_le_bytes, u16::to_be_bytes] {
-            files.extend([text, &marked].map(|it| it.encode_utf16().flat_map(unit).collect()));
-        }
-        for unit in [u32::to_le_bytes, u32::to_be_bytes] {
-            files.push(marked.chars().map(u32::from).flat_map(unit).collect());
+            files.push(marked.encode_utf16().flat_map(unit).collect());
         }
         for bytes in files {
-            assert_eq!(decode_text(&bytes), text, "{bytes:?}");
+            for end in [&b""[..], b"\x1a"] {
+                let file = TextFile::decode(&[&bytes, end].concat());
+                assert_eq!(file.text(), text, "{bytes:?} {end:?}");
+            }
         }
     }
 
     #[test]
-    fn invalid_utf8_is_read_as_latin1() {
-        assert_eq!(decode_text(b"a\xe9"), "a\u{e9}");
-        assert_eq!(decode_text(b"\xef\xbb\xbfa\xe9"), "a\u{e9}");
+    fn only_a_replaced_byte_is_undecodable() {
+        let file = TextFile::decode(b"a\xe9 b");
+        let parts = file.text().split(' ').map(|it| file.is_undecodable(it));
+        assert!(parts.eq([true, false]));
+        let file = TextFile::decode("a\u{fffd}".as_bytes());
+        assert!(!file.is_undecodable(file.text()));
     }
 
     #[test]
@@ -87,7 +95,7 @@ mod tests {
             ("\u{feff}a\n\u{feff}b\n\"\u{feff}c\"", "a\nb\n\"c\""),
             ("password=a\u{feff}b", "password=a\u{feff}b"),
         ] {
-            assert_eq!(decode_text(text.as_bytes()), expected);
+            assert_eq!(TextFile::decode(text.as_bytes()).text(), expected);
         }
     }
 }

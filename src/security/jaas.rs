@@ -5,7 +5,7 @@ use std::env;
 use std::iter::Peekable;
 use std::path::MAIN_SEPARATOR_STR;
 
-use crate::config::{PipeCache, decode_text, invalid};
+use crate::config::{PipeCache, TextFile, invalid};
 use crate::error::Error;
 use crate::security::keys::JAAS_FILE;
 use crate::security::properties::Properties;
@@ -25,6 +25,8 @@ pub(super) struct JaasLogin {
 enum JaasToken {
     Text(Secret),
     Symbol(char),
+    /// The value of an option with an undecodable byte, and its position in the file.
+    Undecodable(usize),
 }
 
 impl JaasLogin {
@@ -35,13 +37,13 @@ impl JaasLogin {
         section: &str,
     ) -> Result<Option<Self>, Error> {
         if let Some(text) = properties.get(key) {
-            let login = tokenize(text).and_then(|tokens| Self::parse(key, &tokens));
+            let login = tokenize(text, |_| false).and_then(|tokens| Self::parse(key, &tokens));
             return login.map(Some).map_err(|reason| invalid(key, reason));
         }
         let Some(path) = properties.get(JAAS_FILE) else {
             return Ok(None);
         };
-        Self::from_file(&decode_text(&properties.file(JAAS_FILE)?), section).map_err(|reason| {
+        Self::from_file(&properties.file(JAAS_FILE)?, section).map_err(|reason| {
             invalid(
                 JAAS_FILE,
                 format!("cannot read section {section} of `{path}`: {reason}"),
@@ -142,11 +144,26 @@ impl JaasLogin {
         ))
     }
 
-    fn from_file(text: &str, section: &str) -> Result<Option<Self>, &'static str> {
-        let tokens = tokenize(text)?;
-        let body = find_section(&tokens, section)?.filter(|body| !body.is_empty());
-        body.map(|body| Self::parse(JAAS_FILE, body)?.expanded())
-            .transpose()
+    fn from_file(bytes: &[u8], section: &str) -> Result<Option<Self>, String> {
+        let file = TextFile::decode(bytes);
+        let not_utf8 = |position| {
+            let before = file.text().get(..position).unwrap_or_default();
+            let line = before.split('\n').count();
+            format!("line {line} is not UTF-8; save the file as UTF-8")
+        };
+        // UTF-16 without a byte order mark is valid UTF-8 with NUL, which splits each word.
+        let explained = |reason: &str| file.text().find('\0').map_or(reason.into(), not_utf8);
+        let tokens = tokenize(file.text(), |it| file.is_undecodable(it)).map_err(explained)?;
+        let body = find_section(&tokens, section).map_err(explained)?;
+        let Some(body) = body.filter(|body| !body.is_empty()) else {
+            return Ok(None);
+        };
+        for token in body {
+            if let JaasToken::Undecodable(position) = token {
+                return Err(not_utf8(*position));
+            }
+        }
+        Ok(Some(Self::parse(JAAS_FILE, body)?.expanded()?))
     }
 
     fn parse(key: &'static str, tokens: &[JaasToken]) -> Result<Self, &'static str> {
@@ -241,7 +258,10 @@ fn expand(value: &str) -> Result<String, &'static str> {
 }
 
 /// Splits a text like Java's `StreamTokenizer`, except that a number is a word.
-fn tokenize(text: &str) -> Result<Vec<JaasToken>, &'static str> {
+fn tokenize(
+    text: &str,
+    is_undecodable: impl Fn(&str) -> bool,
+) -> Result<Vec<JaasToken>, &'static str> {
     let is_blank = |c: char| c <= ' ' || c.is_whitespace();
     let is_word =
         |c: char| !is_blank(c) && (!c.is_ascii() || c.is_alphanumeric() || "._-$*".contains(c));
@@ -277,6 +297,11 @@ fn tokenize(text: &str) -> Result<Vec<JaasToken>, &'static str> {
                 after
             }
         };
+        if let [.., JaasToken::Symbol('='), last] = tokens.as_mut_slice()
+            && matches!(last, JaasToken::Text(value) if is_undecodable(value.expose()))
+        {
+            *last = JaasToken::Undecodable(text.len() - token.len());
+        }
     }
 }
 
@@ -324,8 +349,9 @@ pub(crate) mod tests {
         KafkaClient { M required a=b*c d='\\141\\b' e=\"${/}x${{y}}\"\n f=\"open\n; }; /*/ g";
 
     pub(crate) fn samples() -> Vec<Sample> {
-        let decode = |bytes: &[u8]| drop(JaasLogin::from_file(&decode_text(bytes), "KafkaClient"));
-        let utf16 = FILE.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let decode = |bytes: &[u8]| drop(JaasLogin::from_file(bytes, "KafkaClient"));
+        let marked = format!("\u{feff}{FILE}");
+        let utf16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let files = [("UTF-8", FILE.as_bytes().to_vec()), ("UTF-16", utf16)];
         Vec::from(files.map(|(name, bytes)| Sample {
             decoder: "JAAS",
@@ -337,18 +363,24 @@ pub(crate) mod tests {
 
     #[test]
     fn reads_a_file_with_the_oddities_of_java() {
-        let login = JaasLogin::from_file(FILE, "KafkaClient").unwrap().unwrap();
+        let login = JaasLogin::from_file(FILE.as_bytes(), "KafkaClient")
+            .unwrap()
+            .unwrap();
         let expanded = format!("{MAIN_SEPARATOR_STR}x${{{{y}}}}");
         assert_eq!(
             ["a", "d", "e", "f"].map(|name| login.option(name).unwrap()),
             ["b*c", "a\x08", &expanded, "open"]
         );
-        assert!(JaasLogin::from_file(FILE, "Client").unwrap().is_none());
+        assert!(
+            JaasLogin::from_file(FILE.as_bytes(), "Client")
+                .unwrap()
+                .is_none()
+        );
     }
 
     #[test]
     fn escapes_are_those_of_java() {
-        let tokens = tokenize(r#""\a\b\f\v\q\u0041\1411\477\18\0""#).unwrap();
+        let tokens = tokenize(r#""\a\b\f\v\q\u0041\1411\477\18\0""#, |_| false).unwrap();
         let [JaasToken::Text(text)] = &tokens[..] else {
             panic!("expected one text");
         };
@@ -357,15 +389,32 @@ pub(crate) mod tests {
 
     #[test]
     fn a_value_that_would_be_misread_is_an_error() {
-        let error = JaasLogin::from_file("A { M required password=a/b\n; };", "A")
+        let error = JaasLogin::from_file(b"A { M required password=a/b\n; };", "A")
             .err()
             .unwrap();
         assert!(error.contains("name=\"value\""), "{error}");
     }
 
     #[test]
+    fn an_undecodable_byte_fails_only_its_section() {
+        let file =
+            b"// \xe4\nA { M required password=a; };\nB { M required\n password=\"\xe4\"; };";
+        let login = JaasLogin::from_file(file, "A").unwrap().unwrap();
+        assert_eq!(login.option("password"), Some("a"));
+        let error = JaasLogin::from_file(file, "B").err().unwrap();
+        assert_eq!(error, "line 4 is not UTF-8; save the file as UTF-8");
+    }
+
+    #[test]
+    fn utf16_without_a_mark_is_refused_with_the_cure() {
+        let file = Vec::from_iter(FILE.encode_utf16().flat_map(u16::to_le_bytes));
+        let error = JaasLogin::from_file(&file, "KafkaClient").err().unwrap();
+        assert_eq!(error, "line 1 is not UTF-8; save the file as UTF-8");
+    }
+
+    #[test]
     fn an_unknown_system_property_is_an_error() {
-        let login = JaasLogin::from_file("A { M required password=\"x${a}y\"; };", "A");
+        let login = JaasLogin::from_file(b"A { M required password=\"x${a}y\"; };", "A");
         let error = login.err().unwrap();
         assert!(error.contains("unknown system property"), "{error}");
     }

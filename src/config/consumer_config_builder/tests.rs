@@ -538,6 +538,39 @@ fn a_file_can_be_combined_with_setters() {
 }
 
 #[test]
+fn an_undecodable_byte_fails_only_in_a_used_value() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for (label, bytes, expected) in [
+        ("a comment", &b"# \xe4\nclient.id=a"[..], Some("a")),
+        ("a foreign key", b"app.name=\xe4\nclient.id=a", Some("a")),
+        (
+            "a replaced value",
+            b"client.id=\xe4\nclient.id=a",
+            Some("a"),
+        ),
+        ("no-break spaces", b"\xa0 client.id\xa0=a", Some("a")),
+        ("the cure", b"# \xe4\nclient.id=\\u00e4", Some("\u{e4}")),
+        ("a value", b"\nclient.id=\xe4", None),
+        ("a password", b"\nsasl.password=hunt\xe4r2", None),
+        ("a key of the caller", b"\nkey.separator=\xa7", None),
+    ] {
+        fs::write(&file, bytes).unwrap();
+        match minimal().load_with_keys(&file, &["key.separator"]) {
+            Ok(builder) => {
+                assert!(expected.is_some(), "{label}");
+                assert_eq!(builder.get("client.id"), expected, "{label}");
+            }
+            Err(error) => {
+                let text = error.to_string();
+                assert_eq!(expected, None, "{label}: {text}");
+                assert!(text.contains("line 2: the value is not UTF-8"), "{text}");
+                assert!(text.contains(r"\u00e4") && !text.contains("hunt"), "{text}");
+            }
+        }
+    }
+}
+
+#[test]
 fn the_error_for_a_bad_file_names_file_and_line() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("absent.properties");

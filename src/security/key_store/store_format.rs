@@ -2,7 +2,7 @@
 
 use zeroize::Zeroizing;
 
-use crate::config::decode_text;
+use crate::config::TextFile;
 use crate::security::key_store::{Certificate, KeyStore, StoreError, der, jks, pem, pkcs12};
 
 #[derive(Clone, Copy)]
@@ -37,8 +37,10 @@ impl StoreFormat {
             Self::Jks => jks::read(bytes, password),
             Self::Pkcs12 => pkcs12::read(bytes, password),
             Self::Jceks => Err(StoreError::Jceks),
-            // Only UTF-16 and UTF-32 are decoded, because that leaves copies of a key in memory.
-            Self::Pem if bytes.contains(&0) => pem::read(&Zeroizing::new(decode_text(bytes))),
+            // Only UTF-16 is decoded, because that leaves copies of a key in memory.
+            Self::Pem if bytes.contains(&0) => {
+                pem::read(&Zeroizing::new(String::from(TextFile::decode(bytes))))
+            }
             Self::Pem => pem::read(&String::from_utf8_lossy(bytes)),
             Self::Der => Ok(KeyStore {
                 trusted: vec![bytes.to_vec().into()],
