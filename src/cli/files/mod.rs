@@ -5,7 +5,7 @@
 //! - `class_properties`: the properties of Kafka's formatter and line reader
 //! - `ranges_file`: the format of `--ranges` and `--ranges-out`
 //! - `text_table`: reads a table as editors and spreadsheets save it
-//! - `table_header`, `table_line`: the columns of such a table, and the kinds of its lines
+//! - `table_header`, `table_line`: the columns of such a table, and the cells and comments of its lines
 //! - `result_file`: replaces a file with the results of a run, in one step
 //! - `summary_file`: writes the file of `--summary-json` at the start and at the end of a run
 

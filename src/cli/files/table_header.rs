@@ -3,7 +3,7 @@
 //! For the columns `topic,partition,offset`, the header `Partition ID,Topic,Offset,New offset` gives the positions
 //! 1, 0 and 3. Two cells name the offset, and the better [`NameMatch`] wins.
 
-use crate::cli::files::table_line::{CELL_BREAK, excerpt, is_number};
+use crate::cli::files::table_line::{excerpt, is_number};
 
 /// Words that a header can have before and after the name of a column.
 const PREFIXES: [&str; 7] = [
@@ -27,6 +27,8 @@ pub(super) struct TableHeader<const N: usize> {
     positions: [usize; N],
     /// Number of cells in the header, including those of unknown columns.
     width: usize,
+    /// Number of cells at the left that must be empty, in a table without a header.
+    margin: usize,
     /// Columns without a name, which could be the group.
     unnamed: Vec<usize>,
 }
@@ -44,21 +46,22 @@ enum NameMatch {
 }
 
 impl<const N: usize> TableHeader<N> {
-    /// Returns the layout of a table without a header.
-    pub(super) fn in_order() -> Self {
+    /// Returns the layout of a table without a header, which starts after `margin` empty columns.
+    pub(super) fn in_order(margin: usize) -> Self {
         Self {
-            positions: std::array::from_fn(|position| position),
-            width: N,
+            positions: std::array::from_fn(|position| margin + position),
+            width: margin + N,
+            margin,
             unnamed: Vec::new(),
         }
     }
 
     /// Returns `None` unless the cells name all columns. Fails if two cells fit a column equally well.
-    pub(super) fn parse(columns: [&str; N], cells: &[&str]) -> Result<Option<Self>, String> {
+    pub(super) fn parse(columns: [&str; N], cells: &[String]) -> Result<Option<Self>, String> {
         if !columns.iter().all(|column| has_column(column, cells)) {
             return Ok(None);
         }
-        let mut header = Self::in_order();
+        let mut header = Self::in_order(0);
         header.width = cells.len();
         for (position, column) in header.positions.iter_mut().zip(columns) {
             let best = cells.iter().filter_map(|it| name_match(column, it)).min();
@@ -84,11 +87,11 @@ impl<const N: usize> TableHeader<N> {
     /// If we ignored `Gruppe` in `Gruppe,topic,partition,offset`, the offsets could move another group.
     /// Only columns before the topic are suspect, unless their name means the group.
     /// A column without a name is only recorded here, and `select` checks its cells.
-    pub(super) fn exclude_group(&mut self, cells: &[&str]) -> Result<(), String> {
+    pub(super) fn exclude_group(&mut self, cells: &[String]) -> Result<(), String> {
         let topic = self.positions.first().copied().unwrap_or_default();
-        for (position, name) in cells.iter().copied().enumerate() {
+        for (position, name) in cells.iter().enumerate() {
             // The start of the file has no group column, so this is the header of an appended file.
-            if has_column("group", &[name]) {
+            if name_match("group", name).is_some() {
                 return Err("the rows above have no group; split the file".into());
             }
             if position >= topic || self.positions.contains(&position) || is_group_offset(name) {
@@ -103,7 +106,7 @@ impl<const N: usize> TableHeader<N> {
     }
 
     /// Returns a warning with the ignored and the used cells of the header. `None` if all are used.
-    pub(super) fn warning(&self, cells: &[&str]) -> Option<String> {
+    pub(super) fn warning(&self, cells: &[String]) -> Option<String> {
         let names = |is_used: bool| {
             let cells = (0..).zip(cells).filter(|(position, name)| {
                 !name.is_empty() && self.positions.contains(position) == is_used
@@ -117,33 +120,34 @@ impl<const N: usize> TableHeader<N> {
     /// Returns the cells of the columns. Rejects further cells, which a comma in a number would cause.
     pub(super) fn select<'a>(
         &self,
-        cells: &[&'a str],
+        cells: &'a [String],
         format: &str,
     ) -> Result<[&'a str; N], String> {
-        let count = cells.len();
-        if count > self.width {
+        if cells.iter().take(self.margin).any(|it| !it.is_empty()) {
+            return Err(format!(
+                "a cell to the left of the table; start all rows in one column, or add the header {format}"
+            ));
+        }
+        let count = cells.len().saturating_sub(self.margin);
+        if cells.len() > self.width {
             return Err(format!(
                 "{count} cells for {} columns; remove the others, or name them in a header with {format}",
-                self.width
+                self.width - self.margin
             ));
         }
         if count < N {
-            let words = cells.iter().flat_map(|it| it.split_whitespace());
-            let cure = if words.filter(|it| is_number(it)).count() > 1 && count == 1 {
-                "blanks separate no cells, so use commas, semicolons or tabs".into()
-            } else {
-                format!("expected {format}, or # before a comment")
-            };
-            return Err(format!("only {count} of {N} cells; {cure}"));
+            return Err(format!(
+                "only {count} of {N} cells; expected {format}, or # before a comment"
+            ));
         }
-        let cell = |position: usize| cells.get(position).copied().unwrap_or_default();
+        let cell = |position: usize| cells.get(position).map_or("", String::as_str);
         // Data frames number their rows in a column without a name.
         let mut unnamed = self.unnamed.iter().map(|it| cell(*it));
         if let Some(text) = unnamed.find(|it| !it.is_empty() && !is_number(it)) {
             return Err(unknown_before_topic(&format!("with `{}`", excerpt(text))));
         }
         let selected = self.positions.map(cell);
-        if selected.iter().any(|it| it.contains(CELL_BREAK)) {
+        if selected.iter().any(|it| it.contains('\n')) {
             return Err(format!("a line break in a cell of {format}; remove it"));
         }
         Ok(selected)
@@ -151,16 +155,18 @@ impl<const N: usize> TableHeader<N> {
 }
 
 /// Returns whether one of the cells names the column.
-pub(super) fn has_column(column: &str, cells: &[&str]) -> bool {
+pub(super) fn has_column(column: &str, cells: &[String]) -> bool {
     cells.iter().any(|it| name_match(column, it).is_some())
 }
 
 /// Compares a cell with the name of a column, ignoring case, blanks and punctuation.
 fn name_match(column: &str, cell: &str) -> Option<NameMatch> {
-    if !cell.starts_with(char::is_alphabetic) {
+    // In ISO 8859-1, the no-break space is an undecodable byte. It must not hide a column such as `New offset`.
+    let cell = cell.replace(char::REPLACEMENT_CHARACTER, "");
+    if !cell.trim_start().starts_with(char::is_alphabetic) {
         return None;
     }
-    let letters = normalized(cell);
+    let letters = normalized(&cell);
     // `start` and `end` are the offsets in a file of `--ranges`.
     let is_offset = matches!(column, "offset" | "start" | "end");
     // For the column `offset`, the cell `Current offset` has "current" before the name, and "" after it.
