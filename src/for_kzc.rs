@@ -3,13 +3,14 @@
 //! The same holds for six hidden methods, which stay with the private fields that they read:
 //! `GroupPartition::describe_conflict` and `uses_outdated_offset`, `ConsumerConfigBuilder::typo_hint` and
 //! `load_with_keys`, `Message::is_revoking`, and `PartitionStats::is_denied`.
+//! The field `fault` of `Error::InvalidArgument` is hidden too.
 
 pub use crate::config::TextFile;
 pub use crate::consumer::kzc_calls::{
     describe_topics_within, expect_whole_topics, keep_void_offsets, offsets_with_reach,
     suspect_transactions, unread_partitions,
 };
-pub use crate::error::ArgumentFault;
+pub use crate::error::{ArgumentFault, omitted_partition};
 pub use crate::producer::batch_sender::{BatchError, BatchSender, SendObserver};
 pub use crate::producer::input_message::{
     InputHeader, InputMessage, InputTimestamp, ParsedMessage,

@@ -39,9 +39,11 @@ impl ExitError {
         };
         match error {
             // The prefix of the library would repeat the first words.
-            InvalidArgument { reason, .. } if ArgumentFault::TopicName(None).explains(error) => {
-                Self::Usage(printable(reason))
-            }
+            InvalidArgument {
+                reason,
+                fault: Some(ArgumentFault::TopicName(_)),
+                ..
+            } => Self::Usage(printable(reason)),
             InvalidArgument { .. } | InvalidConfig { .. } => Self::Usage(printable(&error.chain())),
             UnknownGroup { .. } => Self::Runtime(format!(
                 "{}\n`kzc groups list` shows the groups: \

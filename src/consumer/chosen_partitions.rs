@@ -40,7 +40,7 @@ impl ChosenPartitions {
         partitions: impl IntoIterator<Item = TopicPartition>,
         streams: usize,
     ) -> Result<Self, Error> {
-        let refused = |reason| Error::InvalidArgument { name, reason };
+        let refused = |reason| Error::invalid_argument(name, reason);
         let mut chosen = BTreeSet::new();
         for partition in partitions {
             check_topic(partition.topic())?;
@@ -85,9 +85,10 @@ impl ChosenPartitions {
         }
         for partition in &self.partitions {
             let topic = partition.topic();
-            let reason = match found.get(topic) {
+            match found.get(topic) {
                 Some(Sighting::Unreadable { reason, .. }) => {
-                    format!("the partitions of {topic} cannot be read: {reason}")
+                    let reason = format!("the partitions of {topic} cannot be read: {reason}");
+                    return Err(Error::invalid_argument(self.name, reason));
                 }
                 Some(Sighting::Present { partitions, .. })
                     if !partitions.contains(&partition.partition()) =>
@@ -95,15 +96,14 @@ impl ChosenPartitions {
                     let last = partitions
                         .last()
                         .map(|last| format!("; the last partition is {last}"));
-                    format!(
-                        "{}{}",
-                        ArgumentFault::MissingPartition(partition),
-                        last.unwrap_or_default()
-                    )
+                    return Err(Error::InvalidArgument {
+                        name: self.name,
+                        reason: format!("{partition} does not exist{}", last.unwrap_or_default()),
+                        fault: Some(ArgumentFault::MissingPartition(partition.clone())),
+                    });
                 }
-                _ => continue,
-            };
-            return Err(Error::invalid_argument(self.name, reason));
+                _ => {}
+            }
         }
         Ok(found)
     }

@@ -145,10 +145,13 @@ impl ChosenRanges {
                 .iter()
                 .find(|it| it.start < first(it) || it.end > end)
             {
-                return Err(refused(format!(
-                    "{} which has {start}..{end}; choose offsets within it",
-                    ArgumentFault::OutsideLog(range, partition)
-                )));
+                return Err(Error::InvalidArgument {
+                    name: "ranges",
+                    reason: format!(
+                        "{range:?} is outside the log of {partition}, which has {start}..{end}; choose offsets within it"
+                    ),
+                    fault: Some(ArgumentFault::OutsideLog(partition.clone(), range.clone())),
+                });
             }
             for range in ranges.iter().filter(|it| !it.is_empty()) {
                 all.entry(partition.clone()).or_default().add(range.clone());

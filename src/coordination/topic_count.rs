@@ -276,11 +276,14 @@ pub(crate) fn check_topic(topic: &str) -> Result<(), Error> {
     if named && topic.len() <= MAX_TOPIC_LENGTH && topic.chars().all(legal) {
         return Ok(());
     }
-    let reason = format!(
-        "{} use 1 to {MAX_TOPIC_LENGTH} of the characters a-z A-Z 0-9 . _ -, but not `.` or `..`",
-        ArgumentFault::TopicName(Some(topic))
-    );
-    Err(Error::invalid_argument("topic", reason))
+    Err(Error::InvalidArgument {
+        name: "topic",
+        reason: format!(
+            "invalid topic name `{topic}`: use 1 to {MAX_TOPIC_LENGTH} of the characters a-z A-Z 0-9 . _ -, \
+             but not `.` or `..`"
+        ),
+        fault: Some(ArgumentFault::TopicName(topic.to_owned())),
+    })
 }
 
 fn invalid(reason: String) -> Error {

@@ -292,6 +292,7 @@ fn reports_a_too_large_message_once_and_waits() {
         offset: 0,
         fetch_size: harness.context.config().fetch_message_max_bytes(),
         needed,
+        is_unpacked: false,
     };
     assert_eq!((offset, error), (0, expected));
     for _ in 0..10 {

@@ -54,7 +54,7 @@ pub(crate) fn scan_reads_a_window_unless_timestamps_are_missing(version: impl Ve
             println!("{scan:?} with {config:?}");
             match (read(&scan), has_timestamps) {
                 (Ok(values), true) => assert_eq!(values, right),
-                (Err(Error::InvalidArgument { name, reason }), false) => {
+                (Err(Error::InvalidArgument { name, reason, .. }), false) => {
                     assert_eq!(name, method);
                     assert!(reason.contains("needs Kafka 0.10.1"), "{reason}");
                 }

@@ -116,15 +116,12 @@ fn check_range(
     partition: &TopicPartition,
     offset: i64,
     until: Option<i64>,
-) -> Result<(), Error> {
+) -> Result<(), ExitError> {
     let offset_at = |time| -> Result<i64, Error> {
         let found = connector.offsets_for_times([(partition.clone(), time)])?;
         Ok(found.first().map_or(offset, |(_, found)| *found))
     };
-    let refused = |reason| {
-        let name = "--offset";
-        Err(Error::InvalidArgument { name, reason })
-    };
+    let refused = |reason| Err(ExitError::Usage(format!("invalid --offset: {reason}")));
     let start = offset_at(OffsetTime::Earliest)?;
     let end = offset_at(OffsetTime::Latest)?;
     if !(start..=end).contains(&offset) {
@@ -136,6 +133,7 @@ fn check_range(
         Some(Ok(end)) if end < offset => refused(format!(
             "{offset} is after --until-time, which is offset {end} of {partition}"
         )),
-        found => found.transpose().map(drop),
+        Some(Err(error)) => Err(error.into()),
+        _ => Ok(()),
     }
 }

@@ -48,6 +48,7 @@ pub(super) fn stop_as_too_large(
         offset: requested.ticket.offset,
         fetch_size,
         needed: needed.and_then(|bytes| u64::try_from(bytes).ok()),
+        is_unpacked: false,
     };
     stop(&requested.info, requested.ticket, set, error);
 }

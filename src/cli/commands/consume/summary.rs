@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use kafka_zk_consumer::monitoring::IncompleteReason;
 use kafka_zk_consumer::{StreamError, TopicPartition};
 use serde::Serialize;
 
@@ -100,15 +99,13 @@ fn describe(error: &StreamError) -> Option<IncompletePartition<'_>> {
         topic_partition,
         position,
         end,
+        kind,
         reason,
+        ..
     } = error
     else {
         return None;
     };
-    // Only a partition without a reachable leader has a text that is not from a stream.
-    let kind = error
-        .incomplete_reason()
-        .unwrap_or(IncompleteReason::Stalled);
     Some(IncompletePartition {
         topic: topic_partition.topic(),
         partition: topic_partition.partition(),

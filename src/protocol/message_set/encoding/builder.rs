@@ -328,6 +328,5 @@ fn length(length: usize) -> Result<i32, Error> {
 }
 
 fn refused(reason: String) -> Error {
-    let name = "message";
-    Error::InvalidArgument { name, reason }
+    Error::invalid_argument("message", reason)
 }

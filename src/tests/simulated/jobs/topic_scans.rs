@@ -428,7 +428,7 @@ fn items(stream: MessageStream) -> Vec<Result<i64, IncompleteReason>> {
 
 fn assert_refused(scan: &TopicScan, cluster: &EmbeddedCluster, method: &str, cause: &str) {
     let error = scan.open(config(cluster)).unwrap_err();
-    let Error::InvalidArgument { name, reason } = error else {
+    let Error::InvalidArgument { name, reason, .. } = error else {
         panic!("{scan:?}: {error}");
     };
     assert_eq!(name, method, "{scan:?}");

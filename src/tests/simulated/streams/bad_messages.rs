@@ -35,6 +35,7 @@ fn oversized_message_reports_the_fetch_size_it_needs() {
             offset: 5,
             fetch_size: FETCH_SIZE,
             needed: Some(needed),
+            is_unpacked: false,
         };
         assert_stops_and_skips(&cluster, |error| *error == expected, 11, &[5]);
 
