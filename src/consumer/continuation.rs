@@ -92,6 +92,7 @@ impl<'a> Continuation<'a> {
                 topic_partition: partition.clone(),
                 from,
                 to: start.entry.offset,
+                is_stored_past_end: from > start.entry.offset,
             }));
             starts.push((partition, start.entry));
         }

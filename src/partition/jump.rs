@@ -63,6 +63,7 @@ impl Jump {
                 topic_partition,
                 from,
                 to,
+                is_stored_past_end: cause == JumpCause::PastEnd { is_stored: true },
             },
             JumpCause::Truncated => Event::LogTruncated {
                 topic_partition,

@@ -342,6 +342,7 @@ impl World {
                     topic_partition,
                     from,
                     to,
+                    ..
                 } if to > from => {
                     let checked = self.servers().book(&topic_partition).reset_over(from..to);
                     self.servers().check(checked);

@@ -218,14 +218,11 @@ fn a_wrong_timestamp_is_reported_once() {
     for timestamp in [FUTURE, 24 * HOUR] {
         let log = TimedLog::start();
         log.produce(&[100, timestamp, 110, 200]);
-        let warning = Event::FutureTimestamp {
-            topic_partition: orders(0),
-            offset: 1,
-            timestamp,
-        };
-        assert_eq!(log.read(100, 200), (vec![0], vec![warning.clone()]));
-        assert_eq!(log.read(200, 300), (vec![], vec![warning.clone()]));
-        assert_eq!(log.reset(200), (1, vec![warning.to_string()]));
+        let warning = || vec![TimeWarning::Future(1, timestamp)];
+        assert_eq!(log.read(100, 200), (vec![0], warning()));
+        assert_eq!(log.read(200, 300), (vec![], warning()));
+        let text = format!("the message at offset 1 of orders/0 has the timestamp {timestamp},");
+        log.assert_reset(200, 1, &text);
     }
 }
 
@@ -235,18 +232,25 @@ fn a_start_before_a_shortened_log_is_reported() {
     log.produce(&[100, 110, 120, 130]);
     assert_eq!(log.read(50, 105), (vec![0], vec![]));
     log.servers.set_log_start(TOPIC, 0, 2).unwrap();
-    let before = |log_start| Event::TimeBeforeLog {
-        topic_partition: orders(0),
-        log_start,
-    };
+    let before = TimeWarning::BeforeLog;
     assert_eq!(log.read(100, 200), (vec![2, 3], vec![before(2)]));
     assert_eq!(log.read(100, 105), (vec![], vec![before(2)]));
-    assert_eq!(log.reset(100), (2, vec![before(2).to_string()]));
+    let text = "the start time is before the log of orders/0: the messages before offset 2 ";
+    log.assert_reset(100, 2, text);
     assert_eq!(log.read(120, 200), (vec![2, 3], vec![]));
     assert_eq!(log.read(125, 200), (vec![3], vec![]));
     assert_eq!(log.read(150, 200), (vec![], vec![]));
     log.servers.set_log_start(TOPIC, 0, 4).unwrap();
     assert_eq!(log.read(100, 200), (vec![], vec![before(4)]));
+}
+
+/// The fields of an event about a time in `orders/0`.
+#[derive(Debug, PartialEq)]
+enum TimeWarning {
+    /// With the offset and the timestamp.
+    Future(i64, i64),
+    /// With the start of the log.
+    BeforeLog(i64),
 }
 
 /// One partition on a broker with transactions, read with `read_committed`.
@@ -289,7 +293,7 @@ impl TimedLog {
 
     /// Reads a window without a group. Returns its offsets, and the warnings about times.
     #[track_caller]
-    fn read(&self, from: i64, until: i64) -> (Vec<i64>, Vec<Event>) {
+    fn read(&self, from: i64, until: i64) -> (Vec<i64>, Vec<TimeWarning>) {
         let config = self.config().stop_at_time(Some(until));
         let config = config.fail_on_data_loss(false).build().unwrap();
         let connector = ConsumerConnector::connect_without_group(config).unwrap();
@@ -300,16 +304,25 @@ impl TimedLog {
             .seek(&orders(0), look_up(&connector, from))
             .unwrap();
         let offsets = read_all(streams).offsets(TOPIC, 0);
-        let is_warning = |it: &Event| {
-            matches!(
-                it,
-                Event::FutureTimestamp { .. } | Event::TimeBeforeLog { .. }
-            )
-        };
-        (
-            offsets,
-            events_so_far(&connector).filter(is_warning).collect(),
-        )
+        let warnings = events_so_far(&connector).filter_map(|event| match event {
+            Event::FutureTimestamp {
+                offset, timestamp, ..
+            } => Some(TimeWarning::Future(offset, timestamp)),
+            Event::TimeBeforeLog { log_start, .. } => Some(TimeWarning::BeforeLog(log_start)),
+            _ => None,
+        });
+        (offsets, warnings.collect())
+    }
+
+    /// Asserts that a reset to `time` chooses `offset`, and has one note, which begins with `text`.
+    #[track_caller]
+    fn assert_reset(&self, time: i64, offset: i64, text: &str) {
+        let (found, notes) = self.reset(time);
+        assert_eq!(found, offset);
+        assert!(
+            matches!(&notes[..], [note] if note.starts_with(text)),
+            "{notes:?}"
+        );
     }
 
     /// Returns the offset and the notes of a reset to `time`.

@@ -99,20 +99,30 @@ impl FoundOffset {
     }
 
     /// Returns a warning if the timestamp of the message is probably wrong.
-    pub(crate) fn future_timestamp(&self, partition: &TopicPartition) -> Option<Event> {
+    pub(crate) fn future_timestamp(
+        &self,
+        partition: &TopicPartition,
+        ends_window: bool,
+    ) -> Option<Event> {
         let timestamp = self.timestamp?;
         (self.is_in_future() || self.precedes_older).then(|| Event::FutureTimestamp {
             topic_partition: partition.clone(),
             offset: self.offset,
             timestamp,
+            ends_window,
         })
     }
 
     /// Returns a warning if the log begins after the time.
-    pub(crate) fn time_before_log(&self, partition: &TopicPartition) -> Option<Event> {
+    pub(crate) fn time_before_log(
+        &self,
+        partition: &TopicPartition,
+        was_quiet: bool,
+    ) -> Option<Event> {
         Some(Event::TimeBeforeLog {
             topic_partition: partition.clone(),
             log_start: self.late_start?,
+            was_quiet,
         })
     }
 }

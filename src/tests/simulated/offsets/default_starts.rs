@@ -57,6 +57,7 @@ fn an_expired_offset_continues_at_the_oldest_message() {
                 topic_partition: orders(0),
                 from: 1,
                 to: 2,
+                is_stored_past_end: false,
             };
             assert_eq!(warnings(&connector), [reset]);
             assert_eq!(connector.stats().losses, 1);

@@ -159,6 +159,7 @@ fn offsets_in_the_other_storage_fail_a_job_or_warn() {
             let is_old = used == Kafka && coordination == GroupCoordination::ZooKeeper;
             let skipped = is_old.then(|| Event::BacklogSkipped {
                 counts: vec![(orders(0), 2)],
+                is_possible_loss: false,
             });
             assert_eq!(
                 warnings(&member),
@@ -181,7 +182,13 @@ fn a_group_with_some_offsets_warns_of_the_other_partitions() {
             let (connector, _stream) = join(config);
             sleep(seconds(3));
             let counts = vec![(orders(1), 3)];
-            assert_eq!(warnings(&connector), [Event::BacklogSkipped { counts }]);
+            assert_eq!(
+                warnings(&connector),
+                [Event::BacklogSkipped {
+                    counts,
+                    is_possible_loss: false
+                }]
+            );
         }
     });
 }
@@ -227,7 +234,13 @@ fn a_filter_warns_if_its_group_skips_a_new_topic() {
         assert_eq!(run(3, filter.clone()), []);
         create("other");
         let counts = vec![(TopicPartition::new("other", 0), 1)];
-        assert_eq!(run(1, filter), [Event::BacklogSkipped { counts }]);
+        assert_eq!(
+            run(1, filter),
+            [Event::BacklogSkipped {
+                counts,
+                is_possible_loss: false
+            }]
+        );
         create("named");
         assert_eq!(run(1, ["old", "named"].into()), []);
     });
@@ -325,7 +338,7 @@ fn an_old_group_without_offsets_in_kafka_warns() {
             members.iter().for_each(|(it, _)| it.shutdown());
             let warnings = members.iter().flat_map(|(it, _)| warnings(it));
             let counts = warnings.map(|it| match it {
-                Event::BacklogSkipped { counts } => counts.len(),
+                Event::BacklogSkipped { counts, .. } => counts.len(),
                 _ => 0,
             });
             counts.sum::<usize>()

@@ -15,7 +15,13 @@ fn the_first_member_reports_once_what_it_skips() {
             cluster.produce(TOPIC, 0, ["2", "3", "4"]).unwrap();
         });
         let counts = vec![(orders(0), 3)];
-        assert_eq!(skips(&connector), [Event::BacklogSkipped { counts }]);
+        assert_eq!(
+            skips(&connector),
+            [Event::BacklogSkipped {
+                counts,
+                is_possible_loss: false
+            }]
+        );
         let _second = join(named(config, "b"));
         sleep(seconds(10));
         // An operator may have deleted the offsets to skip those messages.
@@ -39,7 +45,13 @@ fn a_member_reports_a_partition_that_it_had_given_up() {
             cluster.produce(TOPIC, 0, ["2"]).unwrap();
         });
         let counts = vec![(orders(0), 1)];
-        assert_eq!(skips(&connector), [Event::BacklogSkipped { counts }]);
+        assert_eq!(
+            skips(&connector),
+            [Event::BacklogSkipped {
+                counts,
+                is_possible_loss: false
+            }]
+        );
     });
 }
 
