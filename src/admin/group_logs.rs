@@ -18,8 +18,7 @@ pub(super) fn add_logs(
     topology.logs.retain(|name, _| used.contains(name));
     let failures = brokers.set_ends(&mut topology);
     let config = &brokers.config;
-    let skips_backlog =
-        config.auto_offset_reset() == AutoOffsetReset::Largest && config.reset_duration().is_none();
+    let skips_backlog = config.auto_offset_reset() == AutoOffsetReset::Largest;
     for group in groups {
         let mut omitted = Vec::new();
         for (name, partition) in &mut group.partitions {

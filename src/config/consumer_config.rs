@@ -34,7 +34,6 @@ pub struct ConsumerConfig {
     pub(super) values: Values,
     pub(super) security: Security,
     pub(super) assignors: String,
-    pub(super) reset_duration: Option<Duration>,
     pub(super) unrecognised_keys: Vec<String>,
     /// A key that is meant to switch automatic commits off, and has no effect.
     pub(super) ignored_commit_key: Option<&'static str>,
@@ -106,11 +105,6 @@ impl ConsumerConfig {
             )),
             None => Ok(()),
         }
-    }
-
-    /// Returns the duration of `auto.offset.reset=by_duration`.
-    pub(crate) fn reset_duration(&self) -> Option<Duration> {
-        self.reset_duration
     }
 
     /// Returns how long a rebalance waits for messages in flight.

@@ -19,7 +19,7 @@ use crate::config::pipe_cache::PipeCache;
 use crate::config::property_file::Property;
 use crate::config::providers::ConfigProviders;
 use crate::config::value::invalid;
-use crate::config::{java_keys, limits, nearest_key, property_file, reset_duration, unknown_keys};
+use crate::config::{java_keys, limits, nearest_key, property_file, unknown_keys};
 use crate::error::{Error, did_you_mean};
 #[cfg(feature = "security")]
 use crate::security::OauthToken;
@@ -146,9 +146,6 @@ impl ConsumerConfigBuilder {
             security,
             values,
             assignors: self.get(STRATEGY).map_or("range", trimmed).to_owned(),
-            reset_duration: self
-                .get("auto.offset.reset")
-                .and_then(|it| reset_duration::parse(reset_duration::duration_text(it.trim())?)),
             unrecognised_keys,
             ignored_commit_key: self.ignored_commit_key(),
         };

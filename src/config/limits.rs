@@ -1,9 +1,9 @@
 //! Limits on the value of a single key. Each returns the text to use, or an error.
 
 use crate::cluster::BrokerAddress;
+use crate::config::assignors;
 use crate::config::connect_string::ConnectString;
 use crate::config::value::invalid;
-use crate::config::{assignors, reset_duration};
 use crate::error::Error;
 
 /// Longest string in a request to a broker.
@@ -16,9 +16,6 @@ macro_rules! describe {
     };
     (raised_to($least:literal)) => {
         concat!("less than ", $least, " counts as ", $least)
-    };
-    (by_duration) => {
-        "also accepts `by_duration:` with a duration of ISO 8601"
     };
     (first_assignor) => {
         "also accepts a list of Java's classes with `RangeAssignor` or `RoundRobinAssignor`"
@@ -56,18 +53,6 @@ pub(super) fn raised_to(_: &str, text: String, least: i64) -> Result<String, Err
     match text.parse() {
         Ok(number) if (0..least).contains(&number) => Ok(least.to_string()),
         _ => Ok(text),
-    }
-}
-
-/// Turns a valid duration into `largest`, whose rules apply to it. Only its lookup differs, which requests a past time.
-pub(super) fn by_duration(key: &str, text: String) -> Result<String, Error> {
-    match reset_duration::duration_text(&text) {
-        None => Ok(text),
-        Some(duration) if reset_duration::parse(duration).is_some() => Ok(String::from("largest")),
-        Some(duration) => Err(invalid(
-            key,
-            format!("`{duration}` is not a duration such as PT6M or P1DT12H"),
-        )),
     }
 }
 

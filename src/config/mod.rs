@@ -15,11 +15,12 @@
 //! - `text_file`: the encodings and line ends of all text files
 //! - `pipe_cache`: the contents of files that can be read only once
 //! - `providers`: variables in values
-//! - `assignors`, `connect_string`, `broker_address_map`, `reset_duration`: values with a syntax of their own
+//! - `assignors`, `auto_offset_reset`, `connect_string`, `broker_address_map`: values with a syntax of their own
 //! - `unknown_keys`: which unknown keys are errors
 //! - `nearest_key`: suggestions for mistyped keys
 
 mod assignors;
+mod auto_offset_reset;
 mod broker_address_map;
 mod choices;
 mod connect_string;
@@ -33,7 +34,6 @@ mod nearest_key;
 mod pipe_cache;
 mod property_file;
 mod providers;
-mod reset_duration;
 mod text_file;
 mod unknown_keys;
 mod value;
@@ -50,9 +50,10 @@ pub(crate) use {
     property_file::{mode_warning, read_bounded},
 };
 
+pub use auto_offset_reset::AutoOffsetReset;
 pub use broker_address_map::BrokerAddressMap;
 pub use choices::{
-    AutoOffsetReset, ConsumedOn, GroupCoordination, IsolationLevel, OffsetsStorage, OnBadMessage,
+    ConsumedOn, GroupCoordination, IsolationLevel, OffsetsStorage, OnBadMessage,
     PartitionAssignmentStrategy, RoundRobinVersion, SecurityProtocol,
 };
 pub use consumer_config::ConsumerConfig;

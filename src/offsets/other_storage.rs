@@ -12,7 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
-use crate::config::{AutoOffsetReset, OffsetsStorage};
+use crate::config::OffsetsStorage;
 use crate::context::Context;
 use crate::coordination::GroupRegistry;
 use crate::error::{Error, ErrorCode};
@@ -237,7 +237,7 @@ impl<S> ComparedOffsets<S> {
 
     /// Whether a partition without an offset starts at the end of its log.
     fn would_skip(&self) -> bool {
-        self.context.config.auto_offset_reset() == AutoOffsetReset::Largest
+        self.context.config.auto_offset_reset().can_skip()
     }
 }
 

@@ -82,7 +82,10 @@ impl<'a> WaitReport<'a> {
                  a new --group{start}",
                 config.group_id()
             ));
-        } else if config.auto_offset_reset() == AutoOffsetReset::Largest {
+        } else if matches!(
+            config.auto_offset_reset(),
+            AutoOffsetReset::Largest | AutoOffsetReset::ByDuration(_)
+        ) {
             "; --from-beginning also reads old ones"
         } else {
             ""

@@ -19,7 +19,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::{TopicPartition, topic_names};
-use crate::config::AutoOffsetReset;
 use crate::coordination::TopicCount;
 use crate::error::Error;
 use crate::group::broker_group::awaited_topics::AwaitedTopics;
@@ -101,8 +100,8 @@ impl MemberTopics {
         end: &CallEnd,
     ) -> Result<(), Error> {
         let delivery = &self.delivery;
-        let is_largest = delivery.context.config.auto_offset_reset() == AutoOffsetReset::Largest;
-        if is_largest && !delivery.topics.with(|it| it.has_joined()) {
+        let can_skip = delivery.context.config.auto_offset_reset().can_skip();
+        if can_skip && !delivery.topics.with(|it| it.has_joined()) {
             self.record_without_job(&self.look_up(topics, end)?);
             delivery.topics.with(TopicHistory::on_join);
         }
