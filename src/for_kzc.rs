@@ -18,8 +18,9 @@ pub use crate::producer::input_message::{
 pub use crate::producer::message_batch::{BatchFormat, MessageBatch, SizeLimits};
 pub use crate::producer::send_deadline::SendDeadline;
 pub use crate::producer::send_failure::{FailureKind, GRANT_WRITE};
-pub use crate::producer::topic_leaders::{BACKOFF, TopicLeaders};
+pub use crate::producer::topic_leaders::TopicLeaders;
 pub use crate::quoting::{
     controls_display, encode_name, percent_encode, shell_group, shell_option, shell_word, to_json,
 };
+pub use crate::retries::Retries;
 pub use crate::topics::is_other_topic;

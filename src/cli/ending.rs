@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
+use kafka_zk_consumer::for_kzc::Retries;
 use parking_lot::Mutex;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::flag;
@@ -82,6 +83,11 @@ impl Ending {
             thread::sleep(remaining.min(SLICE));
         }
         false
+    }
+
+    /// Returns retries that end with the run, or after the `limit` that `key` sets.
+    pub(crate) fn retries(&self, limit: Duration, key: Option<&'static str>) -> Retries<'_> {
+        Retries::new(limit, key, |time| self.pause(time))
     }
 
     pub(crate) fn is_due(&self) -> bool {

@@ -20,7 +20,7 @@ use crate::thread::Stopper;
 use crate::topics::TopicStamp;
 
 /// The pause before a retry.
-pub const BACKOFF: Duration = Duration::from_millis(250);
+pub(super) const BACKOFF: Duration = Duration::from_millis(250);
 
 /// Time limit for connecting to a broker, and for its responses to other requests than Produce.
 const SOCKET: Duration = Duration::from_secs(10);

@@ -3,7 +3,7 @@
 //! ```text
 //!  lifecycle: connect ---> subscription ---> start_position ---> read, within limits ---> commit, leave
 //!                 |             |
-//!                 |             +---> readable_partitions ---> window_wait
+//!                 |             +---> readable_partitions
 //!                 +---> run_watcher ---> wait_report
 //! ```
 //!
@@ -12,7 +12,6 @@
 //! - `missing_topics`: reports all missing topics of a command line in one error
 //! - `readable_partitions`: lets a job without a group skip denied or unreachable partitions, and fail at its end
 //! - `start_position`: moves the start to `--offset` or `--from-time`
-//! - `window_wait`: retries the lookup of `--from-time` during a leader election
 //! - `limits`: the maximum number of messages, and the maximum time without one
 //! - `run_watcher`: reads the connector's events, and updates the progress bar
 //! - `wait_report`: explains why a run prints nothing
@@ -27,6 +26,5 @@ pub(crate) mod start_position;
 pub(crate) mod subscription;
 mod topic_access;
 mod wait_report;
-mod window_wait;
 
 pub(crate) use lifecycle::run;

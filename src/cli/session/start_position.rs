@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use kafka_zk_consumer::for_kzc::Retries;
 use kafka_zk_consumer::monitoring::ConnectorState;
 use kafka_zk_consumer::protocol::OffsetTime;
 use kafka_zk_consumer::{ConsumerConnector, Error, Offsets, TopicPartition};
@@ -10,7 +11,6 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::options::consume_arguments::ConsumeArguments;
 use crate::cli::options::value_parsers::OffsetArgument;
 use crate::cli::printable::printable;
-use crate::cli::session::window_wait::WindowWait;
 
 /// Moves the partitions of `connector` to `--offset` or `--from-time`, before their streams are read.
 ///
@@ -19,13 +19,13 @@ pub(crate) fn seek(
     connector: &ConsumerConnector,
     arguments: &ConsumeArguments,
     until: Option<i64>,
-    wait: &WindowWait<'_>,
+    retries: &Retries<'_>,
 ) -> Result<(), ExitError> {
     let starts = match (arguments.from_time, arguments.offset) {
         (Some(time), _) => {
             let partitions = partitions(connector)?.into_iter();
             let times = partitions.map(|it| (it, OffsetTime::Timestamp(time)));
-            wait.retry(|| connector.offsets_for_times(times.clone()))?
+            retries.run(|| connector.offsets_for_times(times.clone()))?
         }
         (_, Some(OffsetArgument::Last(count))) => before_the_ends(connector, count, until)?,
         (_, Some(OffsetArgument::Number(offset))) => {

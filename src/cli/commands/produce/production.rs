@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use std::{io, panic, thread};
 
 use kafka_zk_consumer::for_kzc::{
-    BACKOFF, BatchFormat, GRANT_WRITE, MessageBatch, TopicLeaders, shell_option,
+    BatchFormat, GRANT_WRITE, MessageBatch, TopicLeaders, shell_option,
 };
 use kafka_zk_consumer::net::Partitioner;
 use kafka_zk_consumer::protocol::ErrorCode;
@@ -266,29 +266,19 @@ fn choose_partitioner(
 /// Repeats `request` after a refused connection, because the broker can be about to start.
 fn retry_refused<T>(
     ending: &Ending,
-    mut request: impl FnMut() -> Result<T, Error>,
+    request: impl FnMut() -> Result<T, Error>,
 ) -> Result<T, ExitError> {
-    let deadline = Instant::now() + CONNECTION_TIMEOUT;
-    let mut is_reported = false;
-    loop {
-        let error = match request() {
-            Ok(result) => return Ok(result),
-            Err(
-                error @ (Error::InvalidConfig { .. }
-                | Error::ZooKeeper { .. }
-                | Error::MissingChroot { .. }),
-            ) => {
-                return Err(ExitError::library(&error));
-            }
-            Err(error) => error,
-        };
-        let reason = format!("cannot find the leaders: {}", with_options(&error.chain()));
-        if !is_refused(&error) || Instant::now() > deadline {
-            return Err(ExitError::Runtime(printable(&reason)));
+    let retries = ending.retries(CONNECTION_TIMEOUT, None);
+    let result = retries.run_while(request, |result| {
+        result.as_ref().err().filter(|it| is_refused(it))
+    });
+    result.map_err(|error| match error {
+        Error::InvalidConfig { .. } | Error::ZooKeeper { .. } | Error::MissingChroot { .. } => {
+            ExitError::library(&error)
         }
-        if !std::mem::replace(&mut is_reported, true) {
-            log::warn!("{reason}; retrying");
+        _ => {
+            let cause = printable(&with_options(&error.chain()));
+            ExitError::Runtime(format!("cannot find the leaders: {cause}"))
         }
-        ending.pause(BACKOFF);
-    }
+    })
 }

@@ -138,7 +138,7 @@ fn an_outage_is_retried_until_its_end_a_signal_or_the_limit() {
         let run = SteppedRun::until(&archive, &more, BEFORE_FETCH);
         archive.cluster.disturb(0, ConnectionFault::Refuse).unwrap();
         let mut run = run.release();
-        run.wait_for_error("retrying for stop.wait.ms");
+        run.wait_for_error(&format!("retrying for {wait} ms (stop.wait.ms)"));
         match end {
             "heal" => archive.cluster.heal(0).unwrap(),
             "signal" => run.0.signal(Signal::TERM),
