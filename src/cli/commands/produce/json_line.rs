@@ -5,182 +5,216 @@
 //! The value is in one of `value`, `value_base64` and `value_json`. Fields that contradict each other are an error.
 
 use std::borrow::Cow;
+use std::fmt::Display;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use indexmap::IndexMap;
 use kafka_zk_consumer::for_kzc::{InputHeader, InputMessage, InputTimestamp, ParsedMessage};
-use serde_json::Value;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 
 use crate::cli::commands::produce::header_limit::{MAX_HEADERS, too_many_headers};
-use crate::cli::commands::produce::json_scan::{
-    OMIT_JSON_HINT, VALUE_JSON_HINT, extract_json_value,
-};
+use crate::cli::commands::produce::json_field::JsonField;
 use crate::cli::printable::printable;
 
-/// Fields that describe the origin of a message. They are not sent, but `--keep-partitions` uses `partition`.
-const ORIGIN_FIELDS: [&str; 4] = ["topic", "partition", "offset", "timestamp_type"];
-
-/// Fields that only [`ValueFields`] reads.
-const VALUE_FIELDS: [&str; 2] = ["value_json", "tombstone"];
-
-/// Fields that each line of `kcat -J` has.
-const KCAT_FIELDS: [&str; 4] = ["topic", "partition", "offset", "payload"];
+const OMIT_JSON_HINT: &str = "to send the whole line as a value, omit --json";
 
 const KCAT_LINE: &str = "the fields are those of `kcat -J`; convert the lines with \
                          jq -c '{partition,key,value:.payload,timestamp:.ts}', \
                          which drops headers and suits only text";
 
-/// Keeps the order of the line, so that the field in an error does not depend on the features of `serde_json`.
-type Object = IndexMap<String, Value>;
+/// The most characters of a parser's error, which can quote a name of any length. The list of known fields fits.
+const MAX_CAUSE: usize = 240;
 
-/// Parses one object. An unknown field is an error, because its data would be lost.
-pub(super) fn parse_json(line: &[u8]) -> Result<ParsedMessage<'static>, String> {
-    let (rest, json) = extract_json_value(line)?;
-    let mut object: Object = serde_json::from_slice(&rest).map_err(|error| {
-        let text = error
-            .to_string()
-            .replace(" at line 1 column ", " at column ");
-        let cause: String = printable(&text).chars().take(100).collect();
-        format!("not a JSON object as from `kzc consume --json`: {cause}")
-    })?;
-    reject_other_formats(&object)?;
-    let value_fields = ValueFields::read(&object, json)?;
-    let partition = object.get("partition").and_then(Value::as_u64);
-    // Each known field is removed from `object`, so that only unknown ones remain.
-    let archived_time = take_archived_timestamp(&mut object);
-    object.retain(|name, _| {
-        !ORIGIN_FIELDS.contains(&name.as_str()) && !VALUE_FIELDS.contains(&name.as_str())
-    });
-    let key = take_bytes(&mut object, "key")?.into_bytes();
-    let plain_value = take_bytes(&mut object, "value")?;
-    let headers = match object.swap_remove("headers") {
-        None | Some(Value::Null) => Vec::new(),
-        Some(Value::Array(all)) if all.len() > MAX_HEADERS => return Err(too_many_headers()),
-        Some(Value::Array(all)) => all.into_iter().map(header).collect::<Result<_, _>>()?,
-        Some(_) => return Err(String::from("`headers` is not an array")),
+/// The fields of a line. An unknown or repeated field is an error, because its data would be lost.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, bound(deserialize = "'de: 'a"))]
+struct Line<'a> {
+    key: JsonField<'a>,
+    key_base64: JsonField<'a>,
+    value: JsonField<'a>,
+    value_base64: JsonField<'a>,
+    /// Is sent byte for byte, while a parsed value would turn `[1.50, 2]` into `[1.5,2]`.
+    #[serde(deserialize_with = "even_null")]
+    value_json: Option<&'a RawValue>,
+    tombstone: JsonField<'a>,
+    headers: JsonField<'a>,
+    timestamp: JsonField<'a>,
+    /// Only `--keep-partitions` uses it.
+    partition: JsonField<'a>,
+    // The rest describes the origin of the message, and is not sent.
+    #[serde(rename = "topic")]
+    _topic: IgnoredAny,
+    #[serde(rename = "offset")]
+    _offset: IgnoredAny,
+    #[serde(rename = "timestamp_type")]
+    _timestamp_type: IgnoredAny,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, bound(deserialize = "'de: 'a"))]
+struct Header<'a> {
+    name: JsonField<'a>,
+    value: JsonField<'a>,
+    value_base64: JsonField<'a>,
+}
+
+/// The fields that each line of `kcat -J` has.
+#[derive(Deserialize)]
+#[expect(dead_code, reason = "only the presence of the fields matters")]
+struct KcatLine<'a> {
+    #[serde(borrow)]
+    topic: &'a RawValue,
+    partition: &'a RawValue,
+    offset: &'a RawValue,
+    payload: &'a RawValue,
+}
+
+/// Parses one object. The key and the value borrow from `line` where they can.
+pub(super) fn parse_json(line: &[u8]) -> Result<ParsedMessage<'_>, String> {
+    let line = read_fields(line)?;
+    if !matches!(
+        line.value,
+        JsonField::Missing | JsonField::Null | JsonField::Text(_)
+    ) {
+        return Err(String::from(
+            "`value` is not a string or null; to send JSON as the value, name its field `value_json`",
+        ));
+    }
+    let value_fields = ValueFields::read(&line)?;
+    let key = FieldContent::read("key", line.key, line.key_base64)?;
+    let plain_value = FieldContent::read("value", line.value, line.value_base64)?;
+    let headers = match line.headers {
+        JsonField::Missing | JsonField::Null => Vec::new(),
+        JsonField::Array(all) if all.len() > MAX_HEADERS => return Err(too_many_headers()),
+        JsonField::Array(all) => all.into_iter().map(header).collect::<Result<_, _>>()?,
+        _ => return Err(String::from("`headers` is not an array")),
     };
-    let timestamp = match archived_time {
-        Some(timestamp) => timestamp,
-        None => short_line_timestamp(&object.swap_remove("timestamp").unwrap_or_default())?,
-    };
-    reject_unknown_fields(&object)?;
-    let value = value_fields.select(plain_value)?;
+    let is_archived = value_fields.tombstone.is_some();
     Ok(InputMessage {
-        key: key.map(Cow::Owned),
-        value: value.map(Cow::Owned),
+        key: key.into_bytes(),
         headers,
-        timestamp,
-        partition: partition.and_then(|number| number.try_into().ok()),
+        timestamp: timestamp(&line.timestamp, is_archived)?,
+        value: value_fields.select(plain_value)?,
+        partition: match line.partition {
+            JsonField::Integer(number @ 0..) => number.try_into().ok(),
+            _ => None,
+        },
         ..InputMessage::default()
     })
 }
 
-/// Rejects the lines that need only a conversion. The usual advice to omit `--json` would send the whole line.
-fn reject_other_formats(object: &Object) -> Result<(), String> {
-    if KCAT_FIELDS.iter().all(|it| object.contains_key(*it)) {
-        return Err(KCAT_LINE.into());
+fn read_fields(line: &[u8]) -> Result<Line<'_>, String> {
+    const NO_OBJECT: &str = "not a JSON object as from `kzc consume --json`";
+    // One check of the whole line is faster than the parser's check of each string.
+    let text = str::from_utf8(line).map_err(|error| {
+        let column = error.valid_up_to() + 1;
+        format!("{NO_OBJECT}: invalid UTF-8 at column {column}; {OMIT_JSON_HINT}")
+    })?;
+    // Serde would fill the fields from the items of an array.
+    if !text.trim_ascii_start().starts_with('{') {
+        return Err(format!("{NO_OBJECT}; {OMIT_JSON_HINT}"));
     }
-    match object.get("value") {
-        None | Some(Value::Null | Value::String(_)) => Ok(()),
-        Some(_) => Err(format!(
-            "`value` is not a string or null; {VALUE_JSON_HINT}"
-        )),
-    }
-}
-
-/// Removes the timestamp of an archived line, which is restored exactly, even if it is null or negative.
-///
-/// Returns `None` for a short line. Leaves an invalid timestamp in `object` for [`short_line_timestamp`] to report.
-fn take_archived_timestamp(object: &mut Object) -> Option<InputTimestamp> {
-    let is_archived = object.contains_key("tombstone");
-    if !is_archived {
-        return None;
-    }
-    let timestamp = match object.get("timestamp")? {
-        Value::Null => InputTimestamp::Absent,
-        value => InputTimestamp::Millis(value.as_i64()?),
-    };
-    object.retain(|name, _| name != "timestamp");
-    Some(timestamp)
-}
-
-/// Uses the time of sending for null and for -1, which is Kafka's value for a missing timestamp.
-fn short_line_timestamp(value: &Value) -> Result<InputTimestamp, &'static str> {
-    match value.as_i64() {
-        Some(-1) => Ok(InputTimestamp::Now),
-        Some(millis @ 0..) => Ok(InputTimestamp::Millis(millis)),
-        Some(_) => Err("`timestamp` is negative; omit it to use the current time"),
-        None if value.is_null() => Ok(InputTimestamp::Now),
-        None => Err("`timestamp` is not a whole number"),
-    }
-}
-
-fn header(value: Value) -> Result<InputHeader, String> {
-    let Value::Object(object) = value else {
-        return Err(String::from("a header is not an object"));
-    };
-    let mut object = Object::from_iter(object);
-    let Some(Value::String(name)) = object.swap_remove("name") else {
-        return Err(String::from("a header has no `name`"));
-    };
-    let value = take_bytes(&mut object, "value")?.into_bytes();
-    reject_unknown_fields(&object).map(|()| (name, value))
-}
-
-/// Removes the fields `name` and `<name>_base64`, and returns the content of the field in use.
-fn take_bytes(object: &mut Object, name: &str) -> Result<FieldContent, String> {
-    let base64_name = format!("{name}_base64");
-    let text = take_string(object, name)?;
-    let base64 = take_string(object, &base64_name)?;
-    // Empty base64 is a placeholder if the line has both fields. Alone, it is an empty key or value.
-    if text != FieldContent::Missing && !base64.has_data() {
-        return Ok(text);
-    }
-    match (text, base64) {
-        (FieldContent::Bytes(_), _) => Err(format!(
-            "both `{name}` and `{base64_name}` have data; remove one of them"
-        )),
-        (_, FieldContent::Bytes(base64)) => match BASE64_STANDARD.decode(base64) {
-            Ok(bytes) => Ok(FieldContent::Bytes(bytes)),
-            Err(error) => Err(format!("`{base64_name}` is not base64: {error}")),
-        },
-        (_, missing_or_null) => Ok(missing_or_null),
-    }
-}
-
-fn take_string(object: &mut Object, name: &str) -> Result<FieldContent, String> {
-    match object.swap_remove(name) {
-        None => Ok(FieldContent::Missing),
-        Some(Value::Null) => Ok(FieldContent::Null),
-        Some(Value::String(text)) => Ok(FieldContent::Bytes(text.into_bytes())),
-        Some(_) => Err(format!("`{name}` is not a string or null")),
-    }
-}
-
-fn reject_unknown_fields(rest: &Object) -> Result<(), String> {
-    rest.keys().next().map_or(Ok(()), |name| {
-        let name: String = name.chars().take(40).collect();
-        Err(format!(
-            "the field `{}` is unknown; {OMIT_JSON_HINT}",
-            printable(&name)
-        ))
+    serde_json::from_str(text).map_err(|error| {
+        // A line of kcat needs only a conversion. The usual advice would send the whole line.
+        if serde_json::from_str::<KcatLine<'_>>(text).is_ok() {
+            KCAT_LINE.into()
+        } else if error.is_data() {
+            format!("{NO_OBJECT}: {}; {OMIT_JSON_HINT}", cause(&error))
+        } else {
+            format!("{NO_OBJECT}: {}", cause(&error))
+        }
     })
 }
 
-#[derive(PartialEq)]
-enum FieldContent {
-    Missing,
-    Null,
-    Bytes(Vec<u8>),
+/// Returns the text of a parser's error without its line, which is always 1.
+fn cause(error: &impl Display) -> String {
+    let text = error.to_string();
+    let text = printable(&text.replace(" at line 1 column ", " at column "));
+    text.chars().take(MAX_CAUSE).collect()
 }
 
-impl FieldContent {
+/// Reads null as a value, so that `None` means a missing field.
+fn even_null<'de: 'a, 'a, D: Deserializer<'de>>(
+    field: D,
+) -> Result<Option<&'a RawValue>, D::Error> {
+    Deserialize::deserialize(field).map(Some)
+}
+
+/// Restores the timestamp of an archived line exactly, even if it is null or negative.
+///
+/// A short line gets the time of sending for null and for -1, which is Kafka's value for a missing timestamp.
+fn timestamp(field: &JsonField<'_>, is_archived: bool) -> Result<InputTimestamp, &'static str> {
+    match *field {
+        JsonField::Null if is_archived => Ok(InputTimestamp::Absent),
+        JsonField::Integer(millis) if is_archived => Ok(InputTimestamp::Millis(millis)),
+        JsonField::Missing | JsonField::Null | JsonField::Integer(-1) => Ok(InputTimestamp::Now),
+        JsonField::Integer(millis @ 0..) => Ok(InputTimestamp::Millis(millis)),
+        JsonField::Integer(_) => Err("`timestamp` is negative; omit it to use the current time"),
+        _ => Err("`timestamp` is not a whole number"),
+    }
+}
+
+fn header(item: &RawValue) -> Result<InputHeader, String> {
+    if !item.get().starts_with('{') {
+        return Err(String::from("a header is not an object"));
+    }
+    let header: Header<'_> = serde_json::from_str(item.get())
+        .map_err(|error| format!("a header is invalid: {} of the header", cause(&error)))?;
+    let JsonField::Text(name) = header.name else {
+        return Err(String::from("a header has no `name`"));
+    };
+    let value = FieldContent::read("value", header.value, header.value_base64)?;
+    Ok((name.into_owned(), value.into_bytes().map(Cow::into_owned)))
+}
+
+#[derive(PartialEq)]
+enum FieldContent<'a> {
+    Missing,
+    Null,
+    Bytes(Cow<'a, [u8]>),
+}
+
+impl<'a> FieldContent<'a> {
+    /// Returns the content of the field in use: `text`, which has this `name`, or `<name>_base64`.
+    fn read(name: &str, text: JsonField<'a>, base64: JsonField<'a>) -> Result<Self, String> {
+        let text =
+            Self::of_string(text).ok_or_else(|| format!("`{name}` is not a string or null"))?;
+        let base64 = Self::of_string(base64)
+            .ok_or_else(|| format!("`{name}_base64` is not a string or null"))?;
+        // Empty base64 is a placeholder if the line has both fields. Alone, it is an empty key or value.
+        if text != Self::Missing && !base64.has_data() {
+            return Ok(text);
+        }
+        match (text, base64) {
+            (Self::Bytes(_), _) => Err(format!(
+                "both `{name}` and `{name}_base64` have data; remove one of them"
+            )),
+            (_, Self::Bytes(base64)) => match BASE64_STANDARD.decode(base64) {
+                Ok(bytes) => Ok(Self::Bytes(bytes.into())),
+                Err(error) => Err(format!("`{name}_base64` is not base64: {error}")),
+            },
+            (_, missing_or_null) => Ok(missing_or_null),
+        }
+    }
+
+    /// Returns `None` for a field that is neither a string nor null.
+    fn of_string(field: JsonField<'a>) -> Option<Self> {
+        match field {
+            JsonField::Missing => Some(Self::Missing),
+            JsonField::Null => Some(Self::Null),
+            JsonField::Text(Cow::Borrowed(text)) => Some(Self::Bytes(text.as_bytes().into())),
+            JsonField::Text(Cow::Owned(text)) => Some(Self::Bytes(text.into_bytes().into())),
+            _ => None,
+        }
+    }
+
     fn has_data(&self) -> bool {
         matches!(self, Self::Bytes(bytes) if !bytes.is_empty())
     }
 
-    fn into_bytes(self) -> Option<Vec<u8>> {
+    fn into_bytes(self) -> Option<Cow<'a, [u8]>> {
         match self {
             Self::Bytes(bytes) => Some(bytes),
             Self::Missing | Self::Null => None,
@@ -201,26 +235,22 @@ struct ValueFields<'a> {
 }
 
 impl<'a> ValueFields<'a> {
-    /// `json` has the bytes of `value_json` that the scan has extracted.
-    fn read(object: &Object, json: Option<&'a [u8]>) -> Result<Self, &'static str> {
-        // The parser reads the name `value\u005fjson` as `value_json`, but the scan does not. If only one of them
-        // has found a value, the scan has missed such a field, and we lack its original bytes.
-        let parsed = object.get("value_json");
-        if parsed.is_some_and(|it| it.is_null() != json.is_none()) {
-            return Err("the name `value_json` must be written without escapes");
-        }
-        let tombstone = object.get("tombstone");
-        let tombstone = tombstone.map(|it| it.as_bool().ok_or("`tombstone` is not true or false"));
+    fn read(line: &Line<'a>) -> Result<Self, &'static str> {
+        let json = line.value_json.map(RawValue::get);
         Ok(Self {
-            json,
-            has_null_json: parsed.is_some_and(Value::is_null),
-            has_text: object.get("value").is_some_and(Value::is_string),
-            tombstone: tombstone.transpose()?,
+            json: json.filter(|it| *it != "null").map(str::as_bytes),
+            has_null_json: json == Some("null"),
+            has_text: matches!(line.value, JsonField::Text(_)),
+            tombstone: match line.tombstone {
+                JsonField::Missing => None,
+                JsonField::Bool(is_tombstone) => Some(is_tombstone),
+                _ => return Err("`tombstone` is not true or false"),
+            },
         })
     }
 
     /// Returns the value, or `None` for a tombstone. `plain` comes from `value` or `value_base64`.
-    fn select(self, plain: FieldContent) -> Result<Option<Vec<u8>>, &'static str> {
+    fn select(self, plain: FieldContent<'a>) -> Result<Option<Cow<'a, [u8]>>, &'static str> {
         // An empty `value` is data, but an empty `value_base64` can be a placeholder.
         let has_plain = self.has_text || plain.has_data();
         if has_plain && self.json.is_some() {
@@ -233,7 +263,7 @@ impl<'a> ValueFields<'a> {
             return Err("`tombstone` is true, but the line has a value; remove one of them");
         }
         if let Some(json) = self.json {
-            return Ok(Some(json.to_vec()));
+            return Ok(Some(json.into()));
         }
         match (self.tombstone, plain) {
             (Some(true), _) => Ok(None),
@@ -255,13 +285,14 @@ mod tests {
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
     use proptest::{collection, option, sample};
+    use serde_json::Value;
 
     use super::*;
     use crate::cli::commands::consume::json_lines::ValueForm;
     use crate::cli::commands::consume::output_format::OutputFormat;
     use crate::cli::commands::consume::record::Record;
 
-    /// Pieces of JSON, valid or not, and the names that the reader searches.
+    /// Pieces of JSON, valid or not, and the name of a field.
     const PIECES: &str = r#"{|}|[|]|,|:|"|\| |null|true|0|-1.50E+2|123456789012345678901234567890|"a"|"\u00e9\/"|"\ud800"|"value_json":|{"value_json": [1,  {"b":2,"a":"}"}]}"#;
 
     /// Returns null, empty, random or JSON-like bytes.
@@ -340,6 +371,7 @@ mod tests {
             (r#"{"value":null}"#, None),
             (r#"{"value_base64":null}"#, None),
             (r#"{"value_base64":""}"#, Some("")),
+            (r#"{"value\u005fjson":[1.50, 2]}"#, Some("[1.50, 2]")),
             (r#"{"value":"","timestamp":null,"partition":"a"}"#, Some("")),
             (
                 r#"{"value":"value_json","timestamp":-1}"#,
@@ -375,7 +407,7 @@ mod tests {
     fn rejects_lines_whose_data_would_be_lost() {
         for (line, part) in [
             (r#"{"key":"k"}"#, "`value` is missing"),
-            (r#"{"id":7}"#, "`id` is unknown"),
+            (r#"{"id":7}"#, "unknown field `id`"),
             (r#"{"value":{"a":1}}"#, "not a string"),
             (r#"{"value":"","value_base64":"AA=="}"#, "both"),
             (r#"{"value":"","key":"k","key_base64":"AA=="}"#, "both"),
@@ -388,10 +420,11 @@ mod tests {
                 r#"{"value_json":1,"value_base64":"AA=="}"#,
                 "`value_json` and",
             ),
-            (r#"{"value_json":1,"value_json":2}"#, "twice"),
+            (r#"{"value_json":1,"value_json":2}"#, "duplicate field"),
+            (r#"{"value":"a","value":null}"#, "duplicate field `value`"),
+            (r#"["k",null,"v"]"#, "not a JSON object"),
             (r#"{"value_json":[1,],"key":"k"}"#, "at column 18"),
             (r#"{"value_json":[1, 2]} x"#, "at column 23"),
-            (r#"{"value\u005fjson":"a"}"#, "without escapes"),
             (
                 r#"{"value_json":null,"value_base64":""}"#,
                 "add `tombstone`",
@@ -410,7 +443,12 @@ mod tests {
             (r#"{"value_base64":"!"}"#, "not base64"),
             (r#"{"value":"","headers":{"a":"1"}}"#, "not an array"),
             (r#"{"value":"","headers":["a"]}"#, "not an object"),
-            (r#"{"value":"","headers":[{"key":"a"}]}"#, "no `name`"),
+            (r#"{"value":"","headers":[["a"]]}"#, "not an object"),
+            (r#"{"value":"","headers":[{"value":"a"}]}"#, "no `name`"),
+            (
+                r#"{"value":"","headers":[{"key":"a"}]}"#,
+                "unknown field `key`",
+            ),
             (r#"{"value":"","timestamp":"now"}"#, "`timestamp`"),
             (r#"{"value":"","timestamp":-2}"#, "negative"),
             (r#"{"value":""} x"#, "at column 14"),
@@ -418,6 +456,12 @@ mod tests {
             let error = parse_json(line.as_bytes()).unwrap_err();
             assert!(error.contains(part), "{line}: {error}");
         }
+    }
+
+    #[test]
+    fn invalid_utf8_fails_with_its_column() {
+        let error = parse_json(b"{\"value_json\":\"\xe4\"}").unwrap_err();
+        assert!(error.contains("invalid UTF-8 at column 16"), "{error}");
     }
 
     #[test]
@@ -473,13 +517,19 @@ mod tests {
     #[test]
     fn a_long_array_is_not_blamed_on_headers() {
         let many = "{},".repeat(4 * MAX_HEADERS);
-        for line in [
-            format!(r#"{{"headers":[],"value":[{many}0]}}"#),
-            format!(r#"{{"headers":[{{"name":"a","value":[{many}0]}}]}}"#),
-            format!("[{many}0]"),
+        for (line, part) in [
+            (
+                format!(r#"{{"headers":[],"value":[{many}0]}}"#),
+                "`value` is not a string",
+            ),
+            (
+                format!(r#"{{"headers":[{{"name":"a","value":[{many}0]}}]}}"#),
+                "`value` is not a string",
+            ),
+            (format!("[{many}0]"), OMIT_JSON_HINT),
         ] {
             let error = parse_json(line.as_bytes()).unwrap_err();
-            assert!(error.contains("an array or object"), "{error}");
+            assert!(error.contains(part), "{error}");
         }
     }
 

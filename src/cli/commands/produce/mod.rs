@@ -6,7 +6,7 @@
 //! - `standard_input`: reads ahead, until the end of the input or a signal
 //! - `input_encoding`, `lines`: split the input into lines
 //! - `line_format`, `json_line`, `header_limit`: turn a line into a message
-//! - `json_scan`: limits the size of a JSON line, and extracts its `value_json`
+//! - `json_field`: one field of a JSON line, read without a tree
 //! - `line_batch`: decides which lines share a batch
 //! - `line_sender`: passes batches to the library's `producer`, and reports the results
 
@@ -14,8 +14,8 @@ pub(crate) mod arguments;
 mod console_options;
 mod header_limit;
 mod input_encoding;
+mod json_field;
 mod json_line;
-mod json_scan;
 mod line_batch;
 mod line_format;
 pub(crate) mod line_sender;
