@@ -114,7 +114,7 @@ pub(crate) struct ArchiveArguments {
     #[arg(long, value_name = "BYTES", allow_negative_numbers = true, default_value = "268435456", value_parser = within(1..=u64::MAX), help_heading = headings::FILES)]
     pub(super) max_file_bytes: u64,
 
-    /// Partitions in work at a time; by default the number of cores
+    /// Partitions in work at a time; by default one for each core, and up to 32 more that wait for the disk
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = within(1..=1000_usize))]
     pub(super) streams: Option<usize>,
 

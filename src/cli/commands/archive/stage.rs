@@ -1,6 +1,6 @@
 //! Collects the files of the next receipt.
 
-use std::io;
+use std::{io, mem};
 
 use uuid::Uuid;
 
@@ -11,7 +11,7 @@ use crate::cli::commands::archive::file_name::{UNDATED, day_folder, day_of, file
 use crate::cli::commands::archive::log_mark::LogMark;
 use crate::cli::commands::archive::receipt::{LineOptions, Receipt, ReceiptFile};
 use crate::cli::commands::archive::spill::Spill;
-use crate::cli::commands::archive::staged_file::StagedFile;
+use crate::cli::commands::archive::staged_file::{StagedFile, UnsyncedFile};
 use crate::cli::commands::consume::record::Record;
 
 /// How a run writes its files.
@@ -32,6 +32,8 @@ pub(super) struct Stage<D: Disk> {
     pub(super) receipt: Receipt,
     /// The first files of the receipt in their order, each with its day.
     files: Vec<(Option<i64>, StagedFile<D>)>,
+    /// The last finished file. The commit syncs it.
+    unsynced: Option<UnsyncedFile<D>>,
     spill: Spill<D>,
     is_full: bool,
     /// The lines of the closed files that have bytes in `value_base64`.
@@ -61,6 +63,7 @@ impl<D: Disk> Stage<D> {
             spill: Spill::new(spill, rules.spill_bytes),
             receipt,
             files: Vec::new(),
+            unsynced: None,
             is_full: false,
             base64_values: 0,
         }
@@ -107,35 +110,57 @@ impl<D: Disk> Stage<D> {
         }
     }
 
+    /// Compresses the last lines, so that the commit only waits for the disk. No message may follow.
+    pub(super) fn finish_files(&mut self, chain: &Chain<D>) -> io::Result<()> {
+        let finished = self.finish_each_file(chain);
+        finished.inspect_err(|_| chain.discard(&self.receipt))
+    }
+
     /// See [`Chain::commit`].
     pub(super) fn commit(&mut self, chain: &mut Chain<D>) -> io::Result<bool> {
-        let closed = self.close_files(chain);
-        closed.inspect_err(|_| chain.discard(&self.receipt))?;
+        self.finish_files(chain)?;
+        let synced = self.sync_finished(chain);
+        synced.inspect_err(|_| chain.discard(&self.receipt))?;
         chain.commit(&self.receipt)
     }
 
     /// Deletes the files, unless a commit has taken them. They may be committed even if that has failed.
     pub(super) fn discard(self, chain: &Chain<D>) {
-        if !self.files.is_empty() {
-            drop(self.files);
+        if !self.files.is_empty() || self.unsynced.is_some() {
+            drop((self.files, self.unsynced));
             chain.discard(&self.receipt);
         }
     }
 
-    fn close_files(&mut self, chain: &Chain<D>) -> io::Result<()> {
-        for ((_, file), entry) in self.files.drain(..).zip(&mut self.receipt.files) {
-            self.base64_values += file.buffer.base64_values;
-            file.close(&chain.disk, entry)?;
+    /// Syncs all files but the last, because `--by-day` could otherwise keep too many open.
+    fn finish_each_file(&mut self, chain: &Chain<D>) -> io::Result<()> {
+        for (place, (_, file)) in mem::take(&mut self.files).into_iter().enumerate() {
+            self.sync_finished(chain)?;
+            self.finish_file(file, place)?;
         }
         for day in self.spill.days() {
+            self.sync_finished(chain)?;
+            let place = self.receipt.files.len();
             let mut file = self.open(chain, day)?;
             self.spill.drain(&chain.disk, day, &mut file)?;
-            if let Some(entry) = self.receipt.files.last_mut() {
-                self.base64_values += file.buffer.base64_values;
-                file.close(&chain.disk, entry)?;
-            }
+            self.finish_file(file, place)?;
         }
         Ok(())
+    }
+
+    /// Finishes the file that has this `place` in the receipt.
+    fn finish_file(&mut self, file: StagedFile<D>, place: usize) -> io::Result<()> {
+        if let Some(entry) = self.receipt.files.get_mut(place) {
+            self.base64_values += file.buffer.base64_values;
+            self.unsynced = Some(file.finish(entry)?);
+        }
+        Ok(())
+    }
+
+    fn sync_finished(&mut self, chain: &Chain<D>) -> io::Result<()> {
+        self.unsynced
+            .take()
+            .map_or(Ok(()), |it| it.sync(&chain.disk))
     }
 
     fn day(&self, record: &Record<'_>) -> Option<i64> {

@@ -18,6 +18,12 @@ pub(super) struct StagedFile<D: Disk> {
     pub(super) buffer: StagedLines,
 }
 
+/// A complete file that a power loss could still damage.
+pub(super) struct UnsyncedFile<D: Disk> {
+    path: PathBuf,
+    file: D::File,
+}
+
 /// The newest lines of a file, and the totals of all its lines.
 #[derive(Default)]
 pub(super) struct StagedLines {
@@ -59,13 +65,22 @@ impl<D: Disk> StagedFile<D> {
         written.map_err(failed("write", &self.path))
     }
 
-    /// Syncs the file, and completes its `entry`.
-    pub(super) fn close(mut self, disk: &D, entry: &mut ReceiptFile) -> io::Result<()> {
+    /// Writes the rest of the file, frees its encoder, and completes its `entry`.
+    pub(super) fn finish(mut self, entry: &mut ReceiptFile) -> io::Result<UnsyncedFile<D>> {
         self.flush()?;
         let file = self.encoder.finish().map_err(failed("write", &self.path))?;
         (entry.count, entry.size) = (self.buffer.count, file.size);
         entry.checksum = file.checksum.finalize();
-        disk.sync(file.inner).map_err(failed("sync", &self.path))
+        Ok(UnsyncedFile {
+            path: self.path,
+            file: file.inner,
+        })
+    }
+}
+
+impl<D: Disk> UnsyncedFile<D> {
+    pub(super) fn sync(self, disk: &D) -> io::Result<()> {
+        disk.sync(self.file).map_err(failed("sync", &self.path))
     }
 }
 
