@@ -5,6 +5,7 @@
 //! `load_with_keys`, `Message::is_revoking`, and `PartitionStats::is_denied`.
 //! The field `fault` of `Error::InvalidArgument` is hidden too.
 
+pub use crate::admin::concurrent::map_concurrently;
 pub use crate::config::TextFile;
 pub use crate::consumer::kzc_calls::{
     describe_topics_within, expect_whole_topics, keep_void_offsets, offsets_with_reach,

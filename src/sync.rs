@@ -10,6 +10,7 @@
 //! separate locks):
 //!
 //! 1. `Lifecycle::has_shut_down`, then `Lifecycle::stage`, then `Lifecycle::skipped_join`.
+//!    An admin takes `Topology::groups` or the lock in `GroupStore::zookeeper_groups` instead.
 //! 2. `Committer::writing`, then `Committer::seeking_or_pausing`.
 //! 3. A connection: `CoordinatorChannel::coordinator` or `SimpleConsumer::channel`.
 //! 4. `TopicTracker::history`, then `Pauses::paused`, `Job::locked` or `Fetcher::partitions`.
@@ -24,12 +25,12 @@
 #[cfg(test)]
 pub(crate) use crate::tests::simulator::{
     AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Condvar, Mutex, MutexGuard, RawThread,
-    now, random, receive, receive_or_stop, thread_id,
+    now, random, receive, receive_or_stop, run_in_threads, thread_id,
 };
 #[cfg(not(test))]
 pub(crate) use {
     parking_lot::{Condvar, Mutex, MutexGuard},
-    real::{RawThread, now, random, receive, receive_or_stop, thread_id},
+    real::{RawThread, now, random, receive, receive_or_stop, run_in_threads, thread_id},
     std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize},
 };
 
@@ -82,6 +83,17 @@ pub(crate) mod real {
         pub(crate) fn join(self) -> thread::Result<()> {
             self.0.join()
         }
+    }
+
+    /// Runs `work` in `count` threads, including this one, and waits for all. Omits a thread that cannot start.
+    pub(crate) fn run_in_threads(name: &str, count: usize, work: &(dyn Fn() + Sync)) {
+        thread::scope(|scope| {
+            for _ in 1..count {
+                let builder = thread::Builder::new().name(name.to_owned());
+                let _ = builder.spawn_scoped(scope, work);
+            }
+            work();
+        });
     }
 
     #[inline]

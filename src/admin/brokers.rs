@@ -1,14 +1,14 @@
 //! Requests to leaders and coordinators.
 
-use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use crate::admin::group_list::GroupList;
-use crate::cluster::{LogOrigin, TopicId, TopicPartition, topic_names};
+use crate::cluster::{Broker, LogOrigin, TopicId, TopicPartition, topic_names};
 use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::coordination::{TopicRegistry, check_topic};
 use crate::error::Error;
@@ -17,7 +17,7 @@ use crate::net::{
     Confirmation, CoordinatorOptions, FoundOffsets, LeaderRequests, OffsetChannel, SimpleConsumer,
     SimpleConsumerOptions, TimeBound,
 };
-use crate::protocol::{FetchedOffset, OffsetTime};
+use crate::protocol::{FetchedOffset, FindCoordinatorRequest, OffsetTime, Request};
 use crate::sync;
 use crate::thread::Stopper;
 use crate::topics::TopicStamp;
@@ -46,6 +46,8 @@ pub(super) struct Brokers {
     directory: Arc<dyn BrokerDirectory>,
     metadata: ClusterMetadata,
     outages: Mutex<Outages>,
+    /// Whether we have found the coordinator of any group, which proves that the offsets topic exists.
+    has_found_coordinator: AtomicBool,
     stopper: Stopper,
 }
 
@@ -57,9 +59,9 @@ pub(super) struct Topology {
     partly_listed: BTreeSet<TopicPartition>,
     /// The partitions whose leaders only one of several old brokers has named.
     unproven: BTreeSet<TopicPartition>,
-    pub(super) clients: BTreeMap<i32, Arc<SimpleConsumer>>,
-    /// The groups of all coordinators, once the search for a group has needed them.
-    pub(super) groups: OnceCell<GroupList>,
+    pub(super) brokers: Vec<Broker>,
+    /// The groups of all coordinators, once the search for a group has needed them. Locked during that request.
+    pub(super) groups: sync::Mutex<Option<Arc<GroupList>>>,
 }
 
 impl Brokers {
@@ -71,6 +73,7 @@ impl Brokers {
             directory,
             metadata,
             outages: Mutex::default(),
+            has_found_coordinator: AtomicBool::new(false),
             stopper: Stopper::new(),
         }
     }
@@ -149,13 +152,8 @@ impl Brokers {
         let (response, unproven) = response.inspect_err(|_| self.report_if_empty())?;
         let mut topology = Topology::default();
         topology.unproven.extend(unproven);
-        for broker in response.brokers {
-            let version = self.directory.version_of(broker.id, &stop)?;
-            let options = SimpleConsumerOptions::of(&self.config).with_version(version);
-            let client = SimpleConsumer::new(broker.address, options)?;
-            let client = client.within(self.directory.identity());
-            topology.clients.insert(broker.id, Arc::new(client));
-        }
+        topology.brokers = response.brokers;
+        topology.brokers.sort_by_key(|it| it.id);
         // Before Kafka 0.11 we request version 0, which has no cluster id. That version omits dead replicas, and
         // reports an error for their partitions.
         let omits_dead_replicas = response.cluster_id.is_none();
@@ -244,6 +242,61 @@ impl Brokers {
         Ok(errors.filter_map(Error::pending_offset).cloned().collect())
     }
 
+    /// Returns a client that borrows a connection to `broker` until it is dropped.
+    pub(super) fn client(&self, broker: &Broker) -> Result<SimpleConsumer, Error> {
+        let stop = self.stopper.signal();
+        let version = self.directory.version_of(broker.id, &stop)?;
+        let options = SimpleConsumerOptions::of(&self.config).with_version(version);
+        let channel = self
+            .directory
+            .connections()
+            .lend(broker, options, &CallEnd::at(&stop));
+        Ok(SimpleConsumer::over(channel))
+    }
+
+    /// Sends `requests` about groups to `broker` in one pipeline, without retries. Returns the responses in that order.
+    pub(super) fn call_all<Q: Request>(
+        &self,
+        broker: &Broker,
+        requests: &[Q],
+    ) -> Result<Vec<Q::Response>, Error> {
+        let stop = self.stopper.signal();
+        let version = self.directory.version_of(broker.id, &stop)?;
+        let options = CoordinatorOptions::of(&self.config)
+            .connection
+            .with_version(version);
+        let (pool, end) = (self.directory.connections(), CallEnd::at(&stop));
+        let responses = pool.call(broker, options, &end, |channel| channel.call_all(requests));
+        responses.inspect_err(|error| log::debug!("{}", error.chain()))
+    }
+
+    /// Sorts `groups` by their coordinators, in one round trip. Omits each group for which that fails.
+    pub(super) fn coordinators<'g>(
+        &self,
+        groups: &[&'g str],
+        topology: &Topology,
+    ) -> BTreeMap<Broker, Vec<&'g str>> {
+        let requests = Vec::from_iter(groups.iter().map(|it| FindCoordinatorRequest {
+            group: (*it).to_owned(),
+        }));
+        // A broker with an idle connection has responded recently.
+        let pool = self.directory.connections();
+        let source = topology.brokers.iter().min_by_key(|it| !pool.has_idle(it));
+        let responses = source.and_then(|broker| self.call_all(broker, &requests).ok());
+        let mut coordinators: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (group, response) in groups.iter().zip(responses.unwrap_or_default()) {
+            if let (Some(broker), None) = (response.coordinator, response.error) {
+                self.has_found_coordinator.store(true, Ordering::Relaxed);
+                coordinators.entry(broker).or_default().push(*group);
+            }
+        }
+        coordinators
+    }
+
+    pub(super) fn has_found_coordinator(&self) -> bool {
+        self.has_found_coordinator.load(Ordering::Relaxed)
+    }
+
     /// Runs `call` with the group's coordinator, and again while that moves or loads its offsets.
     ///
     /// If an ACL hides the group, the error names `right`.
@@ -270,6 +323,7 @@ impl Brokers {
                     .is_err_and(|it| it.is_retriable() && !is_known(it))
             },
         )
+        .inspect(|_| self.has_found_coordinator.store(true, Ordering::Relaxed))
         .inspect_err(|error| self.outages.lock().record(group, error, sync::now()))
     }
 
@@ -327,15 +381,15 @@ impl Topology {
         }
     }
 
-    /// Returns a copy with only these partitions, which shares the connections.
+    /// Returns a copy with only these partitions.
     pub(super) fn only(&self, partitions: &BTreeSet<TopicPartition>) -> Self {
         let log = |name: &TopicPartition| Some((name.clone(), self.logs.get(name)?.clone()));
         Self {
             logs: partitions.iter().filter_map(log).collect(),
             partly_listed: &self.partly_listed & partitions,
             unproven: &self.unproven & partitions,
-            clients: self.clients.clone(),
-            groups: OnceCell::new(),
+            brokers: self.brokers.clone(),
+            groups: sync::Mutex::default(),
         }
     }
 }

@@ -1,12 +1,11 @@
 //! Lists the groups of all coordinators that respond.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use crate::admin::brokers::{Brokers, Topology};
-use crate::cluster::OFFSETS_TOPIC;
+use crate::admin::concurrent::map_concurrently;
+use crate::cluster::{Broker, OFFSETS_TOPIC};
 use crate::error::Error;
-use crate::net::SimpleConsumer;
 use crate::protocol::group::ListedGroup;
 use crate::sync;
 
@@ -17,7 +16,7 @@ pub(super) struct GroupList {
     /// Why groups may be missing.
     pub(super) failures: Vec<Error>,
     /// A broker that has responded.
-    pub(super) source: Option<Arc<SimpleConsumer>>,
+    pub(super) source: Option<Broker>,
 }
 
 impl GroupList {
@@ -26,7 +25,7 @@ impl GroupList {
         // Each further attempt would wait for a silent broker again.
         let deadline = sync::now() + brokers.config.socket_timeout();
         brokers.repeat(
-            || brokers.topology().map(|it| Self::of(&it)),
+            || brokers.topology().map(|it| Self::of(brokers, &it)),
             |result| match result {
                 Ok(list) => list.failures.iter().any(Error::is_retriable) && sync::now() < deadline,
                 Err(error) => error.is_retriable(),
@@ -34,21 +33,22 @@ impl GroupList {
         )
     }
 
-    fn of(topology: &Topology) -> Self {
+    fn of(brokers: &Brokers, topology: &Topology) -> Self {
         let mut list = Self::default();
         let partitions = topology.partitions(OFFSETS_TOPIC).into_iter();
         let leaders = BTreeMap::from_iter(
             partitions.map(|it| (topology.logs.get(&it).and_then(|log| log.leader), it)),
         );
-        for (id, client) in &topology.clients {
-            match client.list_groups() {
+        let responses = map_concurrently(&topology.brokers, |it| brokers.client(it)?.list_groups());
+        for (broker, response) in topology.brokers.iter().zip(responses) {
+            match response {
                 Ok(groups) => {
                     list.groups
                         .extend(groups.into_iter().map(|it| (it.group.clone(), it)));
-                    list.source = Some(Arc::clone(client));
+                    list.source = Some(broker.clone());
                 }
                 // This broker coordinates no group.
-                Err(_) if !leaders.is_empty() && !leaders.contains_key(&Some(*id)) => {}
+                Err(_) if !leaders.is_empty() && !leaders.contains_key(&Some(broker.id)) => {}
                 Err(error) => list.failures.push(error),
             }
         }

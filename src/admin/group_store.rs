@@ -5,8 +5,9 @@
 use crate::admin::broker_groups::BrokerGroups;
 use crate::admin::brokers::{Brokers, Topology};
 use crate::admin::zookeeper_groups::ZooKeeperGroups;
-use crate::config::nearest;
+use crate::config::{ConsumerConfig, nearest};
 use crate::error::Error;
+use crate::sync::Mutex;
 
 /// The place where the members of the groups register.
 pub(super) enum GroupStore {
@@ -16,6 +17,8 @@ pub(super) enum GroupStore {
     Brokers {
         /// Whether the brokers were older than Kafka 2.4 when we connected.
         were_too_old: bool,
+        /// The groups in ZooKeeper, once a migration has needed them. Locked while we connect.
+        former: Mutex<Option<ZooKeeperGroups>>,
     },
 }
 
@@ -31,7 +34,9 @@ impl GroupStore {
     /// Returns the error that a member would get from old brokers, unless they have been upgraded since.
     pub(super) fn check_version(&self, brokers: &Brokers) -> Result<(), Error> {
         match self {
-            Self::Brokers { were_too_old: true } => brokers.check_upgraded(),
+            Self::Brokers {
+                were_too_old: true, ..
+            } => brokers.check_upgraded(),
             _ => Ok(()),
         }
     }
@@ -44,8 +49,24 @@ impl GroupStore {
         if self.is_zookeeper() || brokers.config.zookeeper_connect().is_none() || !fits_znode {
             return Ok(());
         }
-        let groups = ZooKeeperGroups::connect(&brokers.config)?;
+        let groups = self.zookeeper_groups(&brokers.config)?;
         groups.members(name)?.check_stopped(None)
+    }
+
+    /// Returns the groups in ZooKeeper. All callers share one session, because ZooKeeper limits those of a host.
+    pub(super) fn zookeeper_groups(
+        &self,
+        config: &ConsumerConfig,
+    ) -> Result<ZooKeeperGroups, Error> {
+        let mut former = match self {
+            Self::ZooKeeper(groups) => return Ok(groups.clone()),
+            Self::Brokers { former, .. } => former.lock(),
+        };
+        let groups = match former.take() {
+            Some(groups) if groups.zk.is_connected() => groups,
+            _ => ZooKeeperGroups::connect(config)?,
+        };
+        Ok(former.insert(groups).clone())
     }
 
     /// Returns the error for a missing group. Lists the groups to suggest a similar name.

@@ -28,6 +28,7 @@
 // - `group_store`: the two kinds of groups, and their checks
 // - `zookeeper_groups`, `broker_groups`: read and delete the groups of each kind
 // - `brokers`: requests the ends of logs, and retries requests to coordinators
+// - `concurrent`: handles several groups at the same time
 // - `group_list`: the groups of all coordinators that respond
 // - `group_logs`: adds the ends of logs to descriptions
 // - `cluster_leaders`: the leaders of a topic, for a producer
@@ -42,6 +43,7 @@
 mod broker_groups;
 mod brokers;
 mod cluster_leaders;
+pub(crate) mod concurrent;
 mod former_offsets;
 mod group_admin;
 mod group_description;

@@ -37,6 +37,7 @@ const DUAL_COMMIT_WAIT: Duration = Duration::from_secs(1);
 const DUAL_COMMIT_STEP: Duration = Duration::from_millis(100);
 
 /// The groups below `/consumers`.
+#[derive(Clone)]
 pub(super) struct ZooKeeperGroups {
     pub(super) zk: Arc<ZkClient>,
     /// Our `exclude.internal.topics`, which we apply to the filters of all members.

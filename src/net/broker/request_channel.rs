@@ -1,4 +1,4 @@
-//! Sends requests to one broker, one at a time, over a connection that it opens on demand.
+//! Sends requests to one broker, usually one at a time, over a connection that it opens on demand.
 //!
 //! Begin with [`RequestChannel::call`]. Its steps are `begin_response`, which sends the request, `read` and
 //! `end_response`. A fetcher calls them itself, to handle a response while it arrives.
@@ -48,6 +48,10 @@ const LAST_CHANCE: Duration = Duration::from_millis(1);
 /// On a slow link, a large response can outlast any fixed timeout. But if each byte restarted the timeout, a response
 /// that trickles in could block the call almost forever.
 const MIN_PROGRESS: usize = 4096;
+
+/// The most requests without a response. They must fit into the buffers of the sockets, because a broker stops reading
+/// while it waits for us to take a response.
+const MAX_PIPELINED: usize = 256;
 
 /// The requests of one client to one broker.
 ///
@@ -106,6 +110,51 @@ impl RequestChannel {
         let response = self.call(request, version);
         self.dialer.options.socket_timeout = usual;
         response
+    }
+
+    /// Sends prompt `requests` without waiting for each response, which saves their round trips.
+    ///
+    /// Returns the responses in the same order. Uses the highest common version.
+    pub(crate) fn call_all<Q: Request>(
+        &mut self,
+        requests: &[Q],
+    ) -> Result<Vec<Q::Response>, Error> {
+        debug_assert!(Q::IS_PROMPT);
+        // `replace_if_silent` can repeat only one request.
+        self.check_if_idle()?;
+        let version = self.common_version::<Q>(Q::VERSIONS)?;
+        let mut responses = Vec::new();
+        for part in requests.chunks(MAX_PIPELINED) {
+            self.send_all(part, version)?;
+            for index in 0..part.len() {
+                let deadline = self.deadline();
+                let stream = &mut self.connection.as_mut().ok_or(Error::Closed)?.stream;
+                if index > 0 {
+                    stream.expect_next();
+                }
+                stream.socket().set_deadline(deadline);
+                let body = stream.begin_response::<Q>(MAX_RESPONSE_BYTES);
+                let mut body = body.map_err(|error| self.fail(error))?;
+                responses
+                    .push(self.read::<Q, _>(&mut body, |it| Q::Response::decode(version, it))?);
+                self.end_response::<Q>(&mut body);
+            }
+        }
+        Ok(responses)
+    }
+
+    fn send_all<Q: Request>(&mut self, requests: &[Q], version: i16) -> Result<(), Error> {
+        let client_id = &self.dialer.options.client_id;
+        let frames = requests
+            .iter()
+            .map(|it| encode(it, version, client_id, Vec::new()));
+        let mut frames = frames.collect::<Result<Vec<_>, _>>()?;
+        self.await_quota();
+        let mut connection = self.take_connection()?;
+        connection.stream.socket().set_deadline(self.deadline());
+        let sent = connection.stream.send_all(&mut frames);
+        self.connection = Some(connection);
+        sent.map_err(|error| self.fail(error))
     }
 
     /// Like [`call`](Self::call), but with a size limit and with `decode`, which reads the response while it arrives.

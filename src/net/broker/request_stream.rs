@@ -82,7 +82,7 @@ impl RequestStream {
         if self.has_unread_body {
             return Err(self.lost(RECEIVING, ErrorKind::InvalidData.into()));
         }
-        self.correlation_id = self.correlation_id.checked_add(1).unwrap_or(0);
+        self.correlation_id = self.next_id();
         // It follows the size, the API key and the version.
         if let Some(id) = frame.get_mut(8..12) {
             id.copy_from_slice(&self.correlation_id.to_be_bytes());
@@ -91,6 +91,23 @@ impl RequestStream {
         self.transport()
             .write_all(frame)
             .map_err(|source| self.lost("sending", source))
+    }
+
+    /// Sends all `frames` without waiting for a response. Call `expect_next` before each response after the first.
+    pub(super) fn send_all(&mut self, frames: &mut [Vec<u8>]) -> Result<(), Error> {
+        let first = self.next_id();
+        frames.iter_mut().try_for_each(|frame| self.send(frame))?;
+        self.correlation_id = first;
+        Ok(())
+    }
+
+    /// Expects the response to the next frame of [`send_all`](Self::send_all).
+    pub(super) fn expect_next(&mut self) {
+        self.correlation_id = self.next_id();
+    }
+
+    fn next_id(&self) -> i32 {
+        self.correlation_id.checked_add(1).unwrap_or(0)
     }
 
     /// Returns whether the response begins by `time`. The stream stays usable if it does not.

@@ -7,7 +7,7 @@ use kafka_zk_consumer::admin::{
     GroupAdmin, GroupDescription, GroupMember, GroupPartition, GroupType, TopicSelection,
 };
 use kafka_zk_consumer::configuration::{GroupCoordination, OffsetsStorage};
-use kafka_zk_consumer::for_kzc::encode_name;
+use kafka_zk_consumer::for_kzc::{encode_name, map_concurrently};
 use kafka_zk_consumer::{ConsumerConfig, Error, TopicPartition};
 use serde::Serialize;
 
@@ -359,12 +359,15 @@ fn delete(
         topics.insert(None);
     }
     let mut groups = Vec::new();
-    for group in skipped.describe(&admin, &names)? {
-        for topic in &topics {
-            match admin.check_delete(&group, *topic) {
-                Ok(()) => groups.push((group.clone(), *topic)),
-                Err(error) => skipped.add(&group.name, &error, ExitError::library(&error)),
-            }
+    let described = skipped.describe(&admin, &names)?;
+    let wanted = described
+        .iter()
+        .flat_map(|group| topics.iter().map(move |topic| (group, *topic)));
+    let check = |(group, topic)| (group, topic, admin.check_delete(group, topic));
+    for (group, topic, checked) in map_concurrently(wanted, check) {
+        match checked {
+            Ok(()) => groups.push((group.clone(), topic)),
+            Err(error) => skipped.add(&group.name, &error, ExitError::library(&error)),
         }
     }
     if skipped.aborts_all_changes() {
@@ -388,26 +391,42 @@ fn delete(
             print_note(&group.name, note);
         }
     }
-    let rows = groups.iter().map(|&(ref group, topic)| {
-        let error = execute
-            .then(|| admin.delete(&group.name, topic))
-            .and_then(Result::err);
-        let partitions = group.partitions.values();
-        let offsets = partitions.filter_map(|it| it.zookeeper_offset.or(it.kafka_offset));
-        Change {
-            group: &group.name,
-            topic,
-            details: DeletionDetails {
-                members: member_count(group),
-                offsets: offsets.count(),
-                last_commit: group.last_commit(),
-            },
-            result: result(execute, error.is_some()),
-            error: error.map(|it| it.chain()),
-        }
-    });
     let columns = "group topic members offsets last_commit";
     skipped.run_then_report(groups.len(), || {
-        print_changes(columns, &Vec::from_iter(rows), execute, format)
+        // The topics of one group stay in one thread, because their deletions change the same group.
+        let by_group = groups.chunk_by(|(one, _), (other, _)| one.name == other.name);
+        let rows = map_concurrently(by_group, |parts| {
+            let rows = parts
+                .iter()
+                .map(|(group, topic)| delete_one(&admin, group, *topic, execute));
+            Vec::from_iter(rows)
+        });
+        let rows = Vec::from_iter(rows.into_iter().flatten());
+        print_changes(columns, &rows, execute, format)
     })
+}
+
+/// With `execute`, deletes a group or its offsets of `topic`. Returns the row to print.
+fn delete_one<'a>(
+    admin: &GroupAdmin,
+    group: &'a GroupDescription,
+    topic: Option<&'a str>,
+    execute: bool,
+) -> Change<'a, DeletionDetails> {
+    let error = execute
+        .then(|| admin.delete(&group.name, topic))
+        .and_then(Result::err);
+    let partitions = group.partitions.values();
+    let offsets = partitions.filter_map(|it| it.zookeeper_offset.or(it.kafka_offset));
+    Change {
+        group: &group.name,
+        topic,
+        details: DeletionDetails {
+            members: member_count(group),
+            offsets: offsets.count(),
+            last_commit: group.last_commit(),
+        },
+        result: result(execute, error.is_some()),
+        error: error.map(|it| it.chain()),
+    }
 }

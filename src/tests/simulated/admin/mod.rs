@@ -6,6 +6,7 @@
 //! - `group_admins`: denied, missing and unreachable groups, seen from outside
 //! - `harness`: an admin for either kind of group
 //! - `lags`: the lag of members that do not fetch
+//! - `many_groups`: the round trips and requests of calls for many groups
 //! - `omitted_partitions`: the lag and the resets of a group while its cluster starts
 //! - `probes`: the example's probes for readiness and liveness
 //! - `total_lag`: the guide's sum of the lags
@@ -17,6 +18,7 @@ mod descriptions;
 mod group_admins;
 mod harness;
 mod lags;
+mod many_groups;
 mod omitted_partitions;
 mod probes;
 #[cfg(feature = "real-brokers")]
