@@ -8,12 +8,15 @@
 //! - `small_backlogs`: the number of fetches for many partitions with few messages each
 //! - `start`: CPU time and memory to start with very many partitions
 //! - `produce`: `kzc produce` beside kcat
+//! - `produce_json`: the CPU time of `kzc produce --json`
 //!
 //! Only by name:
 //!
 //! - `archive`: `kzc archive` beside kcat and zstd, its memory, and the time of a run with nothing to do
 //! - `jobs`: the time of a job with nothing to do, and the speed of a job
 //! - `latency`: the time from a producer to the application
+//! - `many_groups`: `kzc groups` for many groups at a round trip of 20 ms
+//! - `slow_syncs`: `kzc archive` on a disk with slow syncs
 //! - `network`: speed with round trips of 2 and 20 ms; needs root
 //! - `rebalance`: the time until two members share a topic; with `group_requests`, the load on ZooKeeper
 //! - `side_paths`: transactions, kept messages, checkpoints, pipes, commits of each batch, and large messages
@@ -53,10 +56,12 @@ mod first_message;
 mod group_requests;
 mod jobs;
 mod latency;
+mod many_groups;
 mod network;
 mod ours;
 mod peers;
 mod produce;
+mod produce_json;
 mod quiet;
 mod reader;
 mod rebalance;
@@ -64,6 +69,7 @@ mod report;
 mod side_job;
 mod side_paths;
 mod slow_link;
+mod slow_syncs;
 mod small_backlogs;
 mod start;
 mod topic;
@@ -82,6 +88,17 @@ use support::{KafkaVersion, RealCluster};
 
 /// The `kzc` of this build.
 pub(crate) const KZC: &str = env!("CARGO_BIN_EXE_kzc");
+
+type Benchmark = fn(&Arguments, &mut Report);
+
+/// The benchmarks that start their own servers, and whether the default run has them.
+const WITHOUT_NODE: [(&str, bool, Benchmark); 5] = [
+    ("start", true, start::run),
+    (produce_json::NAME, true, produce_json::run),
+    ("jobs", false, jobs::run),
+    (many_groups::NAME, false, many_groups::run),
+    (slow_syncs::NAME, false, slow_syncs::run),
+];
 
 fn main() {
     let arguments = &Arguments::parse();
@@ -130,11 +147,10 @@ fn main() {
     if starts(&backlog::name(&topic::ON_0_8), true) {
         backlog::on_0_8(&start_kafka_0_8(), arguments, report);
     }
-    if starts("start", true) {
-        start::run(arguments, report);
-    }
-    if starts("jobs", false) {
-        jobs::run(arguments, report);
+    for (name, is_default, run) in WITHOUT_NODE {
+        if starts(name, is_default) {
+            run(arguments, report);
+        }
     }
     if starts(side_paths::NAME, false) {
         side_paths::run(arguments, report);
