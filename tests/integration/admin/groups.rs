@@ -634,8 +634,8 @@ fn unknown_members_count_as_running() {
     let running = "b has running members: unknown members of type consumer";
     hide_next();
     kzc.reports("reset-offsets b --topic orders --to-latest", 1, running);
-    hide_next();
-    hide_next();
+    // Each of several groups is described in a pipeline, and after an error again.
+    (0..4).for_each(|_| hide_next());
     kzc.reports("delete a b --execute", 1, running);
     assert_eq!(columns(&kzc.groups("list"), &[0, 1]), ["a 0", "b 1"]);
     hide_next();
@@ -653,11 +653,19 @@ fn partly_failed_shift_prints_the_remaining_offsets() {
     cluster.spoil_response(0, Api::OffsetCommit, fault).unwrap();
     let words = "groups reset-offsets a b --all-topics --shift-by 2 --execute";
     let (_, stderr) = kzc.run(words, "", 1);
-    let cure = "a: to finish, reset this group with --from-file and these lines:\n";
-    let (_, rest) = stderr.split_once(cure).expect(&stderr);
-    let file = rest.strip_suffix("b: wrote orders/0\n").expect(&stderr);
-    assert_eq!(kzc.offsets("a b"), ["4", "6"]);
-    kzc.import("a", file);
+    // The groups are written at the same time, so either can get the fault.
+    let (failed, written) = if stderr.contains("a: to finish") {
+        ("a", "b")
+    } else {
+        ("b", "a")
+    };
+    let cure = format!("{failed}: to finish, reset this group with --from-file and these lines:\n");
+    let wrote = format!("{written}: wrote orders/0\n");
+    assert!(stderr.contains(&wrote), "{stderr}");
+    let (_, rest) = stderr.split_once(&cure).expect(&stderr);
+    let file = rest.strip_suffix(&wrote).unwrap_or(rest);
+    assert_eq!([kzc.offsets(failed), kzc.offsets(written)], [["4"], ["6"]]);
+    kzc.import(failed, file);
     assert_eq!(kzc.offsets("a b"), ["6", "6"]);
 }
 

@@ -102,14 +102,23 @@ fn a_copy_takes_the_offsets_of_its_storage() {
 
 #[test]
 fn an_export_omits_a_group_whose_offsets_are_unknown() {
-    // The znodes of `g` may be older than its offsets in Kafka.
+    // The znodes of a group may be older than its offsets in Kafka.
     let (cluster, kzc) = in_both_storages();
     kzc.import("h", "orders,0,1");
-    for (names, expected) in [("", "h,orders,0,1\n"), ("g h", "")] {
+    let complete = kzc.groups("export-offsets --csv");
+    for names in ["", "g h"] {
         spoil(&cluster, Api::OffsetFetch, ErrorCode::InvalidGroupId);
-        let words = format!("export-offsets --csv {names}");
-        let export = kzc.reports(&words, 1, "cannot export all offsets of g");
-        assert_eq!(export, expected, "{names}");
+        let (export, stderr) = kzc.run(&format!("groups export-offsets --csv {names}"), "", 1);
+        // The groups are read at the same time, so either can get the fault.
+        let has_failed = |group| stderr.contains(&format!("cannot export all offsets of {group}"));
+        assert_ne!(has_failed("g"), has_failed("h"), "{stderr}");
+        let other = if has_failed("g") { "h," } else { "g," };
+        let mut expected = Vec::from_iter(complete.lines().filter(|it| it.starts_with(other)));
+        assert!(!expected.is_empty(), "{complete}");
+        if !names.is_empty() {
+            expected.clear();
+        }
+        assert_eq!(Vec::from_iter(export.lines()), expected, "{names}");
     }
 }
 
