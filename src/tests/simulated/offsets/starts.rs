@@ -159,7 +159,7 @@ fn offsets_in_the_other_storage_fail_a_job_or_warn() {
             let is_old = used == Kafka && coordination == GroupCoordination::ZooKeeper;
             let skipped = is_old.then(|| Event::BacklogSkipped {
                 counts: vec![(orders(0), 2)],
-                is_possible_loss: false,
+                is_possible_loss: true,
             });
             assert_eq!(
                 warnings(&member),

@@ -19,7 +19,7 @@ fn the_first_member_reports_once_what_it_skips() {
             skips(&connector),
             [Event::BacklogSkipped {
                 counts,
-                is_possible_loss: false
+                is_possible_loss: true
             }]
         );
         let _second = join(named(config, "b"));
@@ -49,7 +49,7 @@ fn a_member_reports_a_partition_that_it_had_given_up() {
             skips(&connector),
             [Event::BacklogSkipped {
                 counts,
-                is_possible_loss: false
+                is_possible_loss: true
             }]
         );
     });
