@@ -25,7 +25,7 @@ const KCAT_LINE: &str = "the fields are those of `kcat -J`; convert the lines wi
                          which drops headers and suits only text";
 
 /// The most characters of a parser's error, which can quote a name of any length. The list of known fields fits.
-const MAX_CAUSE: usize = 240;
+const MAX_CAUSE: usize = 300;
 
 /// The fields of a line. An unknown or repeated field is an error, because its data would be lost.
 #[derive(Default, Deserialize)]
@@ -408,6 +408,7 @@ mod tests {
         for (line, part) in [
             (r#"{"key":"k"}"#, "`value` is missing"),
             (r#"{"id":7}"#, "unknown field `id`"),
+            (r#"{"vaule":7}"#, "`timestamp_type` at column 8"),
             (r#"{"value":{"a":1}}"#, "not a string"),
             (r#"{"value":"","value_base64":"AA=="}"#, "both"),
             (r#"{"value":"","key":"k","key_base64":"AA=="}"#, "both"),
