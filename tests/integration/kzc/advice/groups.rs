@@ -207,7 +207,7 @@ const ROWS: &[Row] = &[
                 .with_largest()
                 .run("sed -i /^group.id/d consumer.properties; job 2>&1")
         },
-        advice: "to read them, set auto.offset.reset=smallest or pass --from-beginning;",
+        advice: "to read them, set auto.offset.reset=smallest, or pass --from-beginning to kzc consume;",
         follow: |scene, _| scene.read("job --from-beginning"),
         delivers: 0..40,
     },
@@ -215,7 +215,7 @@ const ROWS: &[Row] = &[
         label: "a chosen partition has passed over the backlog",
         setups: EACH_STORAGE,
         cause: |scene| scene.with_largest().run("job --partition 0 2>&1"),
-        advice: "to read them, set auto.offset.reset=smallest or pass --from-beginning;",
+        advice: "to read them, set auto.offset.reset=smallest, or pass --from-beginning to kzc consume;",
         follow: |scene, _| scene.read("job --partition 0 --property auto.offset.reset=smallest"),
         delivers: 0..40,
     },
@@ -223,7 +223,7 @@ const ROWS: &[Row] = &[
         label: "a group that commits nothing has passed over the backlog",
         setups: EACH_STORAGE,
         cause: |scene| scene.with_largest().run("job --group new --no-commit 2>&1"),
-        advice: "to read them, set auto.offset.reset=smallest or pass --from-beginning;",
+        advice: "to read them, set auto.offset.reset=smallest, or pass --from-beginning to kzc consume;",
         follow: |scene, _| scene.read("job --group new --no-commit --from-beginning"),
         delivers: 0..40,
     },
