@@ -99,7 +99,7 @@ impl<'a> Retries<'a> {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "embedded"))]
 mod tests {
     use super::*;
     use crate::tests::kit::{seconds, simulate, sleep, timed};

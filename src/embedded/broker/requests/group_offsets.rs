@@ -88,7 +88,7 @@ impl RequestHandler {
         context: &RequestContext<'_>,
     ) -> OffsetFetchResponse {
         match context.version {
-            0 => self.offsets_of_zookeeper(&request, context),
+            0 => self.offsets_of_zookeeper(request, context),
             _ => self.offsets_of_log(request, context),
         }
     }

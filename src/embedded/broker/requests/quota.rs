@@ -14,7 +14,7 @@ impl RequestHandler {
         request: &FetchRequest,
         context: &RequestContext<'_>,
     ) -> FetchResponse {
-        let mut response = self.fetch(&request, context);
+        let mut response = self.fetch(request, context);
         let sets = response.partitions.iter().map(|it| &it.message_set);
         response.throttle_time = self
             .throttle(sets, true, context)
