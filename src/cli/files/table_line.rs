@@ -4,6 +4,7 @@ use std::io::Cursor;
 
 use csv::{Position, Reader, ReaderBuilder, StringRecord};
 
+use crate::cli::files::table_header::has_column;
 use crate::cli::printable::printable;
 
 pub(super) const SEPARATORS: [char; 3] = [',', ';', '\t'];
@@ -42,7 +43,13 @@ impl TableLine {
             let start = next_start;
             next_start += line.len() as u64 + 1;
             let is_in_quoted_cell = start < reader.position().byte();
-            if is_in_quoted_cell || is_ignored(line) {
+            if is_in_quoted_cell {
+                return None;
+            }
+            if let Some(cells) = numbered_header(line, separator) {
+                return Some(Ok(Self { number, cells }));
+            }
+            if is_ignored(line) {
                 return None;
             }
             match read_cells(&mut reader, start) {
@@ -103,10 +110,27 @@ fn read_cells(reader: &mut Reader<Cursor<String>>, start: u64) -> Result<Vec<Str
     Ok(cells)
 }
 
+/// Returns the cells of a header such as `#,topic,partition,offset`, with an empty cell in place of `#`.
+///
+/// That column numbers the rows. If the header counted as a comment, the row `1,orders,0,10` would reset the group `1`.
+fn numbered_header(line: &str, separator: char) -> Option<Vec<String>> {
+    let cells = line.split(separator).map(unquote);
+    if cells.clone().find(|it| !it.is_empty()) != Some("#") {
+        return None;
+    }
+    let names = cells
+        .take(MAX_CELLS)
+        .map(|it| if it == "#" { "" } else { it });
+    let mut names = Vec::from_iter(names.map(str::to_owned));
+    while names.pop_if(|name| name.is_empty()).is_some() {}
+    (has_column("topic", &names) && has_column("partition", &names)).then_some(names)
+}
+
 /// Returns whether the line is blank, a comment, or Excel's `sep=;`.
 pub(super) fn is_ignored(line: &str) -> bool {
     let line = line.trim();
-    let is_hint = line.starts_with("sep=") && line.len() <= "sep=;".len();
+    // Other spreadsheets keep the hint as a cell, and save it with quotes or with the empty cells of its row.
+    let is_hint = line.trim_matches(|it| it == '"' || SEPARATORS.contains(&it)) == "sep=";
     line.is_empty() || line.starts_with('#') || is_hint
 }
 
