@@ -83,6 +83,25 @@ fn a_hook_can_join_the_thread_that_drops_the_stream() {
 }
 
 #[test]
+fn a_hook_can_drop_the_last_stream() {
+    in_each_kind_of_group(|_, config| {
+        let (connector, mut stream) = join(config.clone());
+        take(&mut stream, 2);
+        let stream = Mutex::new(Some(stream));
+        connector.set_commit_hook(move |_| {
+            let stream = stream.lock().take();
+            assert_returns_at_once(|| drop(stream));
+            Ok(())
+        });
+        // The shutdown can overtake the rest of this commit.
+        let _ = connector.commit_offsets();
+        sleep(seconds(1));
+        assert_eq!(connector.state(), ConnectorState::ShutDown);
+        assert_eq!(take(&mut join(config).1, 1), ["1"]);
+    });
+}
+
+#[test]
 fn the_drop_of_a_hook_can_join_the_reading_thread() {
     struct LateReader(Mutex<Option<MessageStream>>);
     impl Drop for LateReader {
