@@ -41,16 +41,14 @@ impl Hold {
         }
     }
 
-    /// Records the drop of one message or `Acker`. Called for each of them.
+    /// Whether [`on_message_drop`](Self::on_message_drop) would have anything to record. Called for each message.
     #[inline(always)]
-    pub(super) fn on_message_drop(&self, info: &Arc<PartitionTopicInfo>, offset: i64) {
-        if self.kept.get().is_some() || thread::panicking() {
-            self.note_thread(info, offset);
-        }
+    pub(super) fn needs_drops(&self) -> bool {
+        self.kept.get().is_some() || thread::panicking()
     }
 
-    #[cold]
-    fn note_thread(&self, info: &Arc<PartitionTopicInfo>, offset: i64) {
+    /// Records the drop of one message or `Acker`.
+    pub(super) fn on_message_drop(&self, info: &Arc<PartitionTopicInfo>, offset: i64) {
         if thread::panicking() {
             self.panic_end
                 .fetch_max(offset.saturating_add(1), Ordering::Relaxed);
