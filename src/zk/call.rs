@@ -1,4 +1,5 @@
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use crate::sync;
@@ -28,7 +29,8 @@ pub(super) fn call_all(
         .then(|| caller.session.or_else(|| session.id()))
         .flatten();
     let mut calls: Vec<ZkCall> = requests.into_iter().map(ZkCall::new).collect();
-    let (mut failed, mut window) = (None, Window::new());
+    let mut window = Window::beside(session.running_calls.fetch_add(1, Ordering::Relaxed));
+    let mut failed = None;
     let stop = loop {
         // Settle all uncertain writes before others are sent, or the writes would change their order.
         let is_settling = calls.iter().any(ZkCall::is_uncertain);
@@ -64,6 +66,7 @@ pub(super) fn call_all(
             break stop;
         }
     };
+    session.running_calls.fetch_sub(1, Ordering::Relaxed);
     calls.into_iter().map(|call| call.finish(stop)).collect()
 }
 

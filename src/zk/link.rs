@@ -12,6 +12,10 @@ const SMALLEST_WINDOW: usize = 16;
 const FIRST_WINDOW: usize = 64;
 const LARGEST_WINDOW: usize = 512;
 
+/// The calls that can begin with [`FIRST_WINDOW`] at the same time, and the first window of further ones.
+const MAX_WIDE_CALLS: usize = 2;
+const NARROW_WINDOW: usize = 8;
+
 /// One connection to a server, as the calls use it. A new link replaces a broken one.
 pub(super) trait Link: Send + Sync {
     /// Returns the number of the link, from 1.
@@ -91,6 +95,19 @@ impl Window {
         Self { size: FIRST_WINDOW }
     }
 
+    /// Creates the window of a call that shares its session with this number of `other_calls`.
+    ///
+    /// The windows of all calls wait in one queue. If the 32 threads of an admin each began with a whole window, the
+    /// `sync` would wait for 2,048 requests, and we would drop the connection to a slow but healthy server.
+    pub(super) fn beside(other_calls: usize) -> Self {
+        if other_calls < MAX_WIDE_CALLS {
+            return Self::new();
+        }
+        Self {
+            size: NARROW_WINDOW,
+        }
+    }
+
     pub(super) fn size(&self) -> usize {
         self.size
     }
@@ -98,7 +115,7 @@ impl Window {
     /// Adapts the size to the `time` that the last responses took.
     pub(super) fn adapt(&mut self, time: Duration, session_timeout: Duration) {
         if time > session_timeout / 8 {
-            self.size = (self.size / 2).max(SMALLEST_WINDOW);
+            self.size = (self.size / 2).max(SMALLEST_WINDOW.min(self.size));
         } else if time < session_timeout / 16 {
             self.size = (self.size * 2).min(LARGEST_WINDOW);
         }

@@ -13,6 +13,7 @@
 //! Read `lease_ends`, `contact` and `link` first, and skip the options of `Caller`.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 
 use async_executor::Executor;
@@ -48,6 +49,8 @@ pub(super) struct ZkSession {
     /// Whether `whoAmI`, a request that verifies our login, has failed, as before ZooKeeper 3.7. Later links skip it.
     #[cfg(feature = "security")]
     pub(super) lacks_who_am_i: std::sync::atomic::AtomicBool,
+    /// The number of calls in progress, on all threads.
+    pub(super) running_calls: AtomicUsize,
     /// Passes `cancel` on to waits outside this client, such as for a commit to a broker.
     requests_cancelled: Stopper,
     state: Mutex<LinkState>,
@@ -131,6 +134,7 @@ impl ZkSession {
             shutdown_limit: ShutdownLimit::default(),
             #[cfg(feature = "security")]
             lacks_who_am_i: false.into(),
+            running_calls: AtomicUsize::new(0),
             requests_cancelled: Stopper::new(),
             state: Mutex::new(state),
             changed: Condvar::new(),

@@ -1,5 +1,6 @@
 //! Many requests to a healthy server that handles few in a second.
 
+use std::thread;
 use std::time::Duration;
 
 use crate::support::repeat_after_stall;
@@ -30,6 +31,26 @@ fn many_writes_and_reads_keep_the_connection() {
         for node in client.get_all(&paths) {
             assert_eq!(node.unwrap().unwrap().ephemeral_owner, Some(session));
         }
+        assert_eq!(events.try_recv().ok(), None);
+    });
+}
+
+#[test]
+fn calls_of_many_threads_keep_the_connection() {
+    // As many as an admin has for its groups. Their requests together take longer than the limit for a heartbeat.
+    const THREADS: usize = 32;
+    repeat_after_stall(|| {
+        let server = slow_server();
+        let (client, events) = connect_to(&server.connect_string(), 2 * SESSION_MS);
+        let paths = numbered_paths(40);
+        let missing = || {
+            let nodes = client.get_all(&paths).into_iter();
+            nodes.filter(|it| matches!(it, Ok(None))).count()
+        };
+        thread::scope(|scope| {
+            let threads = [(); THREADS].map(|()| scope.spawn(missing));
+            assert_eq!(threads.map(|it| it.join().unwrap()), [40; THREADS]);
+        });
         assert_eq!(events.try_recv().ok(), None);
     });
 }
