@@ -1,6 +1,6 @@
 //! Each run stores what is new, from the start that the first one has chosen.
 
-use std::fs;
+use std::{fs, thread};
 
 use kafka_zk_consumer::ConsumerConnector;
 use kafka_zk_consumer::admin::{GroupAdmin, ResetTarget};
@@ -82,6 +82,19 @@ fn many_days_and_streams_need_few_descriptors() {
     assert_eq!(run.end(), 0, "{}", run.stderr());
     assert_eq!((archive.files().len(), archive.verify(&[]).0), (100, 0));
     assert_eq!(archive.offsets(1), Vec::from_iter(0..2_000));
+}
+
+#[test]
+fn a_low_limit_of_descriptors_leaves_fewer_waiting_commits() {
+    let archive = Archive::new(V4_4, 64, 2);
+    // This suffices for one reader on each core, but not for 32 commits beside them.
+    let limit = 20 + 3 * thread::available_parallelism().unwrap().get().min(64);
+    let script = format!(r#"ulimit -n {limit}; exec "$0" "$@""#);
+    let words = archive.words(&[]);
+    let words = Vec::from_iter(words.iter().map(|it| &**it));
+    let mut run = Running::start_within(&["sh", "-c", &script], &words);
+    assert_eq!(run.end(), 0, "{}", run.stderr());
+    assert_eq!((archive.files().len(), archive.verify(&[]).0), (64, 0));
 }
 
 #[test]
