@@ -210,7 +210,8 @@ impl ConsumerConfigBuilder {
     /// Returns the text of a property with its variables replaced, or `None` if it is not set.
     ///
     /// `config.providers` lists the providers of variables. One that is not named `file`, `directory` or `env` needs
-    /// `config.providers.NAME.class`. A file that a provider reads can have 1 MiB.
+    /// `config.providers.NAME.class`. A file that a provider reads can have 1 MiB. A running client does not read
+    /// its variables again.
     ///
     /// | variable | value | class | parameter after `config.providers.NAME.param.` |
     /// |---|---|---|---|
