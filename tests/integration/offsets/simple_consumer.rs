@@ -84,6 +84,10 @@ fn sends_a_commit_without_retries_once() {
     let mut stream = only_stream(&connector, "orders");
     next(&mut stream).unwrap();
     wait_until(LIMIT, "a successful commit", || stream.commit().is_ok());
+    // A commit of unchanged offsets would send no request.
+    for _ in 0..2 {
+        next(&mut stream).unwrap();
+    }
     let loading = ResponseFault::Error(ErrorCode::CoordinatorLoadInProgress);
     for _ in 0..2 {
         cluster

@@ -32,7 +32,7 @@ const ROWS: &[Row] = &[
             scene.cluster.set_log_start(TOPIC, 0, 20).unwrap();
             help(scene)
         },
-        advice: "That is the default with --group or --exit-at-end.",
+        advice: "That is the default with --group or --exit-at-end, unless",
         follow: |scene, _| scene.read("consume --max-messages 20"),
         delivers: 20..40,
     },
