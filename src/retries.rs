@@ -59,7 +59,7 @@ impl<'a> Retries<'a> {
         mut request: impl FnMut() -> R,
         error_to_retry: impl Fn(&R) -> Option<&Error>,
     ) -> R {
-        // The last attempt needs no test of its result, and that test can send requests of its own.
+        // The last attempt needs no test of its result, and that test can send further requests.
         while !self.remaining.get().is_zero() {
             let began = sync::now();
             let result = request();

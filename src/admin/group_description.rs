@@ -340,7 +340,7 @@ impl GroupPartition {
         ))
     }
 
-    /// Returns whether the storages have or may have different offsets, and the one that the members use is unknown.
+    /// Returns whether the storages have or may have different offsets, and the storage of the members is unknown.
     pub(super) fn has_conflict(&self) -> bool {
         self.zookeeper_offset.is_some() && self.offset().is_none()
     }

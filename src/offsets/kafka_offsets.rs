@@ -28,7 +28,7 @@ use crate::topics::{Sighting, Sightings, TopicStamp, partitions_of};
 /// The offset store for `offsets.storage=kafka`.
 ///
 /// Writes even unchanged offsets, because brokers delete offsets that are not renewed (KAFKA-1510). The committer omits
-/// those that need no renewal yet.
+/// the offsets that need no renewal yet.
 ///
 /// If ZooKeeper manages the group, the coordinator does not know who owns a partition, and accepts the commit of a
 /// former owner. So a member commits only during its *lease*, the time for which its session is certainly alive.

@@ -1,4 +1,4 @@
-//! Reads one field of a JSON line, whatever its type.
+//! Reads one field of a JSON line, of any type.
 //!
 //! A `serde_json::Value` would copy each string, and need gigabytes for an array of millions of small values.
 //! A field of the expected type would make serde reject other types, without the advice that our errors give.
