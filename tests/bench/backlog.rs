@@ -3,6 +3,9 @@
 //! Java's producer writes the topics, except on Kafka 0.8.2.2. The JVMs are warm and have a heap of 1 GiB; `peers.rs` has
 //! their settings, and those of librdkafka 2.14.1 and franz-go 1.22. The threads of the mode `pool` take 100 messages at a
 //! time.
+//!
+//! Each reader joins a new group, verifies checksums and touches each value. The time to join does not count. Our memory
+//! depends on how far the fetchers get ahead of the loop, so a slower processor can need more.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;

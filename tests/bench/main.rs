@@ -92,11 +92,12 @@ pub(crate) const KZC: &str = env!("CARGO_BIN_EXE_kzc");
 type Benchmark = fn(&Arguments, &mut Report);
 
 /// The benchmarks that start their own servers, and whether the default run has them.
-const WITHOUT_NODE: [(&str, bool, Benchmark); 5] = [
+const WITHOUT_NODE: [(&str, bool, Benchmark); 6] = [
     ("start", true, start::run),
     (produce_json::NAME, true, produce_json::run),
     ("jobs", false, jobs::run),
     (many_groups::NAME, false, many_groups::run),
+    (side_paths::NAME, false, side_paths::run),
     (slow_syncs::NAME, false, slow_syncs::run),
 ];
 
@@ -151,9 +152,6 @@ fn main() {
         if starts(name, is_default) {
             run(arguments, report);
         }
-    }
-    if starts(side_paths::NAME, false) {
-        side_paths::run(arguments, report);
     }
     if starts("rebalance", false) {
         let cluster = &mut start_kafka_0_8();
