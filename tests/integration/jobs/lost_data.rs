@@ -77,10 +77,10 @@ fn an_offset_after_a_restarted_log_is_a_loss_with_largest() {
             assert_eq!(reader.all_values().len(), count);
             assert_eq!(incomplete(&reader), errors);
             connector.shutdown();
-            let misses = connector
+            let skips = connector
                 .events()
-                .any(|it| it.to_string().contains("misses any unread messages"));
-            assert_eq!(misses, rule == Largest);
+                .any(|it| it.to_string().contains("skips any unread messages"));
+            assert_eq!(skips, rule == Largest);
             read_all([worker(config()).1]);
         });
     }
