@@ -88,7 +88,7 @@ pub(super) struct Book {
     pub(super) job: Option<Range<i64>>,
     /// Whether a stream of the job has reported the partition as incomplete.
     pub(super) is_incomplete: bool,
-    /// Whether a reset has passed unread offsets that had expired, for which a job fails by default.
+    /// Whether unread offsets had expired at the start of a job, or a reset has passed such offsets.
     pub(super) has_passed_expired: bool,
     /// Whether `auto.offset.reset` must still choose the first position.
     pub(super) lacks_start: bool,
@@ -136,6 +136,11 @@ impl Book {
     /// Whether the log has a bad message, or any message can look bad.
     pub(super) fn may_be_bad(&self) -> bool {
         self.is_disturbed || self.lines.iter().any(|line| line.content == Content::Bad)
+    }
+
+    /// Whether a job may fail because of expired messages.
+    pub(super) fn has_loss(&self) -> bool {
+        self.has_passed_expired || self.has_shrunk()
     }
 
     /// Whether the log has lost messages that it had at the start of the job.

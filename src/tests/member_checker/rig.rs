@@ -215,7 +215,10 @@ impl JobLogs for ModelLogs {
         let offset = |partition: &TopicPartition| {
             let mut book = self.0.book(partition);
             let (start, end) = (book.log.start, book.log.end);
-            book.job.get_or_insert(start..end);
+            if book.job.is_none() {
+                book.job = Some(start..end);
+                book.has_passed_expired |= book.stored.is_some_and(|stored| stored < start);
+            }
             let is_start = time == OffsetTime::Earliest;
             (partition.clone(), if is_start { start } else { end })
         };

@@ -586,7 +586,7 @@ impl Run {
                     topic_partition, ..
                 }) if self.scenario.has(Action::Shutdown)
                     || self.scenario.may_time_out()
-                    || self.rig.servers.book(&topic_partition).has_shrunk() =>
+                    || self.rig.servers.book(&topic_partition).has_loss() =>
                 {
                     self.rig.servers.book(&topic_partition).is_incomplete = true;
                 }

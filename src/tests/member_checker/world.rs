@@ -737,11 +737,10 @@ impl World {
             };
             let mut book = servers.book(topic_partition);
             let is_missing = error.incomplete_reason() == Some(IncompleteReason::MissingMessages);
-            let has_loss = book.has_shrunk() || book.has_passed_expired;
             let is_kept = error.incomplete_reason() == Some(IncompleteReason::Kept);
             let has_cause = book.may_be_bad()
                 || book.recreations > 0
-                || (is_missing && has_loss)
+                || (is_missing && book.has_loss())
                 || (is_kept && self.has_kept.get());
             if !has_cause && !is_shut_down {
                 servers.check(Err(format!("end: there is no cause for {error}")));
