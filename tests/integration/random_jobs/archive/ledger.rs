@@ -186,6 +186,7 @@ impl<'a> Ledger<'a> {
             None | Some(143) if worker.is_signalled => return Ok(()),
             Some(1) if !worker.stderr.contains("kzc: ") => "has no error message",
             Some(1) if worker.may_fail() || is_explained => return Ok(()),
+            Some(1) if self.has_reported_hanging(worker) => return Ok(()),
             Some(1) if has("lost") && !has("errors") => return Ok(()),
             _ => "has failed without a fault",
         };
@@ -244,8 +245,16 @@ impl<'a> Ledger<'a> {
         let has_expired =
             |it: &Position| self.logs(it).any(|log| it.2 < log.start_at(worker.ended));
         !worker.may_fail()
+            && !self.has_reported_hanging(worker)
             && !self.round.topics.logs.iter().any(is_replaced)
             && !self.lost.difference(&old).any(has_expired)
+    }
+
+    /// Returns whether a worker has waited in vain for a transaction. Its messages have old times, so it seems to hang.
+    fn has_reported_hanging(&self, worker: &Worker) -> bool {
+        let is_open = |log: &Log| log.first_open_at(worker.ended).is_some();
+        worker.stderr.contains("is still open after stop.wait.ms")
+            && self.round.topics.logs.iter().any(is_open)
     }
 
     fn reported_before(&self, worker: &Worker) -> BTreeSet<Position<'a>> {
