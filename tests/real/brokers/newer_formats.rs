@@ -105,8 +105,7 @@ pub(crate) fn read_committed_hides_open_and_aborted_transactions(version: KafkaV
     let open = begin(&cluster, "open", &["3"]);
     cluster.produce("orders", 0, &["4"]);
 
-    let settings = zookeeper_config(&cluster.connect_string(), "g")
-        .isolation_level(IsolationLevel::ReadCommitted);
+    let settings = zookeeper_config(&cluster.connect_string(), "g");
     let connector = connect(settings);
     let mut stream = only_stream(&connector, "orders");
     assert_next(&mut stream, 3, b"0");
@@ -138,10 +137,9 @@ pub(crate) fn delivers_transactions_without_their_markers(version: KafkaVersion)
     cluster.produce("orders", 0, &["5"]);
     let open = begin(&cluster, "third", &["6"]);
 
-    let (connector, reader) = join_reading(
-        zookeeper_config(&cluster.connect_string(), "g"),
-        &["orders"],
-    );
+    let config = zookeeper_config(&cluster.connect_string(), "g")
+        .isolation_level(IsolationLevel::ReadUncommitted);
+    let (connector, reader) = join_reading(config, &["orders"]);
     reader.wait_for_numbers("orders", 0, 0..7);
     assert_eq!(reader.offsets("orders", 0), [0, 1, 2, 4, 5, 7, 8]);
     open.commit();
