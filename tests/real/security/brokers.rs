@@ -243,7 +243,7 @@ fn share_group_with_java(cluster: &RealCluster) {
     let mut java =
         ConsoleConsumer::start(cluster.version(), &zookeeper, ["--topic", TOPIC], &options);
     wait_for_owners(&shell, &["java", "ours"]);
-    assert_acls(&shell, "java", "sasl:consumer");
+    assert_acls(&shell, "ours", "sasl:consumer");
     reader.leave(&connector);
     wait_for_owners(&shell, &["java", "java"]);
     produce(cluster, TOPIC, 2, 5, 10);
