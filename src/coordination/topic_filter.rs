@@ -46,8 +46,9 @@ pub(crate) enum WildcardPattern {
 ///   group or a possessive quantifier
 ///
 /// The call that creates the streams also refuses a filter that backtracks more than 100,000 times for a topic. If
-/// such a topic is created later, rebalances fail until it is deleted, and the member keeps its partitions. If another
-/// member has such a filter, its subscription is reported and counts as empty.
+/// such a topic is created later, the member warns, and gets no further topic until it is deleted. It keeps its
+/// partitions, but without ZooKeeper only until the group's next rebalance. If another member has such a filter, its
+/// subscription is reported and counts as empty.
 #[derive(Clone, Debug)]
 #[doc(alias("Whitelist", "Blacklist"))]
 pub struct TopicFilter {

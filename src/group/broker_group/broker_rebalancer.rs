@@ -125,6 +125,7 @@ impl BrokerRebalancer {
             .max(config.refresh_leader_backoff());
         // A starting broker omits topics for a moment, so a rebalance needs a second check.
         let (mut checked, mut is_settled) = (sync::now(), false);
+        let mut has_filter_failed = false;
         while !stop.is_stopped() {
             let lease_ends = match self.membership.status() {
                 MemberStatus::Stable(lease_ends) => lease_ends,
@@ -154,6 +155,15 @@ impl BrokerRebalancer {
             if next_check <= sync::now() {
                 match self.member.topics.check(&self.member.topic_count) {
                     Ok(TopicCheck::Changed(reason)) => return Some(reason),
+                    // Only a rebalance lets the member count as caught up again.
+                    Ok(_) if has_filter_failed => return Some("the filter works again"),
+                    // The filter fails for a new topic, and so hides all later ones. A rebalance would fail too,
+                    // after it has stopped the partitions that we can still read.
+                    Err(error @ Error::InvalidArgument { .. }) if !has_filter_failed => {
+                        has_filter_failed = true;
+                        self.delivery.settled.clear();
+                        log::warn!("cannot check the topics for changes: {}", error.chain());
+                    }
                     found => is_settled = found.is_ok_and(|it| it == TopicCheck::Unchanged),
                 }
                 checked = sync::now();

@@ -1,6 +1,8 @@
-//! Followers that get no partition of a topic that they name.
+//! Members that get no partition of a topic that they name, or that their filter should select.
 
+use crate::TopicFilter;
 use crate::tests::kit::*;
+use crate::tests::logged_warnings::warnings_of;
 
 const MISSPELT: &str = "ordrs";
 
@@ -81,4 +83,32 @@ fn a_spare_follower_takes_over_with_the_present_leader() {
             assert_eq!(take(&mut spare, 1), ["new"]);
         });
     }
+}
+
+#[test]
+fn a_filter_that_fails_for_a_later_topic_warns_until_its_deletion() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let too_hard = format!("{}-b", "a".repeat(28));
+        let log = warnings_of(|| {
+            let connector = connect(config(&cluster).metadata_max_age(seconds(5)));
+            let filter = TopicFilter::whitelist(r"orders|(\w+)+-\1").unwrap();
+            let mut stream = connector.create_message_stream(filter).unwrap();
+            take(&mut stream, 2);
+            cluster.create_topic(&too_hard, 1, 1).unwrap();
+            sleep(seconds(10));
+
+            // The member keeps its partition.
+            cluster.produce(TOPIC, 0, ["old topic"]).unwrap();
+            assert_eq!(take(&mut stream, 1), ["old topic"]);
+            assert_silent(&mut stream);
+            assert!(!connector.stats().has_caught_up());
+
+            cluster.delete_topic(&too_hard).unwrap();
+            sleep(seconds(10));
+            assert_silent(&mut stream);
+            assert!(connector.stats().has_caught_up());
+        });
+        assert_eq!(log.matches(&too_hard).count(), 1, "{log}");
+    });
 }
