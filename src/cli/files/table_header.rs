@@ -65,9 +65,11 @@ impl<const N: usize> TableHeader<N> {
         header.width = cells.len();
         for (position, column) in header.positions.iter_mut().zip(columns) {
             let best = cells.iter().filter_map(|it| name_match(column, it)).min();
-            let mut found = (0..)
-                .zip(cells)
-                .filter(|(_, it)| name_match(column, it) == best);
+            // If we ignored `New offsets` beside `Offset`, a reset would write the old offsets.
+            let may_be_old = column == "offset" && best != Some(NameMatch::New);
+            let mut found = (0..).zip(cells).filter(|(_, it)| {
+                name_match(column, it) == best || (may_be_old && starts_as_new_offset(it))
+            });
             match (found.next(), found.next()) {
                 (Some((_, one)), Some((_, other))) => {
                     let [one, other] = [one, other].map(|it| excerpt(it));
@@ -197,6 +199,13 @@ fn name_match(column: &str, cell: &str) -> Option<NameMatch> {
 /// Returns whether the cell is like `Group offset`. Such a column has old offsets, so it cannot be the group.
 fn is_group_offset(cell: &str) -> bool {
     normalized(cell).ends_with("groupoffset")
+}
+
+/// Returns whether the cell is like `New offset`, whatever follows.
+fn starts_as_new_offset(cell: &str) -> bool {
+    normalized(cell)
+        .split_once("offset")
+        .is_some_and(|(before, _)| NEW.contains(&before))
 }
 
 fn normalized(cell: &str) -> String {
