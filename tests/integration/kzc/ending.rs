@@ -184,7 +184,7 @@ fn closed_pipe_ends_consume_without_new_messages() {
     // `kzc consume | head -1` hung until the next message arrived.
     let cluster = cluster(1);
     cluster.produce("orders", 0, ["one", "two"]).unwrap();
-    let mut running = Running::on(&cluster, "consume", &GROUP);
+    let mut running = Running::on(&cluster, "consume", &["--from-beginning"]);
     assert_eq!(running.lines().next().unwrap().unwrap(), "one");
     assert_eq!(running.end(), 0);
     let stderr = running.stderr();

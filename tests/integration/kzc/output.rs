@@ -28,7 +28,9 @@ fn a_closed_pipe_after_a_rebalance_keeps_the_group() {
     let more = Vec::from_iter(JOB.into_iter().chain(more.split(' ')).chain([&*file]));
     let mut blocked = Running::on(&cluster, "consume", &more);
     let mut lines = blocked.lines();
-    lines.next().unwrap().unwrap();
+    // The batches double, and the batch from this offset on blocks in its write.
+    let finished = 254;
+    lines.nth(finished).unwrap().unwrap();
     // Sorted before the first worker, so it gets the partition.
     consume(
         &cluster,
@@ -51,7 +53,7 @@ fn a_closed_pipe_after_a_rebalance_keeps_the_group() {
     let written = processed(&text);
     assert!((1..COUNT).contains(&written), "{written}");
     let ranges = match SEES_UNREAD_LINES {
-        true => String::new(),
+        true => format!("{HEADER}orders,0,0,{finished}\n"),
         false => format!("{HEADER}orders,0,0,{written}\n"),
     };
     assert_eq!(fs::read_to_string(&file).unwrap(), ranges);

@@ -1,6 +1,6 @@
 //! A named group commits a line only after it has left the pipe.
 
-use std::io::{self, PipeReader, Read};
+use std::io::{self, BufRead, BufReader, PipeReader, Read};
 use std::process::{Command, Stdio};
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
@@ -14,7 +14,7 @@ use crate::support::*;
 /// The bytes of each line.
 const WIDTH: usize = 10;
 
-const DROPPED: &str = "the reader of standard output has closed the pipe before it read all lines";
+const DROPPED: &str = "kzc: the reader of standard output has closed the pipe";
 
 #[test]
 fn lines_that_stay_in_a_closed_pipe_fail_the_run() {
@@ -39,15 +39,72 @@ fn lines_that_stay_in_a_closed_pipe_fail_the_run() {
     }
 }
 
+// The buffer of a script takes all lines that are in the pipe. The batches before its failed line are committed.
+#[test]
+fn a_reader_that_fails_within_its_buffer_loses_nothing() {
+    for (more, failed_line, finished) in [("--exit-at-end", 10, 6), ("--max-messages 100", 90, 62)]
+    {
+        println!("{more}");
+        let cluster = filled(100);
+        let more = format!("{more} --property auto.commit.interval.ms=20");
+        let (mut running, pipe) = piped(&cluster, &more);
+        let mut lines = BufReader::new(pipe).lines();
+        lines.nth(failed_line).unwrap().unwrap();
+        wait_until(LIMIT, "a commit", || committed(&cluster) >= finished);
+        drop(lines);
+        assert_eq!((running.end(), committed(&cluster)), (1, finished));
+    }
+}
+
+#[test]
+fn batches_double_and_their_last_lines_come_alone() {
+    let batches = [2, 4, 8, 16, 32, 64, 128, 256, 512, 1_000, 1_000];
+    let cluster = filled(batches.iter().sum());
+    let (mut running, pipe) = piped(&cluster, "--exit-at-end");
+    let expected = batches.map(|lines| [(lines - 1) * WIDTH, WIDTH]);
+    assert_eq!(sizes_of_reads(pipe), expected.concat());
+    assert_eq!(running.end(), 0);
+}
+
+#[test]
+fn a_message_without_output_is_not_the_last_line() {
+    let cluster = cluster(1);
+    let values = ["a", "b", "c", "d", "e", ""];
+    cluster.produce(TOPIC, 0, values).unwrap();
+    let (mut running, pipe) = piped(&cluster, "--exit-at-end --property line.separator=");
+    assert_eq!(sizes_of_reads(pipe), [1, 1, 2, 1]);
+    assert_eq!((running.end(), committed(&cluster)), (0, 6));
+}
+
 // The reader may have read ahead, as `head` does, so the lines that it has taken prove nothing.
 #[test]
-fn an_emptied_pipe_that_is_closed_commits_nothing_more() {
-    let cluster = filled(100);
-    let (mut running, mut pipe) = piped(&cluster, "");
-    take_lines(&mut pipe, 100);
-    drop(pipe);
-    assert_eq!(running.end(), 0, "{}", running.stderr());
-    assert_eq!(committed(&cluster), 0);
+fn an_emptied_pipe_that_is_closed_fails_the_run() {
+    for taken in [1, 2, 100] {
+        println!("{taken} lines");
+        let cluster = filled(100);
+        let (mut running, mut pipe) = piped(&cluster, "");
+        take_lines(&mut pipe, taken);
+        drop(pipe);
+        assert_eq!((running.end(), committed(&cluster)), (1, 0));
+        let stderr = running.stderr();
+        assert!(stderr.contains(DROPPED), "{stderr}");
+    }
+}
+
+// Ctrl-C signals the reader too, which can end first.
+#[test]
+fn a_signal_to_the_whole_pipeline_is_no_failure() {
+    for taken in [40, 100] {
+        println!("{taken} lines");
+        let cluster = filled(100);
+        let (mut running, mut pipe) = piped(&cluster, "");
+        take_lines(&mut pipe, taken);
+        running.0.signal(Signal::STOP);
+        drop(pipe);
+        running.0.signal(Signal::INT);
+        assert_eq!(running.signal(Signal::CONT), 0, "{}", running.stderr());
+        assert_eq!(committed(&cluster), 0);
+    }
 }
 
 #[test]
@@ -95,6 +152,18 @@ fn a_rebalance_does_not_wait_for_the_reader() {
 }
 
 #[test]
+fn a_rebalance_takes_no_line_from_the_limit() {
+    let cluster = filled(100);
+    let (mut running, mut pipe) = piped(&cluster, "--max-messages 10 --property consumer.id=z");
+    take_lines(&mut pipe, 7);
+    await_lines(&pipe);
+    let second = "consume --topic orders --group g --max-messages 1 --property consumer.id=a";
+    Operator::of(&cluster).run(second, "", 0);
+    assert_eq!(io::read_to_string(pipe).unwrap().lines().count(), 3);
+    assert_eq!(running.end(), 0);
+}
+
+#[test]
 fn a_run_without_commits_does_not_wait_for_the_reader() {
     let cluster = filled(100);
     let (mut running, pipe) = piped(&cluster, "--exit-at-end --no-commit");
@@ -133,6 +202,13 @@ fn await_lines(pipe: &PipeReader) {
 
 fn take_lines(pipe: &mut PipeReader, count: usize) {
     pipe.read_exact(&mut vec![0; count * WIDTH]).unwrap();
+}
+
+/// Empties the pipe until its end. Returns the bytes of each read.
+fn sizes_of_reads(mut pipe: PipeReader) -> Vec<usize> {
+    let mut buffer = vec![0; 64 * 1024];
+    let sizes = std::iter::repeat_with(|| pipe.read(&mut buffer).unwrap());
+    sizes.take_while(|size| *size > 0).collect()
 }
 
 fn committed(cluster: &EmbeddedCluster) -> usize {

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use crate::cli::commands::consume::checkpoint::Checkpoint;
 use crate::cli::commands::consume::incomplete_report::incomplete_lines;
 use crate::cli::commands::consume::output::Output;
-use crate::cli::commands::consume::output_pipe::{OutputPipe, PipeWait};
+use crate::cli::commands::consume::output_pipe::{FIRST_BATCH, OutputPipe, PipeWait};
 use crate::cli::commands::consume::record::Record;
 use crate::cli::commands::consume::summary::{RunEnd, RunSummary};
 use crate::cli::commands::consume::timeout_check::{EXTRA_WAIT, TimeoutCheck};
@@ -32,8 +32,8 @@ const BATCH: usize = 1_000;
 /// The target of the library's log line for each batch.
 const BATCH_LINE: &str = "kafka_zk_consumer::stream::message_stream";
 
-const DROPPED_LINES: &str = "the reader of standard output has closed the pipe before it read all lines; \
-                             the group has not committed the rest; in place of `head`, pass --max-messages";
+const DROPPED_LINES: &str = "the reader of standard output has closed the pipe, and may have dropped lines; \
+                             the run has refused its last commit; in place of `head`, pass --max-messages";
 
 const TIMED_OUT: &str = "timed out before all waiting messages were read; \
                          check the topics and their leaders with `kzc topics`, or raise --timeout-ms";
@@ -111,7 +111,8 @@ impl<'a> Consumption<'a> {
         if matches!(event, Event::OnlyShareRead { .. }) {
             self.is_share.store(true, Ordering::Relaxed);
         }
-        if self.pipe().is_some_and(|it| it.check_commit().is_err()) {
+        // `check_complete` decides about a closed pipe, and names it as the cause.
+        if self.pipe().is_some_and(OutputPipe::has_dropped_lines) {
             self.ending.waive_last_commit();
         }
     }
@@ -143,7 +144,8 @@ impl<'a> Consumption<'a> {
         if self.ended_by() == RunEnd::Share {
             incomplete.push(ONLY_SHARE.into());
         }
-        if self.pipe().is_some_and(OutputPipe::has_dropped_lines) {
+        // Ctrl-C ends the reader too.
+        if self.pipe().is_some_and(OutputPipe::has_dropped_lines) && !self.ending.is_interrupted() {
             incomplete.push(DROPPED_LINES.into());
         }
         if incomplete.is_empty() {
@@ -192,12 +194,16 @@ impl<'a> Consumption<'a> {
 
     fn print_batches(&self, stream: &mut MessageStream) -> bool {
         let mut piece = Vec::new();
+        let mut batch_size = match self.pipe() {
+            Some(_) => self.batch_size.min(FIRST_BATCH),
+            None => self.batch_size,
+        };
         self.idle.restart();
         while !self.message_limit.is_spent() {
             if self.ending.is_due() || self.checkpoint.has_failed() {
                 return false;
             }
-            match stream.next_batch(self.limits()) {
+            match stream.next_batch(self.limits(batch_size)) {
                 Ok(None) => {
                     self.open_streams.fetch_sub(1, Ordering::Relaxed);
                     return true;
@@ -213,6 +219,7 @@ impl<'a> Consumption<'a> {
                 Ok(Some(batch)) => {
                     let write = || self.deliver(stream, &batch, &mut piece);
                     self.idle.while_busy(write);
+                    batch_size = batch_size.max(2 * batch.len()).min(self.batch_size);
                 }
                 Err(error) => self.report(error),
             }
@@ -236,10 +243,10 @@ impl<'a> Consumption<'a> {
         self.end(RunEnd::Timeout);
     }
 
-    fn limits(&self) -> BatchLimits {
-        let mut messages = self.batch_size;
-        let remaining = self.message_limit.at_most(self.batch_size + 1);
-        if remaining <= self.batch_size {
+    fn limits(&self, batch_size: usize) -> BatchLimits {
+        let mut messages = batch_size;
+        let remaining = self.message_limit.at_most(batch_size + 1);
+        if remaining <= batch_size {
             // Request one message more than the limit allows, so that the stream passes the transaction markers after
             // our last one. A commit before a marker would fail the next job once that marker has expired.
             messages = remaining + 1;
@@ -250,20 +257,22 @@ impl<'a> Consumption<'a> {
     /// Writes as much of the batch as the limit and the output allow, and returns the rest to its partitions.
     fn deliver(&self, stream: &mut MessageStream, batch: &[Message], piece: &mut Vec<u8>) {
         let granted = self.message_limit.claim(batch.len());
-        let records = batch.iter().take(granted).map(Record::from);
-        if let Some(pipe) = self.pipe() {
-            pipe.set_used();
-        }
-        let (written, result) = self.output.write(records, piece);
-        self.progress
-            .add(u64::try_from(written).unwrap_or(u64::MAX));
-        let delivered = self.await_reader(batch.get(..written).unwrap_or_default());
+        let granted = batch.get(..granted).unwrap_or(batch);
+        let (delivered, result) = match self.pipe() {
+            Some(pipe) => self.print_into_pipe(pipe, granted, piece),
+            None => self.print(granted, piece),
+        };
         if let Some(rest @ [_, ..]) = batch.get(delivered..) {
             stream.put_back(rest);
         }
         match result {
             Ok(()) => {}
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.end_output(),
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+                if let Some(pipe) = self.pipe() {
+                    pipe.set_refused();
+                }
+                self.end_output();
+            }
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 let text = format!(
                     "{error}; check the deserializer or formatter; to skip such messages, pass --skip-message-on-error"
@@ -274,28 +283,52 @@ impl<'a> Consumption<'a> {
         }
     }
 
-    /// Waits until the `written` messages have left a pipe. Returns how many of them a commit may cover.
-    fn await_reader(&self, written: &[Message]) -> usize {
-        let Some(pipe) = self.pipe().filter(|_| !written.is_empty()) else {
-            return written.len();
-        };
-        if self.max_messages == Some(self.output.written()) {
+    /// Returns the number of written messages, and the error that stopped the rest.
+    fn print(&self, messages: &[Message], piece: &mut Vec<u8>) -> (usize, io::Result<()>) {
+        let (written, result) = self.output.write(messages.iter().map(Record::from), piece);
+        self.progress
+            .add(u64::try_from(written).unwrap_or(u64::MAX));
+        if let Some(pipe) = self.pipe()
+            && self.max_messages == Some(self.output.written())
+        {
             pipe.set_complete();
         }
+        (written, result)
+    }
+
+    /// Writes the last line after the reader has taken the others. Returns how many messages a commit may cover.
+    fn print_into_pipe(
+        &self,
+        pipe: &OutputPipe,
+        messages: &[Message],
+        piece: &mut Vec<u8>,
+    ) -> (usize, io::Result<()>) {
+        pipe.set_used();
         // A rebalance waits for our batch, so a slow reader would stop the whole group. The unread lines repeat instead.
-        let must_stop = || self.ending.is_interrupted() || written.iter().any(Message::is_revoking);
-        match pipe.await_reader(must_stop) {
-            Ok(PipeWait::Read) => written.len(),
-            Ok(PipeWait::Stopped { unread }) => self.output.count_before(written, unread),
-            Ok(PipeWait::Closed) => {
-                self.end_output();
-                0
-            }
-            Err(error) => {
-                self.fail(standard_output::failure(&error));
-                0
+        let must_stop =
+            || self.ending.is_interrupted() || messages.iter().any(Message::is_revoking);
+        // A message can have no output, so the last line is that of the last byte.
+        let (others, last) = messages.split_at(self.output.count_before(messages, 1));
+        let mut written = 0;
+        for part in [others, last].into_iter().filter(|it| !it.is_empty()) {
+            let (count, result) = self.print(part, piece);
+            written += count;
+            let (lines, rest) = messages.split_at(written);
+            match pipe.await_reader(must_stop) {
+                Ok(PipeWait::Read) if result.is_ok() => {}
+                Ok(PipeWait::Read) => return (written, result),
+                Ok(PipeWait::Stopped { unread }) => {
+                    // `--max-messages` has counted the whole batch, so the output must not lack its last line.
+                    let result = result.and_then(|()| self.print(rest, piece).1);
+                    return (self.output.count_before(lines, unread), result);
+                }
+                Ok(PipeWait::Closed) => {
+                    return (0, result.and(Err(io::ErrorKind::BrokenPipe.into())));
+                }
+                Err(error) => return (0, Err(error)),
             }
         }
+        (written, Ok(()))
     }
 
     fn pipe(&self) -> Option<&OutputPipe> {

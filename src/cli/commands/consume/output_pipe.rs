@@ -3,6 +3,12 @@
 //! A write succeeds as soon as its bytes are in the pipe, which holds 64 KiB. If the next command then fails, those
 //! lines are gone. So a stream keeps its batch until the reader has taken the lines, and only then requests the next
 //! batch, which lets a commit cover them.
+//!
+//! That alone proves little, because a script takes all lines into its buffer, and can then fail at the first. But it
+//! reads again only when that buffer is empty. So a stream writes the last line of a batch after the reader has taken
+//! the others, and a reader that takes this line too has finished them.
+//!
+//! Each write has whole lines, because other streams and processes can share the pipe.
 
 use std::fs::File;
 use std::io;
@@ -14,6 +20,9 @@ use std::time::{Duration, Instant};
 use rustix::io::ioctl_fionread;
 
 use crate::cli::terminal::standard_output;
+
+/// The lines of a stream's first batch. Later batches double, so that a slow reader gets its first commits early.
+pub(super) const FIRST_BATCH: usize = 2;
 
 /// The time that a reader gets for its lines even if the stream must stop. A fast reader then causes no repeat.
 const MIN_WAIT: Duration = Duration::from_millis(500);
@@ -32,6 +41,8 @@ pub(super) struct OutputPipe {
     is_used: AtomicBool,
     /// Whether it has written all lines of `--max-messages`. A reader that knows their number may then close the pipe.
     is_complete: AtomicBool,
+    /// Whether the latest commit or write has failed because the pipe is closed.
+    is_refused: AtomicBool,
 }
 
 /// How the wait for the reader has ended.
@@ -57,6 +68,7 @@ impl OutputPipe {
             pipe: output.try_clone()?,
             is_used: AtomicBool::new(false),
             is_complete: AtomicBool::new(false),
+            is_refused: AtomicBool::new(false),
         }))
     }
 
@@ -68,6 +80,11 @@ impl OutputPipe {
     /// Records that the run has written all lines of `--max-messages`.
     pub(super) fn set_complete(&self) {
         self.is_complete.store(true, Ordering::SeqCst);
+    }
+
+    /// Records that a write has found the pipe closed.
+    pub(super) fn set_refused(&self) {
+        self.is_refused.store(true, Ordering::SeqCst);
     }
 
     /// Waits until the reader has taken the bytes that are in the pipe now, or until the stream `must_stop`.
@@ -95,17 +112,22 @@ impl OutputPipe {
     }
 
     /// Fails once the reader has closed the pipe, because it has probably dropped the lines that it took last.
-    pub(super) fn check_commit(&self) -> Result<(), &'static str> {
-        let has_all_lines = self.is_complete.load(Ordering::SeqCst) && !self.has_dropped_lines();
-        if self.is_abandoned() && !has_all_lines {
-            return Err(CLOSED);
-        }
-        Ok(())
+    pub(super) fn admit_commit(&self) -> Result<(), &'static str> {
+        // Check this before the count, as in `await_reader`.
+        let is_abandoned = self.is_abandoned();
+        let has_all_lines = self.is_complete.load(Ordering::SeqCst) && self.is_empty();
+        let is_refused = is_abandoned && !has_all_lines;
+        self.is_refused.store(is_refused, Ordering::SeqCst);
+        if is_refused { Err(CLOSED) } else { Ok(()) }
     }
 
-    /// Whether the reader has closed the pipe with lines in it.
+    /// Whether the reader has closed the pipe, and so has prevented a commit or left lines in it.
     pub(super) fn has_dropped_lines(&self) -> bool {
-        self.is_abandoned() && ioctl_fionread(&self.pipe) != Ok(0)
+        self.is_refused.load(Ordering::SeqCst) || (self.is_abandoned() && !self.is_empty())
+    }
+
+    fn is_empty(&self) -> bool {
+        ioctl_fionread(&self.pipe) == Ok(0)
     }
 
     /// Whether the reader has closed a pipe that has had lines. Without any, a commit only stores where the run began.
