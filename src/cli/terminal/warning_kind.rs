@@ -28,6 +28,8 @@ pub(crate) enum WarningKind {
     MovedFiles,
     /// An archive ends at a transaction.
     OpenTransaction,
+    /// The reader of a pipe takes no lines.
+    SlowReader,
     /// The output lacks one message or range. There can be thousands.
     MissingOutput,
     /// The total of the messages or ranges that the output lacks.
@@ -62,6 +64,8 @@ impl WarningKind {
             Self::DiscardedOutput => false,
             // A busy producer nearly always has an open transaction.
             Self::OpenTransaction => false,
+            // A script can need minutes for the lines in its buffer.
+            Self::SlowReader => false,
             Self::MissingOutput => {
                 MISSING_OUTPUTS.fetch_add(1, Ordering::Relaxed) < LISTED_MISSING_OUTPUTS
             }

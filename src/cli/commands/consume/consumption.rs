@@ -15,6 +15,7 @@ use crate::cli::commands::consume::checkpoint::Checkpoint;
 use crate::cli::commands::consume::incomplete_report::incomplete_lines;
 use crate::cli::commands::consume::output::Output;
 use crate::cli::commands::consume::output_pipe::{FIRST_BATCH, OutputPipe, PipeWait};
+use crate::cli::commands::consume::pipe_watch::while_watching;
 use crate::cli::commands::consume::record::Record;
 use crate::cli::commands::consume::summary::{RunEnd, RunSummary};
 use crate::cli::commands::consume::timeout_check::{EXTRA_WAIT, TimeoutCheck};
@@ -104,6 +105,14 @@ impl<'a> Consumption<'a> {
         self.open_streams.store(count, Ordering::Relaxed);
         if !self.stop_at_end {
             self.timeout_check.get_or_init(|| check);
+        }
+    }
+
+    /// Calls `run`, and warns if the reader of a group's pipe takes no lines during it.
+    pub(super) fn watch_pipe<T>(&self, run: impl FnOnce() -> T) -> T {
+        match self.pipe() {
+            Some(pipe) => while_watching(pipe, || self.output.written(), run),
+            None => run(),
         }
     }
 

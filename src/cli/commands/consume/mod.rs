@@ -9,6 +9,7 @@
 //! - `output`: writes the lines
 //! - `checkpoint`: stores `output_file` and `ranges_out` before each commit
 //! - `output_pipe`: keeps commits before the lines that are still in a pipe
+//! - `pipe_watch`: warns if those lines stay there
 //! - `incomplete_report`: lists the partitions that a job has not finished
 //! - `timeout_check`: finds what a run without an end has left unread at its timeout
 //! - `summary`: the fields that `consume` adds to `--summary-json`
@@ -27,6 +28,7 @@ mod output;
 mod output_file;
 pub(crate) mod output_format;
 mod output_pipe;
+mod pipe_watch;
 mod ranges_out;
 pub(crate) mod record;
 mod summary;

@@ -90,7 +90,7 @@ impl OutputPipe {
     /// Waits until the reader has taken the bytes that are in the pipe now, or until the stream `must_stop`.
     pub(super) fn await_reader(&self, must_stop: impl Fn() -> bool) -> io::Result<PipeWait> {
         let began = Instant::now();
-        let mut content = ioctl_fionread(&self.pipe)?;
+        let mut content = self.content()?;
         let mut unread = content;
         while unread > 0 {
             // A fast reader must not wait long for the next batch, and a slow one must not keep us busy.
@@ -99,7 +99,7 @@ impl OutputPipe {
             let is_closed = standard_output::is_closed(&self.pipe);
             // Other streams or processes can keep the pipe from ever being empty. Their bytes come after ours, so each
             // decrease of the content has taken ours first.
-            let before = std::mem::replace(&mut content, ioctl_fionread(&self.pipe)?);
+            let before = std::mem::replace(&mut content, self.content()?);
             unread = unread.saturating_sub(before.saturating_sub(content));
             if unread > 0 && is_closed {
                 return Ok(PipeWait::Closed);
@@ -126,8 +126,13 @@ impl OutputPipe {
         self.is_refused.load(Ordering::SeqCst) || (self.is_abandoned() && !self.is_empty())
     }
 
+    /// Returns the number of unread bytes, of all writers.
+    pub(super) fn content(&self) -> io::Result<u64> {
+        Ok(ioctl_fionread(&self.pipe)?)
+    }
+
     fn is_empty(&self) -> bool {
-        ioctl_fionread(&self.pipe) == Ok(0)
+        self.content().is_ok_and(|it| it == 0)
     }
 
     /// Whether the reader has closed a pipe that has had lines. Without any, a commit only stores where the run began.
