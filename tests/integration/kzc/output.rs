@@ -249,6 +249,29 @@ fn a_run_fails_before_it_commits_to_a_deleted_file() {
     }
 }
 
+// A loop keeps its `>>` open, also after a rotation has deleted the file.
+#[test]
+fn a_run_that_commits_refuses_an_unreadable_deleted_file() {
+    let cluster = cluster_with_orders(1, 3);
+    for (redirection, more, status, committed) in [
+        (">>", "--group g", 1, None),
+        (">", "--group g", 1, None),
+        (">>", "--group g --no-commit", 0, None),
+        (">>", "", 0, None),
+        ("1<>", "--group g", 0, Some(3)),
+    ] {
+        println!("{redirection} {more}");
+        let (_folder, file) = ranges_file("");
+        let script =
+            format!(r#"{{ rm {file}; "$0" "$@" --exit-at-end {more}; }} {redirection} {file}"#);
+        let words = words(&cluster, "consume", &[]);
+        let words = Vec::from_iter(words.iter().map(String::as_str));
+        let mut running = Running::start_within(&["sh", "-c", &script], &words);
+        assert_eq!((running.end(), stored(&cluster, 0)), (status, committed));
+        assert_eq!(running.stderr().contains("1<>"), status == 1);
+    }
+}
+
 #[test]
 fn a_run_that_commits_overwrites_no_line() {
     let cluster = cluster(1);
