@@ -26,7 +26,7 @@ pub(crate) enum WarningKind {
     Content,
     /// `--allow-moved` omits files, as requested.
     MovedFiles,
-    /// An archive ends at a transaction.
+    /// An archive, or a run with a timeout, ends at a transaction.
     OpenTransaction,
     /// The reader of a pipe takes no lines.
     SlowReader,

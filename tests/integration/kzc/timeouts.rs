@@ -1,7 +1,9 @@
 //! `--timeout-ms` succeeds only if the run has read all that was waiting.
 
+use jiff::Timestamp;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
+use super::running::Running;
 use crate::kit::*;
 use crate::support::Cluster;
 
@@ -57,7 +59,7 @@ fn a_timeout_succeeds_on_a_healthy_topic() {
     let (cluster, kzc) = two_leaders(BrokerVersion::V4_4);
     cluster.create_topic("empty", 1, 1).unwrap();
     let mut open = cluster.begin("open");
-    cluster.send(&mut open, (TOPIC, 0), 0);
+    cluster.send(&mut open, (TOPIC, 0), now());
     let dump = format!("{DUMP} --property isolation.level=read_committed");
     for (words, lines) in [
         (&*format!("{dump} --topic orders"), 6),
@@ -73,6 +75,71 @@ fn a_timeout_succeeds_on_a_healthy_topic() {
     ] {
         assert_eq!(kzc.run(words, "", 0).0.lines().count(), lines, "{words}");
     }
+}
+
+#[test]
+fn a_timeout_warns_of_each_open_transaction() {
+    let (cluster, kzc) = two_leaders(BrokerVersion::V4_4);
+    let mut open = cluster.begin("open");
+    (0..2).for_each(|partition| cluster.send(&mut open, (TOPIC, partition), now()));
+    cluster.produce(TOPIC, 1, ["hidden"]).unwrap();
+    let (_, stderr) = kzc.run(&format!("{DUMP} --topic orders --streams 2"), "", 0);
+    for (partition, hidden) in [(0, 2), (1, 3)] {
+        let warning = format!("offset 3 of orders/{partition} is open, and hides {hidden} offsets");
+        assert_eq!(stderr.matches(&warning).count(), 1, "{stderr}");
+    }
+    // A busy producer nearly always has an open transaction.
+    let (_, stderr) = kzc.run(&format!("{DUMP} --topic orders --quiet"), "", 0);
+    assert_eq!(stderr, "");
+}
+
+#[test]
+fn a_timeout_fails_at_a_hanging_transaction() {
+    let (cluster, kzc) = two_leaders(BrokerVersion::V4_4);
+    let mut open = cluster.begin("open");
+    cluster.send(&mut open, (TOPIC, 0), 0);
+    let dump = format!("{DUMP} --topic orders");
+    let (stdout, stderr) = kzc.run(&dump, "", 1);
+    assert_eq!(stdout.lines().count(), 6);
+    let error = "kzc: orders/0: the transaction at offset 3 is still open";
+    assert!(stderr.contains(error), "{stderr}");
+    let uncommitted = format!("{dump} --isolation-level read_uncommitted");
+    assert!(!kzc.run(&uncommitted, "", 0).1.contains("transaction"));
+}
+
+// A busy producer of old timestamps is in another transaction in each run.
+#[test]
+fn a_group_fails_once_it_starts_at_the_old_transaction() {
+    let (cluster, kzc) = two_leaders(BrokerVersion::V4_4);
+    let mut open = cluster.begin("open");
+    cluster.send(&mut open, (TOPIC, 0), 0);
+    kzc.import("g", "orders,0,1");
+    for status in [0, 1] {
+        let (_, stderr) = kzc.run(&format!("{DUMP} --topic orders --group g"), "", status);
+        assert!(stderr.contains("hides 2 offsets"), "{stderr}");
+    }
+}
+
+#[test]
+fn a_timeout_waits_for_a_short_transaction_of_old_times() {
+    for (commits, lines) in [(true, 8), (false, 6)] {
+        let (cluster, kzc) = two_leaders(BrokerVersion::V4_4);
+        let mut open = cluster.begin("open");
+        cluster.send(&mut open, (TOPIC, 0), 0);
+        let words = format!("{DUMP} --topic orders -v {}", kzc.options);
+        let mut running = Running::start(&Vec::from_iter(words.split(' ')));
+        running.wait_for_error("seems to hang");
+        if commits {
+            cluster.commit(open);
+        } else {
+            cluster.abort(open);
+        }
+        assert_eq!((running.lines().count(), running.end()), (lines, 0));
+    }
+}
+
+fn now() -> i64 {
+    Timestamp::now().as_millisecond()
 }
 
 /// Starts two brokers. Each leads one partition of `orders`, with three messages.

@@ -5,6 +5,7 @@ use std::io;
 use std::io::IsTerminal;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use kafka_zk_consumer::configuration::OnBadMessage;
 use kafka_zk_consumer::monitoring::{Event, IncompleteReason};
@@ -19,6 +20,7 @@ use crate::cli::commands::consume::pipe_watch::while_watching;
 use crate::cli::commands::consume::record::Record;
 use crate::cli::commands::consume::summary::{RunEnd, RunSummary};
 use crate::cli::commands::consume::timeout_check::{EXTRA_WAIT, TimeoutCheck};
+use crate::cli::commands::consume::transaction_check::HidingTransaction;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::options::consume_arguments::ConsumeArguments;
@@ -240,13 +242,20 @@ impl<'a> Consumption<'a> {
     /// Ends the run at its timeout, unless it still waits for unread partitions.
     fn time_out(&self) {
         if let Some(check) = self.timeout_check.get() {
-            let mut unread = check.unread_partitions();
-            if !unread.is_empty() && !self.idle.has_expired_for(EXTRA_WAIT) {
+            let mut unread = check.unread();
+            let extra = if unread.errors.is_empty() {
+                Duration::ZERO
+            } else {
+                EXTRA_WAIT
+            };
+            // Another stream can have received messages during the check.
+            if !self.idle.has_expired_for(extra) {
                 return;
             }
             self.unread_at_timeout.get_or_init(|| {
-                unread.extend(check.missing_topics());
-                unread
+                unread.transactions.iter().for_each(HidingTransaction::warn);
+                unread.errors.extend(check.missing_topics());
+                unread.errors
             });
         }
         self.end(RunEnd::Timeout);

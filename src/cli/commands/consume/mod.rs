@@ -12,6 +12,7 @@
 //! - `pipe_watch`: warns if those lines stay there
 //! - `incomplete_report`: lists the partitions that a job has not finished
 //! - `timeout_check`: finds what a run without an end has left unread at its timeout
+//! - `transaction_check`: finds the open transactions for that check
 //! - `summary`: the fields that `consume` adds to `--summary-json`
 
 mod checkpoint;
@@ -33,5 +34,6 @@ mod ranges_out;
 pub(crate) mod record;
 mod summary;
 mod timeout_check;
+mod transaction_check;
 
 pub(crate) use command::consume;

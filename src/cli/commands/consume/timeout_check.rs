@@ -1,7 +1,7 @@
 //! Decides whether a run without an end may succeed at its timeout.
 //!
-//! Scripts dump a topic with `--from-beginning --timeout-ms 5000`. But a dead leader or a misspelt topic is as silent as
-//! a topic that was read to its end, so the timeout alone proves nothing.
+//! Scripts dump a topic with `--from-beginning --timeout-ms 5000`. But a dead leader, a misspelt topic or a hanging
+//! transaction is as silent as a topic that was read to its end, so the timeout alone proves nothing.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use kafka_zk_consumer::for_kzc;
 use kafka_zk_consumer::monitoring::{ConnectorState, IncompleteReason};
 
 use crate::cli::commands::consume::incomplete_report::incomplete_lines;
+use crate::cli::commands::consume::transaction_check::{HidingTransaction, TransactionCheck};
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
 
@@ -22,18 +23,54 @@ pub(super) struct TimeoutCheck {
     connector: ConsumerConnector,
     /// The topics of `--topic`. Empty for a filter.
     named_topics: BTreeSet<String>,
+    transactions: TransactionCheck,
+}
+
+/// What a run would leave unread if it ended now.
+pub(super) struct Unread {
+    /// The reasons for which the run would fail.
+    pub(super) errors: Vec<String>,
+    pub(super) transactions: Vec<HidingTransaction>,
 }
 
 impl TimeoutCheck {
-    pub(super) fn new(connector: &ConsumerConnector, named_topics: &[String]) -> Self {
+    pub(super) fn new(
+        connector: &ConsumerConnector,
+        named_topics: &[String],
+        moves_group: bool,
+    ) -> Self {
         Self {
             connector: connector.clone(),
             named_topics: named_topics.iter().cloned().collect(),
+            transactions: TransactionCheck::new(connector, moves_group),
         }
     }
 
+    /// Returns the unread partitions, or without any the open transactions.
+    pub(super) fn unread(&self) -> Unread {
+        let mut unread = Unread {
+            errors: self.unread_partitions(),
+            transactions: Vec::new(),
+        };
+        // A request to the silent leader of an unread partition would delay the end of the run.
+        if !unread.errors.is_empty() {
+            return unread;
+        }
+        match self.transactions.find() {
+            Ok(found) => {
+                unread.errors = found.iter().filter_map(HidingTransaction::error).collect();
+                unread.transactions = found;
+            }
+            Err(error) => {
+                let failure = ExitError::runtime("checking for open transactions", &error);
+                unread.errors.push(failure.text().into());
+            }
+        }
+        unread
+    }
+
     /// Returns lines for the owned partitions that may have unread messages. Sends no request.
-    pub(super) fn unread_partitions(&self) -> Vec<String> {
+    fn unread_partitions(&self) -> Vec<String> {
         // A member has no partitions during a rebalance, so the state must be the same before and after the list.
         let state = self.connector.state();
         let mut unread = for_kzc::unread_partitions(&self.connector);
