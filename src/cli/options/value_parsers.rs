@@ -7,18 +7,10 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
-use jiff::{SignedDuration, Span, Timestamp};
-
-use crate::cli::terminal::warnings;
+use jiff::{Span, Timestamp};
 
 /// The number of digits of the milliseconds since 1970, in the years 2002 to 2285.
 const MILLIS_DIGITS: usize = 13;
-
-/// How far a recent local time is ahead when it is read as UTC.
-///
-/// Less can be a difference between clocks, and no zone is more than 14 hours ahead.
-const LOCAL_TIME_AHEAD: RangeInclusive<SignedDuration> =
-    SignedDuration::from_mins(10)..=SignedDuration::from_hours(14);
 
 const TIME_FORMS: &str =
     "a time such as 2026-12-17, 2026-12-17T08:30:00Z, yesterday or 6h, or milliseconds since 1970";
@@ -53,16 +45,15 @@ impl FromStr for OffsetArgument {
     }
 }
 
-/// Parses `--from-time` of `kzc consume`. As [`time`], and warns of a local time.
-pub(crate) fn start_time(text: &str) -> Result<i64, String> {
-    warn_of_local_time(text);
-    time(text)
-}
-
 /// Parses a time, a day, a duration ago or a number into milliseconds since 1970.
 ///
 /// The default zone is UTC. Times before 1970 become 0, because brokers give negative ones other meanings.
 pub(crate) fn time(text: &str) -> Result<i64, String> {
+    // An unknown zone has the offset 0.
+    time_on_host(text, &TimeZone::system())
+}
+
+fn time_on_host(text: &str, host: &TimeZone) -> Result<i64, String> {
     let text = text.trim();
     let digits = text.strip_prefix('+').unwrap_or(text);
     if !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -74,7 +65,14 @@ pub(crate) fn time(text: &str) -> Result<i64, String> {
             .ok()
             .filter(|_| !text.contains([':', '+']))
     };
-    let time = named_day(text, *START).or_else(|| calendar_time(text).map(|it| it.time));
+    let time = match calendar_time(text) {
+        Some(CalendarTime::Exact(time)) => Some(time),
+        Some(CalendarTime::WithoutZone(time)) => {
+            check_host_is_utc(text, time, host)?;
+            Some(time)
+        }
+        None => named_day(text, *START),
+    };
     let time = time.map(|it| it.as_millisecond().max(0));
     time.or_else(ago).ok_or_else(|| format!("not {TIME_FORMS}"))
 }
@@ -96,21 +94,20 @@ pub(crate) fn duration_ago(text: &str) -> Result<i64, String> {
         .ok_or_else(|| "not a duration such as PT6H, 6h or 2 days".into())
 }
 
-/// A future time selects the end of the log, so the command would succeed, but read nothing.
-fn warn_of_local_time(text: &str) {
-    let text = text.trim();
-    if looks_local(text, *START) {
-        warnings::record(&format!(
-            "--from-time {text} is in the future, because the default zone is UTC; \
-             for a local time, add your zone, as in 2026-12-17T08:30:00+01:00"
-        ));
+/// Fails if the clock of the `host` has shown `text` at another time than `in_utc`.
+///
+/// Kafka's tools read such a text as UTC, but users copy it from a local log. Either guess would skip messages of
+/// some users.
+fn check_host_is_utc(text: &str, in_utc: Timestamp, host: &TimeZone) -> Result<(), String> {
+    let local = host.to_timestamp(TimeZone::UTC.to_datetime(in_utc));
+    let local = local.unwrap_or(in_utc).to_zoned_datetime(host.clone());
+    if local.offset().is_zero() {
+        return Ok(());
     }
-}
-
-/// Returns whether `text` has no zone, and is in the future in UTC, but in the past in a zone further east.
-fn looks_local(text: &str, now: Timestamp) -> bool {
-    calendar_time(text)
-        .is_some_and(|it| !it.has_zone && LOCAL_TIME_AHEAD.contains(&it.time.duration_since(now)))
+    Err(format!(
+        "the time has no zone, and this host is not in UTC; write {text}Z for UTC, or {text}{} for local time",
+        local.strftime("%:z")
+    ))
 }
 
 /// Parses 0 or a number of 13 digits.
@@ -137,20 +134,18 @@ fn named_day(text: &str, now: Timestamp) -> Option<Timestamp> {
     TimeZone::UTC.to_timestamp(day.into()).ok()
 }
 
-struct CalendarTime {
-    time: Timestamp,
-    /// `false` if UTC applies only by default.
-    has_zone: bool,
+enum CalendarTime {
+    /// A time with a zone, or a date.
+    Exact(Timestamp),
+    /// A time of day without a zone, read as UTC.
+    WithoutZone(Timestamp),
 }
 
 /// Parses a date with an optional time and zone, which blanks can separate.
 fn calendar_time(text: &str) -> Option<CalendarTime> {
-    // A `Timestamp` parses only a text with a zone.
-    let parse = |text: &str, has_zone| {
-        let time = text.parse().ok()?;
-        Some(CalendarTime { time, has_zone })
-    };
-    if let Some(time) = parse(text, true) {
+    // A `Timestamp` parses only a text with a time of day and a zone.
+    let exact = |text: &str| text.parse().ok().map(CalendarTime::Exact);
+    if let Some(time) = exact(text) {
         return Some(time);
     }
     let text = text.to_ascii_uppercase();
@@ -166,9 +161,11 @@ fn calendar_time(text: &str) -> Option<CalendarTime> {
     {
         time = format!("{date}T0{clock}");
     }
-    parse(&time, true)
-        .or_else(|| parse(&format!("{time}{zone}"), has_zone))
-        .or_else(|| parse(&format!("{time}T00:00{zone}"), has_zone))
+    match format!("{time}{zone}").parse() {
+        Ok(time) if has_zone => Some(CalendarTime::Exact(time)),
+        Ok(time) => Some(CalendarTime::WithoutZone(time)),
+        Err(_) => exact(&time).or_else(|| exact(&format!("{time}T00:00{zone}"))),
+    }
 }
 
 fn time_ago(text: &str, now: Timestamp) -> Option<Timestamp> {
@@ -218,6 +215,8 @@ pub(crate) fn property(text: &str) -> Result<(String, String), String> {
 mod tests {
     use super::*;
 
+    const LONDON: &str = "GMT0BST,M3.5.0/1,M10.5.0";
+
     #[test]
     fn parses_offsets_by_name_and_by_number() {
         assert_eq!("EARLIEST".parse(), Ok(OffsetArgument::Earliest));
@@ -263,7 +262,7 @@ mod tests {
             ("+1766000000000", EVENING),
             ("0946684800000", 946_684_800_000),
         ] {
-            assert_eq!(time(text), Ok(millis), "{text}");
+            assert_eq!(time_on_host(text, &TimeZone::UTC), Ok(millis), "{text}");
         }
     }
 
@@ -337,32 +336,47 @@ mod tests {
     }
 
     #[test]
-    fn only_a_near_future_without_a_zone_looks_local() {
-        let now = "2025-12-17T19:00:00Z".parse().unwrap();
-        for (text, is_local) in [
-            ("2025-12-17T17:00:00", false),
-            ("2025-12-17T19:09:59", false),
-            ("2025-12-17T19:10:00", true),
-            ("2025-12-17T21:00:00.000", true),
-            ("20251217T210000", true),
-            ("2025-12-18", true),
-            ("2025-12-18 9:00", true),
-            ("2025-12-18 9:01", false),
-            ("2099-01-01", false),
-            ("2025-12-17T21:00:00Z", false),
-            ("2025-12-17T21:00:00+01:00", false),
-            ("2025-12-17 21:00 -0100", false),
-            ("2025-12-18 1:00-01:00", false),
-            ("2025-12-17 21:00 utc", false),
-            ("2025-12-18 GMT", false),
-            ("2025-12-18+0100", false),
-            ("1766000000000", false),
-            ("now", false),
-            ("today", false),
-            ("6h", false),
+    fn a_time_without_a_zone_names_both_readings_outside_utc() {
+        for (zone, text, offset) in [
+            ("EET-2", "2025-12-17T08:30:00.000", "+02:00"),
+            ("EET-2", "20251217T083000", "+02:00"),
+            ("EET-2", "2025-12-17T00:00", "+02:00"),
+            ("EET-2", "2025-12-17T08", "+02:00"),
+            ("EST5", "2025-12-17 8:30", "-05:00"),
+            ("IST-5:30", "2025-12-17 08:30:00,123", "+05:30"),
+            (LONDON, "2025-07-17T08:30", "+01:00"),
+            // The clock shows this time twice.
+            (LONDON, "2025-10-26T01:30", "+01:00"),
         ] {
-            assert!(time(text).is_ok(), "{text}");
-            assert_eq!(looks_local(text, now), is_local, "{text}");
+            println!("{text} in {zone}");
+            let host = TimeZone::posix(zone).unwrap();
+            let error = time_on_host(text, &host).unwrap_err();
+            let [in_utc, local] = ["Z", offset].map(|it| {
+                let advice = format!("{text}{it}");
+                assert!(error.contains(&advice), "{error}");
+                Timestamp::from_millisecond(time_on_host(&advice, &host).unwrap()).unwrap()
+            });
+            assert_eq!(host.to_datetime(local), TimeZone::UTC.to_datetime(in_utc));
+        }
+    }
+
+    #[test]
+    fn other_times_do_not_depend_on_the_zone_of_the_host() {
+        for (zone, text) in [
+            ("EET-2", "2025-12-17"),
+            ("EET-2", "20251217T083000Z"),
+            ("EET-2", "2025-12-17 8:30 utc"),
+            ("EET-2", "2025-12-17 8:30-01:00"),
+            ("EET-2", "2025-12-17 21:00 -0100"),
+            ("EET-2", "1766000000000"),
+            ("EET-2", "today"),
+            ("EET-2", "yesterday"),
+            ("EET-2", "6h"),
+            (LONDON, "2025-12-17T08:30"),
+        ] {
+            let in_utc = time_on_host(text, &TimeZone::UTC).unwrap();
+            let host = TimeZone::posix(zone).unwrap();
+            assert_eq!(time_on_host(text, &host), Ok(in_utc), "{text} in {zone}");
         }
     }
 

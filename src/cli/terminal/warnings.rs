@@ -18,7 +18,7 @@ pub(crate) struct Warnings {
     pub(crate) omitted: u64,
 }
 
-/// Keeps a warning. The log calls this itself, and at its start prints the earlier ones.
+/// Keeps a warning. The log calls this for each one.
 pub(crate) fn record(text: &str) {
     WARNINGS.lock().add(text);
 }

@@ -1,79 +1,95 @@
-//! A local time without its zone, which is in the future in UTC.
+//! A time of day without a zone, on hosts in several zones.
 
 use jiff::{SignedDuration, Timestamp};
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
 use crate::kit::old_logs::timed_message;
-use crate::kit::{Operator, TOPIC, quick_cluster};
+use crate::kit::{Operator, TOPIC, kzc_command, quick_cluster};
 
-const CONSUME: &str = "consume --topic orders --timeout-ms 100 --from-time";
+const TAIL: &str = "consume --topic orders --timeout-ms 100 --from-time";
+const RESET: &str = "groups reset-offsets g --topic orders --to-datetime";
 const CAUSE: &str = "the default zone is UTC";
 
 #[test]
-fn a_local_time_warns_and_has_the_result_of_utc() {
-    let (_cluster, operator, local) = start();
-    let (stdout, stderr) = operator.run(&format!("{CONSUME} {local}"), "", 0);
-    let warning = format!("{local} is in the future, because {CAUSE}");
-    assert_eq!(stderr.matches(&warning).count(), 1, "{stderr}");
-    let (in_utc, _) = operator.run(&format!("{CONSUME} {local}Z"), "", 0);
-    assert_eq!(stdout, in_utc);
-    let (with_zone, _) = operator.run(&format!("{CONSUME} {local}+03:00"), "", 0);
-    assert_eq!(with_zone, "recent\n");
-}
-
-#[test]
-fn an_intended_time_causes_no_warning() {
-    let (_cluster, operator, local) = start();
-    let in_utc: Timestamp = format!("{local}Z").parse().unwrap();
-    for (time, status) in [
-        ("now", 0),
-        ("2099-01-01", 0),
-        (&in_utc.to_string(), 0),
-        (&in_utc.as_millisecond().to_string(), 0),
-        ("tomorrow", 2),
-    ] {
-        let (_, stderr) = operator.run(&format!("{CONSUME} {time}"), "", status);
-        assert!(!stderr.contains("warning"), "{time}: {stderr}");
-    }
-}
-
-#[test]
-fn quiet_hides_the_warning() {
-    let (_cluster, operator, local) = start();
-    let words = format!("{CONSUME} {local} --quiet");
-    assert_eq!(operator.run(&words, "", 0).1, "");
-}
-
-#[test]
-fn a_run_with_an_end_refuses_a_local_time_with_the_cause() {
-    let (_cluster, operator, local) = start();
-    for more in [
-        format!("1h --until-time {local}"),
-        format!("{local} --exit-at-end"),
-    ] {
-        let (_, stderr) = operator.run(&format!("{CONSUME} {more}"), "", 2);
-        assert!(stderr.lines().last().unwrap().contains(CAUSE), "{stderr}");
-    }
-}
-
-#[test]
-fn an_archive_refuses_a_local_time_with_the_cause() {
-    let (_cluster, operator, local) = start();
+fn each_option_refuses_a_time_without_a_zone_outside_utc() {
+    let (cluster, _) = start();
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path().display();
-    let words = format!("archive {folder} --topic orders --from-time {local}");
-    let (_, stderr) = operator.run(&words, "", 2);
-    assert!(stderr.contains(CAUSE), "{stderr}");
+    for words in [
+        TAIL,
+        RESET,
+        "consume --topic orders --until-time",
+        &format!("archive {folder} --topic orders --from-time"),
+    ] {
+        let (_, stderr) = run_in("EET-2", &cluster, &format!("{words} 2020-10-20T08:30"), 2);
+        for advice in ["2020-10-20T08:30Z", "2020-10-20T08:30+02:00"] {
+            assert!(stderr.contains(advice), "{words}: {stderr}");
+        }
+    }
+}
+
+#[test]
+fn the_advised_offset_finds_the_message_of_a_local_time() {
+    let (cluster, local) = start();
+    let advice = format!("{local}+03:00");
+    let (_, stderr) = run_in("MSK-3", &cluster, &format!("{TAIL} {local}"), 2);
+    assert!(stderr.contains(&advice), "{stderr}");
+    let (stdout, _) = run_in("MSK-3", &cluster, &format!("{TAIL} {advice}"), 0);
+    assert_eq!(stdout, "recent\n");
+}
+
+#[test]
+fn a_host_in_utc_or_an_unknown_zone_needs_no_zone() {
+    let (cluster, _) = start();
+    for zone in ["UTC0", "", "No/Where"] {
+        run_in(zone, &cluster, &format!("{RESET} 2020-10-20T08:30"), 0);
+    }
+}
+
+// A container is often in UTC, although its user is further east.
+#[test]
+fn a_local_time_in_the_future_is_refused_with_the_cause() {
+    let (cluster, local) = start();
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path().display();
+    for words in [
+        format!("{TAIL} {local}"),
+        format!("{TAIL} {local} --exit-at-end"),
+        format!("{TAIL} 1h --until-time {local}"),
+        format!("archive {folder} --topic orders --from-time {local}"),
+    ] {
+        let (_, stderr) = run_in("UTC0", &cluster, &words, 2);
+        assert!(stderr.contains(CAUSE), "{words}: {stderr}");
+    }
+}
+
+#[test]
+fn a_tail_can_start_now_but_not_later() {
+    let (cluster, _) = start();
+    for (time, status) in [("now", 0), ("2099-01-01", 2)] {
+        run_in("MSK-3", &cluster, &format!("{TAIL} {time}"), status);
+    }
 }
 
 /// Returns a cluster with one recent message, and what a clock in the zone +03:00 showed an hour ago.
-fn start() -> (EmbeddedCluster, Operator, String) {
+fn start() -> (EmbeddedCluster, String) {
     let builder = quick_cluster().version(BrokerVersion::V2_3);
     let cluster = builder.topic(TOPIC, 1, 1).start().unwrap();
     let now = Timestamp::now();
     let message = timed_message("recent", now.as_millisecond());
     cluster.produce_messages(TOPIC, 0, [message]).unwrap();
     let local = (now + SignedDuration::from_hours(2)).strftime("%FT%T");
-    let operator = Operator::of(&cluster);
-    (cluster, operator, local.to_string())
+    (cluster, local.to_string())
+}
+
+/// Runs `kzc` on a host in `zone`, and checks the exit status. Returns standard output and standard error.
+#[track_caller]
+fn run_in(zone: &str, cluster: &EmbeddedCluster, words: &str, status: i32) -> (String, String) {
+    let words = format!("{words} {}", Operator::of(cluster).options);
+    let mut command = kzc_command();
+    let output = command.env("TZ", zone).args(words.split(' ')).output();
+    let output = output.unwrap();
+    let [stdout, stderr] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+    assert_eq!(output.status.code(), Some(status), "{words}\n{stderr}");
+    (stdout, stderr)
 }

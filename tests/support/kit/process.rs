@@ -18,6 +18,8 @@ pub(crate) const KZC: &str = env!("CARGO_BIN_EXE_kzc");
 pub(crate) fn kzc_command() -> assert_cmd::Command {
     let mut command = assert_cmd::Command::new(KZC);
     command.env_remove("RUST_LOG").timeout(LIMIT);
+    // In another zone, the tool refuses a time of day without a zone.
+    command.env("TZ", "UTC0");
     command
 }
 
