@@ -5,6 +5,7 @@ mod advice;
 #[cfg(feature = "zstd")]
 mod archive;
 mod arguments;
+mod commit_keys;
 mod connecting;
 mod console_tools;
 mod consume;

@@ -285,7 +285,7 @@ const ROWS: &[Row] = &[
             scene.join(TOPIC);
             scene
                 .with_largest()
-                .fail("echo auto.commit.enable=false >>consumer.properties; job")
+                .fail("job --property auto.commit.enable=false")
         },
         advice: "if they are not workers of this job, use a new group, and remove any auto.offset.reset=largest",
         follow: |scene, _| scene.read("sed -i /largest/d consumer.properties; job --group new"),
