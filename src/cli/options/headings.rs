@@ -48,5 +48,7 @@ mod tests {
             "zookeeper bootstrap-server group streams config property topic \
              from-beginning max-messages json verbose help"
         );
+        let selection = "whitelist blacklist ranges no-group partition";
+        assert_eq!(consume[1].join(" "), selection);
     }
 }

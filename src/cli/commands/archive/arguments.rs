@@ -193,9 +193,10 @@ pub(crate) struct ArchiveArguments {
     #[arg(long, value_name = "FILE", help_heading = headings::OUTPUT)]
     pub(super) summary_json: Option<PathBuf>,
 
-    /// Print no summary and no warnings unless the run fails
+    /// Print only urgent warnings, unless the run fails
     ///
-    /// The results of --json and --print still go to standard output. A run still reports a deleted topic or another possible loss, a topic that starts again, and an open transaction that keeps it from storing anything of a partition. --print still reports lost ranges.
+    /// The results of --json and --print still go to standard output. A run prints no summary, but reports a deleted
+    /// topic or another possible loss, and a topic that starts again. --print still reports lost ranges.
     #[arg(short, long, help_heading = headings::OUTPUT)]
     pub(crate) quiet: bool,
 }
