@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::admin::concurrent::map_concurrently;
 use crate::admin::group_list::GroupList;
-use crate::cluster::{Broker, LogOrigin, TopicId, TopicPartition, topic_names};
+use crate::cluster::{Broker, LogOrigin, OFFSETS_TOPIC, TopicId, TopicPartition, topic_names};
 use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::coordination::{TopicRegistry, check_topic};
 use crate::error::Error;
@@ -242,6 +243,28 @@ impl Brokers {
         Ok(errors.filter_map(Error::pending_offset).cloned().collect())
     }
 
+    /// Requests the groups, and again while coordinators may be moving. Fails only without metadata.
+    pub(super) fn list_groups(&self) -> Result<GroupList, Error> {
+        // Each further attempt would wait for a silent broker again.
+        let deadline = sync::now() + self.config.socket_timeout();
+        self.repeat(
+            || self.topology().map(|it| self.list_groups_once(&it)),
+            |result| match result {
+                Ok(list) => list.failures.iter().any(Error::is_retriable) && sync::now() < deadline,
+                Err(error) => error.is_retriable(),
+            },
+        )
+    }
+
+    fn list_groups_once(&self, topology: &Topology) -> GroupList {
+        let partitions = topology.partitions(OFFSETS_TOPIC).into_iter();
+        let leaders = BTreeMap::from_iter(
+            partitions.map(|it| (topology.logs.get(&it).and_then(|log| log.leader), it)),
+        );
+        let responses = map_concurrently(&topology.brokers, |it| self.client(it)?.list_groups());
+        GroupList::of(topology.brokers.iter().zip(responses), &leaders)
+    }
+
     /// Returns a client that borrows a connection to `broker` until it is dropped.
     pub(super) fn client(&self, broker: &Broker) -> Result<SimpleConsumer, Error> {
         let stop = self.stopper.signal();
@@ -328,11 +351,7 @@ impl Brokers {
     }
 
     /// Repeats `call` while its result `may_improve`, at most as often as a commit.
-    pub(super) fn repeat<T>(
-        &self,
-        mut call: impl FnMut() -> T,
-        may_improve: impl Fn(&T) -> bool,
-    ) -> T {
+    fn repeat<T>(&self, mut call: impl FnMut() -> T, may_improve: impl Fn(&T) -> bool) -> T {
         for _ in 1..self.config.commit_attempts() {
             let result = call();
             if !may_improve(&result) {

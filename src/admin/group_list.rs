@@ -1,13 +1,10 @@
-//! Lists the groups of all coordinators that respond.
+//! The groups of all coordinators that respond.
 
 use std::collections::BTreeMap;
 
-use crate::admin::brokers::{Brokers, Topology};
-use crate::admin::concurrent::map_concurrently;
-use crate::cluster::{Broker, OFFSETS_TOPIC};
+use crate::cluster::{Broker, TopicPartition};
 use crate::error::Error;
 use crate::protocol::group::ListedGroup;
-use crate::sync;
 
 /// The groups that the brokers list. An ACL can hide others.
 #[derive(Default)]
@@ -20,27 +17,13 @@ pub(super) struct GroupList {
 }
 
 impl GroupList {
-    /// Requests the groups, and again while coordinators may be moving. Fails only without metadata.
-    pub(super) fn request(brokers: &Brokers) -> Result<Self, Error> {
-        // Each further attempt would wait for a silent broker again.
-        let deadline = sync::now() + brokers.config.socket_timeout();
-        brokers.repeat(
-            || brokers.topology().map(|it| Self::of(brokers, &it)),
-            |result| match result {
-                Ok(list) => list.failures.iter().any(Error::is_retriable) && sync::now() < deadline,
-                Err(error) => error.is_retriable(),
-            },
-        )
-    }
-
-    fn of(brokers: &Brokers, topology: &Topology) -> Self {
+    /// Merges the `responses` of the brokers. `leaders` has one partition of the offsets topic for each leader.
+    pub(super) fn of<'a>(
+        responses: impl Iterator<Item = (&'a Broker, Result<Vec<ListedGroup>, Error>)>,
+        leaders: &BTreeMap<Option<i32>, TopicPartition>,
+    ) -> Self {
         let mut list = Self::default();
-        let partitions = topology.partitions(OFFSETS_TOPIC).into_iter();
-        let leaders = BTreeMap::from_iter(
-            partitions.map(|it| (topology.logs.get(&it).and_then(|log| log.leader), it)),
-        );
-        let responses = map_concurrently(&topology.brokers, |it| brokers.client(it)?.list_groups());
-        for (broker, response) in topology.brokers.iter().zip(responses) {
+        for (broker, response) in responses {
             match response {
                 Ok(groups) => {
                     list.groups
