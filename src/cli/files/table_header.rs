@@ -3,7 +3,7 @@
 //! For the columns `topic,partition,offset`, the header `Partition ID,Topic,Offset,New offset` gives the positions
 //! 1, 0 and 3. Two cells name the offset, and the better [`NameMatch`] wins.
 
-use crate::cli::files::table_line::{excerpt, is_number};
+use crate::cli::files::table_cell::{excerpt, is_number};
 
 /// Words that a header can have before and after the name of a column.
 const PREFIXES: [&str; 7] = [

@@ -4,13 +4,10 @@ use std::io::Cursor;
 
 use csv::{Position, Reader, ReaderBuilder, StringRecord};
 
+use crate::cli::files::table_cell::is_number;
 use crate::cli::files::table_header::has_column;
-use crate::cli::printable::printable;
 
 pub(super) const SEPARATORS: [char; 3] = [',', ';', '\t'];
-
-/// Maximum number of characters that an error quotes from a file.
-const MAX_EXCERPT_CHARS: usize = 100;
 
 /// Maximum number of cells in a row, as in Excel.
 const MAX_CELLS: usize = 16_384;
@@ -172,15 +169,4 @@ fn unquote(cell: &str) -> &str {
     let cell = cell.trim();
     let inner = cell.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
     inner.map_or(cell, str::trim)
-}
-
-pub(super) fn is_number(word: &str) -> bool {
-    word.parse().is_ok_and(f64::is_finite)
-}
-
-pub(super) fn excerpt(text: &str) -> String {
-    match text.char_indices().nth(MAX_EXCERPT_CHARS) {
-        Some((end, _)) => format!("{}...", printable(text.get(..end).unwrap_or_default())),
-        None => printable(text),
-    }
 }
