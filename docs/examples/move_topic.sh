@@ -2,8 +2,7 @@
 # Copies a topic to another cluster, and translates the offsets of its stopped groups. See docs/moving.md.
 #
 # The copy omits aborted messages, and fails at an open transaction. If the groups use ZooKeeper on the new
-# cluster with `offsets.storage=kafka`, add that to `NEW.properties`. The script takes the offsets that `kzc groups
-# describe` shows, so check them if the topic was created again.
+# cluster with `offsets.storage=kafka`, add that to `NEW.properties`.
 set -euo pipefail
 
 fail() { echo "move_topic.sh: $*" >&2 && exit 1; }

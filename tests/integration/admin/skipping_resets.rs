@@ -47,6 +47,30 @@ fn no_reset_renews_an_offset_of_an_earlier_topic() {
 }
 
 #[test]
+fn an_export_replaces_an_offset_of_an_earlier_topic() {
+    let cluster = cluster_with_orders(1, 9);
+    cluster.create_topic("bills", 1, 1).unwrap();
+    cluster.produce("bills", 0, ["a"]).unwrap();
+    let kzc = Operator::of(&cluster);
+    kzc.import("g", "bills,0,1\norders,0,6");
+    cluster.delete_topic(TOPIC).unwrap();
+    cluster.create_topic(TOPIC, 1, 1).unwrap();
+    cluster.produce(TOPIC, 0, ["a"; 9]).unwrap();
+    cluster.set_log_start(TOPIC, 0, 2).unwrap();
+    kzc.import("h", "orders,0,7");
+    let note = "g: orders/0: exporting the start of the log, 2, instead of offset 6";
+    let csv = kzc.reports("export-offsets --csv", 0, note);
+    assert_eq!(csv, "g,bills,0,1\ng,orders,0,2\nh,orders,0,7\n");
+    kzc.import("copy", &kzc.reports("export-offsets g", 0, note));
+    assert_eq!(kzc.offsets("copy"), ["1", "2"]);
+
+    // No log starts before 0, so that offset skips nothing if the leader does not respond.
+    cluster.kill(0).unwrap();
+    let csv = kzc.groups("export-offsets g --csv");
+    assert_eq!(csv, "g,bills,0,1\ng,orders,0,0\n");
+}
+
+#[test]
 fn a_shift_from_after_the_end_must_reach_the_log() {
     let cluster = cluster_with_orders(1, 9);
     let kzc = Operator::of(&cluster);

@@ -303,16 +303,35 @@ fn print_offsets(groups: &[GroupDescription], csv: bool) -> Result<(), ExitError
     // An offset in ZooKeeper may be older than the unknown one in Kafka.
     let is_known = |it: &&GroupDescription| it.kafka_failure.is_none() && conflict(it).is_none();
     let known = groups.iter().filter(is_known);
-    let offsets = known.flat_map(|group| {
-        let partitions = group.partitions.iter();
-        partitions.filter_map(|(name, it)| Some((group.name.as_str(), name, it.offset()?)))
-    });
+    let offsets = known.flat_map(exported_offsets);
     let text = if csv {
         format_csv(offsets, true)?
     } else {
         format_znodes(offsets)?
     };
     write(&text).map(drop)
+}
+
+/// Returns the offsets at which `group` continues, and prints a note for each that is not the stored one.
+fn exported_offsets(group: &GroupDescription) -> Vec<(&str, &TopicPartition, i64)> {
+    let mut offsets = Vec::new();
+    for (name, partition) in &group.partitions {
+        let Some(mut offset) = partition.offset() else {
+            continue;
+        };
+        // The group continues at the start of a recreated topic. An import would make the old offset look new, so a
+        // copy of the group would skip the messages before it. If the start is unknown, 0 skips nothing either.
+        if partition.uses_outdated_offset() {
+            let start = partition.log_start.unwrap_or(0);
+            let note = format!(
+                "{name}: exporting the start of the log, {start}, instead of offset {offset}"
+            );
+            print_note(&group.name, &note);
+            offset = start;
+        }
+        offsets.push((group.name.as_str(), name, offset));
+    }
+    offsets
 }
 
 /// Returns the error for a group of which some offsets are unknown.
