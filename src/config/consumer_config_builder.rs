@@ -41,9 +41,9 @@ const BROKER_LIST: &str = "metadata.broker.list";
 #[derive(Clone, Default)]
 pub struct ConsumerConfigBuilder {
     properties: BTreeMap<String, String>,
-    /// The file and line of each unknown key without a value, which we show instead of the key.
+    /// The file and line of each unknown key that follows a secret or has no value. We show them instead of the key.
     ///
-    /// If an editor wraps a long line, the password at its end becomes such a key.
+    /// If an editor wraps a long line, the password at its end becomes such a key, up to its first `:`, `=` or blank.
     hidden_keys: BTreeMap<String, String>,
     token_callback: Option<TokenCallback>,
     pipes: PipeCache,
@@ -82,14 +82,16 @@ impl ConsumerConfigBuilder {
             });
         }
         check_encoding(path.as_ref(), &properties, keys)?;
+        let mut follows_secret = false;
         for Property {
             line, key, value, ..
         } in properties
         {
-            if may_be_secret(&key, &value) {
-                let place = format!("in line {line} of {}", path.as_ref().display());
-                self.hidden_keys.insert(key.clone(), place);
+            let place = || format!("in line {line} of {}", path.as_ref().display());
+            if (follows_secret || lacks_value(&value)) && !is_key_of_any_client(&key) {
+                self.hidden_keys.insert(key.clone(), place());
             }
+            follows_secret = Self::is_secret(&key);
             self.properties.insert(key, value);
         }
         Ok(self)
@@ -130,7 +132,8 @@ impl ConsumerConfigBuilder {
         } else {
             self.apply_java_keys()?
         };
-        let unrecognised_keys = unrecognised_keys(&self.properties)?;
+        let unrecognised_keys =
+            unrecognised_keys(&self.properties).map_err(|it| self.hide_key(it))?;
         // If the lines of a private key lack their backslashes, each one becomes an unknown key. So we must fail for
         // the broken private key before we log the unknown keys, or the log would reveal it.
         let security = values.security(
@@ -327,6 +330,16 @@ impl ConsumerConfigBuilder {
         self.hidden_keys.get(key).map_or(key, String::as_str)
     }
 
+    /// Makes an error name the place of a key that can be a secret.
+    fn hide_key(&self, mut error: Error) -> Error {
+        if let Error::InvalidConfig { key, .. } = &mut error
+            && let Some(place) = self.hidden_keys.get(key)
+        {
+            *key = format!("the key {place}");
+        }
+        error
+    }
+
     fn log_ignored(&self, keys: &[String]) {
         let keys = keys.iter().map(String::as_str);
         let (producer, others): (Vec<_>, Vec<_>) = keys.partition(|it| PRODUCER_KEYS.contains(it));
@@ -357,18 +370,16 @@ impl ConsumerConfigBuilder {
                         "property {key} is ignored beside bootstrap.servers or zookeeper.connect"
                     );
                 }
-                None if self.hidden_keys.contains_key(key) => {
-                    let place = self.shown(key);
-                    log::warn!(
-                        "the property {place} is unknown, has no value, and is ignored; \
-                         if it belongs to the previous line, join both lines"
-                    );
-                }
                 None => {
                     let java = java_keys::names().filter(|_| !self.is_in_zookeeper());
                     let known = KEYS.iter().map(|(known, _)| *known).chain(java);
-                    let hint = did_you_mean(nearest_key::find(&nearest_key::in_kafka(key), known));
-                    log::warn!("property {key} is unknown, and ignored{hint}");
+                    let nearest = nearest_key::find(&nearest_key::in_kafka(key), known);
+                    let hint = if nearest.is_none() && self.hidden_keys.contains_key(key) {
+                        "; if it belongs to the previous line, join both lines".into()
+                    } else {
+                        did_you_mean(nearest)
+                    };
+                    log::warn!("property {} is unknown, and ignored{hint}", self.shown(key));
                 }
             }
         }
@@ -425,10 +436,18 @@ fn is_known(key: &str) -> bool {
     KEYS.iter().any(|(known, _)| *known == key) || security_keys::is_known(key)
 }
 
-/// Returns whether a line of a file is only a word that no client knows. Base64 can end with several `=`.
-fn may_be_secret(key: &str, value: &str) -> bool {
-    let is_foreign = JavaKey::named(key).is_some() || PRODUCER_KEYS.contains(&key);
-    trimmed(value).chars().all(|it| it == '=') && !is_known(key) && !is_foreign
+/// Returns whether a line of a file is only a word. Base64 can end with several `=`.
+fn lacks_value(value: &str) -> bool {
+    trimmed(value).chars().all(|it| it == '=')
+}
+
+/// Returns whether this consumer or another client of Kafka knows `key`, which thus is no part of a password.
+fn is_key_of_any_client(key: &str) -> bool {
+    is_known(key)
+        || JavaKey::named(key).is_some()
+        || PRODUCER_KEYS.contains(&key)
+        || key == BROKER_LIST
+        || unknown_keys::split_copy(key).is_some()
 }
 
 /// Returns the unknown keys. Fails if ignoring one could make a connection less secure.

@@ -72,7 +72,7 @@ fn is_harmless_copy(properties: &BTreeMap<String, String>, key: &str) -> bool {
 }
 
 /// Splits `admin.ssl.ca.pem` into `admin.` and `ssl.ca.pem`. `None` unless a security key follows one of the dots.
-fn split_copy(key: &str) -> Option<(&str, &str)> {
+pub(super) fn split_copy(key: &str) -> Option<(&str, &str)> {
     key.match_indices('.')
         .map(|(dot, _)| key.split_at(dot + 1))
         .find(|(_, rest)| security_keys::is_known(rest) || *rest == "security.protocol")

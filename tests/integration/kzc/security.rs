@@ -236,3 +236,43 @@ fn a_wrapped_password_is_reported_only_by_its_line() {
         assert!(!output.contains("hunter2"), "{output}");
     }
 }
+
+#[test]
+fn an_unknown_key_after_a_secret_is_named_by_its_line() {
+    let cluster = crate::kit::quick_cluster().topic("t", 1, 1);
+    let cluster = cluster.start().unwrap();
+    let file = NamedTempFile::new().unwrap();
+    let address = cluster.connect_string();
+    for (line, expected, part) in [
+        ("hunter2:3", 0, "join both lines"),
+        ("hunter2=3", 0, "join both lines"),
+        ("hunter2 and more", 0, "join both lines"),
+        ("fetch.mim.bytes=1", 0, "did you mean fetch.min.bytes?"),
+        ("security.protocl=SSL", 2, "did you mean security.protocol?"),
+        ("ssl.hunter2=3", 2, "is not a known security key"),
+    ] {
+        println!("{line}");
+        let text =
+            format!("zookeeper.connect={address}\nssl.truststore.password=\n{line}\napp.name=a");
+        fs::write(&file, text).unwrap();
+        let (status, _, mut output) = run(&file, &["topics", "-vv"], "");
+        assert_eq!(status, expected, "{output}");
+        let place = format!("line 3 of {}", file.path().display());
+        assert!(output.contains(&place) && output.contains(part), "{output}");
+        assert_eq!(output.contains("app.name is unknown"), status == 0);
+
+        let builder = ConsumerConfig::builder().load(&file).unwrap();
+        output += &format!("{builder:?} {:?}", builder.clone().build());
+        assert!(!output.contains("hunter2"), "{output}");
+    }
+}
+
+#[test]
+fn a_key_of_another_client_after_a_secret_keeps_its_name() {
+    let file = NamedTempFile::new().unwrap();
+    for key in ["max.poll.records", "acks", "producer.ssl.key.password"] {
+        fs::write(&file, format!("ssl.truststore.password=\n{key}=1")).unwrap();
+        let builder = ConsumerConfig::builder().load(&file).unwrap();
+        assert!(format!("{builder:?}").contains(key), "{builder:?}");
+    }
+}
