@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::cluster::TopicPartition;
 use crate::embedded::access_right::AccessRight;
 use crate::embedded::broker::requests::request_handler::{RequestContext, RequestHandler};
 use crate::error::ErrorCode;
@@ -127,20 +128,22 @@ impl RequestHandler {
                 .iter()
                 .flat_map(|it| decode_subscription(&it.subscription).unwrap_or_default())
                 .collect();
-            let rejection = |topic: &str| {
+            let rejection = |partition: &TopicPartition| {
+                let topic = partition.topic();
                 let subscribed = topics
                     .contains(topic)
                     .then_some(ErrorCode::GroupSubscribedToTopic);
                 self.authorize(AccessRight::ReadTopic, topic)
+                    .and_then(|()| self.check_known(partition))
                     .err()
                     .or(subscribed)
             };
             let mut unused = request.partitions.clone();
-            unused.retain(|it| rejection(it.topic()).is_none());
+            unused.retain(|it| rejection(it).is_none());
             self.delete_offsets(&request.group, &unused, context.stop)?;
             let results = request.partitions.iter().map(|it| CommittedOffset {
                 topic_partition: it.clone(),
-                error: rejection(it.topic()),
+                error: rejection(it),
             });
             Ok(results.collect())
         });

@@ -353,7 +353,7 @@ impl RequestHandler {
         }
     }
 
-    fn check_known(&self, tp: &TopicPartition) -> Result<(), ErrorCode> {
+    pub(super) fn check_known(&self, tp: &TopicPartition) -> Result<(), ErrorCode> {
         self.shared.read(|state| state.known(tp).map(drop))
     }
 }

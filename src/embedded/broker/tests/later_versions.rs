@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::error::ErrorCode;
+use crate::protocol::group::OffsetDeleteRequest;
 use crate::protocol::{
     ApiVersionsRequest, Codec, FetchMetadata, FetchRequest, FindCoordinatorRequest,
     FullCommitPartition, FullCommitRequest, FullOffsetFetchRequest, ListOffsetsRequest,
@@ -101,6 +102,39 @@ fn an_offset_fetch_can_return_all_offsets_of_a_group() {
         assert_eq!((response.error, response.partitions.len()), (None, 2));
         assert!(response.partitions.iter().all(|it| it.error == moved));
     }
+}
+
+#[test]
+fn an_offset_delete_refuses_only_the_unknown_partition() {
+    let cluster = start(BrokerVersion::V4_4);
+    let mut client = Client::of(&cluster, 0);
+    let in_group = FindCoordinatorRequest { group: "g".into() };
+    wait_until(LIMIT, "there is a coordinator", || {
+        client.call(&in_group, 0).coordinator.is_some()
+    });
+    let commit = FullCommitRequest {
+        group: "g".into(),
+        partitions: vec![FullCommitPartition {
+            topic_partition: orders(0),
+            offset: 0,
+            leader_epoch: None,
+            timestamp: None,
+            metadata: None,
+        }],
+        ..FullCommitRequest::default()
+    };
+    assert_eq!(client.call(&commit, 2).partitions[0].error, None);
+    let request = OffsetDeleteRequest {
+        group: "g".into(),
+        partitions: vec![orders(0), orders(3)],
+    };
+    let errors = client.call(&request, 0).partitions.into_iter();
+    assert_eq!(
+        Vec::from_iter(errors.map(|it| it.error)),
+        [None, Some(ErrorCode::UnknownTopicOrPartition)]
+    );
+    let error = client.call(&request, 0).error;
+    assert_eq!(error, Some(ErrorCode::GroupIdNotFound));
 }
 
 #[test]
