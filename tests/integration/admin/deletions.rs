@@ -76,6 +76,36 @@ fn a_failure_in_kafka_keeps_the_znodes_for_another_attempt() {
     assert_eq!(offsets(&kzc), "- -");
 }
 
+#[test]
+fn a_deletion_skips_the_partitions_that_a_topic_has_lost() {
+    let (cluster, kzc) = in_both_storages(V4_4);
+    cluster.add_partitions(TOPIC, 2).unwrap();
+    kzc.import(&format!("g {KAFKA}"), "orders,1,0");
+    cluster.delete_topic(TOPIC).unwrap();
+    cluster.create_topic(TOPIC, 1, 1).unwrap();
+    kzc.import(&format!("g {KAFKA}"), "orders,0,0");
+    kzc.groups(&format!("delete g --topic orders {KAFKA} --execute"));
+    assert_eq!(offsets(&kzc), "1 -");
+    assert_eq!([0, 1].map(|it| stored(&cluster, it)), [None, None]);
+}
+
+#[test]
+fn a_deletion_succeeds_after_a_lost_response() {
+    // The coordinator forgets a group with its last offset, so the second request finds none.
+    for (api, selection) in [
+        (Api::DeleteGroups, ""),
+        (Api::OffsetDelete, "--topic orders"),
+    ] {
+        println!("{api:?}");
+        let (cluster, kzc) = in_both_storages(V4_4);
+        kzc.groups(&format!("delete g --topic bills {KAFKA} --execute"));
+        let fault = ResponseFault::NoResponse;
+        cluster.spoil_response(0, api, fault).unwrap();
+        kzc.groups(&format!("delete g {selection} {KAFKA} --execute"));
+        assert_eq!(offsets(&kzc), "- -");
+    }
+}
+
 /// Returns a cluster in which the group `g` has the offset 1 of `bills`, and 4 of `orders`.
 fn in_both_storages(version: BrokerVersion) -> (EmbeddedCluster, Operator) {
     let builder = quick_cluster().version(version).topic("bills", 1, 1);
