@@ -7,7 +7,7 @@ use kafka_zk_consumer::admin::{
     GroupAdmin, GroupDescription, GroupMember, GroupPartition, GroupType, TopicSelection,
 };
 use kafka_zk_consumer::configuration::{GroupCoordination, OffsetsStorage};
-use kafka_zk_consumer::for_kzc::{encode_name, map_concurrently};
+use kafka_zk_consumer::for_kzc::{encode_name, map_concurrently, shell_group, shell_option};
 use kafka_zk_consumer::{ConsumerConfig, Error, TopicPartition};
 use serde::Serialize;
 
@@ -399,17 +399,9 @@ fn delete(
         if let Some(topic) = topic.filter(|_| group.partitions.is_empty()) {
             print_note(&group.name, &format!("no offsets of {topic} exist"));
         }
-        let is_in_kafka = group
-            .partitions
-            .values()
-            .any(|it| it.kafka_offset.is_some());
-        let deletes_only_znodes = config.group_coordination() == GroupCoordination::ZooKeeper
-            && config.offsets_storage() == OffsetsStorage::ZooKeeper;
-        if is_in_kafka && deletes_only_znodes {
-            let note = "offsets in Kafka remain, because offsets.storage is not kafka";
-            print_note(&group.name, note);
-        }
     }
+    let deletes_only_znodes = config.group_coordination() == GroupCoordination::ZooKeeper
+        && config.offsets_storage() == OffsetsStorage::ZooKeeper;
     let columns = "group topic members offsets last_commit";
     skipped.run_then_report(groups.len(), || {
         // The topics of one group stay in one thread, because their deletions change the same group.
@@ -421,8 +413,38 @@ fn delete(
             Vec::from_iter(rows)
         });
         let rows = Vec::from_iter(rows.into_iter().flatten());
+        if deletes_only_znodes {
+            for ((group, _), row) in groups.iter().zip(&rows) {
+                note_offsets_in_kafka(group, execute && row.error.is_none());
+            }
+        }
         print_changes(columns, &rows, execute, format)
     })
+}
+
+/// Prints a note if `group` has offsets in Kafka, which the deletion of its znodes leaves.
+fn note_offsets_in_kafka(group: &GroupDescription, is_deleted: bool) {
+    const STORAGE: &str = "--property offsets.storage=kafka";
+    let partitions = group.partitions.iter();
+    let in_kafka = partitions.filter(|(_, it)| it.kafka_offset.is_some());
+    let topics = BTreeSet::from_iter(in_kafka.map(|(name, _)| name.topic()));
+    if topics.is_empty() {
+        return;
+    }
+    // Without the znodes, a second deletion would not find these offsets. A reset that names their topics does.
+    let advice = if is_deleted {
+        let topics = Vec::from_iter(topics.iter().map(|it| shell_option("--topic", it)));
+        format!(
+            "members that use them continue there; to read from the start instead, \
+             run `kzc groups reset-offsets {} {STORAGE} {} --to-earliest --execute` with the same address",
+            shell_group(&group.name),
+            topics.join(" ")
+        )
+    } else {
+        format!("to delete them too, pass {STORAGE}")
+    };
+    let note = format!("offsets in Kafka remain, because offsets.storage is not kafka; {advice}");
+    print_note(&group.name, &note);
 }
 
 /// With `execute`, deletes a group or its offsets of `topic`. Returns the row to print.

@@ -378,6 +378,30 @@ const ROWS: &[Row] = &[
         follow: |scene, _| scene.read(&format!("{WITH_DESERIALIZER} --skip-message-on-error")),
         delivers: 40..50,
     },
+    Row {
+        label: "plan a deletion without the property file",
+        setups: &[Setup::Kafka],
+        cause: |scene| scene.run("kzc groups delete readers --zookeeper $ZK 2>&1"),
+        advice: "to delete them too, pass --property offsets.storage=kafka",
+        follow: |scene, _| {
+            scene.read(
+                "kzc groups delete readers --zookeeper $ZK --property offsets.storage=kafka --execute >plan
+                job",
+            )
+        },
+        delivers: 0..40,
+    },
+    Row {
+        label: "delete a group without the property file",
+        setups: &[Setup::Kafka],
+        cause: |scene| scene.run("kzc groups delete readers --zookeeper $ZK --execute 2>&1"),
+        advice: "to read from the start instead, run `kzc groups reset-offsets readers",
+        follow: |scene, text| {
+            let command = between(text, "run `", "`");
+            scene.read(&format!("{command} --zookeeper $ZK >plan; job"))
+        },
+        delivers: 0..40,
+    },
 ];
 
 const COPY_FROM: &str = "kzc groups reset-offsets readers --all-topics --execute --from-storage";
