@@ -18,6 +18,7 @@ use crate::config::keys::{KEYS, Values};
 use crate::config::pipe_cache::PipeCache;
 use crate::config::property_file::Property;
 use crate::config::providers::ConfigProviders;
+use crate::config::suspect_group::SuspectGroup;
 use crate::config::value::invalid;
 use crate::config::{java_keys, limits, nearest_key, property_file, unknown_keys};
 use crate::error::{Error, did_you_mean};
@@ -45,6 +46,7 @@ pub struct ConsumerConfigBuilder {
     ///
     /// If an editor wraps a long line, the password at its end becomes such a key, up to its first `:`, `=` or blank.
     hidden_keys: BTreeMap<String, String>,
+    suspect_group: Option<SuspectGroup>,
     token_callback: Option<TokenCallback>,
     pipes: PipeCache,
 }
@@ -91,6 +93,9 @@ impl ConsumerConfigBuilder {
             if (follows_secret || lacks_value(&value)) && !is_key_of_any_client(&key) {
                 self.hidden_keys.insert(key.clone(), place());
             }
+            if key == "group.id" {
+                self.suspect_group = SuspectGroup::of(&value, place());
+            }
             follows_secret = Self::is_secret(&key);
             self.properties.insert(key, value);
         }
@@ -111,6 +116,9 @@ impl ConsumerConfigBuilder {
     ///
     /// [`Error::InvalidConfig`] for the first invalid value.
     pub fn build(mut self) -> Result<ConsumerConfig, Error> {
+        if let Some((suspect, group)) = self.suspect_group.as_ref().zip(self.get("group.id")) {
+            suspect.warn_if_used(group);
+        }
         let providers = ConfigProviders::take(&mut self.properties, &self.pipes);
         self.replace_variables(&providers)?;
         // Templates of property files leave the key empty for a group in ZooKeeper.

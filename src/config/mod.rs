@@ -17,6 +17,7 @@
 //! - `providers`: variables in values
 //! - `assignors`, `auto_offset_reset`, `connect_string`, `broker_address_map`: values with a syntax of their own
 //! - `unknown_keys`: which unknown keys are errors
+//! - `suspect_group`: the warning for quotes or a comment in `group.id`
 //! - `nearest_key`: suggestions for mistyped keys
 
 mod assignors;
@@ -34,6 +35,7 @@ mod nearest_key;
 mod pipe_cache;
 mod property_file;
 mod providers;
+mod suspect_group;
 mod text_file;
 mod unknown_keys;
 mod value;

@@ -7,7 +7,7 @@ use tempfile::NamedTempFile;
 
 use super::kzc;
 use super::running::cluster;
-use crate::kit::Operator;
+use crate::kit::*;
 
 const OPTION: &str = "--all-groups";
 
@@ -74,6 +74,29 @@ fn a_file_without_a_group_lists_all_without_a_note() {
 fn the_help_of_list_shows_all_groups() {
     let (_, help, _) = kzc(&["groups", "list", "-h"], "");
     assert!(help.contains(OPTION), "{help}");
+}
+
+#[test]
+fn quotes_or_a_comment_in_group_id_cause_a_warning() {
+    let cluster = with_numbers(modern(), 1, 1);
+    let (file, servers) = (NamedTempFile::new().unwrap(), cluster.servers().join(","));
+    for (name, overriding, is_suspect) in [
+        ("billing # nightly", "", true),
+        ("billing\t#", "", true),
+        ("\"billing\"", "", true),
+        ("'billing'", "", true),
+        ("billing#2", "", false),
+        ("\"billing\"", "--property group.id=other", false),
+    ] {
+        println!("{name} {overriding}");
+        let text = format!("bootstrap.servers={servers}\ngroup.id={name}\n");
+        fs::write(&file, text).unwrap();
+        let options = format!("--config {}", file.path().display());
+        let words = format!("groups reset-offsets --topic orders --to-earliest {overriding}");
+        let (_, stderr) = Operator { options }.run(&words, "", 0);
+        let warnings = stderr.matches("group.id in line 2 of").count();
+        assert_eq!(warnings, usize::from(is_suspect), "{stderr}");
+    }
 }
 
 /// Creates the groups `nightly` and `scratch`. The operator passes a property file with `line`.
