@@ -76,6 +76,48 @@ fn json_copies_all_parts_of_a_message() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "real-brokers"), ignore = "needs jq")]
+fn the_advised_jq_converts_the_json_of_other_tools() {
+    let kaf = |time: &str| {
+        format!(r#"{{"key":"","offset":7,"partition":0,"payload":{{"a":1}},"timestamp":"{time}"}}"#)
+    };
+    let (value, millis) = (r#""{\"a\":1}""#, 1_751_425_445_000_i64);
+    let object = format!("{{\n  \"value\": {value},\n  \"timestamp\": {millis}\n}}");
+    let kcat = format!(
+        r#"{{"topic":"t","partition":0,"offset":7,"ts":{millis},"key":null,"payload":{value}}}"#
+    );
+    for (input, timestamp) in [
+        (object.clone(), millis),
+        (format!("[{object}]"), millis),
+        (kcat, millis),
+        (kaf("2025-07-02T03:04:05Z"), millis),
+        (kaf("2025-07-02T08:34:05.12+05:30"), millis + 120),
+        (kaf("2025-07-01T23:04:05.007-04:00"), millis + 7),
+    ] {
+        println!("{input}");
+        let cluster = cluster_of(BrokerVersion::V2_3, 1);
+        let to = ["--broker", &broker(&cluster)];
+        let (status, stderr) = produce(to, "orders", &["--json"], &input);
+        assert_eq!(status, 1, "{stderr}");
+        let mut quoted = stderr.split('`');
+        let command = quoted.find(|it| it.contains("jq -c")).expect(&stderr);
+        let mut shell = assert_cmd::Command::new("sh");
+        // In summer time, jq 1.6 reads a date wrongly by an hour.
+        shell.env("TZ", "CET-1CEST,M3.5.0,M10.5.0/3");
+        let converted = shell.args(["-c", command]).write_stdin(input).unwrap();
+        let converted = String::from_utf8(converted.stdout).unwrap();
+        let (status, stderr) = produce(to, "orders", &["--json"], &converted);
+        assert_eq!(status, 0, "{stderr}");
+        let all = ["--from-beginning", "--exit-at-end", "--json"];
+        let end = format!(
+            r#""timestamp":{timestamp},"timestamp_type":"CreateTime","key":null,"value":{value}}}"#
+        );
+        let lines = consume(&cluster, &all).0;
+        assert!(lines.len() == 1 && lines[0].ends_with(&end), "{lines:?}");
+    }
+}
+
+#[test]
 fn reports_what_an_old_broker_cannot_store() {
     let cluster = cluster_of(BrokerVersion::V0_9_0, 1);
     let to = ["--broker", &broker(&cluster)];

@@ -14,15 +14,12 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
+use crate::cli::commands::produce::foreign_json::{ARRAY, INDENTED, conversion};
 use crate::cli::commands::produce::header_limit::{MAX_HEADERS, too_many_headers};
 use crate::cli::commands::produce::json_field::JsonField;
 use crate::cli::printable::printable;
 
 const OMIT_JSON_HINT: &str = "to send the whole line as a value, omit --json";
-
-const KCAT_LINE: &str = "the fields are those of `kcat -J`; convert the lines with \
-                         jq -c '{partition,key,value:.payload,timestamp:.ts}', \
-                         which drops headers and suits only text";
 
 /// The most characters of a parser's error, which can quote a name of any length. The list of known fields fits.
 const MAX_CAUSE: usize = 300;
@@ -58,17 +55,6 @@ struct Header<'a> {
     name: JsonField<'a>,
     value: JsonField<'a>,
     value_base64: JsonField<'a>,
-}
-
-/// The fields that each line of `kcat -J` has.
-#[derive(Deserialize)]
-#[expect(dead_code, reason = "only the presence of the fields matters")]
-struct KcatLine<'a> {
-    #[serde(borrow)]
-    topic: &'a RawValue,
-    partition: &'a RawValue,
-    offset: &'a RawValue,
-    payload: &'a RawValue,
 }
 
 /// Parses one object. The key and the value borrow from `line` where they can.
@@ -113,13 +99,17 @@ fn read_fields(line: &[u8]) -> Result<Line<'_>, String> {
         format!("{NO_OBJECT}: invalid UTF-8 at column {column}; {OMIT_JSON_HINT}")
     })?;
     // Serde would fill the fields from the items of an array.
-    if !text.trim_ascii_start().starts_with('{') {
-        return Err(format!("{NO_OBJECT}; {OMIT_JSON_HINT}"));
+    match text.trim_ascii_start().chars().next() {
+        Some('{') => {}
+        Some('[') => return Err(format!("{NO_OBJECT}; {ARRAY}; {OMIT_JSON_HINT}")),
+        _ => return Err(format!("{NO_OBJECT}; {OMIT_JSON_HINT}")),
     }
     serde_json::from_str(text).map_err(|error| {
-        // A line of kcat needs only a conversion. The usual advice would send the whole line.
-        if serde_json::from_str::<KcatLine<'_>>(text).is_ok() {
-            KCAT_LINE.into()
+        // A line of kcat or kaf needs only a conversion. The usual advice would send the whole line.
+        if let Some(advice) = conversion(text) {
+            advice.into()
+        } else if error.is_eof() {
+            format!("{NO_OBJECT}: {}; {INDENTED}", cause(&error))
         } else if error.is_data() {
             format!("{NO_OBJECT}: {}; {OMIT_JSON_HINT}", cause(&error))
         } else {
@@ -487,6 +477,7 @@ mod tests {
         for (fields, is_kcat) in [
             (format!(r#"{origin},"ts":5,"key":null"#), true),
             (format!(r#"{origin},"headers":["a","1"]"#), true),
+            (format!(r#"{origin},"timestamp":5"#), false),
             (String::from(r#""schema":null"#), false),
         ] {
             println!("{fields}");
