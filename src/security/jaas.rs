@@ -22,11 +22,44 @@ pub(super) struct JaasLogin {
     options: BTreeMap<String, Secret>,
 }
 
+/// A token with its position in the text.
 enum JaasToken {
-    Text(Secret),
-    Symbol(char),
-    /// The value of an option with an undecodable byte, and its position in the file.
+    Text(Secret, usize),
+    Symbol(char, usize),
+    /// The value of an option with an undecodable byte.
     Undecodable(usize),
+}
+
+/// The reason why a text is invalid, and the position of the first token that does not fit.
+#[derive(Debug)]
+struct SyntaxError {
+    position: usize,
+    reason: &'static str,
+}
+
+impl SyntaxError {
+    /// `token` is `None` only in an empty text.
+    fn at(token: Option<&JaasToken>, reason: &'static str) -> Self {
+        use JaasToken::{Symbol, Text, Undecodable};
+        let position = match token {
+            Some(Text(_, position) | Symbol(_, position) | Undecodable(position)) => *position,
+            None => 0,
+        };
+        Self { position, reason }
+    }
+
+    /// Returns the reason with the number of its line in `text`.
+    fn describe(&self, text: &str) -> String {
+        let line = line_at(text, self.position);
+        let is_comment = text
+            .lines()
+            .nth(line - 1)
+            .is_some_and(|it| it.trim_start().starts_with('#'));
+        if is_comment {
+            return format!("line {line}: a comment must start with //");
+        }
+        format!("line {line}: {}", self.reason)
+    }
 }
 
 impl JaasLogin {
@@ -37,8 +70,9 @@ impl JaasLogin {
         section: &str,
     ) -> Result<Option<Self>, Error> {
         if let Some(text) = properties.get(key) {
-            let login = tokenize(text, |_| false).and_then(|tokens| Self::parse(key, &tokens));
-            return login.map(Some).map_err(|reason| invalid(key, reason));
+            let login = tokenize(text, |_| false)
+                .and_then(|tokens| Self::parse(key, &tokens, |it| Ok(it.to_owned())));
+            return login.map(Some).map_err(|error| invalid(key, error.reason));
         }
         let Some(path) = properties.get(JAAS_FILE) else {
             return Ok(None);
@@ -147,12 +181,14 @@ impl JaasLogin {
     fn from_file(bytes: &[u8], section: &str) -> Result<Option<Self>, String> {
         let file = TextFile::decode(bytes);
         let not_utf8 = |position| {
-            let before = file.text().get(..position).unwrap_or_default();
-            let line = before.split('\n').count();
+            let line = line_at(file.text(), position);
             format!("line {line} is not UTF-8; save the file as UTF-8")
         };
-        // UTF-16 without a byte order mark is valid UTF-8 with NUL, which splits each word.
-        let explained = |reason: &str| file.text().find('\0').map_or(reason.into(), not_utf8);
+        let explained = |error: SyntaxError| match file.text().find('\0') {
+            // UTF-16 without a byte order mark is valid UTF-8 with NUL, which splits each word.
+            Some(position) => not_utf8(position),
+            None => error.describe(file.text()),
+        };
         let tokens = tokenize(file.text(), |it| file.is_undecodable(it)).map_err(explained)?;
         let body = find_section(&tokens, section).map_err(explained)?;
         let Some(body) = body.filter(|body| !body.is_empty()) else {
@@ -163,10 +199,18 @@ impl JaasLogin {
                 return Err(not_utf8(*position));
             }
         }
-        Ok(Some(Self::parse(JAAS_FILE, body)?.expanded()?))
+        // Java replaces system properties in a file, but not in `sasl.jaas.config`.
+        Self::parse(JAAS_FILE, body, expand)
+            .map(Some)
+            .map_err(explained)
     }
 
-    fn parse(key: &'static str, tokens: &[JaasToken]) -> Result<Self, &'static str> {
+    /// Parses one login module. `convert` returns the value for the text of an option.
+    fn parse(
+        key: &'static str,
+        tokens: &[JaasToken],
+        convert: fn(&str) -> Result<String, &'static str>,
+    ) -> Result<Self, SyntaxError> {
         use JaasToken::{Symbol, Text};
         let is_flag = |text: &Secret| {
             FLAGS
@@ -174,57 +218,75 @@ impl JaasLogin {
                 .any(|flag| flag.eq_ignore_ascii_case(text.expose()))
         };
         let (module, mut rest) = match tokens {
-            [Text(module), Text(flag), rest @ ..] if is_flag(flag) => {
+            [Text(module, _), Text(flag, _), rest @ ..] if is_flag(flag) => {
                 (Some(module.expose().to_owned()), rest)
             }
-            _ => return Err("expected the class of a login module, followed by `required`"),
+            _ => {
+                let reason = "expected the class of a login module, followed by `required`";
+                return Err(SyntaxError::at(tokens.first(), reason));
+            }
         };
         let mut options = BTreeMap::new();
-        while let [Text(name), Symbol('='), Text(value), after @ ..] = rest {
-            options.insert(name.expose().to_owned(), value.clone());
+        while let [Text(name, _), Symbol('=', _), Text(value, _), after @ ..] = rest {
+            let value = convert(value.expose()).map_err(|it| SyntaxError::at(rest.first(), it))?;
+            options.insert(name.expose().to_owned(), Secret::new(value));
             rest = after;
         }
-        match rest {
-            [Symbol(';'), more @ ..] if more.iter().all(|it| matches!(it, Symbol(';'))) => {
-                Ok(Self {
-                    key,
-                    module,
-                    options,
-                })
-            }
-            [Symbol(';'), ..] => Err("expected exactly one login module"),
-            [] => Err("expected `;` after the last option"),
-            _ => Err("expected options of the form name=\"value\""),
-        }
+        check_end(rest, tokens.last())?;
+        Ok(Self {
+            key,
+            module,
+            options,
+        })
     }
+}
 
-    /// Replaces system properties in the options. Java does so in a file, but not in `sasl.jaas.config`.
-    fn expanded(mut self) -> Result<Self, &'static str> {
-        for value in self.options.values_mut() {
-            *value = Secret::new(expand(value.expose())?);
-        }
-        Ok(self)
+/// Fails unless `rest`, which follows the options of a module, has only semicolons. The module ends with `last`.
+fn check_end(rest: &[JaasToken], last: Option<&JaasToken>) -> Result<(), SyntaxError> {
+    let is_end = |token: &JaasToken| matches!(token, JaasToken::Symbol(';', _));
+    let Some(first) = rest.first() else {
+        return Err(SyntaxError::at(last, "expected `;` after the last option"));
+    };
+    if !is_end(first) {
+        let reason = "expected options of the form name=\"value\"";
+        return Err(SyntaxError::at(Some(first), reason));
+    }
+    match rest.iter().find(|it| !is_end(it)) {
+        None => Ok(()),
+        more => Err(SyntaxError::at(more, "expected exactly one login module")),
     }
 }
 
 fn find_section<'a>(
     tokens: &'a [JaasToken],
     wanted: &str,
-) -> Result<Option<&'a [JaasToken]>, &'static str> {
+) -> Result<Option<&'a [JaasToken]>, SyntaxError> {
     use JaasToken::{Symbol, Text};
-    const MALFORMED: &str = "expected sections of the form `Name { ... };`";
+    let malformed = |token| SyntaxError::at(token, "expected sections of the form `Name { ... };`");
     let mut rest = tokens;
-    while let [Text(name), Symbol('{'), after @ ..] = rest {
-        let mut parts = after.splitn(2, |token| matches!(token, Symbol('}')));
-        let (body, Some([Symbol(';'), after @ ..])) = (parts.next(), parts.next()) else {
-            return Err(MALFORMED);
+    while let [Text(name, _), Symbol('{', _), after @ ..] = rest {
+        let length = after
+            .iter()
+            .take_while(|it| !matches!(it, Symbol('}', _)))
+            .count();
+        let (body, end) = after.split_at(length);
+        let [_, Symbol(';', _), after @ ..] = end else {
+            return Err(malformed(end.first().or(rest.first())));
         };
         if name.expose() == wanted {
-            return Ok(body);
+            return Ok(Some(body));
         }
         rest = after;
     }
-    rest.is_empty().then_some(None).ok_or(MALFORMED)
+    match rest.first() {
+        None => Ok(None),
+        token => Err(malformed(token)),
+    }
+}
+
+/// Returns the number, from 1, of the line that has the byte at `position`.
+fn line_at(text: &str, position: usize) -> usize {
+    text.get(..position).unwrap_or_default().split('\n').count()
 }
 
 /// Replaces `${user.home}` and the other system properties that exist without a JVM.
@@ -261,7 +323,7 @@ fn expand(value: &str) -> Result<String, &'static str> {
 fn tokenize(
     text: &str,
     is_undecodable: impl Fn(&str) -> bool,
-) -> Result<Vec<JaasToken>, &'static str> {
+) -> Result<Vec<JaasToken>, SyntaxError> {
     let is_blank = |c: char| c <= ' ' || c.is_whitespace();
     let is_word =
         |c: char| !is_blank(c) && (!c.is_ascii() || c.is_alphanumeric() || "._-$*".contains(c));
@@ -270,6 +332,7 @@ fn tokenize(
     loop {
         let token = rest.trim_start_matches(is_blank);
         let follows_blank = token.len() < rest.len() || tokens.is_empty();
+        let position = text.len() - token.len();
         let mut characters = token.chars();
         let Some(first) = characters.next() else {
             return Ok(tokens);
@@ -283,24 +346,26 @@ fn tokenize(
             }
             ('"' | '\'', _) => {
                 let value = quoted(&mut characters.by_ref().peekable(), first);
-                tokens.push(JaasToken::Text(value.ok_or("a quote is not closed")?));
+                let reason = "a quote is not closed";
+                let value = value.ok_or(SyntaxError { position, reason })?;
+                tokens.push(JaasToken::Text(value, position));
                 characters.as_str()
             }
             _ if is_word(first) => {
                 let (word, after) =
                     token.split_at(token.find(|c| !is_word(c)).unwrap_or(token.len()));
-                tokens.push(JaasToken::Text(Secret::new(word)));
+                tokens.push(JaasToken::Text(Secret::new(word), position));
                 after
             }
             _ => {
-                tokens.push(JaasToken::Symbol(first));
+                tokens.push(JaasToken::Symbol(first, position));
                 after
             }
         };
-        if let [.., JaasToken::Symbol('='), last] = tokens.as_mut_slice()
-            && matches!(last, JaasToken::Text(value) if is_undecodable(value.expose()))
+        if let [.., JaasToken::Symbol('=', _), last] = tokens.as_mut_slice()
+            && matches!(last, JaasToken::Text(value, _) if is_undecodable(value.expose()))
         {
-            *last = JaasToken::Undecodable(text.len() - token.len());
+            *last = JaasToken::Undecodable(position);
         }
     }
 }
@@ -381,7 +446,7 @@ pub(crate) mod tests {
     #[test]
     fn escapes_are_those_of_java() {
         let tokens = tokenize(r#""\a\b\f\v\q\u0041\1411\477\18\0""#, |_| false).unwrap();
-        let [JaasToken::Text(text)] = &tokens[..] else {
+        let [JaasToken::Text(text, _)] = &tokens[..] else {
             panic!("expected one text");
         };
         assert_eq!(text.expose(), "\x07\x08\x0c\x0bqu0041a1'7\x018\0");

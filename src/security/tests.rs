@@ -480,6 +480,33 @@ fn valid_jaas_lines_yield_their_account() {
 }
 
 #[test]
+fn a_syntax_error_in_a_jaas_file_names_its_line() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let key = format!("java.security.auth.login.config={}", file.path().display());
+    // Each `|` is a line end.
+    for row in [
+        "|# hunter2|Client { M required; }; => line 2: a comment must start with //",
+        "Client {| # hunter2|M required; }; => line 2: a comment must start with //",
+        "Client {|M required|# hunter2|a=b; }; => line 3: a comment must start with //",
+        "Client {|M required;||# hunter2|}; => line 4: a comment must start with //",
+        "A { M required; };|hunter2|Client { M required; }; => line 2: expected sections",
+        "|Client {|M required a=hunter2;| => line 2: expected sections",
+        "Client {|M required a=hunter2;|}| => line 3: expected sections",
+        "Client {|M a=hunter2; }; => line 2: expected the class",
+        "Client {|M required|a=hunter2#b; }; => line 3: expected options",
+        "Client {|M required|a=hunter2|}; => line 3: expected `;`",
+        "Client {|M required;|N required; }; => line 3: expected exactly one",
+        "Client {|M required|a=\"hunter2 => line 3: a quote is not closed",
+        "Client {|M required|a=\"${hunter2}\"; }; => line 3: an option contains",
+    ] {
+        let (text, expected) = row.split_once(" => ").unwrap();
+        fs::write(&file, text.replace('|', "\r\n")).unwrap();
+        println!("{text}");
+        assert_errors("", &[&format!("{key} => {expected}")]);
+    }
+}
+
+#[test]
 fn invalid_jaas_lines_name_the_cause() {
     for row in [
         " => class of a login module",
