@@ -20,7 +20,9 @@ const LARGEST_FILE: u64 = 1 << 20;
 const MAX_PLAIN_WORDS: usize = 100;
 
 /// The reason to refuse a value with an undecodable byte.
-pub(super) const UNDECODABLE: &str = r"the value is not UTF-8; save the file as UTF-8, or write characters as escapes such as \u00e4";
+///
+/// It must not advise UTF-8. Java reads the file as ISO 8859-1, so JVM members would get another value.
+pub(super) const UNDECODABLE: &str = r"the value is not UTF-8; write each character outside ASCII as an escape, such as \u00e4, which Java reads too";
 
 /// One entry of a file.
 #[derive(Debug)]

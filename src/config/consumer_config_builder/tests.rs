@@ -565,6 +565,8 @@ fn an_undecodable_byte_fails_only_in_a_used_value() {
                 assert_eq!(expected, None, "{label}: {text}");
                 assert!(text.contains("line 2: the value is not UTF-8"), "{text}");
                 assert!(text.contains(r"\u00e4") && !text.contains("hunt"), "{text}");
+                // Java would read a file in UTF-8 as ISO 8859-1, and get another value.
+                assert!(!text.contains("save the file"), "{text}");
             }
         }
     }
