@@ -13,7 +13,7 @@ use crate::cli::exit_error::ExitError;
 use crate::cli::options::embedded_arguments::DevClusterArguments;
 use crate::cli::printable::printable;
 use crate::cli::terminal::standard_output;
-use crate::cli::terminal::status_line::print_status_lines;
+use crate::cli::terminal::status_line::{print_status, print_status_lines};
 
 /// Default number of replicas, if there are enough brokers.
 const REPLICAS: i32 = 3;
@@ -25,6 +25,7 @@ pub(crate) fn dev_cluster(
 ) -> Result<(), ExitError> {
     let cluster = start(arguments)?;
     ending.defer_signals();
+    note_stored_topics(&cluster, arguments);
     let ClientSetup {
         text,
         produce,
@@ -133,6 +134,25 @@ fn start(arguments: &DevClusterArguments) -> Result<EmbeddedCluster, ExitError> 
     builder
         .start()
         .map_err(|error| port_in_use(&error, arguments).unwrap_or(ExitError::library(&error)))
+}
+
+/// Prints a note for each topic that `--data-dir` has with another number of partitions than its `--topic`.
+fn note_stored_topics(cluster: &EmbeddedCluster, arguments: &DevClusterArguments) {
+    let partitions = cluster.describe().partitions;
+    for topic in &arguments.topics {
+        let (name, wanted) = (&topic.name, topic.partitions);
+        let stored = partitions
+            .iter()
+            .filter(|it| it.topic_partition.topic() == name)
+            .count();
+        if i32::try_from(stored) != Ok(wanted) {
+            let plural = if stored == 1 { "" } else { "s" };
+            print_status(&format!(
+                "--topic {name}:{wanted}: the stored topic keeps its {stored} partition{plural}; \
+                 to get {wanted}, use another name or another --data-dir"
+            ));
+        }
+    }
 }
 
 /// Names the option that selects another port. `None` for other errors.

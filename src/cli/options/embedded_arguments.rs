@@ -96,7 +96,7 @@ pub(crate) struct DevClusterArguments {
 
     /// Folder that keeps the data between runs
     ///
-    /// By default everything is in memory.
+    /// A stored topic keeps its partitions and replicas, even if --topic differs. By default everything is in memory.
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
 

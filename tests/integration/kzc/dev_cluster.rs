@@ -98,6 +98,22 @@ fn unusable_option_is_named() {
 }
 
 #[test]
+fn a_stored_topic_keeps_its_partitions_with_a_note() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path().to_str().unwrap();
+    let note = "--topic orders:6: the stored topic keeps its 2 partitions";
+    for (topic, has_note) in [("orders:2", false), ("orders:6", true), ("orders:2", false)] {
+        let (mut cluster, ..) = dev_cluster(&["--topic", topic, "--data-dir", folder]);
+        assert_eq!(cluster.signal(Signal::INT), 0);
+        let stderr = cluster.stderr();
+        assert_eq!(stderr.contains(note), has_note, "{topic}: {stderr}");
+        assert_eq!(stderr.contains("keeps"), has_note, "{topic}: {stderr}");
+    }
+    let (_, help, _) = kzc(&["dev-cluster", "--help"], "");
+    assert!(help.contains("keeps its partitions"), "{help}");
+}
+
+#[test]
 fn demo_loses_nothing() {
     let (status, stdout, stderr) = kzc(&["demo", "--seconds", "6"], "");
     assert_eq!(status, 0, "{stdout}\n{stderr}");
