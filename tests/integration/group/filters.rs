@@ -53,6 +53,15 @@ fn streams_of_a_filter_get_partitions_by_thread_number() {
 }
 
 #[test]
+fn a_filter_that_backtracks_too_often_names_the_cure() {
+    let topic = "a".repeat(40) + "-";
+    let selects = |regex| TopicFilter::whitelist(regex).unwrap().selects(&topic, true);
+    let error = selects(r"(?=a)(a+)+\1b").unwrap_err().to_string();
+    assert!(error.contains("remove the nested repetition"), "{error}");
+    assert!(!selects(r"(?=a)(a+)\1b").unwrap());
+}
+
+#[test]
 fn filter_excludes_internal_topics_as_configured() {
     let cluster = quick_cluster()
         .topic("orders", 1, 1)
