@@ -71,9 +71,11 @@ fn a_file_without_a_group_lists_all_without_a_note() {
 }
 
 #[test]
-fn the_help_of_list_shows_all_groups() {
-    let (_, help, _) = kzc(&["groups", "list", "-h"], "");
-    assert!(help.contains(OPTION), "{help}");
+fn the_help_of_list_and_delete_shows_all_groups() {
+    for command in ["list", "delete"] {
+        let (_, help, _) = kzc(&["groups", command, "-h"], "");
+        assert!(help.contains(OPTION), "{help}");
+    }
 }
 
 #[test]
