@@ -3,28 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 
 use crate::admin::concurrent::map_concurrently;
 use crate::admin::group_list::GroupList;
+use crate::admin::outages::{Outages, is_silence};
 use crate::cluster::{Broker, LogOrigin, OFFSETS_TOPIC, TopicId, TopicPartition, topic_names};
 use crate::config::{ConsumerConfig, IsolationLevel};
 use crate::coordination::{TopicRegistry, check_topic};
 use crate::error::Error;
 use crate::net::{
     BootstrapDirectory, BrokerDirectory, CallEnd, ClusterMetadata, ClusterMetadataOptions,
-    Confirmation, CoordinatorOptions, FoundOffsets, LeaderRequests, OffsetChannel, SimpleConsumer,
-    SimpleConsumerOptions, TimeBound,
+    Confirmation, CoordinatorOptions, FoundOffsets, LeaderRequests, OffsetChannel,
+    PartitionResults, SimpleConsumer, SimpleConsumerOptions, TimeBound,
 };
 use crate::protocol::{FetchedOffset, FindCoordinatorRequest, OffsetTime, Request};
 use crate::sync;
 use crate::thread::Stopper;
 use crate::topics::TopicStamp;
-
-/// How long other groups get no retries after the same failure.
-const OUTAGE_MEMORY: Duration = Duration::from_secs(30);
 
 /// The brokers and the offset range of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -200,27 +198,37 @@ impl Brokers {
         Ok(())
     }
 
-    pub(super) fn offsets_at(&self, time: i64, topology: &Topology) -> Result<FoundOffsets, Error> {
-        let times = topology
-            .logs
-            .keys()
+    /// Returns the offsets at `time`, for a reset of `group`.
+    pub(super) fn offsets_at(
+        &self,
+        group: &str,
+        time: i64,
+        topology: &Topology,
+    ) -> Result<FoundOffsets, Error> {
+        let partitions = Vec::from_iter(topology.logs.keys().cloned());
+        let times = partitions
+            .iter()
             .map(|it| (it.clone(), OffsetTime::Timestamp(time)));
-        LeaderRequests::new(&self.metadata, &self.config, &self.stopper.signal())
-            .starts(
-                &times.collect(),
-                TimeBound::Start,
-                self.config.isolation_level(),
-            )?
-            .into_complete()
+        let isolation = self.config.isolation_level();
+        self.with_leaders(Some(group), &partitions, |leaders| {
+            leaders.starts(&times.collect(), TimeBound::Start, isolation)
+        })?
+        .into_complete()
     }
 
     /// Sets the start and end of all logs that have a leader. Returns the failures.
-    pub(super) fn set_ends(&self, topology: &mut Topology) -> Vec<(Vec<TopicPartition>, Error)> {
+    ///
+    /// With `group`, all logs fail if one of their leaders is known to be silent.
+    pub(super) fn set_ends(
+        &self,
+        group: Option<&str>,
+        topology: &mut Topology,
+    ) -> Vec<(Vec<TopicPartition>, Error)> {
         let led = topology.logs.iter().filter(|(_, it)| it.leader.is_some());
         let led = Vec::from_iter(led.map(|(name, _)| name.clone()));
-        let stop = self.stopper.signal();
-        let requests = LeaderRequests::new(&self.metadata, &self.config, &stop);
-        let ranges = match requests.ranges(&led, IsolationLevel::default()) {
+        let ranges =
+            self.with_leaders(group, &led, |it| it.ranges(&led, IsolationLevel::default()));
+        let ranges = match ranges {
             Ok(ranges) => ranges,
             Err(error) => return vec![(led, error)],
         };
@@ -228,6 +236,50 @@ impl Brokers {
             (log.start, log.end) = ranges.found.get(name).map(|it| (it.start, it.end)).unzip();
         }
         ranges.failed
+    }
+
+    /// Runs `request` for `partitions`. A request for one `group` shares its [`Outages`] with other groups.
+    fn with_leaders<T>(
+        &self,
+        group: Option<&str>,
+        partitions: &[TopicPartition],
+        request: impl FnOnce(LeaderRequests<'_>) -> Result<PartitionResults<T>, Error>,
+    ) -> Result<PartitionResults<T>, Error> {
+        let (began, view) = (sync::now(), self.metadata.view());
+        for leader in BTreeSet::from_iter(partitions.iter().filter_map(|it| view.leader(it))) {
+            self.check_outage(group, leader)?;
+        }
+        let stop = self.stopper.signal();
+        let results = request(LeaderRequests::new(&self.metadata, &self.config, &stop))?;
+        // The request can have found other leaders.
+        let view = self.metadata.view();
+        for leader in BTreeSet::from_iter(results.found.keys().filter_map(|it| view.leader(it))) {
+            self.outages.lock().end(&leader.address);
+        }
+        for (_, error) in &results.failed {
+            self.record_silence(group, error, began);
+        }
+        Ok(results)
+    }
+
+    /// Fails if another group than `group` has just waited in vain for `broker`.
+    fn check_outage(&self, group: Option<&str>, broker: &Broker) -> Result<(), Error> {
+        match group {
+            Some(group) => self
+                .outages
+                .lock()
+                .check(group, &broker.address, sync::now()),
+            None => Ok(()),
+        }
+    }
+
+    /// Ignores quick failures. The call had no backoff, so they must not cost other groups their retries.
+    fn record_silence(&self, group: Option<&str>, error: &Error, began: Instant) {
+        if let Some(group) = group
+            && is_silence(error)
+        {
+            self.outages.lock().record(group, error, began, sync::now());
+        }
     }
 
     /// Returns those of `partitions` for which an open transaction holds an offset of `group`.
@@ -244,24 +296,32 @@ impl Brokers {
     }
 
     /// Requests the groups, and again while coordinators may be moving. Fails only without metadata.
-    pub(super) fn list_groups(&self) -> Result<GroupList, Error> {
+    ///
+    /// The search for one `group` shares its [`Outages`] with other groups.
+    pub(super) fn list_groups(&self, group: Option<&str>) -> Result<GroupList, Error> {
         // Each further attempt would wait for a silent broker again.
         let deadline = sync::now() + self.config.socket_timeout();
+        let may_end = |error: &Error| error.is_retriable() && !is_silence(error);
         self.repeat(
-            || self.topology().map(|it| self.list_groups_once(&it)),
+            || self.topology().map(|it| self.list_groups_once(group, &it)),
             |result| match result {
-                Ok(list) => list.failures.iter().any(Error::is_retriable) && sync::now() < deadline,
+                Ok(list) => list.failures.iter().any(may_end) && sync::now() < deadline,
                 Err(error) => error.is_retriable(),
             },
         )
     }
 
-    fn list_groups_once(&self, topology: &Topology) -> GroupList {
+    fn list_groups_once(&self, group: Option<&str>, topology: &Topology) -> GroupList {
         let partitions = topology.partitions(OFFSETS_TOPIC).into_iter();
         let leaders = BTreeMap::from_iter(
             partitions.map(|it| (topology.logs.get(&it).and_then(|log| log.leader), it)),
         );
-        let responses = map_concurrently(&topology.brokers, |it| self.client(it)?.list_groups());
+        let responses = map_concurrently(&topology.brokers, |broker| {
+            self.check_outage(group, broker)?;
+            let began = sync::now();
+            let response = self.client(broker)?.list_groups();
+            response.inspect_err(|error| self.record_silence(group, error, began))
+        });
         GroupList::of(topology.brokers.iter().zip(responses), &leaders)
     }
 
@@ -337,17 +397,31 @@ impl Brokers {
         };
         let channel = OffsetChannel::new(Arc::clone(&self.directory), options);
         let end = CallEnd::at(&self.stopper.signal());
+        let began = sync::now();
         let is_known = |error: &Error| self.outages.lock().contains(group, error, sync::now());
-        self.repeat(
-            || call(&channel, &end).inspect_err(|_| channel.forget()),
+        let mut attempt = || {
+            if self.outages.lock().has_silent_broker(sync::now()) {
+                channel.locate(&end)?;
+                if let Some(coordinator) = channel.target() {
+                    self.check_outage(Some(group), &coordinator)?;
+                }
+            }
+            call(&channel, &end)
+        };
+        let result = self.repeat(
+            || attempt().inspect_err(|_| channel.forget()),
             |result| {
                 result
                     .as_ref()
                     .is_err_and(|it| it.is_retriable() && !is_known(it))
             },
-        )
-        .inspect(|_| self.has_found_coordinator.store(true, Ordering::Relaxed))
-        .inspect_err(|error| self.outages.lock().record(group, error, sync::now()))
+        );
+        match (&result, channel.target()) {
+            (Err(error), _) => self.outages.lock().record(group, error, began, sync::now()),
+            (Ok(_), Some(coordinator)) => self.outages.lock().end(&coordinator.address),
+            (Ok(_), None) => {}
+        }
+        result.inspect(|_| self.has_found_coordinator.store(true, Ordering::Relaxed))
     }
 
     /// Repeats `call` while its result `may_improve`, at most as often as a commit.
@@ -410,34 +484,5 @@ impl Topology {
             brokers: self.brokers.clone(),
             groups: sync::Mutex::default(),
         }
-    }
-}
-
-/// The failures that have outlasted all retries, each with its group and time.
-///
-/// Without them, many groups would each wait for the same broker.
-#[derive(Default)]
-struct Outages(BTreeMap<String, (String, Instant)>);
-
-impl Outages {
-    fn record(&mut self, group: &str, error: &Error, now: Instant) {
-        self.0.retain(|_, (_, at)| now < *at + OUTAGE_MEMORY);
-        if let Some(cause) = cause(error) {
-            self.0.entry(cause).or_insert((group.to_owned(), now));
-        }
-    }
-
-    /// Returns whether the retries of another group have just ended with the same failure.
-    fn contains(&self, group: &str, error: &Error, now: Instant) -> bool {
-        let known = cause(error).and_then(|it| self.0.get(&it));
-        known.is_some_and(|(first, at)| first != group && now < *at + OUTAGE_MEMORY)
-    }
-}
-
-fn cause(error: &Error) -> Option<String> {
-    match error {
-        Error::Broker { address, .. } => Some(address.to_string()),
-        Error::Coordinator { code, .. } => Some(format!("{code:?}")),
-        _ => None,
     }
 }

@@ -16,7 +16,7 @@ pub(super) fn add_logs(
     let denied = brokers.denied(&absent);
     let used: BTreeSet<_> = groups.iter().flat_map(|it| it.partitions.keys()).collect();
     topology.logs.retain(|name, _| used.contains(name));
-    let failures = brokers.set_ends(&mut topology);
+    let failures = brokers.set_ends(None, &mut topology);
     let config = &brokers.config;
     let skips_backlog = config.auto_offset_reset() == AutoOffsetReset::Largest;
     for group in groups {

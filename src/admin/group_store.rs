@@ -79,7 +79,7 @@ impl GroupStore {
         let names = match self {
             Self::ZooKeeper(groups) => groups.names(),
             Self::Brokers { .. } => BrokerGroups(brokers)
-                .list(topology)
+                .list(Some(name), topology)
                 .map(|it| it.groups.keys().cloned().collect()),
         };
         unknown_among(name, names)

@@ -28,6 +28,7 @@
 // - `group_store`: the two kinds of groups, and their checks
 // - `zookeeper_groups`, `broker_groups`: read and delete the groups of each kind
 // - `brokers`: requests the ends of logs, and retries requests to coordinators
+// - `outages`: lets many groups share one wait for a broker
 // - `concurrent`: handles several groups at the same time
 // - `group_list`: the groups of all coordinators that respond
 // - `group_logs`: adds the ends of logs to descriptions
@@ -53,6 +54,7 @@ mod group_monitor;
 mod group_store;
 mod group_type;
 mod offset_choice;
+mod outages;
 mod reset_plan;
 mod reset_planner;
 mod topic_selection;

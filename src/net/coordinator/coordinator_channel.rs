@@ -306,6 +306,10 @@ impl CoordinatorChannel {
             let version = ProtocolVersion::of_registration(registration);
             let response = self.request_from(broker, version, end);
             order.note(broker.id, &response);
+            // An admin has a channel for each group, and each of them would wait for this broker again.
+            if response.as_ref().is_err_and(is_timeout) {
+                self.pool.order.put_last(broker.id);
+            }
             match response {
                 Ok(coordinator) => return coordinator,
                 Err(Error::Closed) => return Err(Error::Closed),

@@ -258,6 +258,16 @@ impl OffsetChannel {
         self.channel.check_supported::<Q>(end)
     }
 
+    /// Searches for the coordinator, unless it is known.
+    pub(crate) fn locate(&self, end: &CallEnd) -> Result<(), Error> {
+        self.channel.locate(end)
+    }
+
+    /// Returns the coordinator that the last search has found.
+    pub(crate) fn target(&self) -> Option<Broker> {
+        self.channel.target.lock().clone()
+    }
+
     /// Makes the next call search for the coordinator.
     pub(crate) fn forget(&self) {
         self.channel.forget();

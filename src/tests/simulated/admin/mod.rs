@@ -9,6 +9,7 @@
 //! - `many_groups`: the round trips and requests of calls for many groups
 //! - `omitted_partitions`: the lag and the resets of a group while its cluster starts
 //! - `probes`: the example's probes for readiness and liveness
+//! - `silent_brokers`: many groups while a broker does not respond
 //! - `total_lag`: the guide's sum of the lags
 
 #[cfg(feature = "real-brokers")]
@@ -23,4 +24,5 @@ mod omitted_partitions;
 mod probes;
 #[cfg(feature = "real-brokers")]
 mod scraped_group;
+mod silent_brokers;
 mod total_lag;
