@@ -47,7 +47,9 @@ fn streams_of_a_filter_get_partitions_by_thread_number() {
         assert_eq!(seen.into_values().collect::<Vec<_>>(), [10, 10]);
     }
     match connector.create_message_streams([("bills", 1)]) {
-        Err(Error::MessageStreamsExist) => {}
+        Err(error @ Error::MessageStreamsExist) => {
+            assert!(error.to_string().contains("all topics in one call"));
+        }
         other => panic!("{:?}", other.map(|streams| streams.len())),
     }
 }
