@@ -24,4 +24,4 @@ pub use crate::quoting::{
     controls_display, encode_name, percent_encode, shell_group, shell_option, shell_word, to_json,
 };
 pub use crate::retries::Retries;
-pub use crate::topics::is_other_topic;
+pub use crate::topics::{Found, LastMessage, LogIdentity, Misfit, Position, fit};

@@ -8,24 +8,29 @@
 //! 2. [`Continuation::find_starts`] compares each offset with its log.
 //! 3. After the start of the job, [`Continuation::confirm_topics`] shows that the job reads the topics of step 1.
 //!
+//! In another log, the total of the chain would be wrong forever. So each doubt is a refusal, which names its cure.
 //! The log can still change after step 2. The job has `auto.offset.reset=none`, so it then fails instead of repeating
 //! or skipping messages, and the next scan names the cure.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel::ReadUncommitted;
-use crate::consumer::checkpoint_fit::{FoundLog, History, Misfit, fit_identity, fit_partition};
 use crate::consumer::connector_core::ConnectorCore;
 use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::job::{JobSelection, TopicDescription};
-use crate::net::{Confirmation, LeaderConnection, SimpleConsumer, TimeLookup};
-use crate::offsets::{Checkpoint, PartitionEntry, TopicEntry};
+use crate::net::cluster::cluster_view::ClusterView;
+use crate::net::{Confirmation, LeaderConnection, LeaderRequests, SimpleConsumer, TimeLookup};
+use crate::offsets::Checkpoint;
 use crate::protocol::{EpochOfPartition, OffsetForLeaderEpochRequest, Replica, Request};
-use crate::topics::TopicStamp;
+use crate::topics::{Found, LogIdentity, Misfit, Position, fit};
+
+const READ_AGAIN: &str = "call forget(..) on the checkpoint to read it from its oldest message";
 
 pub(super) type TopicDescriptions = BTreeMap<String, TopicDescription>;
+type Starts = BTreeMap<TopicPartition, Position>;
 
 /// A checkpoint, and the topics that its scan has found.
 pub(super) struct Continuation<'a> {
@@ -35,13 +40,14 @@ pub(super) struct Continuation<'a> {
     pub(super) next: Checkpoint,
 }
 
-/// An entry of the checkpoint that has a leader epoch.
+/// Whether the log still has the messages that the checkpoint has passed, according to the leader epochs.
 #[derive(Clone, Copy)]
-struct EpochAtOffset {
-    offset: i64,
-    leader_epoch: i32,
-    /// The epoch of the present leader. `None` before Kafka 2.4.
-    current_epoch: Option<i32>,
+enum History {
+    Same,
+    /// The epoch ends before the offset, but no message lies in between. Compaction causes that, too.
+    Harmless,
+    /// The log has other messages, from this offset on if that is known.
+    Diverged(Option<i64>),
 }
 
 impl<'a> Continuation<'a> {
@@ -49,10 +55,7 @@ impl<'a> Continuation<'a> {
     pub(super) fn new(known: &'a Checkpoint, topics: TopicDescriptions) -> Result<Self, Error> {
         let mut next = known.clone();
         for (topic, found) in &topics {
-            let identity = known.topic(topic).map(|it| it.identity.clone());
-            let identity = fit_identity(&identity.unwrap_or_default(), found)
-                .map_err(|it| it.into_error(&TopicPartition::new(topic.as_str(), 0)))?;
-            next.set_identity(topic, identity);
+            next.set_identity(topic, fit_topic(known, topic, found.into())?);
         }
         Ok(Self {
             known,
@@ -76,26 +79,47 @@ impl<'a> Continuation<'a> {
     }
 
     /// Returns the start of each partition, and warns if a start passes messages. Fails unless all offsets fit.
-    pub(super) fn find_starts(
-        &self,
-        core: &ConnectorCore,
-    ) -> Result<Vec<(TopicPartition, PartitionEntry)>, Error> {
-        let fails_on_data_loss = core.config().fail_on_data_loss();
-        let new_topic = TopicEntry::default();
-        let mut starts = Vec::new();
-        let mut warnings = Vec::new();
-        for (partition, log) in self.find_logs(core)? {
-            let topic = self.known.topic(partition.topic()).unwrap_or(&new_topic);
-            let start = fit_partition(topic, partition.partition(), &log, fails_on_data_loss)
-                .map_err(|it| it.into_error(&partition))?;
-            warnings.extend(start.replaced.map(|from| Event::OffsetReset {
-                topic_partition: partition.clone(),
-                from,
-                to: start.entry.offset,
-                is_stored_past_end: from > start.entry.offset,
-            }));
-            starts.push((partition, start.entry));
+    pub(super) fn find_starts(&self, core: &ConnectorCore) -> Result<Starts, Error> {
+        let (partitions, stop) = (self.partitions(), &core.delivery.shutdown_begun);
+        // A former leader that is cut off from its cluster has a short log, which would look like a truncation.
+        let names = topic_names(&partitions);
+        let view = core
+            .metadata
+            .confirm(&names, Confirmation::Required, stop)?;
+        let logs = core.logs(JobSelection::Partitions(partitions.clone()));
+        let leaders = logs.leaders(stop);
+        // Up to the high watermarks, because an earlier scan may have read the messages of an open transaction.
+        let ranges = leaders.ranges(&partitions, ReadUncommitted)?;
+
+        let (mut starts, mut warnings) = (Starts::new(), Vec::new());
+        // The partitions whose logs have offsets before their starts. Only there can other messages show.
+        let mut continued = Vec::new();
+        for (partition, log) in ranges.into_complete()? {
+            let start = self.fit_offset(&partition, log.clone(), core, &mut warnings)?;
+            if log.start < start.offset {
+                continued.push(partition.clone());
+            }
+            starts.insert(partition, start);
         }
+
+        let histories = leaders.send(&continued, |leader, led| {
+            compare_epochs(leader, led, &starts, &view)
+        })?;
+        let histories = histories.into_complete()?;
+        for (partition, start) in &mut starts {
+            match histories.get(partition) {
+                Some(History::Diverged(from)) => {
+                    return Err(diverged(partition, start.offset, *from));
+                }
+                // With the epoch, the fetcher would report a truncation.
+                Some(History::Harmless) => start.leader_epoch = None,
+                Some(History::Same) | None => {}
+            }
+        }
+        // The last message can need a slow read of an old file, so we fetch it only if other evidence is missing.
+        continued.retain(|it| !(histories.contains_key(it) && self.is_identified(it.topic())));
+        compare_last_messages(&leaders, &continued, &starts)?;
+
         // Only here, because a later partition can still refuse the scan, which then passes nothing.
         for warning in warnings {
             core.delivery.context.events.send(warning);
@@ -112,70 +136,151 @@ impl<'a> Continuation<'a> {
             .partitions(&names, &delivery.shutdown_begun)?;
         // If the job's own request has failed, this one gives it the stamps.
         delivery.report_topics(&found, core.config().rebalance_backoff());
-        for (topic, described) in &self.topics {
-            let Some(stamp) = found
-                .get(topic)
-                .filter(|it| it.exists())
-                .map(|it| it.stamp())
-            else {
+        for topic in &names {
+            let Some(sighting) = found.get(topic).filter(|it| it.exists()) else {
                 return Err(Error::partial_metadata(&names));
             };
-            if is_other(stamp, described) {
-                let partition = TopicPartition::new(topic.as_str(), 0);
-                return Err(Misfit::OtherTopic.into_error(&partition));
-            }
+            let found = LogIdentity {
+                cluster_id: None,
+                topic_id: sighting.stamp().id().map(|it| it.to_string()),
+                created: sighting.stamp().time(),
+            };
+            fit_topic(&self.next, topic, found)?;
         }
         Ok(())
     }
 
-    fn find_logs(&self, core: &ConnectorCore) -> Result<BTreeMap<TopicPartition, FoundLog>, Error> {
-        let (partitions, stop) = (self.partitions(), &core.delivery.shutdown_begun);
-        // A former leader that is cut off from its cluster has a short log, which would look like a truncation.
-        let names = topic_names(&partitions);
-        let view = core
-            .metadata
-            .confirm(&names, Confirmation::Required, stop)?;
-        let logs = core.logs(JobSelection::Partitions(partitions.clone()));
-        let leaders = logs.leaders(stop);
-        let ranges = leaders
-            .ranges(&partitions, ReadUncommitted)?
-            .into_complete()?;
-
-        let mut epochs = BTreeMap::new();
-        for (partition, range) in &ranges {
-            let topic = self.known.topic(partition.topic());
-            // At the start of its log, no message lies before the offset, and outside the log the history is no help.
-            if let Some(entry) = topic.and_then(|it| it.partitions.get(&partition.partition()))
-                && let Some(leader_epoch) = entry.leader_epoch
-                && range.start < entry.offset
-                && entry.offset <= range.end
-            {
-                let position = EpochAtOffset {
-                    offset: entry.offset,
-                    leader_epoch,
-                    current_epoch: view.leader_epoch(partition),
-                };
-                epochs.insert(partition.clone(), position);
-            }
-        }
-        let with_epochs = Vec::from_iter(epochs.keys().cloned());
-        let histories = leaders.send(&with_epochs, |leader, led| {
-            compare_epochs(leader, led, &epochs)
-        })?;
-        let histories = histories.into_complete()?;
-        let found = ranges.into_iter().map(|(partition, offsets)| {
-            let history = histories.get(&partition).copied().unwrap_or(History::Same);
-            (partition, FoundLog { offsets, history })
+    /// Returns where `partition` starts in its `log`, and adds a warning if that passes messages.
+    fn fit_offset(
+        &self,
+        partition: &TopicPartition,
+        log: Range<i64>,
+        core: &ConnectorCore,
+        warnings: &mut Vec<Event>,
+    ) -> Result<Position, Error> {
+        let topic = match self.known.topic(partition.topic()) {
+            Some(topic) if !topic.partitions.is_empty() => topic,
+            // The topic is new to the checkpoint, so no earlier scan was due to read its deleted messages.
+            _ => return Ok(Position::at(log.start)),
+        };
+        // If the partition was added since the last scan, the chain must deliver all its messages.
+        let known = topic.partitions.get(&partition.partition());
+        let known = known.copied().unwrap_or(Position::at(0));
+        let allows_loss = !core.config().fail_on_data_loss();
+        let to = match fit(&topic.identity, known, Found::Offsets(log)) {
+            Ok(()) => return Ok(known),
+            Err(Misfit::Expired(start)) if allows_loss => start,
+            // Without this way on, a quiet log that has lost its end would block all scans.
+            Err(Misfit::PastEnd(end)) if allows_loss && topic.is_accepted => end,
+            Err(misfit) => return Err(refusal(partition, known.offset, misfit)),
+        };
+        warnings.push(Event::OffsetReset {
+            topic_partition: partition.clone(),
+            from: known.offset,
+            to,
+            is_stored_past_end: known.offset > to,
         });
-        Ok(found.collect())
+        Ok(Position::at(to))
+    }
+
+    /// Whether its identity proves that the checkpoint has read this very `topic`.
+    fn is_identified(&self, topic: &str) -> bool {
+        let both = self.known.topic(topic).zip(self.topics.get(topic));
+        both.is_some_and(|(known, it)| known.identity.compare(&it.into()) == Ok(true))
     }
 }
 
-fn is_other(stamp: TopicStamp, described: &TopicDescription) -> bool {
-    let id = stamp.id().map(|it| it.number());
-    let ids = id.zip(described.id);
-    let times = stamp.time().zip(described.created);
-    ids.is_some_and(|(one, other)| one != other) || times.is_some_and(|(one, other)| one != other)
+impl From<&TopicDescription> for LogIdentity {
+    fn from(topic: &TopicDescription) -> Self {
+        Self {
+            cluster_id: topic.cluster_id.clone(),
+            topic_id: topic.id.map(|id| format!("{id:032x}")),
+            created: topic.created,
+        }
+    }
+}
+
+/// Returns the identity of a topic for the next checkpoint. Fails if the `known` checkpoint has read another topic.
+fn fit_topic(known: &Checkpoint, topic: &str, found: LogIdentity) -> Result<LogIdentity, Error> {
+    let known = known.topic(topic).map(|it| it.identity.clone());
+    let known = known.unwrap_or_default();
+    match fit(&known, Position::default(), Found::Identity(&found)) {
+        Ok(()) => Ok(found.or(&known)),
+        Err(misfit) => Err(refusal(&TopicPartition::new(topic, 0), 0, misfit)),
+    }
+}
+
+/// Fails if one of the `partitions` has another message at the very offset of its last delivered one.
+fn compare_last_messages(
+    leaders: &LeaderRequests<'_>,
+    partitions: &[TopicPartition],
+    starts: &Starts,
+) -> Result<(), Error> {
+    let messages = leaders.send(partitions, |leader, led| {
+        let last = |it: &TopicPartition| Some((it.clone(), starts.get(it)?.last?.offset));
+        TimeLookup::new(leader, ReadUncommitted).messages_at(led.iter().filter_map(last))
+    })?;
+    for (partition, message) in messages.into_complete()? {
+        let start = starts.get(&partition).copied().unwrap_or_default();
+        fit(&LogIdentity::default(), start, Found::Message(message))
+            .map_err(|it| refusal(&partition, start.offset, it))?;
+    }
+    Ok(())
+}
+
+/// Returns the error for a partition at `offset`, with the calls that let the next scan continue.
+fn refusal(partition: &TopicPartition, offset: i64, misfit: Misfit) -> Error {
+    let cause = match misfit {
+        Misfit::OtherCluster(known, found) => format!(
+            "it belongs to cluster {known}, and this is cluster {found}; correct the address, or if the topic has \
+             moved, call accept(..) on the checkpoint for a copy with the same offsets, or forget(..) for a topic \
+             with only new messages"
+        ),
+        Misfit::OtherTopic | Misfit::OtherCreation => format!(
+            "the topic was deleted and created again; {READ_AGAIN}, or accept(..) if it has kept its messages and \
+             offsets, as after a copy of ZooKeeper"
+        ),
+        Misfit::Expired(start) => format!(
+            "the offsets {offset}..{start} have expired unread; to continue without their messages, run one scan \
+             with fail_on_data_loss(false)"
+        ),
+        Misfit::PastEnd(end) => format!(
+            "its offset {offset} is past the end of the log, {end}; after an election, run again; if the topic was \
+             created again, {READ_AGAIN}; if the log has lost its end, call accept(..) and run one scan with \
+             fail_on_data_loss(false), which skips the messages that have replaced the lost ones"
+        ),
+        Misfit::OtherMessage(_) => return diverged(partition, offset, None),
+    };
+    misfit_error(partition, &cause)
+}
+
+fn diverged(partition: &TopicPartition, offset: i64, first: Option<i64>) -> Error {
+    let from = first.map(|it| format!(" from offset {it} on"));
+    let cause = format!(
+        "the log has other messages{} than the last scan has read before offset {offset}, as after an unclean \
+         election; call accept(..) on the checkpoint to continue without them, or if the topic was created again, \
+         forget(..) to read it from its oldest message",
+        from.unwrap_or_default()
+    );
+    misfit_error(partition, &cause)
+}
+
+/// Returns the error for a partition of the checkpoint that the cluster has not listed in time.
+pub(super) fn omitted(partition: &TopicPartition) -> Error {
+    let cause = "the cluster does not list the partition; run again when all brokers have started";
+    misfit_error(
+        partition,
+        &format!("{cause}, or if the topic was created again, {READ_AGAIN}"),
+    )
+}
+
+/// Puts the name of the topic into each call `(..)` of the `cause`.
+fn misfit_error(partition: &TopicPartition, cause: &str) -> Error {
+    let cause = cause.replace("(..)", &format!("({:?})", partition.topic()));
+    Error::invalid_argument(
+        "checkpoint",
+        format!("it does not fit {partition}: {cause}"),
+    )
 }
 
 /// Requests where the epochs of the `led` partitions end in the logs of their `leader` (KIP-320).
@@ -184,13 +289,14 @@ fn is_other(stamp: TopicStamp, described: &TopicDescription) -> bool {
 fn compare_epochs(
     leader: &SimpleConsumer,
     led: &[TopicPartition],
-    epochs: &BTreeMap<TopicPartition, EpochAtOffset>,
+    starts: &Starts,
+    view: &ClusterView,
 ) -> Result<BTreeMap<TopicPartition, History>, Error> {
     let of_partition = |partition: &TopicPartition| {
         Some(EpochOfPartition {
             topic_partition: partition.clone(),
             current_leader_epoch: None,
-            leader_epoch: epochs.get(partition)?.leader_epoch,
+            leader_epoch: starts.get(partition)?.leader_epoch?,
         })
     };
     let request = OffsetForLeaderEpochRequest {
@@ -198,6 +304,9 @@ fn compare_epochs(
         partitions: led.iter().filter_map(of_partition).collect(),
     };
     let mut histories = BTreeMap::new();
+    if request.partitions.is_empty() {
+        return Ok(histories);
+    }
     let ends = match leader.epoch_end_offsets(&request) {
         Err(Error::UnsupportedVersion { .. }) => return Ok(histories),
         response => response?.partitions,
@@ -205,7 +314,7 @@ fn compare_epochs(
     let mut early_ends = BTreeMap::new();
     for end in ends {
         let partition = end.topic_partition;
-        let Some(known) = epochs.get(&partition) else {
+        let Some(known) = starts.get(&partition) else {
             continue;
         };
         match end.error {
@@ -224,17 +333,23 @@ fn compare_epochs(
             }
         }
         // Epochs never fall, so a leader with a lower one has another log.
-        let is_lower = |epoch: Option<i32>| epoch.is_some_and(|it| it < known.leader_epoch);
-        if is_lower(end.leader_epoch) || is_lower(known.current_epoch) {
+        let is_lower = |epoch: Option<i32>| {
+            epoch
+                .zip(known.leader_epoch)
+                .is_some_and(|(it, known)| it < known)
+        };
+        if is_lower(end.leader_epoch) || is_lower(view.leader_epoch(&partition)) {
             histories.insert(partition, History::Diverged(None));
         } else if let Some(end) = end.end_offset.filter(|it| *it < known.offset) {
             early_ends.insert(partition, end);
+        } else if end.end_offset.is_some() {
+            histories.insert(partition, History::Same);
         }
     }
     // Compaction can remove the messages just before an offset, which then has the epoch of an earlier message.
     let lookup = TimeLookup::new(leader, ReadUncommitted);
     for (partition, first) in lookup.first_messages(early_ends)? {
-        let history = match epochs.get(&partition) {
+        let history = match starts.get(&partition) {
             Some(known) if first.offset >= known.offset => History::Harmless,
             _ => History::Diverged(Some(first.offset)),
         };

@@ -3,10 +3,11 @@
 //! The text is stored data, so another layout needs another version. It is one line, with a part for each topic:
 //!
 //! ```text
-//!  checkpoint v1; bills 0:7; orders cluster=ID id=HEX created=MILLIS 0:120@3 1:98; crc=0a1b2c3d
+//!  checkpoint v2; bills 0:7; orders cluster=ID id=HEX created=MILLIS 0:120@3/118/CRC/MILLIS 1:98; crc=0a1b2c3d
 //! ```
 //!
 //! `0:120@3` means that partition 0 continues at offset 120, and that the message before it has the leader epoch 3.
+//! The last delivered message follows, with its offset, checksum and any timestamp. Version 1 lacks that message.
 //! A topic has only the parts of its identity that the cluster has shown. The CRC-32 covers all before `; crc=`, because
 //! a cut list or a changed digit would otherwise be a valid position, and repeat or skip messages.
 
@@ -19,9 +20,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use crate::cluster::{TopicId, TopicPartition};
 use crate::coordination::check_topic;
 use crate::error::Error;
+use crate::quoting::percent_encode;
+use crate::topics::{LastMessage, LogIdentity, Position};
 
 const NAME: &str = "checkpoint v";
-const VERSION: &str = "1";
+const VERSION: &str = "2";
 const SEPARATOR: &str = "; ";
 const BEFORE_CHECKSUM: &str = "; crc=";
 const ACCEPTED: &str = "accepted";
@@ -59,12 +62,12 @@ const ACCEPTED: &str = "accepted";
 /// | expired offsets | `fail_on_data_loss(false)` on the scan | the expired messages do not count |
 /// | a topic that was created again | [`forget`](Self::forget) | all messages of the new topic count |
 /// | another cluster | correct the address; after a move to a copy with the same offsets, [`accept`](Self::accept) | the scan continues at the same offsets |
-/// | other messages before the offset | `accept` | the messages that have replaced lost ones do not count |
+/// | other messages before the offset | `accept`, or `forget` if the topic is new | the messages that have replaced lost ones do not count |
 /// | an offset past the end | `forget` if the topic is new; otherwise `accept` and `fail_on_data_loss(false)` | as in the rows above |
 /// | a partition that the cluster does not list | run again when all brokers have started | none |
 ///
-/// Old brokers hide some changes: a new topic before Kafka 2.8 without ZooKeeper, and a log that has lost its end and
-/// grown back before Kafka 0.11. There, call `forget` yourself after you create a topic again.
+/// Old brokers hide a new topic before Kafka 2.8 without ZooKeeper, and a log that has grown back before Kafka 0.11. The
+/// scan then compares its last delivered message, and misses the change only if that offset has no other message.
 ///
 /// # The stored form
 /// A checkpoint is one line of text for `Display` and `FromStr`, and that string for serde. Each later release reads
@@ -81,25 +84,7 @@ pub(crate) struct TopicEntry {
     /// Whether the application has accepted another log since the last scan.
     pub(crate) is_accepted: bool,
     /// Empty if the application has forgotten the topic.
-    pub(crate) partitions: BTreeMap<i32, PartitionEntry>,
-}
-
-/// What distinguishes a topic from others of its name. Each part is `None` if the cluster has not shown it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct LogIdentity {
-    /// The id of the cluster, as [`cluster_word`] writes it.
-    pub(crate) cluster: Option<String>,
-    pub(crate) id: Option<TopicId>,
-    /// When ZooKeeper created the topic, in milliseconds since 1970.
-    pub(crate) created: Option<i64>,
-}
-
-/// Where a partition continues.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct PartitionEntry {
-    pub(crate) offset: i64,
-    /// The leader epoch of the message before the offset.
-    pub(crate) leader_epoch: Option<i32>,
+    pub(crate) partitions: BTreeMap<i32, Position>,
 }
 
 impl Checkpoint {
@@ -125,6 +110,7 @@ impl Checkpoint {
             entry.is_accepted = true;
             for partition in entry.partitions.values_mut() {
                 partition.leader_epoch = None;
+                partition.last = None;
             }
         }
     }
@@ -144,9 +130,9 @@ impl Checkpoint {
         entry.is_accepted = false;
     }
 
-    pub(crate) fn set_partition(&mut self, partition: &TopicPartition, entry: PartitionEntry) {
+    pub(crate) fn position_mut(&mut self, partition: &TopicPartition) -> &mut Position {
         let topic = self.topics.entry(partition.topic().to_owned()).or_default();
-        topic.partitions.insert(partition.partition(), entry);
+        topic.partitions.entry(partition.partition()).or_default()
     }
 }
 
@@ -175,7 +161,7 @@ impl FromStr for Checkpoint {
             return Err(damaged(&format!("it does not begin with `{NAME}`")));
         };
         if let Some((version, _)) = after_name.split_once(SEPARATOR)
-            && let Ok(later @ 2..) = version.parse::<u32>()
+            && let Ok(later @ 3..) = version.parse::<u32>()
         {
             let reason = format!("its format v{later} is from a later release; use that release");
             return Err(Error::invalid_argument("checkpoint", reason));
@@ -207,10 +193,12 @@ impl<'de> Deserialize<'de> for Checkpoint {
 impl fmt::Display for TopicEntry {
     /// Writes a space before each word.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(cluster) = &self.identity.cluster {
-            write!(f, " cluster={cluster}")?;
+        if let Some(cluster) = &self.identity.cluster_id {
+            // Kafka generates 22 digits of Base64, but accepts any text.
+            let is_special = |it: char| !(it.is_ascii_alphanumeric() || "-_".contains(it));
+            write!(f, " cluster={}", percent_encode(cluster, is_special))?;
         }
-        if let Some(id) = self.identity.id {
+        if let Some(id) = &self.identity.topic_id {
             write!(f, " id={id}")?;
         }
         if let Some(created) = self.identity.created {
@@ -224,22 +212,24 @@ impl fmt::Display for TopicEntry {
             if let Some(epoch) = entry.leader_epoch {
                 write!(f, "@{epoch}")?;
             }
+            if let Some(last) = entry.last {
+                write!(f, "/{}/{:08x}", last.offset, last.checksum)?;
+                last.timestamp.map_or(Ok(()), |it| write!(f, "/{it}"))?;
+            }
         }
         Ok(())
     }
 }
 
-/// Converts the id of a cluster to one word. Kafka generates 22 digits of Base64, but accepts any text.
-pub(crate) fn cluster_word(id: &str) -> String {
-    let mut word = String::new();
-    for byte in id.bytes() {
-        if byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_' {
-            word.push(char::from(byte));
-        } else {
-            word += &format!("%{byte:02x}");
-        }
+fn percent_decode(word: &str) -> Option<String> {
+    let mut parts = word.split('%');
+    let mut bytes = Vec::from(parts.next()?);
+    for part in parts {
+        let (digits, rest) = part.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(digits, 16).ok()?);
+        bytes.extend(rest.bytes());
     }
-    word
+    String::from_utf8(bytes).ok()
 }
 
 fn checksum(body: &str) -> String {
@@ -249,7 +239,7 @@ fn checksum(body: &str) -> String {
 /// Reads the text before the checksum.
 fn parse_topics(body: &str) -> Option<BTreeMap<String, TopicEntry>> {
     let mut parts = body.strip_prefix(NAME)?.split(SEPARATOR);
-    if parts.next() != Some(VERSION) {
+    if !matches!(parts.next()?, "1" | VERSION) {
         return None;
     }
     let mut topics = BTreeMap::new();
@@ -269,8 +259,8 @@ fn parse_entry<'a>(words: impl Iterator<Item = &'a str>) -> Option<TopicEntry> {
     let mut entry = TopicEntry::default();
     for word in words {
         match word.split_once('=') {
-            Some(("cluster", id)) => entry.identity.cluster = Some(id.to_owned()),
-            Some(("id", id)) => entry.identity.id = Some(TopicId::parse(id)?),
+            Some(("cluster", id)) => entry.identity.cluster_id = Some(percent_decode(id)?),
+            Some(("id", id)) => entry.identity.topic_id = Some(TopicId::parse(id)?.to_string()),
             Some(("created", time)) => entry.identity.created = Some(time.parse().ok()?),
             Some(_) => return None,
             None if word == ACCEPTED => entry.is_accepted = true,
@@ -285,33 +275,36 @@ fn parse_entry<'a>(words: impl Iterator<Item = &'a str>) -> Option<TopicEntry> {
     Some(entry)
 }
 
-/// Reads a word such as `0:120@3`.
-fn parse_partition(word: &str) -> Option<(i32, PartitionEntry)> {
-    // None of the three numbers can be negative.
-    if word.contains('-') {
-        return None;
-    }
-    let (number, position) = word.split_once(':')?;
-    let (offset, leader_epoch) = match position.split_once('@') {
-        Some((offset, epoch)) => (offset, Some(epoch.parse().ok()?)),
-        None => (position, None),
+/// Reads a word such as `0:120@3/118/0a1b2c3d`.
+fn parse_partition(word: &str) -> Option<(i32, Position)> {
+    let mut parts = word.splitn(4, '/');
+    // Only the timestamp can be negative.
+    let (number, start) = parts
+        .next()
+        .filter(|it| !it.contains('-'))?
+        .split_once(':')?;
+    let mut numbers = start.splitn(2, '@');
+    let mut position = Position {
+        offset: numbers.next()?.parse().ok()?,
+        leader_epoch: numbers.next().map(str::parse).transpose().ok()?,
+        last: None,
     };
-    let offset = offset.parse().ok()?;
-    Some((
-        number.parse().ok()?,
-        PartitionEntry {
-            offset,
-            leader_epoch,
-        },
-    ))
+    if let Some(offset) = parts.next() {
+        position.last = Some(LastMessage {
+            offset: offset.parse().ok().filter(|it| *it >= 0)?,
+            checksum: u32::from_str_radix(parts.next()?, 16).ok()?,
+            timestamp: parts.next().map(str::parse).transpose().ok()?,
+        });
+    }
+    Some((number.parse().ok()?, position))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const BODY: &str = "checkpoint v1; bills 0:7; \
-                        orders cluster=eu%20west id=000000000000000100000000000000ff created=5 0:120@3 1:0";
+    const BODY: &str = "checkpoint v2; bills 0:7/6/0000000a; \
+                        orders cluster=eu%20west id=000000000000000100000000000000ff created=5 0:120@3/118/0a1b2c3d/-7 1:0";
 
     fn signed(body: &str) -> String {
         format!("{body}{BEFORE_CHECKSUM}{}", checksum(body))
@@ -326,11 +319,11 @@ mod tests {
         accepted.accept("orders");
         assert_eq!(
             forgotten.to_string(),
-            signed("checkpoint v1; bills 0:7; orders")
+            signed("checkpoint v2; bills 0:7/6/0000000a; orders")
         );
         assert_eq!(
             accepted.to_string(),
-            signed("checkpoint v1; bills 0:7; orders accepted 0:120 1:0")
+            signed("checkpoint v2; bills 0:7/6/0000000a; orders accepted 0:120 1:0")
         );
         for checkpoint in [Checkpoint::default(), full, forgotten, accepted] {
             println!("{checkpoint}");
@@ -371,6 +364,11 @@ mod tests {
             "a -1:0",
             "a 0:1@-1",
             "a 0:1 0:2",
+            "a 0:1/0",
+            "a 0:1/-1/0a",
+            "a 0:1/0/0a/1/2",
+            "a cluster=%2",
+            "a cluster=%ff",
             "a; a",
             "a/b",
             "a 0",
@@ -378,7 +376,7 @@ mod tests {
             "a next=1",
             "",
         ] {
-            let text = signed(&format!("checkpoint v1; {entries}"));
+            let text = signed(&format!("checkpoint v2; {entries}"));
             let error = text.parse::<Checkpoint>().unwrap_err().to_string();
             assert!(error.contains("an invalid entry"), "{text}: {error}");
         }
@@ -386,15 +384,16 @@ mod tests {
 
     #[test]
     fn a_later_version_is_not_called_damaged() {
-        let error = "checkpoint v2; anything".parse::<Checkpoint>().unwrap_err();
+        let error = "checkpoint v3; anything".parse::<Checkpoint>().unwrap_err();
         assert!(error.to_string().contains("a later release"), "{error}");
     }
 
     #[test]
-    fn the_id_of_a_cluster_becomes_one_word() {
-        assert_eq!(
-            cluster_word("a-B_9; crc=%\u{e9}"),
-            "a-B_9%3b%20crc%3d%25%c3%a9"
-        );
+    fn any_id_of_a_cluster_is_read_from_both_versions() {
+        let old = signed("checkpoint v1; a cluster=a-B_9%3b%20crc%3d%25%c3%a9");
+        let checkpoint: Checkpoint = old.parse().unwrap();
+        let id = &checkpoint.topic("a").unwrap().identity.cluster_id;
+        assert_eq!(id.as_deref(), Some("a-B_9; crc=%\u{e9}"));
+        assert_eq!(checkpoint.to_string().parse().ok(), Some(checkpoint));
     }
 }

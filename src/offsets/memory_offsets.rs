@@ -6,15 +6,15 @@ use parking_lot::Mutex;
 
 use crate::cluster::{LogOrigin, TopicPartition};
 use crate::error::Error;
-use crate::offsets::checkpoint::PartitionEntry;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
+use crate::topics::Position;
 
 /// An offset store that ends with its connector. It starts empty, unless a scan fills it from a checkpoint.
 #[derive(Default)]
-pub(crate) struct MemoryOffsets(Mutex<HashMap<TopicPartition, PartitionEntry>>);
+pub(crate) struct MemoryOffsets(Mutex<HashMap<TopicPartition, Position>>);
 
 impl MemoryOffsets {
-    pub(crate) fn fill(&self, entries: impl IntoIterator<Item = (TopicPartition, PartitionEntry)>) {
+    pub(crate) fn fill(&self, entries: impl IntoIterator<Item = (TopicPartition, Position)>) {
         self.0.lock().extend(entries);
     }
 
@@ -49,13 +49,10 @@ impl OffsetStore for MemoryOffsets {
         offsets: &[(TopicPartition, i64)],
         _: &OffsetCall,
     ) -> Result<Vec<Result<(), Error>>, Error> {
-        self.fill(offsets.iter().map(|(partition, offset)| {
-            let entry = PartitionEntry {
-                offset: *offset,
-                leader_epoch: None,
-            };
-            (partition.clone(), entry)
-        }));
+        let positions = offsets
+            .iter()
+            .map(|(it, at)| (it.clone(), Position::at(*at)));
+        self.fill(positions);
         Ok(offsets.iter().map(|_| Ok(())).collect())
     }
 }

@@ -13,6 +13,7 @@
 //! - `topic_life`: what has become of the topics of one name, with the only timer for a missing one
 //! - `history`: the lives of all topics of a connector
 //! - `known_offsets`: the part of that history which notices that offsets have vanished
+//! - `position`: whether a position that an earlier run has stored fits its log
 //!
 //! If the history returned a change only once, a rebalance could overtake the thread that has received the change, and
 //! start the next topic before the job knows of it. For the same reason, a stamp replaces a count of incarnations: it
@@ -23,6 +24,7 @@
 
 mod history;
 mod known_offsets;
+mod position;
 mod sighting;
 mod stamp;
 mod topic_life;
@@ -31,7 +33,7 @@ mod topic_life;
 mod tests;
 
 pub(crate) use history::TopicHistory;
+pub use position::{Found, LastMessage, LogIdentity, Misfit, Position, fit};
 pub(crate) use sighting::{Sighting, Sightings, first_omitted, partition_lists, partitions_of};
-pub use stamp::is_other_topic;
 pub(crate) use stamp::{Incarnation, TopicStamp};
 pub(crate) use topic_life::TopicChange;

@@ -88,25 +88,6 @@ impl From<Option<TopicId>> for TopicStamp {
     }
 }
 
-/// Returns whether two stored pairs of an id and a creation time show different topics.
-///
-/// The ids, in hexadecimal digits, decide if both are known. For the archives of `kzc`.
-pub fn is_other_topic(
-    found: (Option<&str>, Option<i64>),
-    known: (Option<&str>, Option<i64>),
-) -> bool {
-    if let (Some(found), Some(known)) = (found.0, known.0) {
-        let [found, known] = [found, known].map(|it| TopicStamp::from(TopicId::parse(it)));
-        return found.compare(known) != Incarnation::Same;
-    }
-    let created = |time| TopicStamp::Created {
-        transaction: 0,
-        time,
-    };
-    let [found, known] = [found.1, known.1].map(|it| it.map(created).unwrap_or_default());
-    TopicStamp::differ(found, known)
-}
-
 #[cfg(test)]
 mod tests {
     use super::Incarnation::*;
@@ -118,16 +99,6 @@ mod tests {
         let stamps = [(7, 100), (5, 90), (8, 100), (7, 101), (3, 101)].map(created);
         let found = stamps.map(|it| it.compare(created((7, 100))));
         assert_eq!(found, [Same, Earlier, Later, Later, Later]);
-    }
-
-    #[test]
-    fn stored_times_count_only_without_two_ids() {
-        let [one, two] = [1, 2].map(|it| format!("{it:032x}"));
-        let known = (Some(one.as_str()), Some(5));
-        assert!(!is_other_topic((Some(&one), Some(6)), known));
-        assert!(is_other_topic((Some(&two), Some(5)), known));
-        let found = [Some(4), Some(5), Some(6), None].map(|it| is_other_topic((None, it), known));
-        assert_eq!(found, [true, false, true, false]);
     }
 
     #[test]

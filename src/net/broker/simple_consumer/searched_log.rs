@@ -12,6 +12,7 @@ use std::ops::{Range, RangeInclusive};
 use crate::config::IsolationLevel;
 use crate::net::broker::simple_consumer::found_offset::FoundOffset;
 use crate::protocol::{FetchedPartition, Messages, Outline};
+use crate::topics::LastMessage;
 
 /// A timestamp this far after the searched time is wrong if older messages follow it.
 const SUSPICIOUS_LEAD_MS: i64 = 3_600_000;
@@ -35,6 +36,8 @@ pub(super) struct SearchedLog {
     stops_at_loss: bool,
     /// The timestamp of the last message that the search has passed.
     passed: Option<i64>,
+    /// The message that the search has found.
+    pub(super) matched: Option<LastMessage>,
 }
 
 /// What a search does at a damaged message, whose time is unknown.
@@ -59,6 +62,7 @@ impl SearchedLog {
             is_over: false,
             is_denied: false,
             passed: None,
+            matched: None,
         }
     }
 
@@ -151,8 +155,8 @@ impl SearchedLog {
     fn search(&mut self, mut messages: Messages, end: i64) {
         let wanted = self.position()..end;
         while let Some(message) = messages.next() {
-            let (offset, timestamp) = match message {
-                Ok(message) => (message.offset, message.timestamp.map_or(-1, |it| it.millis)),
+            let message = match message {
+                Ok(message) => message,
                 Err(damage) if self.skips_damage_at(damage.offset()) => continue,
                 Err(damage) if damage.concerns(wanted.start) && damage.offset() < end => {
                     // The offset of a compressed wrapper is that of its last message, so the position stays.
@@ -161,10 +165,13 @@ impl SearchedLog {
                 // The damage is outside the wanted offsets.
                 Err(_) => continue,
             };
+            let (offset, timestamp) =
+                (message.offset, message.timestamp.map_or(-1, |it| it.millis));
             if !wanted.contains(&offset) {
                 continue;
             }
             if self.times.contains(&timestamp) {
+                self.matched = Some(message.to_last_message());
                 return self.on_match(offset, timestamp, messages);
             }
             self.pass(offset, timestamp);

@@ -31,6 +31,7 @@ use crate::net::broker::simple_consumer::time_evidence::{
 };
 use crate::protocol::OffsetTime;
 use crate::sync::unix_millis;
+use crate::topics::LastMessage;
 
 /// Factor by which the search for a preceding message grows after it has found only markers and gaps.
 const WIDENING_FACTOR: i64 = 16;
@@ -246,6 +247,24 @@ impl<'a> TimeLookup<'a> {
             .into_iter()
             .map(|(partition, log)| (partition, log.result()))
             .collect())
+    }
+
+    /// Returns the messages at exactly these offsets. Omits a deleted, compacted or unreadable one.
+    pub(crate) fn messages_at(
+        &self,
+        offsets: impl Iterator<Item = (TopicPartition, i64)>,
+    ) -> Result<BTreeMap<TopicPartition, LastMessage>, Error> {
+        let only = |at: i64| SearchedLog::within(at..at.saturating_add(1), i64::MIN..=i64::MAX);
+        let mut logs = SearchedLogs::from_iter(offsets.map(|(it, at)| (it, only(at))));
+        match self.read(&mut logs, self.isolation) {
+            // A search fails in this way only after all readable logs have been searched.
+            Ok(()) | Err(Error::Incomplete { .. }) => {}
+            Err(error) => return Err(error),
+        }
+        let found = logs
+            .into_iter()
+            .filter_map(|(it, log)| Some((it, log.matched?)));
+        Ok(found.collect())
     }
 
     fn read(&self, logs: &mut SearchedLogs, isolation: IsolationLevel) -> Result<(), Error> {

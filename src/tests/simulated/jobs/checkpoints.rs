@@ -3,13 +3,13 @@
 use crate::config::OnBadMessage;
 use crate::configuration::IsolationLevel;
 use crate::embedded::AccessRight;
-use crate::protocol::OffsetForLeaderEpochResponse;
+use crate::protocol::{Codec, MessageSetBuilder, OffsetForLeaderEpochResponse, RequiredAcks};
 use crate::tests::kit::old_logs::{PRESENT, system_time, timed_message};
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulator::{StartPhase, before_requests, edit_responses};
 use crate::{Checkpoint, Error, StreamError, TopicFilter, TopicScan};
-use BrokerVersion::{V0_8_2, V2_3, V4_4};
+use BrokerVersion::{V0_8_2, V0_10_2, V2_3, V4_4};
 
 const NOTHING: [&str; 0] = [];
 
@@ -48,7 +48,8 @@ fn a_checkpoint_has_empty_partitions_and_keeps_its_epochs() {
         for _ in 0..2 {
             assert_eq!(warnings_of(|| drop(chain.run(scan()))), "");
             let text = chain.checkpoint.to_string();
-            assert!(text.contains(" 0:2@0 1:2 2:0; crc="), "{text}");
+            assert!(text.contains(" 0:2@0/1/"), "{text}");
+            assert!(text.contains(" 1:2 2:0; crc="), "{text}");
         }
     });
 }
@@ -391,22 +392,127 @@ fn a_log_that_has_lost_its_end_needs_both_cures() {
 }
 
 #[test]
-fn a_log_that_has_grown_back_is_refused_by_its_epochs() {
-    for version in [V2_3, V4_4] {
+fn a_log_that_has_grown_back_is_refused_until_accepted() {
+    for (version, from) in [
+        (V0_8_2, "than"),
+        (V0_10_2, "than"),
+        (V2_3, "from offset 2 on"),
+        (V4_4, "from offset 2 on"),
+    ] {
         println!("{version}");
         simulate(move || {
             let cluster = start(modern().version(version), 1);
             cluster.produce(TOPIC, 0, ["lost"]).unwrap();
             let mut chain = Chain::on(&cluster);
             chain.run(scan());
+            // A scan without a new message keeps the evidence.
+            chain.run(scan());
             cluster.truncate(TOPIC, 0, 2).unwrap();
             for value in ["skipped", "new"] {
                 cluster.produce(TOPIC, 0, [value]).unwrap();
             }
-            let cause = "orders/0: the log has other messages from offset 2 on";
-            assert_refused(chain.open(scan()), cause);
+            let cause = format!("orders/0: the log has other messages {from}");
+            assert_refused(chain.open(scan().fail_on_data_loss(false)), &cause);
             chain.checkpoint.accept(TOPIC);
             assert_eq!(chain.run(scan()), ["new"]);
+        });
+    }
+}
+
+#[test]
+fn a_new_topic_without_identity_is_refused_by_its_message() {
+    let write_compressed = |cluster: &EmbeddedCluster| {
+        let mut set = MessageSetBuilder::compressed(Codec::Gzip);
+        set.message(0, None, Some(b"0")).unwrap();
+        set.message(1, None, Some(b"1")).unwrap();
+        cluster
+            .produce_set(&orders(0), &set.build().unwrap(), RequiredAcks::Leader)
+            .unwrap();
+    };
+    let write_before_markers = |cluster: &EmbeddedCluster| {
+        let [committed, aborted] = [0; 2].map(|_| cluster.begin_transaction().unwrap());
+        for (id, text) in [(committed, "0"), (committed, "1"), (aborted, "aborted")] {
+            let message = timed_message(text, PRESENT);
+            cluster
+                .produce_in_transaction(id, TOPIC, 0, [message])
+                .unwrap();
+        }
+        cluster.commit_transaction(committed).unwrap();
+        cluster.abort_transaction(aborted).unwrap();
+    };
+    let rows: [(_, _, fn(&EmbeddedCluster)); 3] = [
+        ("a wrapper", V0_8_2, write_compressed),
+        ("a compressed batch", V2_3, write_compressed),
+        ("before markers", V2_3, write_before_markers),
+    ];
+    for (label, version, write) in rows {
+        println!("{label}");
+        simulate(move || {
+            let cluster = SimulatedCluster::start(modern().version(version).topic(TOPIC, 1, 1));
+            write(&cluster);
+            let mut chain = Chain::without_zookeeper(&cluster);
+            assert_eq!(chain.run(scan()), ["0", "1"]);
+            assert_eq!(chain.run(scan()), NOTHING);
+            assert!(
+                chain.checkpoint.to_string().contains("/1/"),
+                "{}",
+                chain.checkpoint
+            );
+            recreate(&cluster);
+            cluster.produce(TOPIC, 0, ["d", "e"]).unwrap();
+            assert_refused(
+                chain.open(scan()),
+                "orders/0: the log has other messages than",
+            );
+            chain.checkpoint.forget(TOPIC);
+            assert_eq!(chain.run(scan()), ["a", "b", "c", "d", "e"]);
+        });
+    }
+}
+
+#[test]
+fn a_last_message_that_is_gone_or_unreadable_proves_nothing() {
+    let rows: [(_, fn(&EmbeddedCluster) -> _); 3] = [
+        ("expired", |it| it.set_log_start(TOPIC, 0, 3)),
+        ("compacted", |it| it.compact(TOPIC, 0, 2..3)),
+        ("damaged", |it| it.corrupt(TOPIC, 0, 2)),
+    ];
+    for (label, change) in rows {
+        for version in [V0_8_2, V2_3] {
+            println!("{label}, {version}");
+            simulate(move || {
+                let cluster = start(modern().version(version), 1);
+                cluster.produce(TOPIC, 0, ["last"]).unwrap();
+                let mut chain = Chain::without_zookeeper(&cluster);
+                chain.run(scan());
+                cluster.produce(TOPIC, 0, ["new"]).unwrap();
+                change(&cluster).unwrap();
+                assert_eq!(chain.run(scan()), ["new"]);
+            });
+        }
+    }
+}
+
+#[test]
+fn the_last_message_is_fetched_only_without_other_evidence() {
+    for (version, has_zookeeper, fetches) in [
+        (V0_8_2, true, 1),
+        (V2_3, false, 1),
+        (V2_3, true, 0),
+        (V4_4, false, 0),
+    ] {
+        println!("{version}, ZooKeeper: {has_zookeeper}");
+        simulate(move || {
+            let cluster = start(modern().version(version), 3);
+            let mut chain = Chain::without_zookeeper(&cluster);
+            if has_zookeeper {
+                chain.config =
+                    ConsumerConfigBuilder::default().zookeeper_connect(cluster.connect_string());
+            }
+            chain.run(scan());
+            cluster.take_requests();
+            assert_eq!(chain.run(scan()), NOTHING);
+            assert_eq!(requests(&cluster, Api::Fetch), fetches);
         });
     }
 }
@@ -466,6 +572,14 @@ impl Chain {
     fn on(cluster: &EmbeddedCluster) -> Self {
         Self {
             config: config(cluster),
+            checkpoint: Checkpoint::default(),
+        }
+    }
+
+    fn without_zookeeper(cluster: &EmbeddedCluster) -> Self {
+        let address = cluster.bootstrap()[0].to_string();
+        Self {
+            config: ConsumerConfigBuilder::default().bootstrap_servers(address),
             checkpoint: Checkpoint::default(),
         }
     }
