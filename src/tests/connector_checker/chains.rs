@@ -118,6 +118,8 @@ struct ChainRun {
     /// The number of messages after which the loop ends with `break`, and still tries to store.
     breaks_after: Option<usize>,
     swallows_errors: bool,
+    /// Whether it has `fail_on_data_loss(false)` without a refusal that has named that cure.
+    allows_loss: bool,
     /// The process is killed, or its disk fails, before the rename.
     fails_to_store: bool,
     work: Duration,
@@ -356,10 +358,12 @@ impl ChainReader {
                 until: if has_timestamps { until } else { None },
                 breaks_after: pick(random, &[None, None, None, Some(0), Some(2)]),
                 swallows_errors: random.below(3) == 0,
+                allows_loss: random.below(4) == 0,
                 fails_to_store: random.below(5) == 0,
                 work: Duration::from_millis(pick(random, &[0, 0, 200])),
             };
             if let Err(error) = self.run(run) {
+                self.check_failure(run, &error)?;
                 self.apply_cure(&error)?;
             }
             sleep(random.millis(0, 2500));
@@ -393,8 +397,9 @@ impl ChainReader {
         if let Some(before) = run.until {
             scan = scan.until(system_time(PRESENT + self.logs.lock().next - before));
         }
+        let allows_loss = self.allows_loss || run.allows_loss;
         let mut stream = scan
-            .fail_on_data_loss(!self.allows_loss)
+            .fail_on_data_loss(!allows_loss)
             .open(self.config.clone())?;
         let mut numbers = Vec::new();
         let mut is_complete = true;
@@ -415,10 +420,20 @@ impl ChainReader {
         if !run.fails_to_store {
             self.stored_numbers.extend(numbers);
             self.stored_checkpoint = next.to_string();
-            if is_first || self.forgets || self.allows_loss {
+            if is_first || self.forgets || allows_loss {
                 self.last_excuse = Some(now());
             }
             (self.forgets, self.allows_loss) = (false, false);
+        }
+        Ok(())
+    }
+
+    /// Fails if retention alone has ended a run that allows the loss.
+    fn check_failure(&self, run: ChainRun, error: &Error) -> Result<(), String> {
+        let (text, logs) = (error.chain(), self.logs.lock());
+        let is_loss = text.contains("the log has lost") || text.contains("auto.offset.reset");
+        if run.allows_loss && is_loss && !logs.was_recreated && !logs.was_truncated {
+            return Err(format!("a run that allows a loss fails: {text}"));
         }
         Ok(())
     }

@@ -289,6 +289,47 @@ fn expired_offsets_are_refused_unless_the_loss_is_allowed() {
 }
 
 #[test]
+fn retention_during_a_scan_is_passed_only_if_that_is_allowed() {
+    // The log can even begin after the end of the scan, which is 30.
+    for (version, log_start) in [(V0_8_2, 20), (V4_4, 20), (V4_4, 35)] {
+        for fails in [true, false] {
+            println!("{version}, from {log_start}, fail_on_data_loss({fails})");
+            simulate(move || {
+                let cluster = SimulatedCluster::start(modern().version(version).topic(TOPIC, 1, 1));
+                write_numbers(&cluster, 0..30);
+                let mut chain = Chain::on(&cluster);
+                chain.config = chain
+                    .config
+                    .fetch_message_max_bytes(100)
+                    .set("queued.max.message.chunks", "1");
+                let mut stream = chain.open(scan().fail_on_data_loss(fails)).unwrap();
+                stream.next().unwrap().unwrap();
+                write_numbers(&cluster, 30..40);
+                cluster.set_log_start(TOPIC, 0, log_start).unwrap();
+                let mut read = Ok(Vec::new());
+                let log = warnings_of(|| {
+                    read = stream.by_ref().map(|it| it.map(|it| it.offset())).collect()
+                });
+                if fails {
+                    let error = read.unwrap_err().to_string();
+                    assert!(error.contains("fail_on_data_loss(false)"), "{error}");
+                    return assert_refused(stream.checkpoint(), "has returned an error");
+                }
+                let after_gap = read.unwrap().into_iter().filter(|it| *it >= 20);
+                assert!(after_gap.eq(log_start..30));
+                assert_eq!(log.matches("offsets during the job").count(), 1, "{log}");
+                chain.checkpoint = stream.checkpoint().unwrap();
+                let next = chain.run(scan().fail_on_data_loss(log_start < 30));
+                assert_eq!(
+                    next,
+                    Vec::from_iter((log_start.max(30)..40).map(|it| it.to_string()))
+                );
+            });
+        }
+    }
+}
+
+#[test]
 fn a_recreated_topic_is_refused_until_it_is_forgotten() {
     for version in [V0_8_2, V2_3, V4_4] {
         println!("{version}");
@@ -627,6 +668,13 @@ fn write_times(cluster: &EmbeddedCluster, times: &[i64]) {
         let text = time.to_string();
         let message = timed_message(&text, PRESENT + time);
         cluster.produce_messages(TOPIC, 0, [message]).unwrap();
+    }
+}
+
+/// Writes each number in its own batch.
+fn write_numbers(cluster: &EmbeddedCluster, numbers: std::ops::Range<i64>) {
+    for number in numbers {
+        cluster.produce(TOPIC, 0, [number.to_string()]).unwrap();
     }
 }
 
