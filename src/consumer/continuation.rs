@@ -18,7 +18,8 @@ use std::ops::Range;
 use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel::ReadUncommitted;
 use crate::consumer::connector_core::ConnectorCore;
-use crate::error::{Error, ErrorCode};
+use crate::consumer::topics::Topics;
+use crate::error::{Error, ErrorCode, GRANT_TOPIC, Truncated};
 use crate::events::Event;
 use crate::job::{JobSelection, TopicDescription};
 use crate::net::cluster::cluster_view::ClusterView;
@@ -76,6 +77,38 @@ impl<'a> Continuation<'a> {
             let mut known = numbers.map(|it| TopicPartition::new(topic.as_str(), *it));
             known.find(|it| found.partitions.binary_search(it).is_err())
         })
+    }
+
+    /// Fails if an ACL hides a topic of the checkpoint from the filter `selected`, because the total would lack it.
+    ///
+    /// A missing topic keeps its entry. A starting cluster can omit it, and its messages would then count twice.
+    pub(super) fn check_unlisted(
+        &self,
+        selected: Topics,
+        core: &ConnectorCore,
+    ) -> Result<(), Error> {
+        let (selected, stop) = (selected.with_one_stream()?, &core.delivery.shutdown_begun);
+        let mut unlisted = Vec::from_iter(self.known.read_topics().cloned());
+        unlisted.retain(|it| !self.topics.contains_key(it));
+        let exclude_internal = core.config().exclude_internal_topics();
+        let matching =
+            selected.resolve_filter(&unlisted, exclude_internal, &|| stop.is_stopped())?;
+        unlisted.retain(|topic| matching.topics().any(|it| it == topic));
+        if unlisted.is_empty() {
+            return Ok(());
+        }
+        if let Some(topic) = core.metadata.denied(&unlisted, stop)?.pop() {
+            let cause = format!(
+                "the brokers deny access to the topic; {GRANT_TOPIC}, or to continue without it, call forget(..) on \
+                 the checkpoint, after which its messages count again if it returns"
+            );
+            return Err(misfit_error(&TopicPartition::new(topic, 0), &cause));
+        }
+        log::info!(
+            "the cluster does not list {}; the checkpoint keeps those offsets",
+            Truncated(&unlisted)
+        );
+        Ok(())
     }
 
     /// Returns the start of each partition, and warns if a start passes messages. Fails unless all offsets fit.

@@ -64,6 +64,7 @@ const ACCEPTED: &str = "accepted";
 /// | another cluster | correct the address; after a move to a copy with the same offsets, [`accept`](Self::accept) | the scan continues at the same offsets |
 /// | other messages before the offset | `accept`, or `forget` if the topic is new | the messages that have replaced lost ones do not count |
 /// | an offset past the end | `forget` if the topic is new; otherwise `accept` and `fail_on_data_loss(false)` | as in the rows above |
+/// | a topic that an ACL hides from the filter | grant the right, or else `forget` | after `forget`, the topic counts from its oldest message if it returns |
 /// | a partition that the cluster does not list | run again when all brokers have started | none |
 ///
 /// Old brokers hide a new topic before Kafka 2.8 without ZooKeeper, and a log that has grown back before Kafka 0.11. The
@@ -121,6 +122,15 @@ impl Checkpoint {
 
     pub(crate) fn topic(&self, topic: &str) -> Option<&TopicEntry> {
         self.topics.get(topic)
+    }
+
+    /// Returns the topics that have offsets, and so are not forgotten.
+    pub(crate) fn read_topics(&self) -> impl Iterator<Item = &String> {
+        let read = self
+            .topics
+            .iter()
+            .filter(|(_, it)| !it.partitions.is_empty());
+        read.map(|(topic, _)| topic)
     }
 
     /// Records the `identity` of a topic that a scan is about to read. That ends the effect of `accept`.

@@ -178,6 +178,42 @@ fn a_filter_starts_new_topics_and_keeps_the_lost_ones() {
 }
 
 #[test]
+fn a_filter_fails_for_a_hidden_topic_of_its_checkpoint() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        for topic in ["offers", "old"] {
+            cluster.create_topic(topic, 1, 1).unwrap();
+            cluster.produce(topic, 0, [topic]).unwrap();
+        }
+        let filter = |text| TopicScan::new(TopicFilter::whitelist(text).unwrap());
+        let mut chain = Chain::on(&cluster);
+        assert_eq!(chain.run(filter("o.*")), ["0", "1", "offers", "old"]);
+        cluster.delete_topic("old").unwrap();
+        cluster.produce("offers", 0, ["new"]).unwrap();
+        cluster.set_denied(AccessRight::DescribeTopic, "offers", true);
+        for fails in [true, false] {
+            assert_refused(
+                chain.open(filter("o.*").fail_on_data_loss(fails)),
+                "call forget(\"offers\")",
+            );
+        }
+        // These scans do not select the topic.
+        assert_eq!(chain.run(filter("or.*")), NOTHING);
+        assert_eq!(chain.run(scan()), NOTHING);
+
+        cluster.set_denied(AccessRight::DescribeTopic, "offers", false);
+        assert_eq!(
+            warnings_of(|| assert_eq!(chain.run(filter("o.*")), ["new"])),
+            ""
+        );
+        assert!(chain.checkpoint.to_string().contains("; old "));
+        cluster.set_denied(AccessRight::DescribeTopic, "offers", true);
+        chain.checkpoint.forget("offers");
+        assert_eq!(chain.run(filter("o.*")), NOTHING);
+    });
+}
+
+#[test]
 fn no_checkpoint_exists_before_the_end_or_without_after() {
     simulate(|| {
         let cluster = start(modern(), 1);
