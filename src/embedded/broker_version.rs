@@ -4,6 +4,7 @@ use std::fmt;
 
 use crate::embedded::access_right::AccessRight;
 use crate::embedded::faults::Api;
+use crate::protocol::describe_configs::DescribeConfigsRequest;
 use crate::protocol::group::{
     ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, HeartbeatRequest,
     JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, OffsetDeleteRequest, SyncGroupRequest,
@@ -203,6 +204,7 @@ const V0_11_0: Behaviour = Behaviour {
         (Api::SaslAuthenticate, Versions::None),
         (Api::DescribeGroups, Versions::UpTo(1)),
         (Api::DeleteGroups, Versions::None),
+        (Api::DescribeConfigs, Versions::UpTo(0)),
         (Api::OffsetForLeaderEpoch, Versions::UpTo(0)),
     ],
     hides_topics: true,
@@ -246,6 +248,7 @@ pub(crate) const SERVED: &[(i16, Api)] = &[
     (ApiVersionsRequest::KEY, Api::ApiVersions),
     (InitProducerIdRequest::KEY, Api::InitProducerId),
     (OffsetForLeaderEpochRequest::KEY, Api::OffsetForLeaderEpoch),
+    (DescribeConfigsRequest::KEY, Api::DescribeConfigs),
     #[cfg(feature = "security")]
     (SaslAuthenticateRequest::KEY, Api::SaslAuthenticate),
     (DeleteGroupsRequest::KEY, Api::DeleteGroups),
@@ -343,6 +346,7 @@ impl Behaviour {
             Api::SaslAuthenticate => [None, None, None, UpTo(1), UpTo(1)],
             Api::ApiVersions => [None, None, UpTo(0), UpTo(0), UpTo(0)],
             Api::OffsetForLeaderEpoch => [None, None, None, UpTo(3), Between(2, 3)],
+            Api::DescribeConfigs => [None, None, None, UpTo(1), Between(1, 1)],
             Api::ListGroups => [None, None, None, None, UpTo(4)],
             Api::DescribeGroups => [None, None, None, UpTo(3), UpTo(4)],
             Api::DeleteGroups => [None, None, None, UpTo(1), UpTo(1)],
@@ -402,6 +406,7 @@ mod tests {
             SaslHandshakeRequest::VERSIONS,
             ApiVersionsRequest::VERSIONS,
             OffsetForLeaderEpochRequest::VERSIONS,
+            DescribeConfigsRequest::VERSIONS,
             #[cfg(feature = "security")]
             SaslAuthenticateRequest::VERSIONS,
             DeleteGroupsRequest::VERSIONS,

@@ -56,6 +56,8 @@ pub enum Api {
     ConsumerGroupDescribe,
     /// Returns an id for an idempotent producer.
     InitProducerId,
+    /// Returns the retention of topics.
+    DescribeConfigs,
 }
 
 /// A fault of one response.

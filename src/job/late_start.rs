@@ -2,23 +2,33 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use crate::cluster::TopicPartition;
+use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel;
+use crate::error::ErrorCode;
 use crate::net::{FoundOffsets, LeaderRequests, TimeLookup};
 use crate::protocol::OffsetTime;
+use crate::protocol::describe_configs::DescribedResource;
+use crate::sync::unix_millis;
+
+const RETENTION_MS: &str = "retention.ms";
+const RETENTION_BYTES: &str = "retention.bytes";
 
 /// How likely it is that retention has deleted a part of the window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LateStart {
     /// A job with `fail.on.data.loss` fails.
-    Loss,
+    Loss {
+        /// Whether an ACL hides the retention of the topic, which might have excused the log.
+        is_denied: bool,
+    },
     /// The log is empty, and its topic has an older message. That is no proof, because retention deletes whole files.
     PossibleLoss,
-    /// The topic also has an older file, which retention would have deleted first. Assumed on Kafka 4.
+    /// The retention of the topic covers the time. Or the log is empty, and the topic has an older message and an older
+    /// file, which retention would have deleted first; Kafka 4 hides the files, so one is assumed there.
     OnlyQuiet,
 }
 
-/// Judges each log that begins after its time. Without `leaders`, it requests no times of files.
+/// Judges each log that begins after its time. Without `leaders`, it requests neither the retention nor files.
 pub(super) fn judge_late_starts(
     times: &BTreeMap<TopicPartition, OffsetTime>,
     found: &FoundOffsets,
@@ -30,13 +40,24 @@ pub(super) fn judge_late_starts(
     let older = results.clone().filter(|(_, _, it)| it.has_older);
     let with_older_message: HashSet<_> = older.map(|(it, time, _)| (it.topic(), time)).collect();
 
+    let late = results.filter(|(_, _, it)| it.late_start.is_some());
+    let partitions = Vec::from_iter(late.clone().map(|(it, _, _)| it.clone()));
+    let retentions = leaders
+        .map(|it| find_retentions(it, &partitions))
+        .unwrap_or_default();
+
     let mut verdicts = BTreeMap::new();
     let mut emptied: HashMap<OffsetTime, Vec<TopicPartition>> = HashMap::new();
-    for (partition, time, result) in results.filter(|(_, _, it)| it.late_start.is_some()) {
-        if result.is_empty && with_older_message.contains(&(partition.topic(), time)) {
+    for (partition, time, result) in late {
+        let retention = retentions.get(partition);
+        if retention.is_some_and(|it| covers(it, time)) {
+            verdicts.insert(partition.clone(), LateStart::OnlyQuiet);
+        } else if result.is_empty && with_older_message.contains(&(partition.topic(), time)) {
             emptied.entry(time).or_default().push(partition.clone());
         } else {
-            verdicts.insert(partition.clone(), LateStart::Loss);
+            let is_denied =
+                retention.and_then(|it| it.error) == Some(ErrorCode::TopicAuthorizationFailed);
+            verdicts.insert(partition.clone(), LateStart::Loss { is_denied });
         }
     }
     for (time, partitions) in emptied {
@@ -56,6 +77,33 @@ pub(super) fn judge_late_starts(
         }
     }
     verdicts
+}
+
+/// Requests the retention from each leader, because the defaults of brokers can differ. Omits failed requests.
+fn find_retentions(
+    leaders: &LeaderRequests<'_>,
+    partitions: &[TopicPartition],
+) -> BTreeMap<TopicPartition, DescribedResource> {
+    let results = leaders.send(partitions, |leader, led| {
+        let topics = leader.topic_configs(topic_names(led), &[RETENTION_MS, RETENTION_BYTES])?;
+        let topics = HashMap::<_, _>::from_iter(topics.iter().map(|it| (it.name.as_str(), it)));
+        let of_topic = |it: &TopicPartition| Some((it.clone(), (*topics.get(it.topic())?).clone()));
+        Ok(led.iter().filter_map(of_topic).collect())
+    });
+    results.map(|it| it.found).unwrap_or_default()
+}
+
+/// Whether the retention of a `topic` deletes only messages from before `time`.
+///
+/// A topic without a limit of time is no proof, because something else has then shortened its log. `local.retention.*`
+/// does not matter, because it only moves files to tiered storage.
+fn covers(topic: &DescribedResource, time: OffsetTime) -> bool {
+    let (OffsetTime::Timestamp(time), Some(kept @ 1..)) = (time, topic.number(RETENTION_MS)) else {
+        return false;
+    };
+    topic.error.is_none()
+        && topic.number(RETENTION_BYTES) == Some(-1)
+        && unix_millis().saturating_sub(kept) <= time
 }
 
 /// Returns the topics in which one of `partitions` has a file from before `time`. A failed request shows none.

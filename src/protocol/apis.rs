@@ -8,6 +8,7 @@
 
 use std::ops::RangeInclusive;
 
+use crate::protocol::describe_configs::*;
 use crate::protocol::group::*;
 #[cfg(feature = "embedded")]
 use crate::protocol::init_producer_id::*;
@@ -58,6 +59,7 @@ apis! {
     #[cfg(feature = "embedded")]
     InitProducerId = 22: InitProducerIdRequest => InitProducerIdResponse, 0..=1;
     OffsetForLeaderEpoch = 23: OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse, 0..=3, prompt = true;
+    DescribeConfigs = 32: DescribeConfigsRequest => DescribeConfigsResponse, 0..=1;
     #[cfg(feature = "security")]
     SaslAuthenticate = 36: SaslAuthenticateRequest => SaslAuthenticateResponse, 0..=1;
     DeleteGroups = 42: DeleteGroupsRequest => DeleteGroupsResponse, 0..=1;

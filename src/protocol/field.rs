@@ -177,6 +177,7 @@ macro_rules! numbers {
 pub(super) use numbers;
 
 numbers! {
+    i8 as i8: |it| it, |it| it;
     i16 as i16: |it| it, |it| it;
     i32 as i32: |it| it, |it| it;
     i64 as i64: |it| it, |it| it;

@@ -39,6 +39,16 @@ mod on_4_4_0 {
     }
 
     #[test]
+    fn retention_excuses_a_late_start() {
+        let node = KRaftNode::start_expiring("4.4.0");
+        let settings = broker_config(&node.servers(), GROUP);
+        old_logs::check_retention(&node.address(), &settings, |topic| {
+            let mut broker = BrokerConnection::open(&node.address()).unwrap();
+            broker.create_topic_with(topic, 1, &[]).unwrap();
+        });
+    }
+
+    #[test]
     fn shares_groups_with_java_through_offset_files() {
         exchange_offset_files(&KRaftNode::start("4.4.0"));
     }

@@ -131,6 +131,7 @@ mod own_from_0_11 {
     on_brokers_from_0_11! {
         brokers::newer_formats::read_committed_hides_open_and_aborted_transactions,
         brokers::newer_formats::delivers_headers_in_order,
+        brokers::old_logs::retention_excuses_a_late_start,
         brokers::newer_formats::delivers_transactions_without_their_markers,
     }
 }

@@ -18,6 +18,7 @@ use crate::net::broker::cluster_identity::ClusterIdentity;
 /// | ListOffsets | 0 | 0 | up to 5, and up to 8 for the largest timestamp and for tiered storage |
 /// | Metadata | 0 | 0 | 4 to 10 from 0.11 on, otherwise 0; 2 or higher for the cluster id |
 /// | OffsetForLeaderEpoch | | | up to 3 |
+/// | DescribeConfigs | | | up to 1 |
 /// | FindCoordinator | 0 | 0 | up to 2 |
 /// | OffsetCommit, OffsetFetch | 1 and 1 | 2 and 1 | 2 to 6, and 1 to 7 |
 /// | JoinGroup; SyncGroup, Heartbeat, LeaveGroup | | | 5; 3 |

@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use crate::cluster::TopicPartition;
 use crate::error::ErrorCode;
+use crate::protocol::describe_configs::{
+    ConfigResource, DescribeConfigsRequest, DescribeConfigsResponse, TOPIC_RESOURCE,
+};
 use crate::protocol::encode_error::EncodeError;
 use crate::protocol::{
     DecodeError, EpochEndOffset, EpochOfPartition, FetchRequest, FetchResponse,
@@ -33,6 +36,35 @@ fn again<Q: Request>(request: &Q, version: i16) -> (Q, Vec<u8>) {
 fn encode_error(request: &impl Request, version: i16) -> String {
     let error = request_frame(request, version, 1, None, Vec::new()).unwrap_err();
     error.to_string()
+}
+
+#[test]
+fn describe_configs_has_synonyms_from_version_1_on() {
+    let request = DescribeConfigsRequest {
+        resources: vec![ConfigResource {
+            resource_type: TOPIC_RESOURCE,
+            name: String::from("t"),
+            keys: Some(vec![String::from("k")]),
+        }],
+        include_synonyms: false,
+    };
+    let plain = b"\0\0\0\x01\x02\0\x01t\0\0\0\x01\0\x01k";
+    assert_eq!(again(&request, 0), (request.clone(), plain.to_vec()));
+    assert_eq!(again(&request, 1).1, [&plain[..], &[0]].concat());
+
+    let start = b"\0\0\0\0\0\0\0\x01\0\0\xff\xff\x02\0\x01t\0\0\0\x01\0\x01k\0\x02-1";
+    let with_synonym = b"\0\x05\0\0\0\0\x01\0\x01s\xff\xff\x05";
+    for (version, rest) in [(0, &b"\0\x01\0"[..]), (1, with_synonym)] {
+        let size = u32::try_from(start.len() + rest.len()).unwrap();
+        let frame = [&size.to_be_bytes()[..], start, rest].concat();
+        let mut body = Reader::next_frame(&frame[..], 12, 1 << 20).unwrap();
+        body.version = version;
+        let response =
+            <DescribeConfigsResponse as crate::protocol::field::Field>::read("response", &mut body)
+                .unwrap();
+        assert_eq!(body.remaining(), 0, "version {version}");
+        assert_eq!(response.resources[0].number("k"), Some(-1));
+    }
 }
 
 #[test]

@@ -7,6 +7,7 @@
 //! - `quota`: throttles `produce` and `fetch`
 //! - `fetch_sessions`: remembers the partitions of incremental fetch requests
 //! - `metadata`: describes topics, and creates missing ones
+//! - `topic_configs`: reports the retention of topics
 //! - `group_admin`: lists, describes and deletes groups
 //! - `group_members`: lets members join and leave groups
 //! - `group_offsets`: stores the offsets of groups in ZooKeeper or in the offsets topic
@@ -31,3 +32,4 @@ pub(crate) mod produce;
 mod producer_ids;
 mod quota;
 pub(crate) mod request_handler;
+mod topic_configs;

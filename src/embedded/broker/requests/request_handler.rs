@@ -133,6 +133,7 @@ impl RequestHandler {
             Api::DeleteGroups => self.respond(api, request, Self::delete_groups),
             Api::OffsetDelete => self.respond(api, request, Self::offset_delete),
             Api::InitProducerId => self.respond(api, request, init_producer_id),
+            Api::DescribeConfigs => self.respond(api, request, Self::describe_configs),
             Api::ApiVersions => self.handle_api_versions(request),
             Api::OffsetForLeaderEpoch => self.respond(api, request, Self::offset_for_leader_epoch),
             #[cfg(feature = "security")]
@@ -311,7 +312,6 @@ fn api_name(key: i16) -> String {
         25 => "AddOffsetsToTxn",
         26 => "EndTxn",
         28 => "TxnOffsetCommit",
-        32 => "DescribeConfigs",
         36 => "SaslAuthenticate",
         37 => "CreatePartitions",
         60 => "DescribeCluster",

@@ -1,13 +1,89 @@
-//! Jobs with `fail.on.data.loss` that look up several times before they seek to an expired start.
+//! Jobs with `fail.on.data.loss` that seek to a time before their logs.
 
+use crate::TopicScan;
+use crate::embedded::{ClusterBuilder, ResponseFault};
+use crate::error::ErrorCode;
 use crate::monitoring::IncompleteReason::MissingMessages;
 use crate::protocol::OffsetTime::{Earliest, Latest, Timestamp};
 use crate::protocol::{NewMessage, OffsetTime};
 use crate::tests::kit::job_cluster::incomplete;
+use crate::tests::kit::old_logs::{system_time, timed_message};
 use crate::tests::kit::*;
+use crate::tests::logged_warnings::warnings_of;
 
 const START: OffsetTime = Timestamp(101);
 const END: OffsetTime = Timestamp(109);
+const DAY: i64 = 86_400_000;
+
+#[test]
+fn a_retention_that_covers_the_start_excuses_a_late_one() {
+    use BrokerVersion::{V0_10_2, V0_11_0, V2_3, V4_4};
+    let week = || modern().log_retention(seconds(7 * 86_400));
+    for (label, servers, days, is_complete) in [
+        ("version 0 of the request", week().version(V0_11_0), 2, true),
+        ("with ZooKeeper", week().version(V2_3), 2, true),
+        ("without ZooKeeper", week().version(V4_4), 2, true),
+        (
+            "a broker without the request",
+            week().version(V0_10_2),
+            2,
+            false,
+        ),
+        ("a start before the retention", week(), 8, false),
+        (
+            "a limit of bytes",
+            week().log_retention_bytes(1 << 30),
+            2,
+            false,
+        ),
+        ("no limit of time", modern(), 2, false),
+    ] {
+        println!("{label}");
+        simulate(move || {
+            let cluster = quiet_topic(servers.clone());
+            let mut result = Ok(0);
+            let log = warnings_of(|| result = count_since(&cluster, days));
+            assert_eq!(log.matches("is before the log").count(), 1, "{log}");
+            assert_eq!(cluster.unsupported_requests(), [""; 0]);
+            match result {
+                Ok(count) => assert_eq!((count, is_complete), (1, true)),
+                Err(error) => assert!(
+                    !is_complete && error.contains("window, pass --fail"),
+                    "{error}"
+                ),
+            }
+        });
+    }
+}
+
+#[test]
+fn an_unknown_retention_fails_and_names_a_missing_right() {
+    for (code, names_right) in [
+        (ErrorCode::TopicAuthorizationFailed, true),
+        (ErrorCode::InvalidRequest, false),
+    ] {
+        println!("{code}");
+        simulate(move || {
+            let cluster = quiet_topic(modern().log_retention(seconds(7 * 86_400)));
+            let fault = ResponseFault::Error(code);
+            cluster
+                .spoil_response(0, Api::DescribeConfigs, fault)
+                .unwrap();
+            let error = count_since(&cluster, 2).unwrap_err();
+            assert!(error.contains("begins after the start time"), "{error}");
+            assert_eq!(error.contains("DESCRIBE_CONFIGS"), names_right, "{error}");
+        });
+    }
+}
+
+#[test]
+fn the_retention_is_requested_only_for_a_late_start() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        assert_eq!(count_since(&cluster, 2), Ok(2));
+        assert_eq!(requests(&cluster, Api::DescribeConfigs), 0);
+    });
+}
 
 #[test]
 fn only_a_lookup_of_earliest_accepts_a_late_start() {
@@ -71,6 +147,27 @@ fn retention_between_two_lookups_still_fails_the_job() {
         window.look_up(END);
         assert!(window.fails_from(5));
     });
+}
+
+/// Both partitions have lost a message of ten days ago. Only the first has another one, of yesterday.
+fn quiet_topic(servers: ClusterBuilder) -> SimulatedCluster {
+    let cluster = SimulatedCluster::start(servers.topic(TOPIC, 2, 1));
+    for (partition, days) in [(0, 10), (1, 10), (0, 1)] {
+        let message = timed_message("x", crate::sync::unix_millis() - days * DAY);
+        cluster
+            .produce_messages(TOPIC, partition, [message])
+            .unwrap();
+        cluster.set_log_start(TOPIC, partition, 1).unwrap();
+    }
+    cluster
+}
+
+fn count_since(cluster: &SimulatedCluster, days: i64) -> Result<usize, String> {
+    let scan = TopicScan::new(TOPIC).since(system_time(crate::sync::unix_millis() - days * DAY));
+    let mut stream = scan.open(config(cluster)).unwrap();
+    stream.try_fold(0, |count, it| {
+        it.map(|_| count + 1).map_err(|error| error.to_string())
+    })
 }
 
 /// A job that has read nothing yet.
