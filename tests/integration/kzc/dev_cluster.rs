@@ -78,6 +78,21 @@ fn dev_cluster_keeps_messages_in_its_folder() {
 }
 
 #[test]
+fn a_window_names_the_version_that_dev_cluster_needs() {
+    let window = |options: &[&str]| {
+        let (_cluster, zookeeper, _) = dev_cluster(&[&["--topic", "orders:1"], options].concat());
+        let words = ["consume", "--zookeeper", &zookeeper, "--topic", "orders"];
+        let times = ["--from-time", "2020-01-01", "--until-time", "2020-01-02"];
+        kzc(&[&words[..], &times].concat(), "")
+    };
+    let (status, _, stderr) = window(&[]);
+    let advice = "`kzc dev-cluster --kafka-version 2.3`";
+    assert!(status != 0 && stderr.contains(advice), "{stderr}");
+    let (status, _, stderr) = window(&["--kafka-version", "2.3"]);
+    assert_eq!(status, 0, "{stderr}");
+}
+
+#[test]
 fn unusable_option_is_named() {
     let (status, _, stderr) = kzc(&["dev-cluster", "--topic", "orders:2:3"], "");
     assert_eq!(status, 2, "{stderr}");
