@@ -85,6 +85,7 @@ struct ChainLogs {
     transaction: Option<(TransactionId, Vec<i64>)>,
     was_recreated: bool,
     was_truncated: bool,
+    is_scanning: bool,
     is_over: bool,
 }
 
@@ -139,7 +140,9 @@ impl ChainHistory {
         // Kafka 0.8 has neither transactions nor leader epochs. The model does not know the offsets of markers, which a
         // truncation would need, so no history has both.
         let has_transactions = version != V0_8_2 && random.below(2) == 0;
-        let has_truncations = version != V0_8_2 && !has_transactions;
+        let has_truncations = !has_transactions && (version != V0_8_2 || random.below(2) == 0);
+        // Without epochs, only the last message reveals a truncation, so it must not expire.
+        let has_retention = !(has_truncations && version == V0_8_2);
         let step = |_| {
             let partition = pick(random, &[0, 1, 2, 3]);
             let broker = pick(random, &BROKERS);
@@ -147,7 +150,8 @@ impl ChainHistory {
             let commits = random.below(2) == 0;
             let step = match random.below(20) {
                 0 | 1 => ChainStep::AddPartition,
-                2 | 3 => ChainStep::Expire { partition, kept },
+                2 | 3 if has_retention => ChainStep::Expire { partition, kept },
+                2 | 3 => ChainStep::Truncate(partition),
                 4 | 5 => ChainStep::Stop(broker),
                 6 => ChainStep::PowerCut(broker),
                 7 | 8 => ChainStep::MoveLeader { partition, broker },
@@ -219,6 +223,9 @@ impl ChainHistory {
                     replace_stopped(None);
                     logs.lock().recreate(cluster, self.replicas);
                 }
+                // Without epochs, a running scan cannot notice a log that grows back between two fetches.
+                ChainStep::Truncate(_)
+                    if self.version == BrokerVersion::V0_8_2 && logs.lock().is_scanning => {}
                 ChainStep::Truncate(partition) => logs.lock().truncate(cluster, partition),
                 ChainStep::WriteInTransaction(partition) => {
                     logs.lock().write_in_transaction(cluster, partition);
@@ -362,7 +369,10 @@ impl ChainReader {
                 fails_to_store: random.below(5) == 0,
                 work: Duration::from_millis(pick(random, &[0, 0, 200])),
             };
-            if let Err(error) = self.run(run) {
+            self.logs.lock().is_scanning = true;
+            let result = self.run(run);
+            self.logs.lock().is_scanning = false;
+            if let Err(error) = result {
                 self.check_failure(run, &error)?;
                 self.apply_cure(&error)?;
             }
