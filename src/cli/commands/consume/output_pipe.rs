@@ -27,6 +27,9 @@ pub(super) const FIRST_BATCH: usize = 2;
 /// The time that a reader gets for its lines even if the stream must stop. A fast reader then causes no repeat.
 const MIN_WAIT: Duration = Duration::from_millis(500);
 
+/// The first part of a wait, in which we only yield. Even the shortest sleep takes longer than `cat` needs for a batch.
+const BUSY_WAIT: Duration = Duration::from_micros(200);
+
 /// Longest pause between two checks of the pipe. No system call waits until a pipe is empty.
 const MAX_PAUSE: Duration = Duration::from_millis(20);
 
@@ -94,7 +97,12 @@ impl OutputPipe {
         let mut unread = content;
         while unread > 0 {
             // A fast reader must not wait long for the next batch, and a slow one must not keep us busy.
-            thread::sleep(MAX_PAUSE.min(began.elapsed() / 8));
+            let waited = began.elapsed();
+            if waited < BUSY_WAIT {
+                thread::yield_now();
+            } else {
+                thread::sleep(MAX_PAUSE.min(waited / 8));
+            }
             // Check this before the count, because the reader can take its last lines and close the pipe in between.
             let is_closed = standard_output::is_closed(&self.pipe);
             // Other streams or processes can keep the pipe from ever being empty. Their bytes come after ours, so each
