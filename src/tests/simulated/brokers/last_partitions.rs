@@ -105,6 +105,33 @@ fn a_job_without_a_group_fails_for_a_late_partition() {
 }
 
 #[test]
+fn a_late_partition_of_an_ended_topic_fails_the_last_stream() {
+    simulate(|| {
+        let cluster = start(modern().topic("bills", 1, 1), 2);
+        cluster.produce("bills", 0, ["0"]).unwrap();
+        let short_list = only_first_partition();
+        let connector = ConsumerConnector::connect_without_group(job(&cluster).build().unwrap());
+        let counts = [(TOPIC, 1), ("bills", 1)];
+        let mut streams = connector.unwrap().create_message_streams(counts).unwrap();
+        drop(short_list);
+        let mut read = |topic| outcome(streams.remove(topic).unwrap().remove(0));
+        assert_eq!(read(TOPIC), (2, vec![]));
+        assert_eq!(read("bills"), (1, vec![orders(1)]));
+    });
+}
+
+#[test]
+fn a_scan_with_zookeeper_takes_no_second_list() {
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V2_3), 1);
+        let stream = TopicScan::new(TOPIC).open(config(&cluster)).unwrap();
+        cluster.add_partitions(TOPIC, 2).unwrap();
+        cluster.produce(TOPIC, 1, ["added"]).unwrap();
+        assert_eq!(outcome(stream), (2, vec![]));
+    });
+}
+
+#[test]
 fn a_scan_that_accepts_losses_warns_of_a_late_partition() {
     let log = warnings_of(|| {
         simulate(|| {

@@ -190,6 +190,52 @@ fn a_range_waits_for_the_transaction_that_hides_it() {
 }
 
 #[test]
+fn a_range_that_ends_with_its_log_does_not_wait() {
+    for has_transaction in [false, true] {
+        println!("transaction: {has_transaction}");
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            if has_transaction {
+                open_transaction(&cluster, Some(0));
+            }
+            let connector = without_group(job(&cluster));
+            let create = || connector.create_message_streams_for_ranges([(orders(0), 0..2)], 1);
+            let (streams, took) = timed(create);
+            assert!(took < millis(100), "{took:?}");
+            assert_eq!(observe(|| streams.unwrap().remove(0)), (2, false));
+        });
+    }
+}
+
+#[test]
+fn a_shutdown_ends_the_wait_for_a_transaction() {
+    for is_window in [false, true] {
+        println!("window: {is_window}");
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            open_transaction(&cluster, Some(60));
+            let end = is_window.then(|| unix_millis() + MINUTE);
+            let connector = without_group(job(&cluster).stop_at_time(end));
+            let other = connector.clone();
+            let reader = spawn(move || {
+                if is_window {
+                    other.create_message_streams_for([orders(0)], 1)
+                } else {
+                    other.create_message_streams_for_ranges([(orders(0), 0..3)], 1)
+                }
+            });
+            sleep(WAIT / 2);
+            let (result, took) = timed(|| {
+                connector.shutdown();
+                reader.join().unwrap()
+            });
+            assert!(matches!(result, Err(Error::Closed)), "{result:?}");
+            assert!(took < seconds(1), "{took:?}");
+        });
+    }
+}
+
+#[test]
 fn a_short_time_limit_reports_an_old_transaction() {
     let log = warnings_of(|| {
         simulate(|| {
@@ -265,11 +311,13 @@ fn run(config: ConsumerConfigBuilder) -> (usize, bool) {
     observe(|| join(config).1)
 }
 
+fn without_group(config: ConsumerConfigBuilder) -> ConsumerConnector {
+    ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap()
+}
+
 fn start_alone(config: ConsumerConfigBuilder) -> Result<MessageStream, Error> {
-    let connector = ConsumerConnector::connect_without_group(config.build()?)?;
-    Ok(connector
-        .create_message_streams_for([orders(0)], 1)?
-        .remove(0))
+    let streams = without_group(config).create_message_streams_for([orders(0)], 1);
+    Ok(streams?.remove(0))
 }
 
 /// Reads a stream to its end. No other error may occur, and no warning of a possible loss.

@@ -172,6 +172,46 @@ fn a_recreated_topic_ends_each_kind_of_stream() {
 }
 
 #[test]
+fn a_recreated_later_topic_of_a_filter_ends_the_stream() {
+    for version in [V0_8_2, V4_4] {
+        println!("{version}");
+        simulate(move || {
+            let cluster = SimulatedCluster::start(modern().version(version).topic("other", 1, 1));
+            let connector = without_group(reader(&cluster));
+            let filter = TopicFilter::whitelist("o.*").unwrap();
+            let mut stream = connector.create_message_stream(filter).unwrap();
+            cluster.create_topic(TOPIC, 1, 1).unwrap();
+            cluster.produce(TOPIC, 0, ["0", "1"]).unwrap();
+            take(&mut stream, 2);
+            replace_during_pause(&cluster, &connector, 1);
+            assert_ends_at_recreation(&mut stream);
+        });
+    }
+}
+
+#[test]
+fn has_not_caught_up_while_the_check_of_the_topics_fails() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let connector = without_group(reader(&cluster));
+        let filter = TopicFilter::whitelist(r"orders|(\w+)+-\1").unwrap();
+        let mut stream = connector.create_message_stream(filter).unwrap();
+        take(&mut stream, 2);
+        assert_silent(&mut stream);
+        assert!(connector.stats().has_caught_up());
+
+        // The filter needs too many steps for this name, and so hides all later topics.
+        let too_hard = format!("{}-b", "a".repeat(28));
+        cluster.create_topic(&too_hard, 1, 1).unwrap();
+        sleep(MAX_AGE + seconds(1));
+        assert!(!connector.stats().has_caught_up());
+        cluster.delete_topic(&too_hard).unwrap();
+        sleep(MAX_AGE + seconds(1));
+        assert!(connector.stats().has_caught_up());
+    });
+}
+
+#[test]
 fn a_new_topic_without_the_chosen_partition_ends_the_stream() {
     simulate(|| {
         let cluster = start(modern(), 2);
