@@ -75,6 +75,7 @@ fn fails_run(obstacle: &Shortfall, partition: &JobPartition) -> bool {
         Shortfall::Denied(_)
         | Shortfall::Unfetched(_)
         | Shortfall::NoEnds(_)
+        | Shortfall::HangingTransaction(_)
         | Shortfall::Silent
         | Shortfall::Unassigned => partition.consumed().is_empty(),
         _ => false,

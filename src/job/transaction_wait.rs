@@ -3,6 +3,8 @@
 //! With `read_committed`, an open transaction hides all messages from its first one on, also those of other producers.
 //! Suppose it begins at offset 40, and the log ends at 50. A group's job can end at 40, because its next run reads the
 //! rest. A scan would succeed without ten messages, so it waits until the *stable* end of the log has reached 50.
+//!
+//! A window or a range waits here, before its first message. Any other run reads up to 40 first, and then stalls.
 
 use std::time::{Duration, Instant};
 
@@ -34,29 +36,34 @@ impl TransactionWait {
         }
     }
 
-    /// Pauses because the transaction at `offset` is still open. Warns once of a slow wait, and fails at the timeout.
+    /// Pauses because the transaction at `offset` is still open. Fails at the timeout.
     pub(crate) fn pause(
         &mut self,
         partition: &TopicPartition,
         offset: i64,
         stop: &StopSignal,
     ) -> Result<(), Error> {
-        let waited = sync::now() - *self.since.get_or_insert_with(sync::now);
-        if waited >= self.timeout {
+        if self.on_open(partition, offset) >= self.timeout {
             return Err(Error::OpenTransaction {
                 topic_partition: partition.clone(),
                 offset,
             });
         }
-        if waited >= SLOW_WAIT && !self.is_reported {
+        if !stop.wait(POLL_INTERVAL) {
+            return Err(Error::Closed);
+        }
+        Ok(())
+    }
+
+    /// Records that the transaction at `offset` is still open, and warns once of a slow wait. Returns its length.
+    pub(super) fn on_open(&mut self, partition: &TopicPartition, offset: i64) -> Duration {
+        let waited = sync::now() - *self.since.get_or_insert_with(sync::now);
+        if (SLOW_WAIT..self.timeout).contains(&waited) && !self.is_reported {
             self.is_reported = true;
             log::warn!(
                 "waiting up to stop.wait.ms for the open transaction at offset {offset} of {partition}"
             );
         }
-        if !stop.wait(POLL_INTERVAL) {
-            return Err(Error::Closed);
-        }
-        Ok(())
+        waited
     }
 }

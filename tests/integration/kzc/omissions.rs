@@ -210,9 +210,9 @@ fn a_job_without_an_offset_fails_only_at_an_old_transaction() {
         let kzc = Operator::of(&cluster);
         assert_job_reads(&kzc, GROUP_JOB, 1, time == LONG_AGO);
         // No later run continues one without a group, so any transaction within it must end.
-        let (count, stderr) = failed_job(&kzc, "--property stop.wait.ms=500");
+        let (count, stderr) = failed_job(&kzc, "--property stop.wait.ms=4000");
         assert!(
-            count == 0 && stderr.contains("open at offset 1 of orders/0"),
+            count == 1 && stderr.contains("transaction at offset 1 is still open"),
             "{stderr}"
         );
         assert_eq!(job(&kzc, "--until-time 2020-01-01"), (1, vec![]));

@@ -157,12 +157,20 @@ fn waits_for_the_transactions_that_are_open_at_its_start() {
 
         let wait = seconds(30);
         let config = config(&cluster).stop_wait(wait);
-        let (error, took) = timed(|| scan().open(config.clone()).unwrap_err());
-        assert!(
-            matches!(error, Error::OpenTransaction { offset: 2, .. }),
-            "{error}"
-        );
-        assert!((wait..wait + seconds(1)).contains(&took), "{took:?}");
+        let warnings = warnings_of(|| {
+            let mut stream = scan().open(config.clone()).unwrap();
+            let (readable, took) = timed(|| take(&mut stream, 2));
+            assert_eq!(readable, ["0", "1"]);
+            assert!(took < seconds(1), "{took:?}");
+            let (error, took) = timed(|| stream.next().unwrap().unwrap_err().to_string());
+            assert!(
+                error.contains("transaction at offset 2 is still open"),
+                "{error}"
+            );
+            assert!((wait..wait + seconds(1)).contains(&took), "{took:?}");
+        });
+        let waiting = "waiting up to stop.wait.ms for the open transaction at offset 2 of orders/0";
+        assert_eq!(warnings, waiting);
 
         let reader = spawn(move || offsets(scan(), config));
         sleep(wait / 3);

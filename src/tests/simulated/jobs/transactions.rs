@@ -40,8 +40,7 @@ fn random_nights_fail_exactly_at_hanging_transactions() {
                 cluster.produce(TOPIC, 0, ["hidden"]).unwrap();
                 let is_old = age.map(|it| it.abs() > 15);
                 let is_evident = is_old == Some(true);
-                let error = start_alone(job(&cluster)).unwrap_err();
-                assert!(matches!(error, Error::OpenTransaction { .. }), "{error}");
+                assert!(observe(|| start_alone(job(&cluster)).unwrap()).1);
                 if !is_quiet {
                     assert_eq!(run(job(&cluster)).1, is_evident && night == 0, "{age:?}");
                 }
@@ -157,6 +156,26 @@ fn a_hanging_transaction_delays_no_other_partition() {
 
         cluster.produce(TOPIC, 1, ["2"]).unwrap();
         assert_eq!(run(job(&cluster)), (1, true));
+    });
+}
+
+#[test]
+fn a_group_that_awaits_a_transaction_commits_up_to_it() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (id, _) = open_transaction(&cluster, Some(0));
+        let awaiting = || job(&cluster).stop_await_transactions(true);
+        assert_eq!(run(awaiting()), (2, true));
+
+        // The time limit must not turn a run without progress into a success.
+        let limited = observe(|| {
+            let (connector, stream) = join(awaiting());
+            connector.stop_after(WAIT / 2).unwrap();
+            stream
+        });
+        assert_eq!(limited, (0, true));
+        cluster.commit_transaction(id).unwrap();
+        assert_eq!(run(awaiting()), (1, false));
     });
 }
 
