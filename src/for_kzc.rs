@@ -8,8 +8,7 @@
 pub use crate::admin::concurrent::map_concurrently;
 pub use crate::config::TextFile;
 pub use crate::consumer::kzc_calls::{
-    describe_topics_within, expect_whole_topics, keep_void_offsets, offsets_with_reach,
-    suspect_transactions, unread_partitions,
+    keep_void_offsets, offsets_with_reach, require_topic, suspect_transactions, unread_partitions,
 };
 pub use crate::error::{ArgumentFault, omitted_partition};
 pub use crate::producer::batch_sender::{BatchError, BatchSender, SendObserver};
@@ -25,3 +24,8 @@ pub use crate::quoting::{
 };
 pub use crate::retries::Retries;
 pub use crate::topics::{Found, LastMessage, LogIdentity, Misfit, Position, fit};
+
+/// Reads without a group.
+pub mod scan {
+    pub use crate::scan::{LeftOut, Listing, Plan, Source, Start, list, omit_unreachable, open};
+}

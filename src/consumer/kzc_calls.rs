@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 
 use crate::cluster::TopicPartition;
 use crate::consumer::connector::ConsumerConnector;
 use crate::consumer::topics::Topics;
 use crate::error::{Error, StreamError};
-use crate::job::{JobSelection, TopicDescription, WholeTopics};
+use crate::job::JobSelection;
 use crate::net::FoundOffset;
 use crate::partition::unread_part;
 use crate::protocol::OffsetTime;
@@ -31,32 +30,11 @@ pub fn offsets_with_reach(
         .collect())
 }
 
-/// Like `describe_topics`, but fails with `NoLeader` if a partition is still omitted after `listing_timeout`.
-/// For `kzc consume`.
-pub fn describe_topics_within(
-    connector: &ConsumerConnector,
-    topics: impl Into<Topics>,
-    listing_timeout: Duration,
-) -> Result<BTreeMap<String, TopicDescription>, Error> {
-    connector
-        .core
-        .describe_topics(topics.into(), listing_timeout)
-}
-
-/// Declares that the streams are meant to read all of `topics`, and that no later run continues them.
-///
-/// A job without ZooKeeper then lists the topics again at its end, and fails for a further partition with messages.
-/// `since` is the start of its time window. Call it before the streams are read.
-pub fn expect_whole_topics(
-    connector: &ConsumerConnector,
-    topics: Topics,
-    since: Option<i64>,
-) -> Result<(), Error> {
-    if let Some(job) = connector.core.delivery.job() {
-        let topics = topics.with_one_stream()?;
-        job.require_second_list(WholeTopics { topics, since });
-    }
-    Ok(())
+/// Fails if `topic` is missing or denied. Waits for no omitted partition. For `kzc consume --timeout-ms`.
+pub fn require_topic(connector: &ConsumerConnector, topic: &str) -> Result<(), Error> {
+    let stop = connector.core.delivery.stop_of_caller()?;
+    let selection = JobSelection::Topics(Topics::from(topic).with_streams(1)?);
+    connector.core.logs(selection).list(&stop).map(drop)
 }
 
 /// Returns the first offsets of those open transactions that [seem to hang](crate::monitoring::Event::OpenTransaction).

@@ -26,16 +26,22 @@ enum Selection {
 }
 
 impl Topics {
-    /// Returns a subscription with one stream for each topic. Fails without a topic, or for an illegal name.
-    pub(super) fn with_one_stream(self) -> Result<TopicCount, Error> {
+    /// Returns a subscription with that many `streams` for each topic. Fails without a topic, or for an illegal name.
+    pub(crate) fn with_streams(self, streams: usize) -> Result<TopicCount, Error> {
         match self.0 {
             Selection::Names(names) if names.is_empty() => Err(Error::invalid_argument(
                 "topics",
                 String::from("no topic is named; a stream needs at least one"),
             )),
-            Selection::Names(names) => TopicCount::fixed(names.into_iter().map(|name| (name, 1))),
-            Selection::Filter(filter) => TopicCount::by_filter(&filter, 1),
+            Selection::Names(names) => {
+                TopicCount::fixed(names.into_iter().map(|name| (name, streams)))
+            }
+            Selection::Filter(filter) => TopicCount::by_filter(&filter, streams),
         }
+    }
+
+    pub(crate) fn is_filter(&self) -> bool {
+        matches!(self.0, Selection::Filter(_))
     }
 
     fn named<T: Into<String>>(names: impl IntoIterator<Item = T>) -> Self {

@@ -29,6 +29,7 @@
 //! - `reported_problems`: reports each problem of an assignment once
 //! - `broker_group`: replaces the first two steps on clusters without ZooKeeper
 //! - `ungrouped_assignment`: replaces them outside a group, and follows the topics
+//! - `tail_topics`: lets such streams of `kzc` outlast missing, deleted and recreated topics
 //!
 //! The layers `offsets`, `job` and `topics` define their own terms, such as *share* and *stamp*.
 //!
@@ -76,6 +77,7 @@ mod rebalance_schedule;
 mod rebalancer;
 mod reported_problems;
 mod settled_assignment;
+mod tail_topics;
 mod topic_checks;
 mod topic_tracker;
 mod ungrouped_assignment;

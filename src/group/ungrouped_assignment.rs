@@ -9,20 +9,24 @@
 //!
 //! A topic that is only missing changes nothing, because a starting cluster omits topics too. Its partitions wait like
 //! any others without a leader. A batch job never adds partitions, and checks its topics itself.
+//!
+//! The tail of `kzc consume` differs: [`TailTopics`] lets it outlast its topics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, never};
 
 use crate::cluster::{TopicPartition, topic_names};
+use crate::config::AutoOffsetReset;
 use crate::coordination::{ConsumerThreadId, TopicCount, TopicRegistry};
 use crate::error::{Error, StreamError};
 use crate::events::{Event, ReportedReasons};
 use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::group::rebalancer::Rebalancer;
+use crate::group::tail_topics::TailTopics;
 use crate::net::ClusterMetadata;
 use crate::sync;
 use crate::topics::{Sightings, TopicChange, TopicStamp, first_omitted, partitions_of};
@@ -39,9 +43,11 @@ pub(crate) struct UngroupedAssignment {
     next_check: Instant,
     /// The pause after a failed check, or one that has found an omitted partition. Doubles each time.
     retry_pause: Duration,
-    /// Whether the fetchers were stopped for added partitions, and could not start again.
+    /// Whether the fetchers must start again, because partitions were dropped, or their last start has failed.
     lacks_fetchers: bool,
     reported: ReportedReasons,
+    /// `None` unless the streams outlast their topics.
+    tail: Option<TailTopics>,
 }
 
 /// The inputs of an [`UngroupedAssignment`].
@@ -52,6 +58,8 @@ pub(crate) struct UngroupedStart {
     pub(crate) found: Sightings,
     /// The topics whose later partitions the streams get. `None` if the application has chosen its partitions.
     pub(crate) followed: Option<TopicCount>,
+    /// Whether the streams wait for a missing topic, and continue in a recreated one.
+    pub(crate) outlasts_topics: bool,
     pub(crate) delivery: Arc<Delivery>,
     pub(crate) metadata: Arc<ClusterMetadata>,
     /// `None` without ZooKeeper.
@@ -65,6 +73,7 @@ impl Rebalancer for UngroupedAssignment {
         let found = std::mem::take(&mut self.start.found);
         let is_service = self.start.delivery.job().is_none();
         if is_service {
+            self.update_tail(&found);
             self.record_topics(&found);
         }
         self.start.delivery.start(&self.start.partitions, None)?;
@@ -101,7 +110,12 @@ impl Rebalancer for UngroupedAssignment {
 
 impl UngroupedAssignment {
     pub(crate) fn new(start: UngroupedStart) -> Self {
+        let backoff = start.delivery.context.config.rebalance_backoff();
+        let patience = start.zk.is_none().then_some(backoff);
         Self {
+            tail: start
+                .outlasts_topics
+                .then(|| TailTopics::new(&start.found, patience)),
             start,
             stamps: BTreeMap::new(),
             next_check: sync::now(),
@@ -117,7 +131,10 @@ impl UngroupedAssignment {
         let owned = self.start.delivery.owned();
         let mut infos = owned.infos();
         if let Some(info) = infos.find(|it| it.with_state(|state| state.commits.is_deleted())) {
-            return Some(info.topic_partition().topic().to_owned());
+            if self.tail.is_none() {
+                return Some(info.topic_partition().topic().to_owned());
+            }
+            self.next_check = sync::now();
         }
         // During an outage of ZooKeeper, a request would block, and delay the reports of the session.
         if !self.is_check_due() || !self.start.delivery.session.is_connected() {
@@ -136,12 +153,19 @@ impl UngroupedAssignment {
         let has_other_id = |(topic, stamp): (&String, &TopicStamp)| {
             TopicStamp::differ(*stamp, view.topic_id(topic))
         };
-        sync::now() >= self.next_check || self.stamps.iter().any(has_other_id)
+        let owned = self.start.delivery.owned();
+        sync::now() >= self.next_check
+            || self.stamps.iter().any(has_other_id)
+            || self
+                .tail
+                .as_ref()
+                .is_some_and(|it| it.is_check_due(&owned, &view))
     }
 
     /// Requests the topics, and adds their new partitions. Returns a topic that was created again.
     fn check(&mut self) -> Result<Option<String>, Error> {
         let found = self.look_up()?;
+        self.update_tail(&found);
         let is_recreated = |topic: &&String| {
             let stamps = self.stamps.get(*topic).zip(found.get(*topic));
             stamps.is_some_and(|(known, it)| TopicStamp::differ(*known, it.stamp()))
@@ -155,23 +179,33 @@ impl UngroupedAssignment {
         Ok(None)
     }
 
+    fn update_tail(&mut self, found: &Sightings) {
+        if let (Some(tail), Some(followed)) = (&mut self.tail, &self.start.followed) {
+            self.lacks_fetchers |= tail.update(found, &mut self.stamps, &self.start.delivery);
+            tail.report_absent(found, followed, &self.start.delivery);
+        }
+    }
+
     /// Returns the present topics of the streams. With ZooKeeper, also watches them.
     fn look_up(&self) -> Result<Sightings, Error> {
         let delivery = &self.start.delivery;
         let stop = &delivery.shutdown_begun;
         let registry = self.start.zk.as_ref();
         let registry = registry.map(|(zk, _)| TopicRegistry::new(zk.observing(stop)));
-        let topics = match &self.start.followed {
-            Some(filter) if filter.regex().is_some() => {
-                let all = match &registry {
-                    Some(registry) => registry.watch_topics()?,
-                    None => delivery.session.topics(stop)?,
-                };
-                let passing = resolve(filter, &all, delivery)?;
-                passing.topics().map(str::to_owned).collect()
-            }
-            _ => topic_names(delivery.owned().partitions.keys()),
-        };
+        let mut topics = BTreeSet::from_iter(topic_names(delivery.owned().partitions.keys()));
+        if let Some(followed) = &self.start.followed {
+            let all = match (followed.regex(), &registry) {
+                (None, _) => Vec::new(),
+                (Some(_), Some(registry)) => registry.watch_topics()?,
+                (Some(_), None) => delivery.session.topics(stop)?,
+            };
+            topics.extend(
+                resolve(followed, &all, delivery)?
+                    .topics()
+                    .map(str::to_owned),
+            );
+        }
+        let topics = Vec::from_iter(topics);
         match &registry {
             Some(registry) => registry.watch_partitions(&topics),
             None => delivery.session.partitions(&topics, stop),
@@ -200,7 +234,17 @@ impl UngroupedAssignment {
             return Ok(());
         }
         let added = threads_of(added, followed, &self.start.member_id, delivery)?;
-        let extended = delivery.extend(&added);
+        let is_old = |topic: &str| {
+            self.tail
+                .as_ref()
+                .is_some_and(|it| it.was_denied_since_start(topic))
+        };
+        let (old, new): (Vec<_>, Vec<_>) =
+            added.into_iter().partition(|(it, _)| is_old(it.topic()));
+        let mut extended = delivery.extend(&new, Some(AutoOffsetReset::Smallest));
+        if !old.is_empty() {
+            extended = delivery.extend(&old, None);
+        }
         self.lacks_fetchers = extended.is_err();
         delivery.state.set(delivery.consuming_state());
         extended

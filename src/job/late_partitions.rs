@@ -2,7 +2,6 @@
 
 use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel;
-use crate::coordination::TopicCount;
 use crate::error::Error;
 use crate::job::cluster_logs::ClusterLogs;
 use crate::job::second_list::WholeTopics;
@@ -21,7 +20,8 @@ pub(super) fn find_late_partitions(
     known: &[TopicPartition],
     stop: &StopSignal,
 ) -> Result<Vec<TopicPartition>, Error> {
-    let mut unknown = list(logs, &wanted.topics, stop)?;
+    // Unlike the first list, this one accepts a missing topic, which may have been deleted after the job had read it.
+    let mut unknown = partitions_of(&logs.find_topics(&wanted.topics, &[], stop)?);
     unknown.retain(|it| known.binary_search(it).is_err());
     let (leaders, isolation) = (logs.brief(stop), IsolationLevel::ReadUncommitted);
     let mut ranges = leaders.ranges(&unknown, isolation)?;
@@ -58,20 +58,4 @@ pub(super) fn find_late_partitions(
         Some(error) if late.is_empty() => Err(error),
         _ => Ok(late),
     }
-}
-
-/// Unlike the first list, this one accepts a missing topic, because it may have been deleted after the job had read it.
-fn list(
-    logs: &ClusterLogs,
-    topics: &TopicCount,
-    stop: &StopSignal,
-) -> Result<Vec<TopicPartition>, Error> {
-    let existing = match topics.regex() {
-        Some(_) => logs.session.topics(stop)?,
-        None => Vec::new(),
-    };
-    let exclude_internal = logs.context.config.exclude_internal_topics();
-    let passing = topics.resolve_filter(&existing, exclude_internal, &|| stop.is_stopped())?;
-    let names = Vec::from_iter(passing.topics().map(str::to_owned));
-    Ok(partitions_of(&logs.session.partitions(&names, stop)?))
 }

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::ConsumerConnector;
-use kafka_zk_consumer::configuration::GroupCoordination;
 use kafka_zk_consumer::monitoring::{ConnectorState, Event, PartitionStats};
 
 use crate::cli::ending::Ending;
@@ -22,10 +21,10 @@ const MAX_WAIT: Duration = Duration::from_millis(50);
 /// Longest wait after the join, if nothing on the terminal needs an update. The shutdown ends it too.
 const MAX_IDLE_WAIT: Duration = Duration::from_secs(1);
 
-/// Time that a job gets to request its ends, even with a shorter `consumer.timeout.ms`.
+/// Time that a run gets to request its partitions and their ends, even with a shorter `consumer.timeout.ms`.
 const MIN_START_TIMEOUT: Duration = Duration::from_secs(5);
 
-const NO_ENDS: &str = "stopped before the end: timed out while requesting the ends of the logs; \
+const NO_ENDS: &str = "stopped before the end: timed out while requesting the partitions and the ends of the logs; \
                        check the brokers, or raise --timeout-ms or consumer.timeout.ms";
 
 /// The state that the watching thread shares with the main thread.
@@ -36,7 +35,6 @@ pub(crate) struct RunWatcher<'a> {
     progress: &'a MessageProgress,
     is_joining: AtomicBool,
     is_shutting_down: AtomicBool,
-    has_found_coordinator: AtomicBool,
 }
 
 impl<'a> RunWatcher<'a> {
@@ -53,7 +51,6 @@ impl<'a> RunWatcher<'a> {
             progress,
             is_joining: AtomicBool::new(true),
             is_shutting_down: AtomicBool::new(false),
-            has_found_coordinator: AtomicBool::new(false),
         }
     }
 
@@ -72,16 +69,12 @@ impl<'a> RunWatcher<'a> {
             let timeout = if is_idle { MAX_IDLE_WAIT } else { MAX_WAIT };
             if let Some(event) = events.next_timeout(timeout) {
                 on_event(&event);
-                match event {
+                let is_failure = matches!(
+                    event,
                     Event::CommitFailed { .. } | Event::ShutdownIncomplete { .. }
-                        if self.is_shutting_down.load(Ordering::SeqCst) =>
-                    {
-                        failed_commit = Some(event)
-                    }
-                    Event::CoordinatorFound { .. } => {
-                        self.has_found_coordinator.store(true, Ordering::SeqCst)
-                    }
-                    _ => {}
+                );
+                if is_failure && self.is_shutting_down.load(Ordering::SeqCst) {
+                    failed_commit = Some(event);
                 }
             } else if is_shut_down {
                 return failed_commit;
@@ -108,23 +101,18 @@ impl<'a> RunWatcher<'a> {
         self.is_shutting_down.store(true, Ordering::SeqCst);
     }
 
-    /// Returns whether the run can have created its group. A group without ZooKeeper needs a coordinator for that.
-    pub(crate) fn may_have_created_group(&self) -> bool {
-        self.settings.config.group_coordination() == GroupCoordination::ZooKeeper
-            || self.has_found_coordinator.load(Ordering::SeqCst)
-    }
-
     fn is_joining(&self) -> bool {
         self.is_joining.load(Ordering::SeqCst)
     }
 
-    /// Returns whether a job has timed out before its first rebalance, when no stream measures the time yet.
+    /// Returns whether a run has timed out before its first assignment, when no stream measures the time yet.
     fn is_start_overdue(&self, elapsed: Duration) -> bool {
         let config = &self.settings.config;
         let Some(timeout) = config.consumer_timeout() else {
             return false;
         };
-        config.stop_at_end()
+        // A service in a group has its own limit for the join.
+        (config.stop_at_end() || !self.settings.has_named_group())
             && elapsed >= timeout.max(MIN_START_TIMEOUT)
             && self.is_joining()
             && self.connector.state() == ConnectorState::Created

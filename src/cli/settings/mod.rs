@@ -6,7 +6,7 @@
 //!
 //! - `consumer_settings`: merges the three sources, of which each overrides the one before it
 //! - `consume_flags`: translates the flags of `consume` into keys, and rejects one that contradicts `--property`
-//! - `group_mode`: chooses a named group, a temporary one or none
+//! - `group_id`: finds the group that the command line or the file names
 //! - `commit_keys`: refuses a file that switches off the commits of a named group
 //! - `builder_values`: reads the keys of a configuration that is not built yet
 //! - `listed_names`: accepts the names of groups as tables print them
@@ -20,7 +20,7 @@ pub(crate) mod builder_values;
 mod commit_keys;
 mod consume_flags;
 mod consumer_settings;
-pub(crate) mod group_mode;
+pub(crate) mod group_id;
 pub(crate) mod kerberos_restart;
 pub(crate) mod listed_names;
 

@@ -45,10 +45,11 @@ fn a_timeout_fails_if_a_denial_has_left_nothing_to_read() {
     };
     run("consume", 0);
     cluster.set_denied(AccessRight::ReadTopic, TOPIC, true);
-    for words in ["consume", "consume --partition 0", "perf"] {
+    for words in ["consume", "consume --partition 0"] {
         run(words, 1);
     }
     cluster.produce(TOPIC, 0, ["a"]).unwrap();
+    run("perf", 1);
     run("perf --group g", 1);
     let both = "consume --topic open --topic orders --from-beginning --timeout-ms 2000";
     let (stdout, stderr) = kzc.run(both, "", 1);

@@ -82,7 +82,7 @@ fn a_wrong_advertised_address_is_named_before_the_failure() {
     let broker = &cluster.bootstrap()[0];
     let kzc = Operator::of_brokers(&[format!("localhost:{}", broker.port)]);
     let words = format!(
-        "consume --topic orders --property broker.address.map={broker}=127.0.0.1:{} \
+        "consume --topic orders --group g --property broker.address.map={broker}=127.0.0.1:{} \
          --property rebalance.backoff.ms=50",
         free_port()
     );
@@ -317,7 +317,6 @@ fn reports_the_wait_for_a_crashed_member() {
     Running::start(&words).wait_for_error("crashed one until its session.timeout.ms");
 }
 
-/// The deletion of the temporary group waited for another connection.
 #[test]
 fn interrupt_without_zookeeper_opens_no_new_connection() {
     let cluster = cluster(1);
@@ -328,7 +327,6 @@ fn interrupt_without_zookeeper_opens_no_new_connection() {
     drop(cluster);
     assert_eq!(running.signal(Signal::INT), 0);
     let stderr = running.stderr();
-    assert!(stderr.contains("temporary group"), "{stderr}");
     assert!(!stderr.contains("cannot connect to ZooKeeper"), "{stderr}");
 }
 

@@ -310,7 +310,7 @@ fn exit_at_end_fails_with_incomplete_partitions() {
 }
 
 #[test]
-fn temporary_group_is_deleted_after_reading() {
+fn a_run_without_a_group_creates_no_node() {
     let cluster = cluster(1);
     for (key, value) in [(Some(&b"k"[..]), &b"one"[..]), (None, b"\xff")] {
         let message = NewMessage {
@@ -338,7 +338,7 @@ fn temporary_group_is_deleted_after_reading() {
     let (lines, _) = consume(&cluster, &["--timeout-ms", "500"]);
     assert_eq!(lines, [""; 0]);
     let groups = cluster.shell().children("/consumers");
-    assert_eq!(groups.unwrap(), [""; 0]);
+    assert_eq!(groups.unwrap_or_default(), [""; 0]);
 }
 
 #[test]

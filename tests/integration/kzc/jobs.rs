@@ -159,7 +159,7 @@ fn from_time_fails_without_a_running_broker() {
     cluster.stop(0).unwrap();
     cluster.wait_until_deregistered(0);
     let stderr = refused(&cluster, "--topic orders --from-time 2020-12-24", 1);
-    assert!(stderr.contains("cannot find the start offsets"), "{stderr}");
+    assert!(stderr.contains("no usable broker"), "{stderr}");
 }
 
 #[test]

@@ -114,7 +114,7 @@ fn print_and_json_override_the_class_and_properties_warn() {
 fn a_missing_offsets_topic_is_explained() {
     let cluster = cluster_with_orders(1, 0);
     let zookeeper = cluster.connect_string();
-    for more in ["", "--partition 18", "--group g --exit-at-end"] {
+    for more in ["--exit-at-end", "--partition 18", "--group g --exit-at-end"] {
         let (status, _, stderr) = consume(&format!(
             "--zookeeper {zookeeper} --topic __consumer_offsets {more}"
         ));

@@ -51,7 +51,7 @@ fn a_quiet_poll_fails_with_the_cause_of_its_silence() {
             (
                 &stopped,
                 "--quiet --topic orders",
-                "no broker is registered",
+                "no usable broker is registered",
             ),
             (
                 &cluster,

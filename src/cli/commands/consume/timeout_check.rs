@@ -96,10 +96,9 @@ impl TimeoutCheck {
         for partition in self.connector.owned_partitions() {
             topics.remove(partition.topic());
         }
-        let describe = |topic: &String| {
-            for_kzc::describe_topics_within(&self.connector, topic.as_str(), Duration::ZERO)
-        };
-        let errors = topics.iter().filter_map(|it| describe(it).err());
+        let errors = topics
+            .iter()
+            .filter_map(|it| for_kzc::require_topic(&self.connector, it).err());
         errors.map(|it| ExitError::from(it).text().into()).collect()
     }
 }

@@ -2,8 +2,9 @@
 
 use super::starting_clusters::{PHASE, SKIPPING_LIST, count, outcome, starting, without_zookeeper};
 use crate::admin::{GroupAdmin, ResetPlan, ResetTarget, TopicSelection};
-use crate::for_kzc;
+use crate::consumer::Topics;
 use crate::protocol::MetadataResponse;
+use crate::scan::{LeftOut, list};
 use crate::tests::kit::old_logs::system_time;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
@@ -137,17 +138,28 @@ fn a_shutdown_or_a_time_limit_fails_the_wait() {
 }
 
 #[test]
-fn a_lookup_with_a_timeout_fails_for_an_omitted_partition() {
-    for timeout in [seconds(0), seconds(2)] {
-        simulate(move || {
-            let cluster = with_omitted_partitions();
-            let connector = connect(without_zookeeper(&cluster));
-            let (error, took) =
-                timed(|| for_kzc::describe_topics_within(&connector, TOPIC, timeout).unwrap_err());
-            assert_eq!(error.to_string(), "no leader of orders/1 is known");
-            assert!((timeout..timeout + seconds(1)).contains(&took), "{took:?}");
-        });
-    }
+fn a_listing_names_what_it_leaves_out_after_one_wait() {
+    simulate(|| {
+        let cluster = with_omitted_partitions();
+        let connector = connect(job_config(&cluster));
+        let topics = Topics::from([TOPIC, "missing"]);
+        let known = |_: &str, _: &_| vec![orders(3), orders(5)];
+        let (listing, took) = timed(|| list(&connector, &topics, &[], known).unwrap());
+        assert!((WAIT..WAIT + seconds(1)).contains(&took), "{took:?}");
+        assert_eq!(listing.partitions(), [orders(0), orders(3)]);
+        let [
+            LeftOut::Missing(topic, _),
+            LeftOut::Omitted(skipped),
+            LeftOut::Omitted(last),
+        ] = &listing.left_out[..]
+        else {
+            panic!("{listing:?}");
+        };
+        assert_eq!(
+            (topic.as_str(), skipped, last),
+            ("missing", &orders(1), &orders(5))
+        );
+    });
 }
 
 #[test]

@@ -170,7 +170,7 @@ fn waits_for_the_transactions_that_are_open_at_its_start() {
             assert!((wait..wait + seconds(1)).contains(&took), "{took:?}");
         });
         let waiting = "waiting up to stop.wait.ms for the open transaction at offset 2 of orders/0";
-        assert_eq!(warnings, waiting);
+        assert_eq!(warnings.matches(waiting).count(), 1, "{warnings}");
 
         let reader = spawn(move || offsets(scan(), config));
         sleep(wait / 3);

@@ -44,8 +44,10 @@ fn a_run_fails_if_an_archived_partition_is_not_listed() {
         assert_eq!(status, expected, "{more:?}: {stderr}");
         assert!(stdout.contains("from 1 partition"), "{more:?}: {stdout}");
         assert!(
-            stderr.contains("orders/1: the brokers omit"),
+            stderr.contains("continuing without orders/1"),
             "{more:?}: {stderr}"
         );
+        let has_error = stderr.contains("orders/1: the brokers omit");
+        assert_eq!(has_error, expected == 1, "{more:?}: {stderr}");
     }
 }

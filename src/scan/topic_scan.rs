@@ -7,15 +7,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::cluster::TopicPartition;
 use crate::config::{AutoOffsetReset, ConsumerConfig, ConsumerConfigBuilder};
-use crate::consumer::connector::ConsumerConnector;
-use crate::consumer::continuation::{Continuation, omitted};
-use crate::consumer::group_backend::StoreChoice;
-use crate::consumer::kzc_calls::expect_whole_topics;
-use crate::consumer::topics::Topics;
-use crate::error::Error;
+use crate::consumer::{ConsumerConnector, StoreChoice, Topics};
+use crate::error::{Error, Truncated};
 use crate::offsets::{Checkpoint, MemoryOffsets};
-use crate::protocol::OffsetTime;
 use crate::retries::Retries;
+use crate::scan::continuation::{self, Continuation};
+use crate::scan::listing::{LeftOut, list};
+use crate::scan::opening::{Plan, Source, open};
+use crate::scan::start::Start;
 use crate::stream::MessageStream;
 use crate::sync;
 use crate::thread;
@@ -90,7 +89,7 @@ const ROUNDING_WAIT: Duration = Duration::from_millis(2);
 ///   end](crate::manual::guarantees#the-log-loses-its-end).
 /// - By default, a lookup skips aborted messages, and returns an earlier offset if an open transaction hides the
 ///   message.
-/// - If `kzc` has only `--until-time`, a configured `auto.offset.reset=largest` applies. In a job, `--from-time` waits
+/// - If `kzc` has only `--until-time`, `--property auto.offset.reset=largest` applies. In a job, `--from-time` waits
 ///   up to `stop.wait.ms` for missing leaders, except with `--timeout-ms` or `--max-messages`.
 #[derive(Clone, Debug)]
 pub struct TopicScan {
@@ -143,8 +142,10 @@ impl TopicScan {
 
     /// [Ends](ConsumerConfigBuilder::stop_at_time) each partition before its first message of this time or later.
     ///
-    /// End consecutive windows well in the past, or use a group. A message that is stamped before this time, but
-    /// arrives after the scan, can be missing from the next window too.
+    /// A message that is stamped before this time, but arrives after the scan, can be missing from the next window too.
+    /// So with [`since`](Self::since), `open` waits until this time is a minute old, unless each partition has a later
+    /// message. With [`fail_on_data_loss(false)`](Self::fail_on_data_loss), it only warns. A scan
+    /// [after a checkpoint](Self::after) needs no wait.
     #[must_use]
     pub fn until(mut self, time: impl Into<SystemTime>) -> Self {
         self.until = Some(time.into());
@@ -180,10 +181,11 @@ impl TopicScan {
     /// messages are other ones. The error names the partition and the cure. An added partition whose log begins after
     /// offset 0 counts as expired.
     ///
-    /// [`Error::OpenTransaction`] if a transaction that hides messages of the scan stays open for `stop.wait.ms`.
+    /// [`Error::OpenTransaction`] if a transaction that hides messages before `until` stays open for `stop.wait.ms`.
+    /// Without `until`, the stream delivers the readable messages first, and then waits.
     ///
-    /// Missing or denied topics fail at once. Retriable errors are retried for `stop.wait.ms`, after any
-    /// [wait for omitted partitions](ConsumerConnector::describe_topics).
+    /// After any [wait for omitted partitions](ConsumerConnector::describe_topics), missing or denied topics fail at
+    /// once, and retriable errors are retried for `stop.wait.ms`.
     pub fn open(&self, config: ConsumerConfigBuilder) -> Result<MessageStream, Error> {
         let since = self
             .effective_since()
@@ -202,65 +204,82 @@ impl TopicScan {
             thread::wait(time);
             true
         });
-        if let Some(known) = &self.after {
-            return self.open_after(known, &config, since, &retries);
-        }
-        let connector = retries.run(|| ConsumerConnector::connect_without_group(config.clone()))?;
-        let partitions = retries.run(|| self.list(&connector))?;
-        self.start(&connector, &partitions, since, &retries)
-    }
-
-    fn open_after(
-        &self,
-        known: &Checkpoint,
-        config: &ConsumerConfig,
-        since: Option<i64>,
-        retries: &Retries<'_>,
-    ) -> Result<MessageStream, Error> {
         let store = Arc::new(MemoryOffsets::default());
-        let choice = || StoreChoice::Continued(Arc::clone(&store));
+        let choice = || match self.after {
+            Some(_) => StoreChoice::Continued(Arc::clone(&store)),
+            None => StoreChoice::Unused,
+        };
         let connector = retries.run(|| ConsumerConnector::connect_to(config.clone(), choice()))?;
-        let listed = retries.run(|| {
-            let continuation =
-                Continuation::new(known, connector.describe_topics(self.topics.clone())?)?;
-            match continuation.first_omitted() {
-                // A starting cluster lists the partition soon, so this error must be retriable.
-                Some(topic_partition) => Err(Error::NoLeader { topic_partition }),
-                None => Ok(continuation),
-            }
-        });
-        let continuation = listed.map_err(|error| match error {
-            Error::NoLeader { topic_partition } => omitted(&topic_partition),
-            error => error,
-        })?;
-        retries.run(|| continuation.check_unlisted(self.topics.clone(), &connector.core))?;
+        let nothing = Checkpoint::default();
+        let known = self.after.as_ref().unwrap_or(&nothing);
+        let read_before = Vec::from_iter(known.read_topics().cloned());
+        let known_partitions =
+            |topic: &str, found: &_| continuation::known_partitions(known, topic, found);
+        let listing =
+            retries.run(|| list(&connector, &self.topics, &read_before, known_partitions))?;
+        let partitions = listing.partitions();
+        let continuation = Continuation::new(known, listing.topics)?;
+        self.check_left_out(listing.left_out, known)?;
+        if self.after.is_none() {
+            return self.start(&connector, partitions, since, &retries);
+        }
+
         store.fill(retries.run(|| continuation.find_starts(&connector.core))?);
-        let mut stream = self.start(&connector, &continuation.partitions(), since, retries)?;
+        let mut stream = self.start(&connector, partitions, since, &retries)?;
         retries.run(|| continuation.confirm_topics(&connector.core))?;
         stream.set_continued(continuation.next);
         Ok(stream)
+    }
+
+    /// Fails unless the scan can do without all that its listing has `left_out`.
+    fn check_left_out(&self, left_out: Vec<LeftOut>, known: &Checkpoint) -> Result<(), Error> {
+        let has_filter = self.topics.is_filter();
+        let mut missing = Vec::new();
+        for it in left_out {
+            match it {
+                // The topic keeps its entry. A starting cluster can omit it, and its messages would then count twice.
+                LeftOut::Missing(topic, _) if has_filter => missing.push(topic),
+                LeftOut::Denied(topic, _) if has_filter && known.topic(&topic).is_some() => {
+                    return Err(continuation::denied(topic));
+                }
+                LeftOut::NoMatch(error)
+                | LeftOut::Missing(_, error)
+                | LeftOut::Denied(_, error) => return Err(error),
+                LeftOut::Omitted(partition) => continuation::check_omitted(known, &partition)?,
+            }
+        }
+        if !missing.is_empty() {
+            log::info!(
+                "the cluster does not list {}; the checkpoint keeps those offsets",
+                Truncated(&missing)
+            );
+        }
+        Ok(())
     }
 
     /// Starts the job, and moves its `partitions` to `since`.
     fn start(
         &self,
         connector: &ConsumerConnector,
-        partitions: &[TopicPartition],
+        partitions: Vec<TopicPartition>,
         since: Option<i64>,
         retries: &Retries<'_>,
     ) -> Result<MessageStream, Error> {
-        // The job starts before the lookup of `since`, so that it notices a topic that is created again in between.
-        let mut streams = retries
-            .run(|| connector.create_message_streams_for(partitions.to_vec(), 1))
-            .map_err(with_method_name)?;
-        if let Some(since) = since {
-            retries.run(|| seek_to_time(connector, partitions, since))?;
-        }
         // The next scan of a chain reads a partition that this one has missed, from offset 0. That is no cure after a
         // first scan: the next one would ignore `since` there, and refuse a shortened log.
-        if self.is_first() {
-            expect_whole_topics(connector, self.topics.clone(), since)?;
-        }
+        let source = if self.is_first() {
+            Source::WholeTopics(self.topics.clone(), partitions)
+        } else {
+            Source::Partitions(partitions)
+        };
+        let plan = Plan {
+            source,
+            start: since.map_or(Start::Reset, Start::Time),
+            streams: 1,
+            is_sample: false,
+            needs_timestamps: true,
+        };
+        let mut streams = open(connector, &plan, retries).map_err(with_method_name)?;
         streams.pop().ok_or(Error::Closed)
     }
 
@@ -271,11 +290,6 @@ impl TopicScan {
 
     fn effective_since(&self) -> Option<SystemTime> {
         if self.is_first() { self.since } else { None }
-    }
-
-    fn list(&self, connector: &ConsumerConnector) -> Result<Vec<TopicPartition>, Error> {
-        let topics = connector.describe_topics(self.topics.clone())?;
-        Ok(topics.into_values().flat_map(|it| it.partitions).collect())
     }
 
     /// Fails for a window that is reversed or has not ended, because its result would look complete.
@@ -331,27 +345,6 @@ fn to_millis(method: &'static str, time: SystemTime) -> Result<i64, Error> {
         return Err(Error::invalid_argument(method, reason));
     };
     Ok(i64::try_from(age.as_nanos().div_ceil(1_000_000)).unwrap_or(i64::MAX))
-}
-
-/// Moves each partition to `since`. Fails if only the files of a log have times, because those can be days too early.
-fn seek_to_time(
-    connector: &ConsumerConnector,
-    partitions: &[TopicPartition],
-    since: i64,
-) -> Result<(), Error> {
-    let time = OffsetTime::Timestamp(since);
-    let times = partitions.iter().map(|it| (it.clone(), time));
-    for (partition, found) in connector.find_starts(times)? {
-        if found.is_by_file_times {
-            let reason = format!(
-                "{partition} cannot be searched by time, which needs Kafka 0.10.1 and message format 1; \
-                 omit `since`, or read ranges of offsets instead"
-            );
-            return Err(Error::invalid_argument("since", reason));
-        }
-        connector.seek(&partition, found.offset)?;
-    }
-    Ok(())
 }
 
 /// Makes the refusal of an end time name `until`, because the caller has not set the key.

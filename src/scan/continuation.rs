@@ -17,20 +17,20 @@ use std::ops::Range;
 
 use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel::ReadUncommitted;
-use crate::consumer::connector_core::ConnectorCore;
-use crate::consumer::topics::Topics;
-use crate::error::{Error, ErrorCode, GRANT_TOPIC, Truncated};
+use crate::consumer::ConnectorCore;
+use crate::error::{Error, ErrorCode, GRANT_TOPIC};
 use crate::events::Event;
 use crate::job::{JobSelection, TopicDescription};
-use crate::net::cluster::cluster_view::ClusterView;
-use crate::net::{Confirmation, LeaderConnection, LeaderRequests, SimpleConsumer, TimeLookup};
+use crate::net::{
+    ClusterView, Confirmation, LeaderConnection, LeaderRequests, SimpleConsumer, TimeLookup,
+};
 use crate::offsets::Checkpoint;
 use crate::protocol::{EpochOfPartition, OffsetForLeaderEpochRequest, Replica, Request};
 use crate::topics::{Found, LogIdentity, Misfit, Position, fit};
 
 const READ_AGAIN: &str = "call forget(..) on the checkpoint to read it from its oldest message";
 
-pub(super) type TopicDescriptions = BTreeMap<String, TopicDescription>;
+type TopicDescriptions = BTreeMap<String, TopicDescription>;
 type Starts = BTreeMap<TopicPartition, Position>;
 
 /// A checkpoint, and the topics that its scan has found.
@@ -65,50 +65,9 @@ impl<'a> Continuation<'a> {
         })
     }
 
-    pub(super) fn partitions(&self) -> Vec<TopicPartition> {
+    fn partitions(&self) -> Vec<TopicPartition> {
         let topics = self.topics.values();
         topics.flat_map(|it| it.partitions.clone()).collect()
-    }
-
-    /// Returns a partition that the checkpoint has, and that the cluster has not listed with its topic.
-    pub(super) fn first_omitted(&self) -> Option<TopicPartition> {
-        self.topics.iter().find_map(|(topic, found)| {
-            let numbers = self.known.topic(topic)?.partitions.keys();
-            let mut known = numbers.map(|it| TopicPartition::new(topic.as_str(), *it));
-            known.find(|it| found.partitions.binary_search(it).is_err())
-        })
-    }
-
-    /// Fails if an ACL hides a topic of the checkpoint from the filter `selected`, because the total would lack it.
-    ///
-    /// A missing topic keeps its entry. A starting cluster can omit it, and its messages would then count twice.
-    pub(super) fn check_unlisted(
-        &self,
-        selected: Topics,
-        core: &ConnectorCore,
-    ) -> Result<(), Error> {
-        let (selected, stop) = (selected.with_one_stream()?, &core.delivery.shutdown_begun);
-        let mut unlisted = Vec::from_iter(self.known.read_topics().cloned());
-        unlisted.retain(|it| !self.topics.contains_key(it));
-        let exclude_internal = core.config().exclude_internal_topics();
-        let matching =
-            selected.resolve_filter(&unlisted, exclude_internal, &|| stop.is_stopped())?;
-        unlisted.retain(|topic| matching.topics().any(|it| it == topic));
-        if unlisted.is_empty() {
-            return Ok(());
-        }
-        if let Some(topic) = core.metadata.denied(&unlisted, stop)?.pop() {
-            let cause = format!(
-                "the brokers deny access to the topic; {GRANT_TOPIC}, or to continue without it, call forget(..) on \
-                 the checkpoint, after which its messages count again if it returns"
-            );
-            return Err(misfit_error(&TopicPartition::new(topic, 0), &cause));
-        }
-        log::info!(
-            "the cluster does not list {}; the checkpoint keeps those offsets",
-            Truncated(&unlisted)
-        );
-        Ok(())
     }
 
     /// Returns the start of each partition, and warns if a start passes messages. Fails unless all offsets fit.
@@ -233,6 +192,40 @@ impl From<&TopicDescription> for LogIdentity {
     }
 }
 
+/// Returns the partitions of `topic` in the `known` checkpoint, unless that has read another topic of this name.
+pub(super) fn known_partitions(
+    known: &Checkpoint,
+    topic: &str,
+    found: &TopicDescription,
+) -> Vec<TopicPartition> {
+    match known.topic(topic) {
+        Some(entry) if fit_topic(known, topic, found.into()).is_ok() => {
+            let numbers = entry.partitions.keys();
+            numbers.map(|it| TopicPartition::new(topic, *it)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Fails if the `known` checkpoint has a `partition` that the brokers omit. The job reports any other one at its end.
+pub(super) fn check_omitted(known: &Checkpoint, partition: &TopicPartition) -> Result<(), Error> {
+    match known.topic(partition.topic()) {
+        Some(entry) if entry.partitions.contains_key(&partition.partition()) => {
+            Err(omitted(partition))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns the error for a `topic` of the checkpoint that an ACL hides from a filter, because the total would lack it.
+pub(super) fn denied(topic: String) -> Error {
+    let cause = format!(
+        "the brokers deny access to the topic; {GRANT_TOPIC}, or to continue without it, call forget(..) on the \
+         checkpoint, after which its messages count again if it returns"
+    );
+    misfit_error(&TopicPartition::new(topic, 0), &cause)
+}
+
 /// Returns the identity of a topic for the next checkpoint. Fails if the `known` checkpoint has read another topic.
 fn fit_topic(known: &Checkpoint, topic: &str, found: LogIdentity) -> Result<LogIdentity, Error> {
     let known = known.topic(topic).map(|it| it.identity.clone());
@@ -299,7 +292,7 @@ fn diverged(partition: &TopicPartition, offset: i64, first: Option<i64>) -> Erro
 }
 
 /// Returns the error for a partition of the checkpoint that the cluster has not listed in time.
-pub(super) fn omitted(partition: &TopicPartition) -> Error {
+fn omitted(partition: &TopicPartition) -> Error {
     let cause = "the cluster does not list the partition; run again when all brokers have started";
     misfit_error(
         partition,

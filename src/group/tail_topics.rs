@@ -1,0 +1,191 @@
+//! Lets streams without a group outlast their topics, as the tail of `kzc consume` does.
+//!
+//! The tail waits for a missing or denied topic. It *drops* the partitions of a deleted topic, so that they no longer
+//! count as unread. It reads a topic that is created again from its first message.
+//!
+//! A starting cluster can omit a topic for long enough to look deleted. So we keep the dropped partitions, and continue
+//! at their positions if the topic returns with the same stamp. Without a stamp we cannot know, and read it again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::cluster::TopicPartition;
+use crate::coordination::{TopicCount, nearest_topic};
+use crate::events::Event;
+use crate::group::delivery::Delivery;
+use crate::net::ClusterView;
+use crate::offsets::{OwnedPartition, OwnedPartitions};
+use crate::sync;
+use crate::topics::{Sighting, Sightings, TopicChange, TopicStamp};
+
+type Partitions = BTreeMap<TopicPartition, OwnedPartition>;
+
+/// The topics that a tail does not read at present.
+pub(super) struct TailTopics {
+    /// How long a topic must be missing to count as deleted. `None` with ZooKeeper, whose list is always whole.
+    patience: Option<Duration>,
+    last_update: Instant,
+    /// The missing and denied topics of the last response.
+    absent: Sightings,
+    /// Whether a filter had no topic in that response.
+    lacks_match: bool,
+    /// The topics that an ACL has hidden since the start. They are not new, so `auto.offset.reset` applies to them.
+    denied_since_start: BTreeSet<String>,
+    dropped: BTreeMap<String, Partitions>,
+}
+
+impl TailTopics {
+    pub(super) fn new(at_start: &Sightings, patience: Option<Duration>) -> Self {
+        let denied = at_start.iter().filter(|(_, it)| **it == Sighting::Denied);
+        Self {
+            patience,
+            last_update: sync::now(),
+            absent: Sightings::new(),
+            lacks_match: false,
+            denied_since_start: denied.map(|(topic, _)| topic.clone()).collect(),
+            dropped: BTreeMap::new(),
+        }
+    }
+
+    /// Returns whether a topic may have appeared or vanished. With ZooKeeper, a watch reports that instead.
+    pub(super) fn is_check_due(&self, owned: &OwnedPartitions, view: &ClusterView) -> bool {
+        let has_error =
+            |it: &TopicPartition| view.topic(it.topic()).is_some_and(|it| it.error.is_some());
+        self.patience
+            .is_some_and(|it| sync::now() >= self.last_update + it)
+            && (!self.absent.is_empty() || owned.partitions.keys().any(has_error))
+    }
+
+    pub(super) fn was_denied_since_start(&self, topic: &str) -> bool {
+        self.denied_since_start.contains(topic)
+    }
+
+    /// Reports the topics that the tail begins to wait for.
+    pub(super) fn report_absent(
+        &mut self,
+        found: &Sightings,
+        followed: &TopicCount,
+        delivery: &Delivery,
+    ) {
+        let events = &delivery.context.events;
+        let mut absent = found.clone();
+        absent.retain(|_, it| !it.exists());
+        let before = mem::replace(&mut self.absent, absent);
+        if let Some(regex) = followed.regex() {
+            let lacked_match =
+                mem::replace(&mut self.lacks_match, found.len() == self.absent.len());
+            if self.lacks_match && !lacked_match {
+                let regex = regex.to_owned();
+                events.send(Event::NoTopics { regex });
+            }
+            return;
+        }
+        for (topic, sighting) in self
+            .absent
+            .iter()
+            .filter(|(topic, it)| before.get(*topic) != Some(it))
+        {
+            let existing = delivery.session.topics(&delivery.shutdown_begun);
+            let nearest = nearest_topic(topic, &existing.unwrap_or_default());
+            let topic = topic.clone();
+            events.send(match sighting {
+                Sighting::Denied => Event::TopicDenied { topic, nearest },
+                _ => Event::NoPartitions { topic, nearest },
+            });
+        }
+    }
+
+    /// Drops the partitions of deleted and replaced topics. Returns whether the fetchers must start again.
+    ///
+    /// Removes a replaced topic from `stamps`, so that the caller adds it like a new one.
+    pub(super) fn update(
+        &mut self,
+        found: &Sightings,
+        stamps: &mut BTreeMap<String, TopicStamp>,
+        delivery: &Delivery,
+    ) -> bool {
+        self.last_update = sync::now();
+        // Once a topic has been readable or missing, any partition that follows is new.
+        let is_denied =
+            |topics: &Sightings, name: &String| topics.get(name) == Some(&Sighting::Denied);
+        self.denied_since_start
+            .retain(|it| is_denied(found, it) || is_denied(&self.absent, it));
+        // Only the history, because `report_topics` would stop the partitions of a missing topic for good.
+        let mut absent = found.clone();
+        absent.retain(|_, it| !it.exists());
+        let patience = self.patience.unwrap_or_default();
+        delivery
+            .topics
+            .with(|it| it.on_sightings(&absent, patience, sync::now()));
+
+        let before = delivery.owned();
+        let stopped = before
+            .infos()
+            .filter(|it| it.with_state(|state| state.commits.is_deleted()));
+        let stopped = BTreeSet::from_iter(stopped.map(|it| it.topic_partition().topic()));
+        let mut partitions = before.partitions.clone();
+        let mut has_changed = false;
+        for (topic, sighting) in found {
+            let known = stamps.get(topic).copied().unwrap_or_default();
+            let is_replaced =
+                TopicStamp::differ(known, sighting.stamp()) || stopped.contains(topic.as_str());
+            let change = || {
+                delivery
+                    .topics
+                    .with(|it| it.change_since(topic, TopicStamp::Unknown))
+            };
+            if is_replaced || (!sighting.exists() && change() == Some(TopicChange::Deleted)) {
+                has_changed |= self.drop_topic(topic, &mut partitions);
+            }
+            if is_replaced {
+                stamps.remove(topic);
+            }
+            if sighting.exists()
+                && let Some(old) = self.dropped.remove(topic)
+            {
+                has_changed = true;
+                if stamps.contains_key(topic) {
+                    partitions.extend(old);
+                } else {
+                    report_replaced(topic, sighting, &old, delivery);
+                }
+            }
+        }
+        if has_changed {
+            delivery
+                .committer
+                .publish(|it| Arc::new(it.followed_by(partitions)));
+        }
+        has_changed
+    }
+
+    /// Takes the partitions of `topic` out of `partitions`. Returns whether there were any.
+    fn drop_topic(&mut self, topic: &str, partitions: &mut Partitions) -> bool {
+        let dropped: Partitions;
+        (dropped, *partitions) = mem::take(partitions)
+            .into_iter()
+            .partition(|(it, _)| it.topic() == topic);
+        if dropped.is_empty() {
+            return false;
+        }
+        self.dropped.insert(topic.to_owned(), dropped);
+        true
+    }
+}
+
+/// Stops the `old` partitions of a topic, and warns that the tail continues in its successor.
+fn report_replaced(topic: &str, successor: &Sighting, old: &Partitions, delivery: &Delivery) {
+    for partition in old.values() {
+        partition
+            .info
+            .with_state(|state| state.end_topic(TopicChange::Deleted));
+    }
+    let numbers = successor.partitions().iter();
+    let partitions = numbers.map(|it| TopicPartition::new(topic, *it)).collect();
+    delivery
+        .context
+        .events
+        .send(Event::TopicRecreated { partitions });
+}

@@ -1,0 +1,202 @@
+//! The tail of `kzc consume`: streams without a group that outlast their topics.
+
+use crate::TopicFilter;
+use crate::consumer::Topics;
+use crate::embedded::AccessRight;
+use crate::for_kzc::{Retries, unread_partitions};
+use crate::protocol::MetadataResponse;
+use crate::scan::{Plan, Source, Start, open};
+use crate::support::Random;
+use crate::tests::group_checker::pick;
+use crate::tests::kit::*;
+use crate::tests::logged_warnings::warnings_of;
+use crate::tests::search::seeds;
+use crate::tests::simulator::{edit_responses, simulate_seed};
+use BrokerVersion::{V0_8_2, V2_3, V4_4};
+
+const MAX_AGE: Duration = seconds(20);
+
+/// Long enough to notice any change of a topic.
+const NOTICE: Duration = seconds(30);
+
+#[test]
+fn random_changes_of_topics_lose_and_repeat_nothing() {
+    for seed in seeds(40) {
+        simulate_seed(seed, move || {
+            let random = &mut Random::new(!seed);
+            let version = pick(random, &[V0_8_2, V2_3, V4_4]);
+            let cluster = SimulatedCluster::start(modern().version(version));
+            let names = ["o-a", "o-b"];
+            let topics = if random.is_one_in(2) {
+                filter()
+            } else {
+                names.into()
+            };
+            let (connector, mut stream) = tail(reader(&cluster), topics);
+            // The number of partitions of each topic, which is 0 while it does not exist.
+            let mut sizes = [0; 2];
+            for step in 0..8 {
+                let index = pick(random, &[0, 1]);
+                let (topic, size) = (names[index], &mut sizes[index]);
+                let change = pick(random, &["delete", "recreate", "grow", "restart"]);
+                println!("{version}, step {step}: {change} {topic}");
+                match change {
+                    "delete" | "recreate" if *size > 0 => {
+                        cluster.delete_topic(topic).unwrap();
+                        *size = 0;
+                    }
+                    "grow" if *size > 0 => {
+                        *size += 1;
+                        cluster.add_partitions(topic, *size).unwrap();
+                    }
+                    "restart" => {
+                        cluster.kill(0).unwrap();
+                        sleep(seconds(3));
+                        cluster.restart(0).unwrap();
+                    }
+                    _ => {}
+                }
+                if *size == 0 && change != "delete" {
+                    *size = pick(random, &[1, 2, 3]);
+                    cluster.create_topic(topic, *size, 1).unwrap();
+                }
+                sleep(NOTICE);
+                let mut written = Vec::new();
+                for (topic, size) in names.into_iter().zip(sizes) {
+                    for partition in 0..size {
+                        let value = format!("{topic}/{partition} {step}");
+                        cluster.produce(topic, partition, [&value]).unwrap();
+                        written.push(value);
+                    }
+                }
+                let mut read = take(&mut stream, written.len());
+                read.sort();
+                assert_eq!(read, written);
+                assert_silent(&mut stream);
+                assert_eq!(unread_partitions(&connector), []);
+            }
+        });
+    }
+}
+
+#[test]
+fn waits_for_a_topic_and_reads_its_first_message() {
+    for version in [V0_8_2, V4_4] {
+        for (topics, warning) in [
+            (
+                Topics::from(TOPIC),
+                "waiting for topic orders, which does not exist",
+            ),
+            (filter(), "no topic passes the filter"),
+        ] {
+            println!("{version}, {topics:?}");
+            let log = warnings_of(|| {
+                simulate(move || {
+                    let cluster = SimulatedCluster::start(modern().version(version));
+                    let config = reader(&cluster).set("auto.offset.reset", "largest");
+                    let (_connector, mut stream) = tail(config, topics.clone());
+                    sleep(NOTICE);
+                    cluster.create_topic(TOPIC, 1, 1).unwrap();
+                    cluster.produce(TOPIC, 0, ["a"]).unwrap();
+                    assert_eq!(take(&mut stream, 1), ["a"]);
+                });
+            });
+            assert!(log.contains(warning), "{log}");
+        }
+    }
+}
+
+#[test]
+fn a_topic_that_was_denied_starts_at_the_reset() {
+    for (reset, first) in [("smallest", "0"), ("largest", "new")] {
+        println!("{reset}");
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            cluster.set_denied(AccessRight::DescribeTopic, TOPIC, true);
+            let log = warnings_of(|| {
+                let config = reader(&cluster).set("auto.offset.reset", reset);
+                let (connector, mut stream) = tail(config, TOPIC.into());
+                sleep(NOTICE);
+                assert!(!connector.stats().is_consuming);
+                cluster.set_denied(AccessRight::DescribeTopic, TOPIC, false);
+                sleep(seconds(5));
+                cluster.produce(TOPIC, 0, ["new"]).unwrap();
+                assert_eq!(take(&mut stream, 1), [first]);
+                assert!(connector.stats().is_consuming);
+            });
+            assert_eq!(log.matches("deny access").count(), 1, "{log}");
+        });
+    }
+}
+
+#[test]
+fn a_deleted_topic_is_dropped_and_its_successor_is_reported() {
+    for version in [V0_8_2, V4_4] {
+        println!("{version}");
+        simulate(move || {
+            let cluster = start(modern().version(version), 2);
+            // The tail must not need this timer.
+            let config = reader(&cluster).metadata_max_age(seconds(300));
+            let log = warnings_of(|| {
+                let (connector, mut stream) = tail(config, TOPIC.into());
+                take(&mut stream, 4);
+                cluster.delete_topic(TOPIC).unwrap();
+                sleep(seconds(5));
+                assert_eq!(connector.owned_partitions(), []);
+                cluster.create_topic(TOPIC, 1, 1).unwrap();
+                cluster.produce(TOPIC, 0, ["a", "b", "c"]).unwrap();
+                let (values, took) = timed(|| take(&mut stream, 3));
+                assert_eq!(values, ["a", "b", "c"]);
+                assert!(took < seconds(5), "{took:?}");
+            });
+            assert_eq!(
+                log.matches("created again: reading orders/0").count(),
+                1,
+                "{log}"
+            );
+        });
+    }
+}
+
+#[test]
+fn a_topic_that_only_looked_deleted_repeats_nothing() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (connector, mut stream) = tail(reader(&cluster), TOPIC.into());
+        take(&mut stream, 2);
+        let hidden = edit_responses(|response: &mut MetadataResponse| response.topics.clear());
+        sleep(NOTICE);
+        assert_eq!(connector.owned_partitions(), []);
+        cluster.produce(TOPIC, 0, ["2"]).unwrap();
+        drop(hidden);
+        assert_eq!(take(&mut stream, 1), ["2"]);
+    });
+}
+
+fn reader(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
+    config(cluster).metadata_max_age(MAX_AGE)
+}
+
+fn filter() -> Topics {
+    TopicFilter::whitelist("o.*").unwrap().into()
+}
+
+fn tail(config: ConsumerConfigBuilder, topics: Topics) -> (ConsumerConnector, MessageStream) {
+    let connector = ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap();
+    let plan = Plan {
+        source: Source::Tail {
+            topics,
+            outlasts_topics: true,
+        },
+        start: Start::Reset,
+        streams: 1,
+        is_sample: false,
+        needs_timestamps: false,
+    };
+    let streams = open(
+        &connector,
+        &plan,
+        &Retries::new(Duration::ZERO, None, |_| false),
+    );
+    (connector, streams.unwrap().remove(0))
+}
