@@ -21,7 +21,6 @@ use crate::net::{
     FoundOffset, LeaderRequests, OffsetMap, PartitionResults, SimpleConsumer, TimeBound, TimeLookup,
 };
 use crate::protocol::OffsetTime;
-use crate::sync;
 
 type Ends = BTreeMap<TopicPartition, WindowEnd>;
 
@@ -85,7 +84,6 @@ impl WindowEnds {
         partitions: &[TopicPartition],
         time: i64,
     ) -> Result<PartitionResults<i64>, Error> {
-        let requested_at = sync::unix_millis();
         // After a failure, the next call starts again, because the logs may have been replaced.
         let mut ends = mem::take(&mut *self.known.lock());
         // An end at a message is final, but the end of a log can have moved since the last call.
@@ -114,7 +112,7 @@ impl WindowEnds {
         let results = partitions
             .iter()
             .filter_map(|partition| Some((partition, ends.get(partition)?.found)));
-        self.warnings.on_ends(results.clone(), requested_at);
+        self.warnings.on_ends(results.clone());
         let found = results
             .map(|(partition, it)| (partition.clone(), it.offset))
             .collect();

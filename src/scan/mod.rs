@@ -14,10 +14,12 @@
 //! - `start`: moves them to a time, an offset or the last messages
 //! - `continuation`: compares a checkpoint with the logs, and finds the starts of its scan
 //! - `unreachable`: finds the partitions whose start no leader can report
+//! - `recent_end`: waits for the last messages of a window that has just ended
 
 mod continuation;
 mod listing;
 mod opening;
+mod recent_end;
 mod start;
 mod topic_scan;
 mod unreachable;

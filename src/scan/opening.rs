@@ -5,6 +5,7 @@ use crate::consumer::{ConsumerConnector, Topics};
 use crate::error::Error;
 use crate::job::WholeTopics;
 use crate::retries::Retries;
+use crate::scan::recent_end::await_late_messages;
 use crate::scan::start::{Start, check_offset, find_starts};
 use crate::stream::MessageStream;
 
@@ -53,6 +54,9 @@ pub fn open(
         Source::Partitions(partitions) | Source::WholeTopics(_, partitions) => {
             if let Start::Offset(offset) = plan.start {
                 check_offset(connector, partitions, offset)?;
+            }
+            if let Some(since) = since {
+                await_late_messages(&connector.core, partitions, since, plan.is_sample)?;
             }
             retries
                 .run(|| connector.create_message_streams_for(partitions.clone(), plan.streams))?

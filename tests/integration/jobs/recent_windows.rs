@@ -12,10 +12,10 @@ use crate::kit::old_logs::{PRESENT, system_time, timed_message};
 const WARNING: &str = "less than a minute ago";
 
 #[test]
-fn consecutive_scans_up_to_now_warn_once_in_a_process() {
+fn lenient_scans_up_to_now_warn_once_in_a_process() {
     in_own_process(thread::current().name().unwrap(), || {
         let cluster = with_old_message();
-        let whole = || TopicScan::new(TOPIC);
+        let whole = || TopicScan::new(TOPIC).fail_on_data_loss(false);
         let since = || whole().since(system_time(PRESENT));
         let old_end = SystemTime::now() - seconds(61);
         assert_eq!(warnings(&cluster, &since().until(old_end)), 0);
@@ -32,11 +32,22 @@ fn kzc_warns_only_of_a_recent_window_with_a_start() {
     let kzc = Operator::of_brokers(&cluster.servers());
     kzc.import("g", "orders,0,0");
     for (words, expected) in [
-        ("--from-time 2020-01-01 --until-time now", 1),
+        (
+            "--from-time 2020-01-01 --until-time now --fail-on-data-loss=false",
+            1,
+        ),
+        (
+            "--from-time 2020-01-01 --until-time now --max-messages 5",
+            1,
+        ),
+        (
+            "--from-time 2020-01-01 --until-time now --timeout-ms 60000",
+            1,
+        ),
         ("--from-time 2020-01-01 --until-time 2m", 0),
         ("--from-time 2020-01-01 --exit-at-end", 0),
         (
-            "--from-time 2020-01-01 --until-time now --quiet --fail-on-data-loss",
+            "--from-time 2020-01-01 --until-time now --quiet --fail-on-data-loss=false",
             0,
         ),
         ("--group g --until-time now", 0),
@@ -46,6 +57,7 @@ fn kzc_warns_only_of_a_recent_window_with_a_start() {
         println!("{words}");
         let (stdout, stderr) = kzc.run(&format!("consume --topic orders {words}"), "", 0);
         assert_eq!(stdout, "old\n");
+        assert!(!stderr.contains("waiting up to"), "{stderr}");
         assert_eq!(stderr.matches(WARNING).count(), expected, "{stderr}");
     }
 }

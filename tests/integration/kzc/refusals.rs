@@ -88,7 +88,7 @@ fn a_future_time_is_refused_unless_a_later_run_continues() {
         ("--partition 0 --until-time FUTURE", 2, 0),
         ("--property stop.at.time=FUTURE", 2, 0),
         ("--from-time FUTURE --exit-at-end", 2, 0),
-        ("--from-time 1d --until-time now", 0, 10),
+        ("--from-time 1d --until-time now --max-messages 99", 0, 10),
         ("--from-time 1d --exit-at-end", 0, 10),
         ("--from-time FUTURE --timeout-ms 100", 2, 0),
         ("--group g --until-time FUTURE", 0, 6),

@@ -223,6 +223,29 @@ fn a_signal_ends_the_wait_and_fails_the_window() {
 }
 
 #[test]
+fn a_recent_window_waits_for_a_late_message_or_a_signal() {
+    let cluster = cluster();
+    // The first messages must be before the end.
+    let end = jiff::Timestamp::now().as_millisecond() + 1;
+    wait_until(LIMIT, "the end", || {
+        jiff::Timestamp::now().as_millisecond() > end
+    });
+    let words = format!("--topic orders --partition 0 --from-time 1h --until-time {end}");
+    let [mut patient, mut stopped] = [0; 2].map(|_| start(&cluster, &words));
+    for run in [&mut patient, &mut stopped] {
+        run.wait_for_error("by --exit-at-end");
+    }
+    assert_eq!(stopped.signal(Signal::TERM), 1);
+    let messages = [timed_message("late", end - 1), timed_message("next", end)];
+    cluster.produce_messages(TOPIC, 0, messages).unwrap();
+    assert_eq!(
+        Vec::from_iter(patient.lines().map(Result::unwrap)),
+        ["0", "late"]
+    );
+    assert_eq!(patient.end(), 0);
+}
+
+#[test]
 fn a_sample_reads_the_live_partitions_at_once() {
     let cluster = with_dead_partition();
     for start in [

@@ -7,10 +7,11 @@ use crate::embedded::AccessRight;
 use crate::monitoring::IncompleteReason;
 use crate::protocol::MessageFormat;
 use crate::runtime::spawn;
+use crate::sync::unix_millis;
 use crate::tests::kit::old_logs::{OldCluster, PRESENT, Past, RECENT, system_time, timed_message};
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
-use crate::{Error, TopicFilter, TopicScan};
+use crate::{Checkpoint, Error, TopicFilter, TopicScan};
 
 use BrokerVersion::{V0_8_2, V0_10_0, V2_3, V4_4};
 
@@ -71,11 +72,70 @@ fn rounds_both_times_up() {
 }
 
 #[test]
-fn a_window_up_to_now_does_not_wait_for_late_messages() {
+fn a_window_up_to_now_waits_a_minute_for_late_messages() {
     simulate(|| {
         let cluster = with_pasts(modern(), &[Past::Uneventful]);
-        let (read, took) = timed(|| offsets(window().until(SystemTime::now()), config(&cluster)));
-        assert_eq!(read, [1, 2]);
+        // The wait is no stall.
+        let config = config(&cluster).stop_wait(STOP_WAIT);
+        let warnings = warnings_of(|| {
+            let scan = window().until(SystemTime::now());
+            let reader = spawn(move || timed(|| offsets(scan, config)));
+            sleep(seconds(50));
+            let late = [timed_message("late", RECENT[2])];
+            cluster.produce_messages(TOPIC, 0, late).unwrap();
+            let (read, took) = reader.join().unwrap();
+            assert_eq!(read, [1, 2, 3]);
+            assert!(took < seconds(61), "{took:?}");
+        });
+        let is_explained = warnings.contains("waiting up to") && warnings.contains("--exit-at-end");
+        assert!(is_explained && warnings.lines().count() == 1, "{warnings}");
+    });
+}
+
+#[test]
+fn a_later_message_in_each_partition_ends_that_wait() {
+    simulate(|| {
+        let cluster = with_pasts(modern(), &[Past::Uneventful; 2]);
+        let (end, config) = (unix_millis() - 1, config(&cluster));
+        let scan = window().until(system_time(end));
+        let reader = spawn(move || timed(|| offsets(scan, config)));
+        for partition in 0..2 {
+            sleep(seconds(10));
+            let next = [timed_message("next", end)];
+            cluster.produce_messages(TOPIC, partition, next).unwrap();
+        }
+        let (read, took) = reader.join().unwrap();
+        assert_eq!(read, [1, 2, 1, 2]);
+        assert!((seconds(20)..seconds(22)).contains(&took), "{took:?}");
+    });
+}
+
+#[test]
+fn a_recent_end_delays_only_a_strict_window() {
+    simulate(|| {
+        let cluster = with_pasts(modern(), &[Past::Uneventful]);
+        let end = SystemTime::now();
+        for (scan, count) in [
+            (scan().until(end), 3),
+            (window().until(end - seconds(60)), 2),
+            (window().until(end).fail_on_data_loss(false), 2),
+            (window().until(end).after(Checkpoint::default()), 2),
+            (scan().since(end).until(end), 0),
+        ] {
+            println!("{scan:?}");
+            let (read, took) = timed(|| offsets(scan, config(&cluster)));
+            assert_eq!(read.len(), count);
+            assert!(took < seconds(1), "{took:?}");
+        }
+    });
+}
+
+#[test]
+fn a_recent_window_without_timestamps_is_refused_at_once() {
+    simulate(|| {
+        let cluster = start(modern().version(V0_8_2), 1);
+        let scan = window().until(SystemTime::now());
+        let ((), took) = timed(|| assert_refused(&scan, &cluster, "until", "Kafka 0.10.1"));
         assert!(took < seconds(1), "{took:?}");
     });
 }
