@@ -203,9 +203,7 @@ const ROWS: &[Row] = &[
         label: "a run without a group has passed over the backlog",
         setups: EACH_STORAGE,
         cause: |scene| {
-            scene
-                .with_largest()
-                .run("sed -i /^group.id/d consumer.properties; job 2>&1")
+            scene.run("sed -i /^group.id/d consumer.properties; job --property auto.offset.reset=largest 2>&1")
         },
         advice: "to read them, set auto.offset.reset=smallest, or pass --from-beginning to kzc consume;",
         follow: |scene, _| scene.read("job --from-beginning"),
@@ -214,7 +212,7 @@ const ROWS: &[Row] = &[
     Row {
         label: "a chosen partition has passed over the backlog",
         setups: EACH_STORAGE,
-        cause: |scene| scene.with_largest().run("job --partition 0 2>&1"),
+        cause: |scene| scene.run("job --partition 0 --property auto.offset.reset=largest 2>&1"),
         advice: "to read them, set auto.offset.reset=smallest, or pass --from-beginning to kzc consume;",
         follow: |scene, _| scene.read("job --partition 0 --property auto.offset.reset=smallest"),
         delivers: 0..40,
