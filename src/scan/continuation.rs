@@ -372,7 +372,19 @@ fn compare_epochs(
             histories.insert(partition, History::Same);
         }
     }
-    // Compaction can remove the messages just before an offset, which then has the epoch of an earlier message.
+    histories.extend(judge_early_ends(leader, early_ends, starts)?);
+    Ok(histories)
+}
+
+/// Judges the partitions whose epoch ends before their start, by the first message after that end.
+///
+/// Compaction can remove the messages just before an offset, which then has the epoch of an earlier message.
+fn judge_early_ends(
+    leader: &SimpleConsumer,
+    early_ends: BTreeMap<TopicPartition, i64>,
+    starts: &Starts,
+) -> Result<BTreeMap<TopicPartition, History>, Error> {
+    let mut histories = BTreeMap::new();
     let lookup = TimeLookup::new(leader, ReadUncommitted);
     for (partition, first) in lookup.first_messages(early_ends)? {
         let history = match starts.get(&partition) {
