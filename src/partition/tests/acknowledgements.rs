@@ -34,6 +34,22 @@ fn a_message_from_before_a_seek_holds_no_commit_back() {
 }
 
 #[test]
+fn a_lent_message_counts_until_its_partition_is_revoked() {
+    // A rebalance waits for the handler, so its batch counts. After the release, nothing would remove the message.
+    for (ownership, counts) in [
+        (Ownership::Owned, true),
+        (Ownership::Revoking, true),
+        (Ownership::Revoked, false),
+    ] {
+        let mut state = PartitionState::new(Some(5));
+        state.set_ownership(ownership);
+        let is_ack_handle = state.on_lent(id(5), false, Instant::now());
+        assert_eq!(is_ack_handle, counts, "{ownership:?}");
+        assert_eq!(state.acks.len(), usize::from(counts), "{ownership:?}");
+    }
+}
+
+#[test]
 fn a_commit_goes_back_for_a_second_message_of_an_offset() {
     // The messages of a nested compressed message share their offset.
     let mut state = PartitionState::new(Some(5));

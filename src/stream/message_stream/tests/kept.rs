@@ -39,6 +39,7 @@ const PROGRAMS: &[(&str, Program, i64)] = &[
         worker_and_reader_share_batch,
         0,
     ),
+    ("a worker's acker", worker_drops_acker, 0),
 ];
 
 #[test]
@@ -78,6 +79,17 @@ fn a_kept_message_that_is_dropped_in_a_panic_is_abandoned() {
             matches!(event, Some(Event::MessageAbandoned { offset: 1, .. })),
             "{event:?}"
         );
+    }
+}
+
+#[test]
+fn an_acker_that_is_dropped_in_a_panic_abandons_its_message() {
+    for mut harness in layouts(&[]) {
+        let acker = keep(&mut harness.stream, 1)[0].acker();
+        skip(&mut harness.stream, 1);
+        drop_in_panic(acker);
+        skip(&mut harness.stream, 3);
+        assert_eq!(harness.info.consumed(), Some(0));
     }
 }
 
@@ -209,12 +221,22 @@ fn worker_and_reader_share_batch(stream: &mut MessageStream) -> Vec<Message> {
     skip(stream, 1)
 }
 
+/// Only the drop of the `Acker` shows that a worker has had a message of the batch.
+fn worker_drops_acker(stream: &mut MessageStream) -> Vec<Message> {
+    let held = batch(stream, 4);
+    let acker = held[0].acker();
+    skip(stream, 1);
+    thread::spawn(move || drop(acker)).join().unwrap();
+    drop(held);
+    skip(stream, 1)
+}
+
 fn drop_in_worker(messages: Vec<Message>, stream: &mut MessageStream) -> Vec<Message> {
     thread::spawn(move || drop(messages)).join().unwrap();
     skip(stream, 2)
 }
 
-fn drop_in_panic(message: Message) {
+fn drop_in_panic<T>(message: T) {
     let result = catch_unwind(AssertUnwindSafe(move || {
         let _message = message;
         std::panic::resume_unwind(Box::new("on purpose"));
