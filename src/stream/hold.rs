@@ -1,6 +1,6 @@
 //! Reports the drops of kept messages to their partition.
 
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread;
 
@@ -17,6 +17,8 @@ pub(crate) struct Hold {
     ///
     /// A flag would not do: a loop can catch a panic, read on, and later keep another message of the same buffer.
     panic_end: AtomicI64,
+    /// Whether a worker's drop has shared the stream. Further reports would only make the workers compete for a lock.
+    is_shared: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -41,10 +43,15 @@ impl Hold {
         }
     }
 
+    #[inline(always)]
+    pub(super) fn has_begun(&self) -> bool {
+        self.kept.get().is_some()
+    }
+
     /// Whether [`on_message_drop`](Self::on_message_drop) would have anything to record. Called for each message.
     #[inline(always)]
     pub(super) fn needs_drops(&self) -> bool {
-        self.kept.get().is_some() || thread::panicking()
+        (self.has_begun() && !self.is_shared.load(Ordering::Relaxed)) || thread::panicking()
     }
 
     /// Records the drop of one message or `Acker`.
@@ -57,6 +64,7 @@ impl Hold {
         let is_worker = |kept: &KeptBuffer| kept.reader != sync::thread_id();
         if self.kept.get().is_some_and(is_worker) {
             info.queue().in_flight().with_rounds(|it| it.share());
+            self.is_shared.store(true, Ordering::Relaxed);
         }
     }
 

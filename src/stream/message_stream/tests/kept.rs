@@ -3,6 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::*;
+use crate::stream::{RUN_MESSAGES, RUN_TIME};
 
 type Program = fn(&mut MessageStream) -> Vec<Message>;
 
@@ -54,6 +55,51 @@ fn a_commit_stops_at_the_first_unfinished_message() {
             );
         }
     }
+}
+
+#[test]
+fn a_held_message_stops_the_commits_at_the_start_of_its_run() {
+    // The time for each message, the number of dropped messages, and the commit. Runs begin at the third message.
+    let second_run = 2 + i64::try_from(RUN_MESSAGES).unwrap();
+    for (label, pause, dropped, expected) in [
+        ("a slow loop", RUN_TIME, 100, 100),
+        ("the end of a full run", Duration::ZERO, second_run - 1, 2),
+        ("the next run", Duration::ZERO, second_run, second_run),
+        ("the end of a run's time", RUN_TIME / 2, 3, 2),
+        ("a whole vector", Duration::ZERO, 200, 200),
+    ] {
+        explore(0, move || {
+            let mut harness = StreamHarness::new(0);
+            harness.fetch(plain(0..300), 300);
+            let mut held = keep_each(&mut harness.stream, 200, pause);
+            held.retain(|it| it.offset() >= dropped);
+            harness.stream.next_batch(up_to(0)).unwrap();
+            assert_eq!(harness.info.consumed(), Some(expected), "{label}");
+        });
+    }
+}
+
+#[test]
+fn a_request_for_one_message_finishes_a_dropped_run() {
+    explore(0, || {
+        for mut harness in layouts(&[]) {
+            drop(keep_each(&mut harness.stream, 7, Duration::ZERO));
+            skip(&mut harness.stream, 1);
+            assert_eq!(harness.info.consumed(), Some(7));
+        }
+    });
+}
+
+#[test]
+fn a_panic_abandons_the_whole_run() {
+    explore(0, || {
+        let [mut harness, ..] = layouts(&[]);
+        let mut held = keep_each(&mut harness.stream, 6, Duration::ZERO);
+        drop_in_panic(held.remove(4));
+        drop(held);
+        skip(&mut harness.stream, 3);
+        assert_eq!(harness.info.consumed(), Some(2));
+    });
 }
 
 #[test]
@@ -244,8 +290,14 @@ fn drop_in_panic<T>(message: T) {
     assert!(result.is_err());
 }
 
+/// Collects messages so slowly that they form no run.
 fn keep(stream: &mut MessageStream, count: usize) -> Vec<Message> {
-    stream.take(count).map(Result::unwrap).collect()
+    keep_each(stream, count, RUN_TIME)
+}
+
+fn keep_each(stream: &mut MessageStream, count: usize, pause: Duration) -> Vec<Message> {
+    let messages = stream.take(count).map(Result::unwrap);
+    messages.inspect(|_| crate::runtime::sleep(pause)).collect()
 }
 
 /// Collects `count` messages, and then drops all but the `last` ones.

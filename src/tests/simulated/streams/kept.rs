@@ -17,7 +17,8 @@ fn a_job_fails_if_kept_messages_stop_its_last_commit() {
     let jobs: [(&str, Settings, Program, i64); 8] = [
         ("collect", default, |it| collect(it).map(drop), 0),
         ("a last chunk", default, in_chunks, 8),
-        ("last", default, |it| it.last().unwrap().map(drop), END - 1),
+        // The last message belongs to the run that the third one has begun.
+        ("last", default, |it| it.last().unwrap().map(drop), 2),
         ("collected batches", default, collected_batches, 0),
         ("an outer batch", default, outer_batch, END),
         (
