@@ -14,7 +14,7 @@
 //! 2. `Committer::writing`, then `Committer::seeking_or_pausing`.
 //! 3. A connection: `CoordinatorChannel::coordinator` or `SimpleConsumer::channel`.
 //! 4. `TopicTracker::history`, then `Pauses::paused`, `Job::locked` or `Fetcher::partitions`.
-//! 5. `LeaderlessPartitions::state`.
+//! 5. `LeaderlessPartitions::state`, or the `Pool::state` of `process_concurrently`.
 //! 6. `PartitionTopicInfo::state`.
 //! 7. `ClusterMetadata::state`; `Offer::state`; `SIGNAL_STATE`; or `Canceller::call`, then `Canceller::reason`.
 //! 8. Any other lock, such as `ChunkQueue::state`, `Committer::owned`, `ZkSession::state` or `TimeLimit::timer`.
@@ -85,12 +85,14 @@ pub(crate) mod real {
         }
     }
 
-    /// Runs `work` in `count` threads, including this one, and waits for all. Omits a thread that cannot start.
+    /// Runs `work` in `count` threads, including this one, and waits for all. Uses fewer if one cannot start.
     pub(crate) fn run_in_threads(name: &str, count: usize, work: &(dyn Fn() + Sync)) {
         thread::scope(|scope| {
             for _ in 1..count {
                 let builder = thread::Builder::new().name(name.to_owned());
-                let _ = builder.spawn_scoped(scope, work);
+                if builder.spawn_scoped(scope, work).is_err() {
+                    break;
+                }
             }
             work();
         });

@@ -1,20 +1,19 @@
-//! A service on tokio: by default it handles up to 8 orders at a time, retries a failed one, and skips an invalid one.
+//! A service on tokio: it handles up to 8 orders at a time, retries a failed one, and skips an invalid one.
 //!
 //! A copy needs `cargo add env_logger log serde serde_json tokio -F serde/derive,tokio/full`. Its test needs the
 //! feature `embedded` of this crate.
 use std::time::Duration;
 
-use kafka_zk_consumer::StreamError::{Corrupt, NoOffset, TooLarge};
 use kafka_zk_consumer::{AsyncMessageStream, ConsumerConfig, ConsumerConnector, Error, Message};
 use serde::Deserialize;
 use tokio::runtime::Runtime;
-use tokio::task::JoinSet;
 
 // Without arguments, this module starts a cluster. In a copy, write `use std::env;` instead.
 mod env;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
+const CONCURRENT_ORDERS: usize = 8;
 const ATTEMPTS: u32 = 3;
 
 #[derive(Deserialize)]
@@ -32,14 +31,12 @@ fn main() -> Result<(), Failure> {
         return Err("usage: service PROPERTIES TOPIC".into());
     };
     let config = ConsumerConfig::builder()
-        // By default, at most 8 tasks run at a time.
-        .max_poll_records(8)
         .load(properties)?
         .auto_commit_enable(true)
         .build()?;
     let is_job = config.stop_at_end();
 
-    // These calls block, so they come before the runtime. The shutdown waits for the running batch.
+    // These calls block, so they come before the runtime. The shutdown waits for the running handlers.
     let connector = ConsumerConnector::connect(config)?;
     connector.shutdown_on_signals()?;
     let stream = match connector.create_message_stream(topic) {
@@ -51,30 +48,14 @@ fn main() -> Result<(), Failure> {
 
 /// Handles orders until the stream ends or one of them fails.
 async fn serve(mut stream: AsyncMessageStream) -> Result<(), Failure> {
-    let wait = Duration::from_secs(1);
-    let result = loop {
-        match stream.process_batch(wait, handle_all).await {
-            Ok(Some(_)) => {}
-            Ok(None) => break Ok(()),
-            Err(error) => match error.downcast_ref() {
-                // The library logs a bad message or offset. Other partitions continue, and a job fails at its end.
-                Some(Corrupt { .. } | TooLarge { .. } | NoOffset { .. }) => {}
-                _ => break Err(error),
-            },
-        }
-    };
-    // Commits the finished batches, and leaves the group.
+    let result = stream.process_concurrently(CONCURRENT_ORDERS, handle).await;
+    // Commits the finished orders, and leaves the group.
     stream.shutdown().await;
     result
 }
 
-/// Fails if any order fails, which ends the service. The next start repeats the whole batch.
-async fn handle_all(batch: &[Message]) -> Result<(), Failure> {
-    let tasks = JoinSet::from_iter(batch.iter().cloned().map(handle));
-    tasks.join_all().await.into_iter().collect()
-}
-
-async fn handle(message: Message) -> Result<(), Failure> {
+/// An error ends the service, and the next start repeats the order.
+async fn handle(message: &Message) -> Result<(), Failure> {
     match serde_json::from_slice(message.value().unwrap_or_default()) {
         Ok(order) => charge_with_retries(&order).await?,
         // A retry would fail again. The example `exactly_once` also stores such a message for a later repair.
@@ -114,7 +95,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_next_start_repeats_a_failed_batch() -> Result<(), Failure> {
+    async fn the_next_start_repeats_a_failed_order() -> Result<(), Failure> {
         let cluster = EmbeddedCluster::builder().topic("orders", 1, 1).start()?;
         let orders = [r#"{"id":1}"#, "not JSON", r#"{"id":2,"failures":3}"#];
         cluster.produce("orders", 0, orders)?;
@@ -127,7 +108,7 @@ mod tests {
         );
 
         let mut stream = AsyncMessageStream::connect(config, "orders").await?;
-        assert_eq!(stream.next().await.unwrap()?.offset(), 0);
+        assert_eq!(stream.next().await.unwrap()?.offset(), 2);
         stream.shutdown().await;
         Ok(())
     }

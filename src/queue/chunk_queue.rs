@@ -224,15 +224,26 @@ impl ChunkQueue {
         self.wake_stream(state);
     }
 
+    /// Blocks until a wait of the stream would end, or until `deadline`. Takes neither an entry nor a nudge.
+    pub(crate) fn await_ready(&self, deadline: Option<Instant>) {
+        let takes_entries = !self.in_flight.is_full();
+        let mut state = self.state.lock();
+        if state.is_ready(takes_entries) {
+            return;
+        }
+        match deadline {
+            None => self.arrived.wait(&mut state),
+            Some(deadline) => _ = self.arrived.wait_until(&mut state, deadline),
+        }
+    }
+
     /// Wakes `task` when a wait of the stream would end. That may be at once.
-    ///
-    /// With `ack.max.pending` unacknowledged messages, the stream can take no entry, so it waits only for a nudge.
     #[cfg(feature = "async")]
     pub(crate) fn wake_when_ready(&self, task: &Waker) {
         let (task, takes_entries) = (task.clone(), !self.in_flight.is_full());
         let mut state = self.state.lock();
         let former = state.task.replace(task);
-        if state.closed || state.nudged || (takes_entries && !state.entries.is_empty()) {
+        if state.is_ready(takes_entries) {
             self.wake_stream(state);
         } else {
             drop(state);
@@ -324,6 +335,11 @@ impl ChunkQueue {
 }
 
 impl QueueState {
+    /// Whether the stream need not wait. At `ack.max.pending` it takes no entries, and waits only for a nudge.
+    fn is_ready(&self, takes_entries: bool) -> bool {
+        self.closed || self.nudged || (takes_entries && !self.entries.is_empty())
+    }
+
     /// Changes the room, and wakes the waiting fetchers if they may get some now.
     fn change_room<T>(&mut self, change: impl FnOnce(&mut Room) -> T) -> T {
         let result = change(&mut self.room);

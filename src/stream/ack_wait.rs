@@ -158,6 +158,10 @@ impl AckWait {
         ending: &EndState,
         parts: &StreamParts,
     ) {
+        // The handlers of `process_concurrently` are only slow, and need no acknowledgement.
+        if queue.in_flight().has_handler(&[]) {
+            return;
+        }
         let is_at_end = ending.has_taken_all(parts);
         let is_at_limit = queue.in_flight().is_full();
         self.has_warned = is_at_limit || is_at_end;

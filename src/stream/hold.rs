@@ -8,6 +8,9 @@ use crate::partition::KeptId;
 use crate::queue::PartitionTopicInfo;
 use crate::sync::{self, ThreadId};
 
+/// Links the holds of a stream with its `Keeper`. Each hold has a reference, and the first one sets the flag.
+pub(super) type KeptToken = Arc<AtomicBool>;
+
 /// The part of a buffer that stops commits while the application keeps any of its messages.
 #[derive(Debug, Default)]
 pub(crate) struct Hold {
@@ -27,20 +30,26 @@ struct KeptBuffer {
     /// The thread whose request has found the messages.
     reader: ThreadId,
     /// The `Keeper` counts these references, to know whether the application holds any kept message.
-    _token: Arc<()>,
+    _token: KeptToken,
 }
 
 impl Hold {
     /// Keeps commits from passing the consumed offset of `info`, until the buffer's drop counts.
-    pub(super) fn begin(&self, info: &PartitionTopicInfo, token: &Arc<()>) {
+    pub(super) fn begin(&self, info: &PartitionTopicInfo, token: &KeptToken) {
         if let Some(id) = info.keep() {
-            let result = self.kept.set(KeptBuffer {
-                id,
-                reader: sync::thread_id(),
-                _token: Arc::clone(token),
-            });
-            debug_assert!(result.is_ok(), "a buffer is kept twice");
+            self.begin_with(id, token);
         }
+    }
+
+    /// As [`begin`](Self::begin), for messages that the partition has registered as `id`.
+    pub(super) fn begin_with(&self, id: KeptId, token: &KeptToken) {
+        token.store(true, Ordering::Relaxed);
+        let result = self.kept.set(KeptBuffer {
+            id,
+            reader: sync::thread_id(),
+            _token: Arc::clone(token),
+        });
+        debug_assert!(result.is_ok(), "a buffer is kept twice");
     }
 
     #[inline(always)]

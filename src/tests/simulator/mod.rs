@@ -7,6 +7,7 @@
 //! - `primitives`: the locks, atomics and threads of `sync`, each a point where the thread can change
 //! - `sockets`, `wire`: the sockets of `sync`, and the bytes between two of them
 //! - `runtime`: the clock, threads and sockets of test code
+//! - `executor`: runs a future on that clock
 //! - `network`: names, distance and faults
 //! - `shared_link`: the rate and the queue of that network
 //! - `simulated_cluster`: an embedded cluster in that network
@@ -15,6 +16,8 @@
 
 #[cfg(feature = "embedded")]
 mod cluster_start;
+#[cfg(all(feature = "async", feature = "embedded"))]
+mod executor;
 mod network;
 mod primitives;
 pub(crate) mod runtime;
@@ -27,6 +30,8 @@ mod sockets;
 mod taps;
 mod wire;
 
+#[cfg(all(feature = "async", feature = "embedded"))]
+pub(crate) use executor::Executor;
 pub(crate) use network::simulate;
 pub(crate) use primitives::{
     AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Condvar, Mutex, MutexGuard, RawThread,

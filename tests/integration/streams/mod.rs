@@ -8,4 +8,5 @@ mod async_failures;
 mod async_streams;
 mod batches;
 mod chosen;
+mod concurrent;
 mod positions;

@@ -1,11 +1,11 @@
-//! A pool without acknowledgements, in one group with Kafka's consumer.
+//! A hand-made pool and `process_concurrently`, each in one group with Kafka's consumer.
 
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::unbounded;
-use kafka_zk_consumer::Message;
+use kafka_zk_consumer::{Message, StreamError};
 
 use super::members::*;
 use crate::kit::*;
@@ -74,6 +74,53 @@ fn a_jvm_member_gets_the_unfinished_messages_of_a_pool() {
     wait_until(LIMIT, "every message", || {
         missing(&[&ours, &numbers(original.lines())], &written).is_empty()
     });
+    original.stop();
+    guard.finish();
+}
+
+#[test]
+fn concurrent_handlers_share_a_group_without_a_repeat() {
+    let cluster = RealCluster::start(KafkaVersion::V0_8_2_2, 1);
+    cluster.create_topic(TOPIC, PARTITIONS, 1);
+    let shell = cluster.shell();
+    let settled = |threads: &[&str]| wait_for_range(&shell, GROUP, TOPIC, PARTITIONS, threads);
+    let flow = NumberedProducer::start(&cluster, TOPIC, PARTITIONS, Duration::from_millis(20));
+    let guard = watch_offsets(&cluster.connect_string(), GROUP, TOPIC, PARTITIONS);
+
+    let config = zookeeper_config(&cluster.connect_string(), GROUP);
+    let config = config.properties(properties(GROUP, &[("consumer.id", "b")]));
+    // The short timers of these tests would end the wait for a handler on a busy machine.
+    let connector = connect(config.drain_timeout(Duration::from_secs(5)));
+    let mut stream = only_stream(&connector, TOPIC);
+    let results = Arc::new(Mutex::new(Vec::new()));
+    let of_handlers = Arc::clone(&results);
+    let call = thread::spawn(move || {
+        stream.process_concurrently(16, |message| -> Result<(), StreamError> {
+            // Later messages often finish first.
+            thread::sleep(WORK * u32::try_from(5 - message.offset() % 5).unwrap());
+            of_handlers.lock().unwrap().push(value(message));
+            Ok(())
+        })
+    });
+    let handled = || results.lock().unwrap().len();
+    wait_for_progress("the handlers", handled);
+
+    let properties = properties(GROUP, &[("consumer.id", "a")]);
+    let mut original = theirs(&cluster, cluster.version(), ["--topic", TOPIC], &properties);
+    settled(&["pool_a-0", "pool_b-0"]);
+    wait_for_progress("the JVM member", || original.lines().len());
+    wait_for_progress("the handlers beside the JVM member", handled);
+    connector.shutdown();
+    call.join().unwrap().unwrap();
+    settled(&["pool_a-0"]);
+
+    let written = flow.stop();
+    let ours = results.lock().unwrap().clone();
+    wait_until(LIMIT, "every message", || {
+        missing(&[&numbers(&ours), &numbers(original.lines())], &written).is_empty()
+    });
+    let repeats = Vec::from_iter(original.lines().into_iter().filter(|it| ours.contains(it)));
+    assert!(repeats.is_empty(), "{repeats:?}");
     original.stop();
     guard.finish();
 }

@@ -1,0 +1,152 @@
+//! The beginning and the end of one call of `process_concurrently`.
+//!
+//! During the call, the stream returns its messages as with `consumed.on=ack`, so a commit stops at the first one
+//! whose handler has not succeeded. The call is their only *ack handle*: a handler gets a message whose drop means
+//! nothing. So whatever a failure or a cancellation drops, the partitions still know their unfinished messages.
+
+use std::any::Any;
+use std::mem;
+use std::panic::resume_unwind;
+use std::sync::Arc;
+
+use crate::error::StreamError;
+use crate::partition::MessageId;
+use crate::queue::PartitionTopicInfo;
+use crate::stream::concurrent::lanes::Task;
+use crate::stream::demand::Handover;
+use crate::stream::end_state::is_failure;
+use crate::stream::hold::KeptToken;
+use crate::stream::message::Message;
+use crate::stream::message_stream::MessageStream;
+
+/// A blocking or an async stream.
+pub(super) trait Source {
+    fn stream(&mut self) -> &mut MessageStream;
+}
+
+impl Source for MessageStream {
+    fn stream(&mut self) -> &mut MessageStream {
+        self
+    }
+}
+
+/// A stream that uses acknowledgements. The drop moves each partition back to its first unfinished message.
+pub(super) struct Call<'a, S: Source> {
+    pub(super) source: &'a mut S,
+    /// The stream's own handover, which applies again after the call.
+    handover: Handover,
+    /// The last unacknowledged message of each partition before the call. The application still owns those.
+    earlier: Vec<(Arc<PartitionTopicInfo>, MessageId)>,
+    /// Whether an earlier call has failed, which a success of this one must not hide.
+    had_failed: bool,
+}
+
+/// The result of one attempt to read.
+pub(super) enum Read {
+    Task(Task),
+    /// No message is ready, or a bad one was skipped.
+    Nothing,
+    End,
+    Failed(StreamError),
+}
+
+/// The reason why no further handler starts.
+pub(super) enum Failure<E> {
+    Error(E),
+    Panic(Box<dyn Any + Send>),
+}
+
+impl<'a, S: Source> Call<'a, S> {
+    /// Consumes the earlier messages as any request does, and switches to acknowledgements.
+    pub(super) fn begin(source: &'a mut S, limit: usize) -> Result<Self, StreamError> {
+        if limit == 0 {
+            return Err(StreamError::ZeroConcurrency);
+        }
+        let stream = source.stream();
+        stream.begin_batch(1);
+        let reader = &mut stream.reader;
+        let parts = &reader.parts;
+        if parts.has_group && !parts.commits_automatically && parts.end.is_none() {
+            parts.hints.report_concurrent_call_without_commits();
+        }
+        let mut earlier = Vec::new();
+        for info in parts.committer.owned().infos_of(&reader.queue) {
+            if let Some(id) = info.with_state(|state| state.acks.last_id()) {
+                earlier.push((Arc::clone(info), id));
+            }
+        }
+        // The call counts as failed until `end`, because a cancelled or leaked future never gets there.
+        let had_failed = mem::replace(&mut reader.ending.has_failed_call, true);
+        let handover = mem::replace(&mut reader.handover, Handover::Ack);
+        Ok(Self {
+            source,
+            handover,
+            earlier,
+            had_failed,
+        })
+    }
+
+    /// Returns the token for [`Task::finish`]. `None` if commits pass the messages that the application keeps.
+    pub(super) fn kept_token(&mut self) -> Option<KeptToken> {
+        self.source.stream().reader.keeper.token()
+    }
+
+    /// Turns an `item` of the stream into the next step of the call.
+    #[inline]
+    pub(super) fn on_item(&mut self, item: Option<Result<Message, StreamError>>) -> Read {
+        let reader = &mut self.source.stream().reader;
+        match item {
+            Some(Ok(mut message)) => {
+                message.prepare_for_handler(reader.keeper.is_enabled());
+                reader.keeper.pass_to_handlers();
+                Read::Task(Task::new(message))
+            }
+            Some(Err(error)) if is_failure(&error, &reader.parts) => Read::Failed(error),
+            Some(Err(_)) => Read::Nothing,
+            None => Read::End,
+        }
+    }
+
+    /// Ends the call after its last handler. Resumes a panic.
+    pub(super) fn end<E>(self, failure: Option<Failure<E>>) -> Result<(), E> {
+        if failure.is_none() {
+            self.source.stream().reader.ending.has_failed_call = self.had_failed;
+        }
+        drop(self);
+        match failure {
+            None => Ok(()),
+            Some(Failure::Error(error)) => Err(error),
+            Some(Failure::Panic(panic)) => resume_unwind(panic),
+        }
+    }
+}
+
+impl<S: Source> Drop for Call<'_, S> {
+    /// Fetches the unfinished messages again. Otherwise a second call would handle later messages of their keys first.
+    fn drop(&mut self) {
+        let reader = &mut self.source.stream().reader;
+        reader.handover = self.handover;
+        reader.keeper.pass_to_handlers();
+        reader.permit.release();
+        for info in reader.parts.committer.owned().infos_of(&reader.queue) {
+            let earlier = self.earlier.iter().find(|it| Arc::ptr_eq(&it.0, info));
+            info.with_state(|state| state.take_back_after(earlier.map(|it| it.1)));
+        }
+        reader.queue.in_flight().remove_workers();
+    }
+}
+
+impl<E> Failure<E> {
+    /// Records this failure in `first`. A panic replaces an error, or the caller could retry after a bug.
+    pub(super) fn record(self, first: &mut Option<Self>) {
+        match (&*first, &self) {
+            (None, _) | (Some(Self::Error(_)), Self::Panic(_)) => *first = Some(self),
+            (Some(_), _) => {}
+        }
+    }
+
+    /// Turns the caught `outcome` of a handler into one result.
+    pub(super) fn check(outcome: std::thread::Result<Result<(), E>>) -> Result<(), Self> {
+        outcome.map_err(Self::Panic)?.map_err(Self::Error)
+    }
+}

@@ -1,0 +1,144 @@
+//! Runs the handlers of an async stream as futures of the calling task.
+
+use std::future::poll_fn;
+use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
+
+use futures_lite::FutureExt;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+
+use crate::error::StreamError;
+use crate::stream::alarm::Alarm;
+use crate::stream::concurrent::call::{Call, Failure, Read, Source};
+use crate::stream::concurrent::lanes::{Lane, Lanes, Task};
+use crate::stream::hold::KeptToken;
+use crate::stream::message::Message;
+use crate::stream::message_stream::MessageStream;
+use crate::stream::polled_stream::PolledStream;
+
+/// Implements `AsyncMessageStream::process_concurrently`.
+pub(crate) async fn process_in_futures<E: From<StreamError>>(
+    stream: &mut PolledStream,
+    alarm: &mut Alarm,
+    limit: usize,
+    handler: impl AsyncFn(&Message) -> Result<(), E> + Clone,
+) -> Result<(), E> {
+    stream.put_back_collected();
+    let mut call = Call::begin(stream, limit)?;
+    let worker = call.source.stream.reader.queue.in_flight().add_worker();
+    let shared = Shared {
+        kept_token: call.kept_token(),
+        has_failed: AtomicBool::new(false),
+    };
+    let mut pool = Pool {
+        running: FuturesUnordered::new(),
+        lanes: Lanes::default(),
+        limit,
+        has_ended: false,
+        failure: None,
+    };
+    let shared = &shared;
+    // The closure owns `handler`, so that the future is `Send` even if the handler is not `Sync`.
+    let mut start = move |task| handle(handler.clone(), task, shared);
+    poll_fn(|context| {
+        // Each poll can run in another thread, and a shutdown must not wait for its own caller.
+        worker.set_busy();
+        let polled = pool.poll(&mut call, alarm, &mut start, context);
+        if pool.running.is_empty() {
+            worker.set_free();
+        }
+        polled
+    })
+    .await;
+    call.end(pool.failure)
+}
+
+/// The state that the futures borrow.
+struct Shared {
+    kept_token: Option<KeptToken>,
+    /// Keeps a future that is created, but not yet polled, from starting its handler after another has failed.
+    has_failed: AtomicBool,
+}
+
+struct Pool<F, E> {
+    running: FuturesUnordered<F>,
+    lanes: Lanes,
+    limit: usize,
+    /// Whether the stream has returned its end.
+    has_ended: bool,
+    failure: Option<Failure<E>>,
+}
+
+impl<F: Future<Output = Result<Lane, Failure<E>>>, E: From<StreamError>> Pool<F, E> {
+    /// Runs handlers, and reads while a slot is free. Ready after the last handler.
+    fn poll(
+        &mut self,
+        call: &mut Call<'_, PolledStream>,
+        alarm: &mut Alarm,
+        start: &mut impl FnMut(Task) -> F,
+        context: &mut Context<'_>,
+    ) -> Poll<()> {
+        loop {
+            self.poll_handlers(start, context);
+            let is_over = self.has_ended || self.failure.is_some();
+            if is_over && self.running.is_empty() {
+                return Poll::Ready(());
+            }
+            // In each of these cases a handler is running, which wakes the task.
+            if is_over || self.running.len() >= self.limit || self.lanes.is_full() {
+                return Poll::Pending;
+            }
+            let Poll::Ready(item) = call.source.poll_without_timeout(context.waker()) else {
+                alarm.wake_at(call.source.due(), context);
+                return Poll::Pending;
+            };
+            match call.on_item(item) {
+                Read::Task(task) => self.running.extend(self.lanes.admit(task).map(&mut *start)),
+                Read::Nothing => {}
+                Read::End => self.has_ended = true,
+                Read::Failed(error) => Failure::Error(error.into()).record(&mut self.failure),
+            }
+        }
+    }
+
+    /// Polls the handlers that were woken, and continues the lane of each finished one.
+    fn poll_handlers(&mut self, start: &mut impl FnMut(Task) -> F, context: &mut Context<'_>) {
+        while let Poll::Ready(Some(result)) = self.running.poll_next_unpin(context) {
+            match result {
+                Ok(lane) if self.failure.is_none() => {
+                    self.running
+                        .extend(self.lanes.next_of(lane).map(&mut *start));
+                }
+                Ok(_) => {}
+                Err(failure) => failure.record(&mut self.failure),
+            }
+        }
+    }
+}
+
+/// Runs one handler, and acknowledges its message after a success.
+///
+/// Calls the handler as `AsyncFnOnce`. With a call by reference, the compiler cannot prove that the future is `Send` if
+/// the handler borrows anything, so no such program could be spawned.
+async fn handle<E>(
+    handler: impl AsyncFnOnce(&Message) -> Result<(), E>,
+    task: Task,
+    shared: &Shared,
+) -> Result<Lane, Failure<E>> {
+    if shared.has_failed.load(Ordering::Relaxed) {
+        return Ok(None);
+    }
+    let handling = AssertUnwindSafe(async { handler(&task.message).await });
+    if let Err(failure) = Failure::check(handling.catch_unwind().await) {
+        shared.has_failed.store(true, Ordering::Relaxed);
+        return Err(failure);
+    }
+    Ok(task.finish(shared.kept_token.as_ref()))
+}
+
+impl Source for PolledStream {
+    fn stream(&mut self) -> &mut MessageStream {
+        &mut self.stream
+    }
+}

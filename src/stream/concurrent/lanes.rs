@@ -1,0 +1,127 @@
+//! Keeps the messages of each key in order.
+//!
+//! A key of a partition has a *lane* while one of its handlers runs. Its further messages wait there, and the thread
+//! or future that finishes a message continues with the next one of its lane.
+
+use std::collections::VecDeque;
+use std::collections::btree_map::{BTreeMap, Entry};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::time::Duration;
+
+use crate::stream::hold::KeptToken;
+use crate::stream::message::Message;
+use crate::sync;
+
+/// Reading pauses while one lane has this many waiting messages.
+///
+/// A limit for all lanes together would let one busy key collect thousands, for which a rebalance cannot wait.
+pub(crate) const LANE_DEPTH: usize = 64;
+
+/// Reading also pauses while the keys and values of all waiting messages have this size, as a batch ends there.
+const WAITING_BYTES: usize = 16 << 20;
+
+/// The time in which waiting messages still start after a rebalance or a shutdown has stopped the delivery.
+///
+/// Each one that does not start makes the next owner repeat the later messages of its partition.
+pub(crate) const START_GRACE: Duration = Duration::from_secs(1);
+
+/// A hash of a partition and a key. A collision costs only concurrency. `None` for a message without a key.
+pub(super) type Lane = Option<u64>;
+
+/// A message for a handler.
+pub(super) struct Task {
+    pub(super) message: Message,
+    lane: Lane,
+}
+
+/// The keys that have a running handler, each with the messages that wait for it.
+#[derive(Default)]
+pub(super) struct Lanes {
+    busy: BTreeMap<u64, VecDeque<Message>>,
+    /// The lane that has reached [`LANE_DEPTH`]. Reading pauses then, so there is at most one.
+    full: Lane,
+    waiting_bytes: usize,
+}
+
+impl Task {
+    pub(super) fn new(message: Message) -> Self {
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        let hash = |key| hasher.hash_one((message.topic_partition(), key));
+        let lane = message.key().map(hash);
+        Self { message, lane }
+    }
+
+    /// Acknowledges the message after its handler has succeeded. Returns its lane, for [`Lanes::next_of`].
+    pub(super) fn finish(self, token: Option<&KeptToken>) -> Lane {
+        self.message.finish_for_handler(token);
+        self.lane
+    }
+}
+
+impl Lanes {
+    /// Whether reading must pause.
+    pub(super) fn is_full(&self) -> bool {
+        self.full.is_some() || self.waiting_bytes >= WAITING_BYTES
+    }
+
+    /// Returns a new `task` if its handler may start. Otherwise the task waits for the running handler of its key.
+    pub(super) fn admit(&mut self, task: Task) -> Option<Task> {
+        if !may_start(&task.message) {
+            task.message.mark_for_redelivery();
+            return None;
+        }
+        let Some(lane) = task.lane else {
+            return Some(task);
+        };
+        match self.busy.entry(lane) {
+            Entry::Vacant(free) => {
+                free.insert(VecDeque::new());
+                Some(task)
+            }
+            Entry::Occupied(busy) => {
+                let waiting = busy.into_mut();
+                self.waiting_bytes += task.message.raw().size();
+                waiting.push_back(task.message);
+                if waiting.len() >= LANE_DEPTH {
+                    self.full = Some(lane);
+                }
+                None
+            }
+        }
+    }
+
+    /// Returns the next task of a `lane` whose handler has succeeded, or else frees the lane.
+    pub(super) fn next_of(&mut self, lane: Lane) -> Option<Task> {
+        let Entry::Occupied(mut waiting) = self.busy.entry(lane?) else {
+            return None;
+        };
+        if self.full == lane {
+            self.full = None;
+        }
+        while let Some(message) = waiting.get_mut().pop_front() {
+            self.waiting_bytes -= message.raw().size();
+            if may_start(&message) {
+                return Some(Task { message, lane });
+            }
+            // The rebalance must not wait for this message, and its commit must not pass it.
+            message.mark_for_redelivery();
+        }
+        waiting.remove();
+        None
+    }
+}
+
+/// Whether the handler of a message may still start.
+///
+/// After one refusal, the later messages of that partition are refused too, so none overtakes the refused one.
+fn may_start(message: &Message) -> bool {
+    let (info, version) = message.info_and_version();
+    if !info.is_outdated(version) {
+        return true;
+    }
+    let is_late = info
+        .stopped_at()
+        .is_some_and(|it| sync::now() >= it + START_GRACE);
+    // A pause outdates the version too, but does not deliver this message again. Only a seek forgets the message.
+    !is_late && !info.is_revoked() && message.is_unacknowledged()
+}

@@ -1,0 +1,166 @@
+//! Runs the handlers of a blocking stream in threads.
+//!
+//! There is no dispatcher and no channel: a thread without a task reads the stream itself, while the other free threads
+//! wait. So a message leaves the stream only when a thread is free for it.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use crate::error::StreamError;
+use crate::queue::ChunkQueue;
+use crate::stream::concurrent::call::{Call, Failure, Read};
+use crate::stream::concurrent::lanes::{Lane, Lanes, Task};
+use crate::stream::demand::Wait;
+use crate::stream::hold::KeptToken;
+use crate::stream::message::Message;
+use crate::stream::message_stream::MessageStream;
+use crate::sync::{self, Condvar, Mutex, MutexGuard};
+
+/// Implements [`MessageStream::process_concurrently`].
+pub(crate) fn process_in_threads<E: From<StreamError> + Send>(
+    stream: &mut MessageStream,
+    threads: usize,
+    handler: &(impl Fn(&Message) -> Result<(), E> + Sync),
+) -> Result<(), E> {
+    let mut call = Call::begin(stream, threads)?;
+    let pool = Pool {
+        queue: Arc::clone(&call.source.reader.queue),
+        kept_token: call.kept_token(),
+        may_read: Condvar::new(),
+        state: Mutex::new(PoolState {
+            call: Some(&mut call),
+            lanes: Lanes::default(),
+            has_ended: false,
+            failure: None,
+            is_waking: false,
+            sleeping: 0,
+        }),
+    };
+    sync::run_in_threads("handler", threads, &|| pool.work(handler));
+    let failure = pool.state.lock().failure.take();
+    drop(pool);
+    call.end(failure)
+}
+
+struct Pool<'a, 's, E> {
+    queue: Arc<ChunkQueue>,
+    kept_token: Option<KeptToken>,
+    /// Wakes a free thread to read the stream, and all of them at the end.
+    may_read: Condvar,
+    state: Mutex<PoolState<'a, 's, E>>,
+}
+
+struct PoolState<'a, 's, E> {
+    /// `None` while a thread reads the stream.
+    call: Option<&'a mut Call<'s, MessageStream>>,
+    lanes: Lanes,
+    /// Whether the stream has returned its end.
+    has_ended: bool,
+    failure: Option<Failure<E>>,
+    /// Whether a thread was woken, and has not run yet.
+    is_waking: bool,
+    /// The number of threads that wait for `may_read`.
+    sleeping: usize,
+}
+
+type Locked<'g, 'a, 's, E> = MutexGuard<'g, PoolState<'a, 's, E>>;
+
+impl<'a, 's, E: From<StreamError>> Pool<'a, 's, E> {
+    /// Runs handlers until the stream has ended, or any thread has failed.
+    fn work(&self, handler: &impl Fn(&Message) -> Result<(), E>) {
+        let worker = self.queue.in_flight().add_worker();
+        let mut state = self.state.lock();
+        let mut next = None;
+        loop {
+            if next.is_none() {
+                worker.set_free();
+                (state, next) = self.take_task(state);
+            }
+            let Some(task) = next.take() else {
+                break;
+            };
+            worker.set_busy();
+            self.wake_reader(&mut state);
+            drop(state);
+            let outcome = self.handle(task, handler);
+            state = self.state.lock();
+            match outcome {
+                Ok(lane) if state.failure.is_none() => next = state.lanes.next_of(lane),
+                Ok(_) => {}
+                Err(failure) => failure.record(&mut state.failure),
+            }
+        }
+        drop(state);
+        // The other free threads must end too. One of them may be waiting for messages.
+        self.may_read.notify_all();
+        self.queue.nudge();
+    }
+
+    fn handle(
+        &self,
+        task: Task,
+        handler: &impl Fn(&Message) -> Result<(), E>,
+    ) -> Result<Lane, Failure<E>> {
+        Failure::check(catch_unwind(AssertUnwindSafe(|| handler(&task.message))))?;
+        Ok(task.finish(self.kept_token.as_ref()))
+    }
+
+    /// Reads until a message may start. Returns the lock again, and no task at the end of the stream or after a failure.
+    fn take_task<'g>(
+        &'g self,
+        mut state: Locked<'g, 'a, 's, E>,
+    ) -> (Locked<'g, 'a, 's, E>, Option<Task>) {
+        let (mut task, mut must_wait) = (None, false);
+        while task.is_none() && !state.has_ended && state.failure.is_none() {
+            let is_full = state.lanes.is_full();
+            let Some(call) = state.call.take_if(|_| !is_full) else {
+                self.sleep(&mut state);
+                continue;
+            };
+            drop(state);
+            // The stream logs, and the logger can panic. The other threads would then wait for the stream forever.
+            let read = catch_unwind(AssertUnwindSafe(|| read(call, must_wait)));
+            state = self.state.lock();
+            state.call = Some(call);
+            must_wait = matches!(read, Ok(Read::Nothing));
+            match read {
+                Ok(Read::Task(new)) if state.failure.is_none() => task = state.lanes.admit(new),
+                Ok(Read::Task(_) | Read::Nothing) => {}
+                Ok(Read::End) => state.has_ended = true,
+                Ok(Read::Failed(error)) => Failure::Error(error.into()).record(&mut state.failure),
+                Err(panic) => Failure::Panic(panic).record(&mut state.failure),
+            }
+        }
+        (state, task)
+    }
+
+    fn sleep(&self, state: &mut Locked<'_, 'a, 's, E>) {
+        state.sleeping += 1;
+        self.may_read.wait(state);
+        state.sleeping -= 1;
+        state.is_waking = false;
+    }
+
+    /// Lets a free thread read while the caller runs a handler.
+    ///
+    /// That thread wakes the next one when it has a task. Waking one for each message would keep all threads busy with
+    /// the lock if the handler is fast.
+    fn wake_reader(&self, state: &mut PoolState<'a, 's, E>) {
+        let may_read = state.call.is_some() && !state.lanes.is_full();
+        if may_read && state.sleeping > 0 && !state.is_waking {
+            state.is_waking = true;
+            self.may_read.notify_one();
+        }
+    }
+}
+
+/// Takes the next item of the stream. If the last attempt has found none, the caller `must_wait` first.
+///
+/// The stream's own wait would continue after a nudge, so a failure could not end it.
+fn read(call: &mut Call<'_, MessageStream>, must_wait: bool) -> Read {
+    if must_wait {
+        call.source.reader.await_work();
+    }
+    let item = call.source.next_within(|_| Wait::Not);
+    call.on_item(item)
+}

@@ -1,0 +1,263 @@
+//! The limits, errors and warnings of `process_concurrently`. The checker `concurrency` has its order and its commits.
+
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
+
+use parking_lot::Mutex;
+
+use crate::configuration::{ConsumedOn, OnBadMessage};
+use crate::monitoring::IncompleteReason;
+use crate::protocol::NewMessage;
+use crate::stream::LANE_DEPTH;
+use crate::tests::kit::*;
+use crate::tests::logged_warnings::warnings_of;
+use crate::{Checkpoint, Message, StreamError, TopicScan};
+
+type Outcome = Result<(), StreamError>;
+
+/// Stands for an error of the handler.
+const FAILURE: Outcome = Err(StreamError::AckDisabled);
+
+#[test]
+fn only_messages_of_one_key_wait_for_each_other() {
+    for (label, keys, expected) in [
+        ("no keys", &[None][..], 1),
+        (
+            "four keys",
+            &[Some("a"), Some("b"), Some("c"), Some("d")],
+            2,
+        ),
+        ("an empty key is a key", &[Some("")], 8),
+    ] {
+        let keys = keys.to_vec();
+        simulate(move || {
+            let cluster = cluster_with(&keys, 8, 1);
+            let (_connector, mut stream) = join(config(&cluster).stop_at_end(true));
+            let (outcome, took) = timed(|| stream.process_concurrently(8, work_for(seconds(1))));
+            assert_eq!((outcome, took.as_secs()), (Ok(()), expected), "{label}");
+            assert_eq!(stored(&cluster, 0), Some(8), "{label}");
+        });
+    }
+}
+
+#[test]
+fn reading_pauses_while_no_thread_or_lane_has_room() {
+    for (label, key, size, taken) in [
+        ("the threads", None, 1, 4),
+        ("a lane", Some("a"), 1, 1 + LANE_DEPTH),
+        ("16 MiB", Some("a"), 900_000, 1 + 19),
+    ] {
+        simulate(move || {
+            let cluster = cluster_with(&[key], taken + 3, size);
+            let (connector, mut stream) = join(config(&cluster));
+            let outcome = stream.process_concurrently(4, |_| {
+                sleep(seconds(5));
+                assert_eq!(connector.stats().messages, taken as u64, "{label}");
+                sleep(seconds(1));
+                FAILURE
+            });
+            assert_eq!(outcome, FAILURE);
+        });
+    }
+}
+
+#[test]
+fn a_limit_of_zero_is_an_error() {
+    simulate(|| {
+        let cluster = cluster_with(&[None], 2, 1);
+        let (_connector, mut stream) = join(config(&cluster));
+        let outcome = stream.process_concurrently(0, work_for(millis(1)));
+        assert_eq!(outcome, Err(StreamError::ZeroConcurrency));
+        assert_eq!(stream.next().unwrap().unwrap().offset(), 0);
+    });
+}
+
+#[test]
+fn an_error_ends_the_call_although_the_topic_is_quiet() {
+    simulate(|| {
+        let cluster = cluster_with(&[None], 2, 1);
+        let (connector, mut stream) = join(config(&cluster));
+        let (outcome, took) = timed(|| {
+            stream.process_concurrently(4, |message| {
+                sleep(seconds(if message.offset() == 0 { 3 } else { 1 }));
+                if message.offset() == 0 {
+                    Ok(())
+                } else {
+                    FAILURE
+                }
+            })
+        });
+        assert_eq!((outcome, took.as_secs()), (FAILURE, 3));
+        assert_eq!(stream.next().unwrap().unwrap().offset(), 1);
+        assert_no_warning(&connector);
+    });
+}
+
+#[test]
+fn a_shutdown_waits_for_all_handlers_but_its_caller() {
+    simulate(|| {
+        let cluster = cluster_with(&[Some("a"), Some("b")], 6, 1);
+        let (connector, mut stream) = join(config(&cluster));
+        let outcome: Outcome = stream.process_concurrently(4, |message| {
+            match message.offset() {
+                0 => sleep(seconds(10)),
+                1 => {
+                    sleep(seconds(1));
+                    assert_eq!(timed(|| connector.shutdown()).1.as_secs(), 9);
+                }
+                later => panic!("{later} starts after its time"),
+            }
+            Ok(())
+        });
+        assert_eq!((outcome, stored(&cluster, 0)), (Ok(()), Some(1)));
+        assert_no_warning(&connector);
+    });
+}
+
+#[test]
+fn timeouts_and_skipped_messages_do_not_end_the_call() {
+    for (on_bad_message, expected) in [(OnBadMessage::Skip, 3), (OnBadMessage::Fail, 1)] {
+        simulate(move || {
+            let cluster = cluster_with(&[None], 4, 1);
+            cluster.corrupt(TOPIC, 0, 1).unwrap();
+            let config = config(&cluster).on_bad_message(on_bad_message);
+            let (connector, mut stream) = join(config.consumer_timeout(Some(Duration::ZERO)));
+            connector.stop_after(seconds(10)).unwrap();
+            let handled = AtomicUsize::new(0);
+            let outcome: Outcome = stream.process_concurrently(2, |_| {
+                handled.fetch_add(1, SeqCst);
+                Ok(())
+            });
+            let is_corrupt = matches!(outcome, Err(StreamError::Corrupt { offset: 1, .. }));
+            assert_eq!(
+                is_corrupt,
+                on_bad_message == OnBadMessage::Fail,
+                "{outcome:?}"
+            );
+            assert_eq!(handled.into_inner(), expected);
+        });
+    }
+}
+
+#[test]
+fn a_slow_handler_gets_no_advice_to_acknowledge() {
+    for consumed_on in [ConsumedOn::Drop, ConsumedOn::Ack] {
+        let log = warnings_of(|| {
+            simulate(move || {
+                let cluster = cluster_with(&[None], 2, 1);
+                let config = config(&cluster).consumed_on(consumed_on);
+                let (_connector, mut stream) = join(config.stop_at_end(true));
+                stream
+                    .process_concurrently(4, work_for(seconds(100)))
+                    .unwrap();
+            });
+        });
+        assert!(
+            log.contains("a handler of process_concurrently hangs"),
+            "{log}"
+        );
+        assert!(!log.contains("acknowledg"), "{log}");
+    }
+}
+
+#[test]
+fn manual_commits_warn_a_service_and_commit_nothing() {
+    for is_job in [false, true] {
+        simulate(move || {
+            let cluster = cluster_with(&[None], 2, 1);
+            let config = config(&cluster).auto_commit_enable(false);
+            let (connector, mut stream) = join(config.stop_at_end(is_job));
+            connector.stop_after(seconds(100)).unwrap();
+            let log = warnings_of(|| {
+                assert_eq!(stream.process_concurrently(2, |_| FAILURE), FAILURE);
+                stream.process_concurrently(2, work_for(millis(1))).unwrap();
+            });
+            assert_eq!(log.matches("never commits").count(), usize::from(!is_job));
+            assert_eq!(stored(&cluster, 0), None);
+            if is_job {
+                assert_eq!(stream.commit().unwrap(), [(orders(0), 2)]);
+            }
+        });
+    }
+}
+
+#[test]
+fn a_scan_has_a_checkpoint_only_without_a_failed_call() {
+    for fails_first in [false, true] {
+        simulate(move || {
+            let cluster = cluster_with(&[None], 5, 1);
+            let scan = TopicScan::new(TOPIC).after(Checkpoint::default());
+            let mut stream = scan.open(config(&cluster)).unwrap();
+            if fails_first {
+                assert_eq!(stream.process_concurrently(2, |_| FAILURE), FAILURE);
+            }
+            stream.process_concurrently(2, work_for(millis(1))).unwrap();
+            match stream.checkpoint() {
+                Ok(_) => assert!(!fails_first),
+                Err(error) => {
+                    assert!(fails_first && error.to_string().contains("process_concurrently"))
+                }
+            }
+        });
+    }
+}
+
+#[test]
+fn a_clone_that_outlives_its_handler_holds_the_commits_back() {
+    simulate(|| {
+        let cluster = cluster_with(&[None], 6, 1);
+        let (_connector, mut stream) = join(config(&cluster).stop_at_end(true));
+        let buffer = Mutex::new(Vec::new());
+        let outcome: Outcome = stream.process_concurrently(2, |message| {
+            let clone = message.clone();
+            if clone.offset() == 3 {
+                buffer.lock().push(clone);
+            }
+            Ok(())
+        });
+        let reason = outcome.unwrap_err().incomplete_reason();
+        assert_eq!(reason, Some(IncompleteReason::Kept));
+        drop(stream);
+        assert_eq!(stored(&cluster, 0), Some(3));
+    });
+}
+
+#[test]
+fn the_drop_of_such_a_clone_counts_after_further_messages() {
+    simulate(|| {
+        let cluster = cluster_with(&[Some("a")], 100, 1);
+        let (_connector, mut stream) = join(config(&cluster).stop_at_end(true));
+        let buffer = Mutex::new(None);
+        let outcome: Outcome = stream.process_concurrently(2, |message| {
+            let clone = (message.offset() == 0).then(|| message.clone());
+            let previous = std::mem::replace(&mut *buffer.lock(), clone);
+            drop(previous);
+            sleep(millis(200));
+            Ok(())
+        });
+        assert_eq!((outcome, stored(&cluster, 0)), (Ok(()), Some(100)));
+    });
+}
+
+fn work_for(time: Duration) -> impl Fn(&Message) -> Outcome {
+    move |_| {
+        sleep(time);
+        Ok(())
+    }
+}
+
+/// Starts a cluster whose partition has `count` values of `size` bytes, each in its own batch. The `keys` take turns.
+fn cluster_with(keys: &[Option<&str>], count: usize, size: usize) -> SimulatedCluster {
+    let builder = modern().version(BrokerVersion::V2_3);
+    let cluster = SimulatedCluster::start(builder.topic(TOPIC, 1, 1));
+    let value = vec![b'x'; size];
+    for key in keys.iter().cycle().take(count) {
+        let message = NewMessage {
+            key: key.map(str::as_bytes),
+            value: Some(&value),
+            ..NewMessage::default()
+        };
+        cluster.produce_messages(TOPIC, 0, [message]).unwrap();
+    }
+    cluster
+}
