@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::context::Context;
-use crate::error::Error;
+use crate::error::{Error, KEPT_CURES};
 use crate::events::ReportedReasons;
 use crate::offsets::committer::{Committer, Offsets};
+use crate::offsets::owned_partitions::OwnedPartitions;
 use crate::queue::PartitionTopicInfo;
 use crate::sync;
 use crate::thread::StopSignal;
@@ -36,6 +37,8 @@ impl AutoCommit {
         let mut reported = ReportedReasons::default();
         let mut due = next_due();
         let mut retry = None;
+        // A program that has chosen `consumed.on` knows its rules.
+        let mut may_warn = self.context.config.chosen_consumed_on().is_none();
         loop {
             let is_requested = self.wait([due, retry].into_iter().flatten().min(), stop);
             if stop.is_stopped() {
@@ -46,6 +49,10 @@ impl AutoCommit {
             let outcome = self.commit(is_periodic, stop);
             if is_periodic {
                 due = next_due();
+                if may_warn && let Some(info) = first_with_waiting_drops(&owned) {
+                    warn_of_waiting_drops(info);
+                    may_warn = false;
+                }
             }
             let must_retry = outcome.is_err() && self.is_stored_too_high();
             retry = must_retry.then(|| sync::now() + backoff);
@@ -95,4 +102,24 @@ impl AutoCommit {
         };
         owned.has_void_offset() || (self.interval.is_some() && owned.infos().any(goes_back))
     }
+}
+
+/// Returns a partition whose commits wait, because its shared stream lacks the messages after which a drop counts.
+fn first_with_waiting_drops(owned: &OwnedPartitions) -> Option<&Arc<PartitionTopicInfo>> {
+    let now = sync::now();
+    owned.infos().find(|info| {
+        info.queue()
+            .in_flight()
+            .with_rounds(|it| it.check_idle(now))
+            && info.with_state(|state| state.kept.awaits_round())
+    })
+}
+
+/// Only warns, because an idle reader may not know that a worker has failed. Counting the drops could lose messages.
+fn warn_of_waiting_drops(info: &PartitionTopicInfo) {
+    log::warn!(
+        "the commits of {} wait for further messages, because the drop of a message in another thread or task can mean \
+         a failure; {KEPT_CURES}",
+        info.topic_partition()
+    );
 }

@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 /// The minimum length of a round of a shared stream. The failure of a worker must stop the reader within this time.
 pub(super) const SHARED_ROUND: Duration = Duration::from_secs(1);
 
+/// The time without a message after which a shared stream counts as idle.
+const IDLE_TIME: Duration = Duration::from_secs(5);
+
 /// The rounds of one stream, for all its partitions. They begin when the application first keeps a message.
 ///
 /// A thread is identified by its number.
@@ -17,6 +20,8 @@ pub(crate) struct Rounds {
     is_shared: bool,
     /// The start of the present round. `None` until a request of the shared stream has followed a message.
     began: Option<Instant>,
+    /// The time of the last such request, or else of the first check by `check_idle`.
+    active_at: Option<Instant>,
 }
 
 impl Rounds {
@@ -26,6 +31,11 @@ impl Rounds {
 
     pub(crate) fn is_shared(&self) -> bool {
         self.is_shared
+    }
+
+    /// Returns whether the stream is shared, and has lacked the messages for a new round for some seconds.
+    pub(crate) fn check_idle(&mut self, now: Instant) -> bool {
+        self.is_shared && now >= *self.active_at.get_or_insert(now) + IDLE_TIME
     }
 
     /// Records that tasks read the stream. They share their threads, so the thread of a drop does not show its task.
@@ -74,6 +84,7 @@ impl Rounds {
             return;
         }
         let now = now();
+        self.active_at = Some(now);
         if now >= *self.began.get_or_insert(now) + SHARED_ROUND {
             self.began = Some(now);
             self.present += 1;

@@ -65,9 +65,19 @@ fn a_time_limit_fails_a_job_that_keeps_messages() {
         let errors = Vec::from_iter(items.into_iter().filter_map(Result::err));
         let reasons = Vec::from_iter(errors.iter().map(StreamError::incomplete_reason));
         assert_eq!(reasons, [Some(IncompleteReason::Kept)]);
-        for cure in ["process_batch", "auto.commit.enable=false", "=ack", "=next"] {
-            assert!(errors[0].to_string().contains(cure), "{cure}");
-        }
+        let text = errors[0].to_string();
+        assert!(
+            text.starts_with("orders/0 was committed up to 0 of 10"),
+            "{text}"
+        );
+        let cures = [
+            "process_concurrently",
+            "process_batch",
+            "=ack",
+            "auto.commit.enable=false",
+            "=next",
+        ];
+        assert!(cures.map(|it| text.find(it).unwrap()).is_sorted(), "{text}");
         assert_eq!(stored(&cluster, 0), Some(0));
     });
 }
