@@ -32,19 +32,19 @@ impl MemberOwner {
 
 impl StreamOwner for MemberOwner {
     fn shut_down(&self) {
+        let delivery = &self.core.delivery;
+        let is_of_streams = self.handles.is_some();
+        let has_other_cause =
+            delivery.shutdown_begun.is_stopped() || delivery.context.failure.has_occurred();
+        if is_of_streams && !has_other_cause {
+            delivery.hints.on_closing_drop();
+        }
         self.core.lifecycle.try_shut_down();
     }
 }
 
 impl Drop for MemberOwner {
     fn drop(&mut self) {
-        let delivery = &self.core.delivery;
-        let is_of_streams = self.handles.is_some();
-        let has_other_cause =
-            delivery.shutdown_begun.is_stopped() || delivery.context.failure.has_occurred();
-        if is_of_streams && !has_other_cause {
-            delivery.hints.on_last_stream_drop();
-        }
         self.shut_down();
     }
 }

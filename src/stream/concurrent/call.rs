@@ -124,7 +124,9 @@ impl<'a, S: Source> Call<'a, S> {
 impl<S: Source> Drop for Call<'_, S> {
     /// Fetches the unfinished messages again. Otherwise a second call would handle later messages of their keys first.
     fn drop(&mut self) {
-        let reader = &mut self.source.stream().reader;
+        let stream = self.source.stream();
+        stream.on_drop.on_handler();
+        let reader = &mut stream.reader;
         reader.handover = self.handover;
         reader.keeper.pass_to_handlers();
         reader.permit.release();

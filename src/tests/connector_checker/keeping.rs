@@ -1,7 +1,8 @@
 //! Searches programs that keep, clone, pass on and drop messages for a commit that passes an unfinished one.
 //!
 //! A program can fail at one message, meet a rebalance, and end at a time limit. Its group commits every 100 ms, and
-//! another thread compares the stored offsets with the program's results.
+//! another thread compares the stored offsets with the program's results. A program that buffers copied values has no
+//! periodic commits, because those lose such values in any case.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
@@ -12,26 +13,24 @@ use parking_lot::Mutex;
 
 use crate::configuration::ConsumedOn;
 use crate::monitoring::IncompleteReason;
+use crate::stream::{RUN_MESSAGES, RUN_TIME};
 use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::kit::*;
 use crate::tests::search::search;
 use crate::tests::simulator::{simulate_seed, sleep_until};
-use crate::{BatchLimits, Message, StreamError};
+use crate::{BatchLimits, ListenerResult, Message, RebalanceListener, StreamError};
 
 const PARTITIONS: i32 = 2;
 
-/// The number of messages in each partition.
-const END: i64 = 40;
-
 const COMMIT_INTERVAL: Duration = millis(100);
 
-/// The time that a program needs to read a message and pass it on. So a whole run takes several rounds.
+/// The time in which a slow program reads a message and passes it on. So its 40 messages take several rounds.
 const READING: Duration = millis(100);
 
 #[test]
 fn random_programs_that_keep_messages_lose_none() {
-    search(100, Programs::random, |it| &mut it.0, failure);
+    search(200, Programs::random, |it| &mut it.0, failure);
 }
 
 /// Each program has its own cluster.
@@ -43,6 +42,10 @@ struct Program {
     shape: Shape,
     consumed_on: ConsumedOn,
     is_job: bool,
+    /// The time for each message, on both sides of the time of a run.
+    reading: Duration,
+    /// The number of messages in each partition. A fast program gets enough to fill its runs.
+    end: i64,
     /// The maximum size of a batch or a chunk.
     size: usize,
     /// The time that a worker needs for a message. Below `READING`, it drops the message before the next request.
@@ -68,6 +71,29 @@ enum Shape {
     VisitingPool,
     /// Passes clones to a worker from a handler of `process_batch`.
     HandlerPool,
+    /// Collects all messages, stores and drops those before `Program::cut`, and holds the others until its shutdown.
+    Rest,
+    /// Buffers copied values, and stores them when it has `size`, and in `on_revoke`. It panics, or leaves its job.
+    Values,
+}
+
+impl Program {
+    /// Returns the first offset that [`Shape::Rest`] holds.
+    fn cut(&self) -> i64 {
+        i64::try_from(self.size).unwrap() % self.end
+    }
+
+    /// Returns how far a commit may stop before a held message.
+    fn longest_run(&self) -> i64 {
+        if self.reading >= RUN_TIME {
+            0
+        } else if self.reading >= RUN_TIME / 4 {
+            // The cheap clock can be a few messages late.
+            8
+        } else {
+            i64::try_from(RUN_MESSAGES).unwrap() - 1
+        }
+    }
 }
 
 impl Programs {
@@ -75,8 +101,23 @@ impl Programs {
         use Shape::*;
         let shape = pick(
             random,
-            &[Chunks, OuterBatch, Pool, VisitingPool, HandlerPool],
+            &[
+                Chunks,
+                OuterBatch,
+                Pool,
+                VisitingPool,
+                HandlerPool,
+                Rest,
+                Values,
+            ],
         );
+        let is_fast = matches!(shape, Chunks | Pool | Rest) && !random.is_one_in(3);
+        let reading = if is_fast {
+            pick(random, &[Duration::ZERO, RUN_TIME * 3 / 10, RUN_TIME])
+        } else {
+            READING
+        };
+        let is_disturbed = shape != Rest;
         let has_acks = shape == HandlerPool && random.is_one_in(2);
         Self(vec![Program {
             shape,
@@ -85,13 +126,16 @@ impl Programs {
             } else {
                 ConsumedOn::Drop
             },
-            is_job: random.is_one_in(2),
-            size: 1 + random.below(7),
+            is_job: is_disturbed && random.is_one_in(2),
+            reading,
+            end: if is_fast { 300 } else { 40 },
+            size: 1 + random.below(if is_fast || shape == Rest { 300 } else { 7 }),
             work: pick(random, &[millis(0), millis(30), millis(130)]),
-            fails_after: random.is_one_in(2).then(|| 10 + random.below(50)),
+            fails_after: (is_disturbed && random.is_one_in(2)).then(|| 10 + random.below(50)),
             notice: random.millis(0, 900),
-            rebalance: random.is_one_in(3).then(|| random.millis(0, 6000)),
-            stop_after: random.is_one_in(4).then(|| random.millis(1000, 8000)),
+            rebalance: (is_disturbed && random.is_one_in(3)).then(|| random.millis(0, 6000)),
+            stop_after: (is_disturbed && shape != Values && random.is_one_in(4))
+                .then(|| random.millis(1000, 8000)),
         }])
     }
 }
@@ -109,11 +153,15 @@ fn broken_rule(program: Program) -> Option<String> {
     let cluster = start(modern().version(BrokerVersion::V2_3), PARTITIONS);
     for partition in 0..PARTITIONS {
         cluster
-            .produce(TOPIC, partition, (2..END).map(|it| it.to_string()))
+            .produce(TOPIC, partition, (2..program.end).map(|it| it.to_string()))
             .unwrap();
     }
+    let interval = match program.shape {
+        Shape::Values => FOREVER,
+        _ => COMMIT_INTERVAL,
+    };
     let config = config(&cluster)
-        .auto_commit_interval(COMMIT_INTERVAL)
+        .auto_commit_interval(interval)
         .consumer_timeout(None);
     let run = Arc::new(Run {
         program,
@@ -153,6 +201,8 @@ struct RunState {
     results: BTreeSet<(i32, i64)>,
     /// The messages that wait for the worker.
     channel: VecDeque<Message>,
+    /// The copied values that are not stored.
+    values: Vec<(i32, i64)>,
     failed_at: Option<std::time::Instant>,
     /// The reasons of the errors that the stream has returned.
     reasons: Vec<IncompleteReason>,
@@ -178,7 +228,8 @@ impl Run {
         if state.failed_at.is_some() || program.stop_after.is_some() {
             return None;
         }
-        let is_committed = offsets.iter().all(|it| *it == END);
+        let is_committed = offsets.iter().all(|it| *it == program.end);
+        let exact = program.cut() - program.longest_run()..=program.cut();
         let is_finishing =
             program.shape == Shape::OuterBatch || program.consumed_on == ConsumedOn::Ack;
         let reasons = &state.reasons;
@@ -188,7 +239,12 @@ impl Run {
             "a job must succeed exactly if it has committed all"
         } else if is_finishing && !is_committed {
             "a program that finishes all messages must commit them"
-        } else if offsets.iter().all(|it| *it == 0) {
+        } else if program.shape == Shape::Rest && !offsets.iter().all(|it| exact.contains(it)) {
+            "a commit may stop only one run before a held message"
+        } else if program.reading == READING
+            && program.shape != Shape::Rest
+            && offsets.iter().all(|it| *it == 0)
+        {
             "no drop has counted"
         } else {
             return None;
@@ -201,12 +257,21 @@ impl Run {
     fn run(self: &Arc<Self>, config: ConsumerConfigBuilder) {
         let program = self.program;
         let config = config.consumed_on(program.consumed_on);
-        let (connector, mut stream) = join(config.stop_at_end(program.is_job));
+        let connector = connect(config.stop_at_end(program.is_job));
+        if program.shape == Shape::Values {
+            connector
+                .set_rebalance_listener(StoreOnRevoke(Arc::clone(self)))
+                .unwrap();
+        }
+        let mut stream = connector.create_message_stream(TOPIC).unwrap();
         let limit = program.stop_after.unwrap_or(seconds(30));
         connector.stop_after(limit).unwrap();
         let of_worker = Arc::clone(self);
         let worker = spawn(move || of_worker.work());
+        let mut held = Vec::new();
         match program.shape {
+            Shape::Values => self.read_values(stream),
+            Shape::Rest => held = self.read_all(&mut stream),
             Shape::Chunks => self.read_chunks(&mut stream),
             Shape::OuterBatch => self.read_into_one_variable(&mut stream),
             _ => self.feed_worker(&mut stream),
@@ -216,13 +281,44 @@ impl Run {
         // A drop that wrongly counts at once needs a commit to show that.
         sleep(2 * COMMIT_INTERVAL);
         connector.shutdown();
+        drop(held);
         self.state.lock().has_ended = true;
+    }
+
+    /// Drops the stream after a failure. A rebalance can begin between the two.
+    fn read_values(&self, mut stream: MessageStream) {
+        // The commit at the end of a job's partition would pass buffered values, so the last one is stored at once.
+        let last = self.program.end - 1;
+        while let Some(message) = self.check(stream.next().transpose()) {
+            let mut state = self.state.lock();
+            state.values.push((message.partition(), message.offset()));
+            let is_due = state.values.len() >= self.program.size || message.offset() == last;
+            drop((state, message));
+            if is_due && !self.store_values() {
+                sleep(self.program.notice);
+                // No other thread runs during a real panic in the simulator.
+                stream.prepare_drop(!self.program.is_job);
+                return;
+            }
+            sleep(READING);
+        }
+    }
+
+    fn read_all(&self, stream: &mut MessageStream) -> Vec<Message> {
+        let count = usize::try_from(self.program.end * i64::from(PARTITIONS)).unwrap();
+        let messages = stream.by_ref().take(count).map(Result::unwrap);
+        let messages = messages.inspect(|_| sleep(self.program.reading));
+        let (first, rest): (Vec<_>, _) = messages.partition(|it| it.offset() < self.program.cut());
+        self.store(&first);
+        drop(first);
+        stream.next_batch(millis(1)).unwrap();
+        rest
     }
 
     fn read_chunks(&self, stream: &mut MessageStream) {
         let mut chunk = Vec::new();
         while let Some(message) = self.check(stream.next().transpose()) {
-            sleep(READING);
+            sleep(self.program.reading);
             chunk.push(message);
             if chunk.len() == self.program.size && !self.store(&std::mem::take(&mut chunk)) {
                 return;
@@ -263,7 +359,7 @@ impl Run {
             let Some(count) = self.check(count) else {
                 return;
             };
-            sleep(READING * u32::try_from(count).unwrap());
+            sleep(self.program.reading * u32::try_from(count).unwrap());
         }
     }
 
@@ -289,8 +385,17 @@ impl Run {
         }
     }
 
-    /// Stores all messages or none. Returns whether it has succeeded.
+    fn store_values(&self) -> bool {
+        let values = std::mem::take(&mut self.state.lock().values);
+        self.store_all(values)
+    }
+
     fn store(&self, messages: &[Message]) -> bool {
+        self.store_all(messages.iter().map(|it| (it.partition(), it.offset())))
+    }
+
+    /// Stores all results or none. Returns whether it has succeeded.
+    fn store_all(&self, results: impl IntoIterator<Item = (i32, i64)>) -> bool {
         let mut state = self.state.lock();
         let is_due = self
             .program
@@ -300,7 +405,6 @@ impl Run {
             state.failed_at = Some(now());
             return false;
         }
-        let results = messages.iter().map(|it| (it.partition(), it.offset()));
         state.results.extend(results);
         true
     }
@@ -319,6 +423,17 @@ impl Run {
             messages: Some(self.program.size),
             ..seconds(1).into()
         }
+    }
+}
+
+/// Stores the buffered values before a commit covers them. This store never fails.
+struct StoreOnRevoke(Arc<Run>);
+
+impl RebalanceListener for StoreOnRevoke {
+    fn on_revoke(&mut self, _: &ConsumerConnector, _: &[TopicPartition]) -> ListenerResult {
+        let state = &mut *self.0.state.lock();
+        state.results.extend(state.values.drain(..));
+        Ok(())
     }
 }
 

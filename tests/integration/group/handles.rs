@@ -142,6 +142,7 @@ fn reports_the_partitions_of_a_dropped_stream() {
     let mut streams = streams(&connector, "orders", 4);
     let last = streams.pop();
     next(&mut streams[0]).unwrap();
+    streams[0].commit().unwrap();
     let texts: Vec<_> = streams.drain(..2).map(dropped).collect();
     let unread = "stream dropped; until the shutdown, nothing reads";
     let text = |partition| Some(format!("{unread} orders/{partition}"));

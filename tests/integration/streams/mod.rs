@@ -9,4 +9,5 @@ mod async_streams;
 mod batches;
 mod chosen;
 mod concurrent;
+mod failed_programs;
 mod positions;

@@ -270,24 +270,20 @@ fn a_repeat_is_explained_only_at_the_level_info() {
 }
 
 #[test]
-fn warnings_of_an_unread_stream_explain_the_repeat() {
-    let dropped = run(Warn, &[], |connector| {
-        let mut streams = streams(connector, TOPIC, 2);
-        take(&mut streams[1], 1);
-        take(&mut streams[0], 5);
-    });
-    let idle = run(Warn, &[], |connector| {
+fn the_warning_of_an_idle_stream_explains_the_repeat() {
+    let log = run(Warn, &[], |connector| {
         let mut streams = streams(connector, TOPIC, 2);
         in_thread(|| drop(take(&mut streams[0], 5)));
         connector.shutdown();
     });
-    for (log, warning) in [(dropped, DROPPED), (idle, "not consumed in time")] {
-        assert_one_line(
-            &log,
-            &[warning, REPEAT, "process_batch", "BatchLimits::messages"],
-        );
-        assert!(!log.contains("commit"), "{log}");
-    }
+    let parts = [
+        "not consumed in time",
+        REPEAT,
+        "process_batch",
+        "BatchLimits::messages",
+    ];
+    assert_one_line(&log, &parts);
+    assert!(!log.contains("commit"), "{log}");
 }
 
 #[test]
@@ -354,29 +350,33 @@ fn process_batch_is_not_advised_where_it_cannot_help() {
 // Workers that end one after the other.
 
 #[test]
-fn the_last_call_decides_whether_a_drop_is_a_warning() {
+fn the_last_call_decides_whether_a_drop_ends_the_member() {
     use Call::*;
-    let rows: [(&[Key], &[Call], Level); 20] = [
-        (&[], &[Take(10), Timeout], Info),
-        (&[], &[Take(10), Peek], Info),
-        (&[], &[Take(10), NextBatch], Info),
-        (&[MANUAL], &[Take(5), Commit], Info),
-        (&[], &[Process(5)], Info),
-        (&[], &[Fail, Process(5)], Info),
-        (&[], &[Fail, Commit, Process(5)], Info),
-        (&[], &[], Warn),
-        (&[], &[NextBatch], Warn),
-        (&[], &[Commit, Peek], Warn),
-        (&[], &[Process(5), RefusedCommit], Warn),
-        (&[MANUAL], &[Process(5), Take(1)], Warn),
-        (&[ON_RETURN], &[Take(5), Commit, Take(1)], Warn),
-        (&[ON_ACK], &[Process(5), Take(1)], Warn),
-        (&[], &[Process(5), Fail], Warn),
-        (&[], &[Fail, Commit], Warn),
-        (&[], &[Fail, Process(4)], Warn),
-        (&[], &[Fail, Pause, Timeout], Warn),
-        (&[JOB], &[Process(5)], Warn),
-        (&[JOB], &[Take(5), Commit], Warn),
+    // The level of the report for a member that continues.
+    let rows: [(&[Key], &[Call], Option<Level>); 23] = [
+        (&[], &[Take(10), Timeout], Some(Info)),
+        (&[], &[Take(10), Peek], Some(Info)),
+        (&[], &[Take(10), NextBatch], Some(Info)),
+        (&[MANUAL], &[Take(5), Commit], Some(Info)),
+        (&[], &[Process(5)], Some(Info)),
+        (&[], &[Fail, Process(5)], Some(Info)),
+        (&[], &[Fail, Commit, Process(5)], Some(Info)),
+        (&[], &[], Some(Warn)),
+        (&[], &[Commit, Peek], Some(Warn)),
+        (&[JOB], &[Process(5)], Some(Warn)),
+        (&[JOB], &[Take(5), Commit], Some(Warn)),
+        (&[], &[Take(1)], None),
+        (&[], &[NextBatch], None),
+        (&[], &[Process(5), RefusedCommit], None),
+        (&[MANUAL], &[Process(5), Take(1)], None),
+        (&[ON_RETURN], &[Take(5), Commit, Take(1)], None),
+        (&[ON_ACK], &[Process(5), Take(1)], None),
+        (&[], &[Process(5), Fail], None),
+        (&[], &[Fail, Commit], None),
+        (&[], &[Fail, Process(4)], None),
+        (&[], &[Fail, Pause, Timeout], None),
+        (&[], &[FailConcurrently], None),
+        (&[], &[FailConcurrently, Commit], None),
     ];
     for (keys, calls, level) in rows {
         println!("{keys:?}, {calls:?}");
@@ -385,12 +385,16 @@ fn the_last_call_decides_whether_a_drop_is_a_warning() {
             for call in calls {
                 call.make(connector, &mut streams[0]);
             }
-            drop(streams);
+            drop(streams.remove(0));
+            assert_eq!(streams[0].next().is_some(), level.is_some());
             let partitions = vec![orders(0)];
-            assert!(events(connector).contains(&Event::StreamDropped { partitions }));
+            let is_reported = events(connector).contains(&Event::StreamDropped { partitions });
+            assert_eq!(is_reported, level.is_some());
+            connector.shutdown();
         };
-        assert!(run(level, keys, program).contains(DROPPED));
-        if level == Info {
+        let text = level.map_or("stream 0 was dropped before its end", |_| DROPPED);
+        assert!(run(level.unwrap_or(Warn), keys, program).contains(text));
+        if level == Some(Info) {
             assert_eq!(run(Warn, keys, program), "");
         }
     }
@@ -415,6 +419,7 @@ enum Call {
     NextBatch,
     Process(usize),
     Fail,
+    FailConcurrently,
     Commit,
     RefusedCommit,
     Pause,
@@ -429,6 +434,7 @@ impl Call {
             Self::NextBatch => drop(stream.next_batch(seconds(5)).unwrap()),
             Self::Process(count) => process(stream, count),
             Self::Fail => fail(stream),
+            Self::FailConcurrently => drop(stream.process_concurrently(2, |_| Err(Error::Closed))),
             Self::Commit => drop(stream.commit().unwrap()),
             Self::RefusedCommit => {
                 connector.set_commit_hook(|_| Err("the disk is full".into()));

@@ -1,0 +1,172 @@
+//! Decides what the drop of a stream does to its member, and to the last commit.
+//!
+//! A `?` or a panic drops the stream, and with it the values that the program has copied from its messages. Those
+//! messages are gone, so they count as consumed, and an ordinary last commit would lose them.
+//!
+//! | the stream is dropped | the member | its last commit |
+//! |---|---|---|
+//! | in a panic | shuts down | omits all since the previous one |
+//! | in a job, and not orderly | shuts down | omits all since the previous one |
+//! | in a service, and not orderly | shuts down | is ordinary |
+//! | orderly | shuts down only with its last stream | is ordinary |
+//!
+//! A drop is *orderly* if the stream is unused or has ended, or its last call was a timeout, a successful `commit` or a
+//! successful `process_batch`. Correct workers end in these ways, one after the other.
+//!
+//! A service's `?` gets an ordinary commit, because it makes the same calls as a `break`. With an omission, a loop
+//! that stores each message at once would repeat up to a minute of messages at each restart after a bad one.
+
+use std::sync::Arc;
+use std::thread;
+
+use log::Level;
+
+use crate::events::Event;
+use crate::stats::CounterPart;
+use crate::stream::queue_reader::QueueReader;
+use crate::sync;
+use crate::thread::ignore_panic;
+
+/// The last calls of a stream, as far as they concern its drop.
+///
+/// A call is remembered by the count of returned messages after it. A flag would cost `next` a write for each message.
+pub(super) struct StreamDrop {
+    returned: Arc<CounterPart>,
+    /// The count after the last call, if that was orderly.
+    orderly_at: Option<u64>,
+    /// The count after the last messages that went to a handler, whose `Ok` states that their results are stored.
+    handled_at: Option<u64>,
+    /// Whether the application states with `put_back` which messages it has finished.
+    uses_put_back: bool,
+    /// The result of the first [`prepare`](Self::prepare).
+    ends_member: Option<bool>,
+}
+
+impl StreamDrop {
+    pub(super) fn new(returned: Arc<CounterPart>) -> Self {
+        Self {
+            returned,
+            orderly_at: None,
+            handled_at: None,
+            uses_put_back: false,
+            ends_member: None,
+        }
+    }
+
+    /// Records whether a call was a timeout, a successful commit, or a successful `process_batch`.
+    pub(super) fn set_orderly(&mut self, is_orderly: bool) {
+        self.orderly_at = is_orderly.then(|| self.returned.get());
+    }
+
+    /// Records that the last messages have gone to a handler of `process_batch` or `process_concurrently`.
+    pub(super) fn on_handler(&mut self) {
+        self.handled_at = Some(self.returned.get());
+    }
+
+    pub(super) fn on_put_back(&mut self) {
+        self.uses_put_back = true;
+    }
+
+    /// Begins the omission if the program has failed. Returns whether the other streams must end too.
+    ///
+    /// Only the first call decides, because an async stream completes its drop in a thread that is not panicking.
+    pub(super) fn prepare(&mut self, reader: &QueueReader, is_panicking: bool) -> bool {
+        if let Some(ends_member) = self.ends_member {
+            return ends_member;
+        }
+        let parts = &reader.parts;
+        let is_running = !parts.shutdown_begun.is_stopped();
+        let ends_member = is_panicking || (is_running && !self.is_orderly(reader));
+        self.ends_member = Some(ends_member);
+        if is_panicking {
+            parts.hints.expect_closed();
+        }
+        if !is_running || !ends_member {
+            return ends_member;
+        }
+        let has_failed = is_panicking || parts.end.is_some();
+        let has_other_streams = parts
+            .member
+            .as_ref()
+            .is_some_and(|it| Arc::strong_count(it) > 1);
+        if has_failed && reader.keeper.is_enabled() && !self.confirms_results() {
+            parts.omission.begin(&parts.committer.owned());
+        } else if has_other_streams && !is_panicking {
+            // The other streams just end, so nothing else would show the cause.
+            let number = reader.ending.number;
+            ignore_panic(|| {
+                log::warn!("stream {number} was dropped before its end, so the member shuts down")
+            });
+        }
+        true
+    }
+
+    /// Runs the drop. Reports the unread partitions if the member continues.
+    pub(super) fn run(&mut self, reader: &mut QueueReader) {
+        // First, because a waiting rebalance commits as soon as the permit is released.
+        let ends_member = self.prepare(reader, thread::panicking());
+        // `end` is the job, if there is one. It must know that this stream reads no further.
+        if let Some(end) = &reader.parts.end {
+            end.on_drop(reader.ending.number);
+        }
+        // A rebalance or a shutdown must not wait for a call that will never come. We consume nothing here, because the
+        // application may have left its loop without finishing the last message.
+        reader.permit.release();
+        // All streams share this `Arc`, and dropping the last reference shuts the member down in any case.
+        if let Some(member) = reader.parts.member.take()
+            && ends_member
+        {
+            // Otherwise nothing would read these partitions, and the threads of the other streams would never end.
+            member.shut_down();
+        }
+        if !reader.parts.shutdown_begun.is_stopped() && !reader.ending.has_ended() {
+            self.report_unread(reader);
+        }
+    }
+
+    fn is_orderly(&self, reader: &QueueReader) -> bool {
+        // A job has committed or reported the partitions of an ended stream, and its other streams must read the rest.
+        if reader.ending.has_ended() {
+            return true;
+        }
+        let owned = reader.parts.committer.owned();
+        let awaits_retry = reader
+            .handed_out
+            .has_failed_batch(owned.infos_of(&reader.queue));
+        if awaits_retry || reader.ending.has_failed_call {
+            return false;
+        }
+        let is_unused = self.returned.get() == 0 && !reader.ending.has_failed();
+        is_unused || self.is_last_call_orderly()
+    }
+
+    fn is_last_call_orderly(&self) -> bool {
+        self.orderly_at == Some(self.returned.get())
+    }
+
+    /// Whether the application states which results it has stored, so that its failure discards none of those.
+    fn confirms_results(&self) -> bool {
+        self.uses_put_back || self.handled_at == Some(self.returned.get())
+    }
+
+    /// Reports that the member still owns this stream's partitions, so that no consumer of the group reads them.
+    fn report_unread(&self, reader: &QueueReader) {
+        let QueueReader { queue, parts, .. } = reader;
+        // The leader finder's thread repeats the report each minute from this time on.
+        queue.set_dropped(sync::now());
+        let owned = parts.committer.owned();
+        let partitions = owned.infos_of(queue).map(|it| it.topic_partition().clone());
+        let event = Event::StreamDropped {
+            partitions: partitions.collect(),
+        };
+        // A job cannot finish without these partitions.
+        let level = if self.is_last_call_orderly() && parts.end.is_none() {
+            Level::Info
+        } else {
+            event.level()
+        };
+        let text = event.to_string();
+        parts.context.events.send_unlogged(event);
+        log::log!(target: "kafka_zk_consumer::events", level, "{text}");
+    }
+}

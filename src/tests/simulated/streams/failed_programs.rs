@@ -1,0 +1,144 @@
+//! The last commit after a panic, or after a job has left its loop.
+//!
+//! No other thread runs during a panic in the simulator, so `prepare_drop` stands for one. The integration tests have
+//! real panics.
+
+use crate::configuration::AutoOffsetReset;
+use crate::monitoring::IncompleteReason;
+use crate::tests::kit::*;
+use crate::tests::logged_warnings::warnings_of;
+use crate::{BatchLimits, Error, ListenerResult, RebalanceListener, StreamError};
+
+type Key = (&'static str, &'static str);
+type Program = fn(&ConsumerConnector, &mut MessageStream);
+
+const JOB: Key = ("stop.at.end", "true");
+
+#[test]
+fn only_a_failed_program_omits_its_uncommitted_messages() {
+    let read: Program = |_, stream| read(stream, 6);
+    #[rustfmt::skip]
+    let rows: &[(&str, &[Key], bool, Program, i64)] = &[
+        ("a panic", &[], true, read, 0),
+        ("a job", &[JOB], false, read, 0),
+        ("a chosen drop", &[JOB, ("consumed.on", "drop")], false, read, 0),
+        ("a panic after a commit", &[], true, |_, it| { self::read(it, 2); it.commit().unwrap(); self::read(it, 4) }, 2),
+        ("a panic after a timeout", &[], true, |_, it| self::read(it, 11), 0),
+        ("a loop after a handler", &[JOB], false, |_, it| { process(it, Ok(())); self::read(it, 3) }, 0),
+        ("a move back", &[], true, |connector, it| { self::read(it, 5); it.commit().unwrap(); connector.seek(&orders(0), 2).unwrap(); self::read(it, 6) }, 2),
+        ("a service", &[], false, read, 5),
+        ("next", &[JOB, ("consumed.on", "next")], true, read, 5),
+        ("an earlier shutdown", &[JOB], true, |connector, it| { self::read(it, 6); connector.shutdown() }, 5),
+        ("a job's timeout", &[JOB], false, |connector, it| { self::read(it, 6); connector.pause(&[orders(0)]).unwrap(); self::read(it, 1) }, 6),
+        ("process_batch", &[JOB], true, |_, it| { process(it, Ok(())); process(it, Err(Error::Closed)) }, 3),
+        ("process_concurrently", &[JOB], true, |_, it| drop(it.process_concurrently(1, |it| if it.offset() < 4 { Ok(()) } else { Err(Error::Closed) })), 4),
+        ("put_back", &[JOB], true, |_, it| { let batch = take_batch(it); it.put_back(&batch[2..]); take_batch(it); }, 2),
+    ];
+    for &(label, keys, panics, program, expected) in rows {
+        println!("{label}");
+        simulate(move || {
+            let cluster = cluster_with_orders(1, 10);
+            let config = config(&cluster).consumer_timeout(Some(seconds(3)));
+            let (connector, mut stream) = join(config.properties(keys.iter().copied()));
+            program(&connector, &mut stream);
+            stream.prepare_drop(panics);
+            drop(stream);
+            assert_eq!(stored(&cluster, 0), Some(expected));
+        });
+    }
+}
+
+#[test]
+fn the_other_streams_are_omitted_too_and_report_the_shutdown() {
+    simulate(|| {
+        let cluster = cluster_with_orders(2, 10);
+        let connector = connect(config(&cluster).stop_at_end(true));
+        connector.set_rebalance_listener(CommitOnRevoke).unwrap();
+        let mut streams = streams(&connector, TOPIC, 2);
+        read(&mut streams[0], 6);
+        read(&mut streams[1], 4);
+        let log = warnings_of(|| {
+            // A seek of another thread must not undo the omission.
+            streams[0].prepare_drop(false);
+            connector.seek(&orders(1), 4).unwrap();
+            drop(streams.remove(0));
+        });
+        assert_eq!([0, 1].map(|it| stored(&cluster, it)), [Some(0); 2]);
+        assert_eq!(log.lines().count(), 1, "{log}");
+        let repeats = "up to 10 messages: orders/0 from offset 0, orders/1 from offset 0;";
+        assert!(log.contains(repeats), "{log}");
+        let errors = streams.remove(0).map(Result::unwrap_err);
+        let reasons = Vec::from_iter(errors.map(|it| it.incomplete_reason().unwrap()));
+        assert!(
+            !reasons.is_empty() && reasons.iter().all(|it| *it == IncompleteReason::ShutDown),
+            "{reasons:?}"
+        );
+    });
+}
+
+#[test]
+fn a_new_group_stores_its_start_after_a_panic() {
+    in_each_kind_of_group(|cluster, config| {
+        let config = config.auto_offset_reset(AutoOffsetReset::Largest);
+        let (_connector, mut stream) = join(config.clone());
+        stream.next_batch(seconds(5)).unwrap();
+        cluster.produce(TOPIC, 0, ["2", "3", "4"]).unwrap();
+        read(&mut stream, 3);
+        stream.prepare_drop(true);
+        drop(stream);
+        assert_eq!(take(&mut join(config).1, 3), ["2", "3", "4"]);
+    });
+}
+
+#[test]
+fn a_new_partition_repeats_from_its_first_message() {
+    simulate(|| {
+        let cluster = cluster_with_orders(1, 1);
+        let (connector, mut stream) = join(config(&cluster));
+        read(&mut stream, 1);
+        stream.commit().unwrap();
+        connector.shutdown();
+        cluster.add_partitions(TOPIC, 2).unwrap();
+        cluster.produce(TOPIC, 1, ["0", "1", "2"]).unwrap();
+        let config = config(&cluster).auto_offset_reset(AutoOffsetReset::Largest);
+        let (_connector, mut stream) = join(config);
+        read(&mut stream, 3);
+        stream.prepare_drop(true);
+        drop(stream);
+        assert_eq!(stored(&cluster, 1), Some(0));
+    });
+}
+
+/// Requests `count` items, and drops each one at once.
+fn read(stream: &mut MessageStream, count: usize) {
+    for item in stream.take(count) {
+        assert!(matches!(item, Ok(_) | Err(StreamError::Timeout)));
+    }
+}
+
+const THREE: BatchLimits = BatchLimits {
+    messages: Some(3),
+    fill: true,
+    wait: LIMIT,
+    bytes: usize::MAX,
+};
+
+fn process(stream: &mut MessageStream, outcome: Result<(), Error>) {
+    let _ = stream.process_batch(THREE, |_| outcome);
+}
+
+fn take_batch(stream: &mut MessageStream) -> Vec<crate::Message> {
+    stream.next_batch(THREE).unwrap().unwrap()
+}
+
+struct CommitOnRevoke;
+
+impl RebalanceListener for CommitOnRevoke {
+    fn on_revoke(&mut self, connector: &ConsumerConnector, _: &[TopicPartition]) -> ListenerResult {
+        assert_eq!(
+            connector.commit_offsets()?,
+            [(orders(0), 0), (orders(1), 0)]
+        );
+        Ok(())
+    }
+}
