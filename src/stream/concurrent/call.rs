@@ -17,17 +17,14 @@ use crate::stream::demand::Handover;
 use crate::stream::end_state::is_failure;
 use crate::stream::hold::KeptToken;
 use crate::stream::message::Message;
-use crate::stream::message_stream::MessageStream;
+use crate::stream::queue_reader::QueueReader;
+use crate::stream::stream_drop::StreamDrop;
 
 /// A blocking or an async stream.
 pub(super) trait Source {
-    fn stream(&mut self) -> &mut MessageStream;
-}
+    fn reader(&mut self) -> &mut QueueReader;
 
-impl Source for MessageStream {
-    fn stream(&mut self) -> &mut MessageStream {
-        self
-    }
+    fn on_drop(&mut self) -> &mut StreamDrop;
 }
 
 /// A stream that uses acknowledgements. The drop moves each partition back to its first unfinished message.
@@ -62,9 +59,9 @@ impl<'a, S: Source> Call<'a, S> {
         if limit == 0 {
             return Err(StreamError::ZeroConcurrency);
         }
-        let stream = source.stream();
-        stream.begin_batch(1);
-        let reader = &mut stream.reader;
+        let reader = source.reader();
+        reader.finish();
+        reader.queue.in_flight().set_batch_limit(1);
         let parts = &reader.parts;
         if parts.has_group && !parts.commits_automatically && parts.end.is_none() {
             parts.hints.report_concurrent_call_without_commits();
@@ -88,13 +85,13 @@ impl<'a, S: Source> Call<'a, S> {
 
     /// Returns the token for [`Task::finish`]. `None` if commits pass the messages that the application keeps.
     pub(super) fn kept_token(&mut self) -> Option<KeptToken> {
-        self.source.stream().reader.keeper.token()
+        self.source.reader().keeper.token()
     }
 
     /// Turns an `item` of the stream into the next step of the call.
     #[inline]
     pub(super) fn on_item(&mut self, item: Option<Result<Message, StreamError>>) -> Read {
-        let reader = &mut self.source.stream().reader;
+        let reader = self.source.reader();
         match item {
             Some(Ok(mut message)) => {
                 message.prepare_for_handler(reader.keeper.is_enabled());
@@ -110,7 +107,7 @@ impl<'a, S: Source> Call<'a, S> {
     /// Ends the call after its last handler. Resumes a panic.
     pub(super) fn end<E>(self, failure: Option<Failure<E>>) -> Result<(), E> {
         if failure.is_none() {
-            self.source.stream().reader.ending.has_failed_call = self.had_failed;
+            self.source.reader().ending.has_failed_call = self.had_failed;
         }
         drop(self);
         match failure {
@@ -124,9 +121,8 @@ impl<'a, S: Source> Call<'a, S> {
 impl<S: Source> Drop for Call<'_, S> {
     /// Fetches the unfinished messages again. Otherwise a second call would handle later messages of their keys first.
     fn drop(&mut self) {
-        let stream = self.source.stream();
-        stream.on_drop.on_handler();
-        let reader = &mut stream.reader;
+        self.source.on_drop().on_handler();
+        let reader = self.source.reader();
         reader.handover = self.handover;
         reader.keeper.pass_to_handlers();
         reader.permit.release();

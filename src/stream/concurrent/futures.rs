@@ -14,8 +14,9 @@ use crate::stream::concurrent::call::{Call, Failure, Read, Source};
 use crate::stream::concurrent::lanes::{Lane, Lanes, Task};
 use crate::stream::hold::KeptToken;
 use crate::stream::message::Message;
-use crate::stream::message_stream::MessageStream;
 use crate::stream::polled_stream::PolledStream;
+use crate::stream::queue_reader::QueueReader;
+use crate::stream::stream_drop::StreamDrop;
 
 /// Implements `AsyncMessageStream::process_concurrently`.
 pub(crate) async fn process_in_futures<E: From<StreamError>>(
@@ -26,7 +27,7 @@ pub(crate) async fn process_in_futures<E: From<StreamError>>(
 ) -> Result<(), E> {
     stream.put_back_collected();
     let mut call = Call::begin(stream, limit)?;
-    let worker = call.source.stream.reader.queue.in_flight().add_worker();
+    let worker = call.source.reader().queue.in_flight().add_worker();
     let shared = Shared {
         kept_token: call.kept_token(),
         has_failed: AtomicBool::new(false),
@@ -138,7 +139,11 @@ async fn handle<E>(
 }
 
 impl Source for PolledStream {
-    fn stream(&mut self) -> &mut MessageStream {
-        &mut self.stream
+    fn reader(&mut self) -> &mut QueueReader {
+        &mut self.stream.reader
+    }
+
+    fn on_drop(&mut self) -> &mut StreamDrop {
+        &mut self.stream.on_drop
     }
 }

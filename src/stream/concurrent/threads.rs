@@ -8,12 +8,14 @@ use std::sync::Arc;
 
 use crate::error::StreamError;
 use crate::queue::ChunkQueue;
-use crate::stream::concurrent::call::{Call, Failure, Read};
+use crate::stream::concurrent::call::{Call, Failure, Read, Source};
 use crate::stream::concurrent::lanes::{Lane, Lanes, Task};
 use crate::stream::demand::Wait;
 use crate::stream::hold::KeptToken;
 use crate::stream::message::Message;
 use crate::stream::message_stream::MessageStream;
+use crate::stream::queue_reader::QueueReader;
+use crate::stream::stream_drop::StreamDrop;
 use crate::sync::{self, Condvar, Mutex, MutexGuard};
 
 /// Implements [`MessageStream::process_concurrently`].
@@ -114,7 +116,7 @@ impl<'a, 's, E: From<StreamError>> Pool<'a, 's, E> {
         while task.is_none() && !state.has_ended && state.failure.is_none() {
             let is_full = state.lanes.is_full();
             let Some(call) = state.call.take_if(|_| !is_full) else {
-                self.sleep(&mut state);
+                self.await_turn(&mut state);
                 continue;
             };
             drop(state);
@@ -134,7 +136,7 @@ impl<'a, 's, E: From<StreamError>> Pool<'a, 's, E> {
         (state, task)
     }
 
-    fn sleep(&self, state: &mut Locked<'_, 'a, 's, E>) {
+    fn await_turn(&self, state: &mut Locked<'_, 'a, 's, E>) {
         state.sleeping += 1;
         self.may_read.wait(state);
         state.sleeping -= 1;
@@ -163,4 +165,14 @@ fn read(call: &mut Call<'_, MessageStream>, must_wait: bool) -> Read {
     }
     let item = call.source.next_within(|_| Wait::Not);
     call.on_item(item)
+}
+
+impl Source for MessageStream {
+    fn reader(&mut self) -> &mut QueueReader {
+        &mut self.reader
+    }
+
+    fn on_drop(&mut self) -> &mut StreamDrop {
+        &mut self.on_drop
+    }
 }
