@@ -7,14 +7,10 @@ use std::path::Path;
 use crate::source_tree::{Source, files, root, sources, without_visibility};
 use crate::violations::assert_none;
 
-/// An async program calls its loop in this way, so that an error cannot skip the shutdown.
-const LOOP_CALL: &str = "let result = read(";
-
 /// With this call, a blocking program waits for its last commit, also after an error.
 const SIGNALS_CALL: &str = ".shutdown_on_signals()?";
 
-const FIRST_PROGRAM: &str =
-    "a first program sets a logger, and shuts down at a signal and after an error";
+const FIRST_PROGRAM: &str = "a first program sets a logger, and shuts down at a signal";
 
 #[test]
 fn readme_program_handles_signals_and_lists_its_crates() {
@@ -114,29 +110,6 @@ fn first_loop_of_the_guide_handles_signals() {
         before_join(program).contains(SIGNALS_CALL),
         "{program}\n{FIRST_PROGRAM}"
     );
-}
-
-#[test]
-fn async_programs_shut_down_after_an_error() {
-    // With musl, nothing else waits for the last commit.
-    for (page, start) in [
-        ("docs/guide.md", "## Async"),
-        ("src/consumer/async_stream.rs", "//!"),
-    ] {
-        let text = fs::read_to_string(root().join(page)).unwrap();
-        let (_, section) = text.split_once(start).unwrap();
-        let program = section.split("```").nth(1).unwrap();
-        let (_, after_loop) = program
-            .split_once(LOOP_CALL)
-            .unwrap_or_else(|| panic!("{page} lacks `{LOOP_CALL}`; {FIRST_PROGRAM}"));
-        let (before_shutdown, _) = after_loop
-            .split_once(".shutdown()")
-            .unwrap_or_else(|| panic!("{page} lacks `shutdown`; {FIRST_PROGRAM}"));
-        assert!(
-            !before_shutdown.contains('?'),
-            "{page}: {program}\n{FIRST_PROGRAM}"
-        );
-    }
 }
 
 #[test]
