@@ -13,6 +13,7 @@
 //! Only by name:
 //!
 //! - `archive`: `kzc archive` beside kcat and zstd, its memory, and the time of a run with nothing to do
+//! - `concurrency`: how busy `process_concurrently` keeps its handlers
 //! - `jobs`: the time of a job with nothing to do, and the speed of a job
 //! - `latency`: the time from a producer to the application
 //! - `many_groups`: `kzc groups` for many groups at a round trip of 20 ms
@@ -52,6 +53,7 @@ mod arguments;
 mod backlog;
 mod broker;
 mod chart;
+mod concurrency;
 mod first_message;
 mod group_requests;
 mod jobs;
@@ -92,9 +94,10 @@ pub(crate) const KZC: &str = env!("CARGO_BIN_EXE_kzc");
 type Benchmark = fn(&Arguments, &mut Report);
 
 /// The benchmarks that start their own servers, and whether the default run has them.
-const WITHOUT_NODE: [(&str, bool, Benchmark); 6] = [
+const WITHOUT_NODE: [(&str, bool, Benchmark); 7] = [
     ("start", true, start::run),
     (produce_json::NAME, true, produce_json::run),
+    (concurrency::NAME, false, concurrency::run),
     ("jobs", false, jobs::run),
     (many_groups::NAME, false, many_groups::run),
     (side_paths::NAME, false, side_paths::run),

@@ -2,13 +2,14 @@
 
 use std::collections::HashMap;
 use std::hint::black_box;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use std::{fs, thread};
 
 use clap::ValueEnum;
 use kafka_zk_consumer::{
-    Checkpoint, ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector, Message, MessageStream,
-    StreamError, TopicScan,
+    AsyncMessageStream, Checkpoint, ConsumerConfig, ConsumerConfigBuilder, ConsumerConnector,
+    Message, MessageStream, StreamError, TopicScan,
 };
 use uuid::Uuid;
 
@@ -36,6 +37,10 @@ pub(crate) enum Job {
     Checkpoints,
     /// A loop of `process_batch`.
     Process,
+    /// `process_concurrently` with 16 threads, 200 threads, and 200 futures.
+    Threads16,
+    Threads200,
+    Futures,
     /// A loop that commits each batch.
     Commits,
 }
@@ -57,6 +62,7 @@ pub(crate) fn run(job: Job, brokers: &str, topic: &str, messages: usize) {
         }
         Job::Checkpoints => scan_twice(&config, topic),
         Job::Process => process_batches(join(&[]).1),
+        Job::Threads16 | Job::Threads200 | Job::Futures => process_concurrently(job, join(&[]).1),
         Job::Commits => {
             let (connector, stream) = join(&[("auto.commit.enable", "false")]);
             let changed = commit_batches(stream);
@@ -136,6 +142,24 @@ fn process_batches(mut stream: MessageStream) -> usize {
     };
     while stream.process_batch(WAIT, &mut handle).unwrap().is_some() {}
     count
+}
+
+fn process_concurrently(job: Job, mut stream: MessageStream) -> usize {
+    let count = AtomicUsize::new(0);
+    let handle = |message: &Message| {
+        count.fetch_add(touch(message), Ordering::Relaxed);
+        Ok::<_, StreamError>(())
+    };
+    let outcome = match job {
+        Job::Threads16 => stream.process_concurrently(16, handle),
+        Job::Threads200 => stream.process_concurrently(200, handle),
+        _ => {
+            let mut stream = AsyncMessageStream::from(stream);
+            async_io::block_on(stream.process_concurrently(200, async |message| handle(message)))
+        }
+    };
+    outcome.unwrap();
+    count.into_inner()
 }
 
 /// Returns how many offsets have changed from one commit to the next. librdkafka writes only those.

@@ -23,7 +23,7 @@ const SIZES: [(i32, i32); 2] = [(20_000, 4), (10_000_000, 1_000)];
 
 /// The label of each comparison, its topic, and its two programs: a `Job`, or the end of a command of `kzc consume`.
 #[rustfmt::skip]
-const COMPARISONS: [(&str, &str, &str, &str); 11] = [
+const COMPARISONS: [(&str, &str, &str, &str); 14] = [
     ("read_committed / read_uncommitted",      "plain",   "loop",        "uncommitted"),
     ("the same with transactions",             "aborted", "loop",        "uncommitted"),
     ("kept in a Vec / loop",                   "plain",   "chunks",      "loop"),
@@ -31,6 +31,9 @@ const COMPARISONS: [(&str, &str, &str, &str); 11] = [
     ("no group / group",                       "plain",   "ungrouped",   "loop"),
     ("two scans with checkpoints / group",     "plain",   "checkpoints", "loop"),
     ("process_batch / loop",                   "plain",   "process",     "loop"),
+    ("16 threads with empty handlers / loop",  "plain",   "threads16",   "loop"),
+    ("200 threads with empty handlers / loop", "plain",   "threads200",  "loop"),
+    ("200 futures with empty handlers / loop", "plain",   "futures",     "loop"),
     ("kzc: read_committed / read_uncommitted", "aborted", "--group $GROUP >/dev/null", KZC_UNCOMMITTED),
     ("kzc: no group / group",                  "plain",   "--no-group >/dev/null",     "--group $GROUP >/dev/null"),
     ("kzc: pipe to cat, group / no group",     "plain",   "--group $GROUP | cat >/dev/null", "--no-group | cat >/dev/null"),

@@ -1,0 +1,128 @@
+//! How busy `process_concurrently` keeps its handlers, as a share of the ideal.
+//!
+//! An embedded broker has four partitions, whose messages take turns among 1,000 keys. A handler only sleeps. The share
+//! is the time of all handlers during two seconds, divided by that of as many handlers that never pause.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
+use kafka_zk_consumer::protocol::NewMessage;
+use kafka_zk_consumer::{AsyncMessageStream, ConsumerConnector, Message, StreamError};
+use uuid::Uuid;
+
+use crate::arguments::Arguments;
+use crate::report::Report;
+
+pub(crate) const NAME: &str = "concurrency";
+
+const TOPIC: &str = "orders";
+const PARTITIONS: i32 = 4;
+const MESSAGES: i64 = 20_000;
+const WORK: Duration = Duration::from_millis(10);
+const MEASURED: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Load {
+    Even,
+    /// Every hundredth handler takes twenty times as long.
+    HeavyTail,
+    NoKeys,
+    /// A fifth of the messages has one key, so in the ideal five handlers run at a time.
+    BusyKey,
+}
+
+pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
+    for load in [Load::Even, Load::HeavyTail, Load::NoKeys, Load::BusyKey] {
+        let cluster = start(load);
+        for _ in 0..arguments.rounds {
+            for (is_async, limit) in [(false, 16), (false, 200), (true, 16), (true, 200)] {
+                let ideal = if load == Load::BusyKey { 5 } else { limit };
+                let share = busy_handlers(&cluster, load, is_async, limit) / ideal as f64;
+                let kind = if is_async { "futures" } else { "threads" };
+                let figure = format!("share of the ideal, {limit} {kind}");
+                report.add(&format!("{NAME}: {load:?}"), &figure, share);
+            }
+        }
+    }
+}
+
+fn start(load: Load) -> EmbeddedCluster {
+    let builder = EmbeddedCluster::builder().version(BrokerVersion::V4_4);
+    let cluster = builder.topic(TOPIC, PARTITIONS, 1).start().unwrap();
+    let key_of = |offset: i64| match load {
+        Load::NoKeys => None,
+        Load::BusyKey if offset % 5 == 0 => Some(String::from("busy")),
+        _ => Some((offset % 1000).to_string()),
+    };
+    let keys = Vec::from_iter((0..MESSAGES).map(key_of));
+    for partition in 0..PARTITIONS {
+        let messages = keys.iter().map(|key| NewMessage {
+            key: key.as_ref().map(String::as_bytes),
+            value: Some(&[b'x'; 100]),
+            ..NewMessage::default()
+        });
+        cluster
+            .produce_messages(TOPIC, partition, messages)
+            .unwrap();
+    }
+    cluster
+}
+
+/// Returns the mean number of running handlers.
+fn busy_handlers(cluster: &EmbeddedCluster, load: Load, is_async: bool, limit: usize) -> f64 {
+    let config = cluster.consumer_config(&Uuid::new_v4().to_string());
+    let connector = ConsumerConnector::connect(config.build().unwrap()).unwrap();
+    let mut stream = connector.create_message_stream(TOPIC).unwrap();
+    let time_of = |message: &Message| match load {
+        Load::HeavyTail if message.offset() % 100 == 0 => 20 * WORK,
+        _ => WORK,
+    };
+    let meter = Meter::default();
+    let outcome = if is_async {
+        let mut stream = AsyncMessageStream::from(stream);
+        async_io::block_on(stream.process_concurrently(limit, async |message| {
+            let began = meter.begin();
+            async_io::Timer::after(time_of(message)).await;
+            meter.finish(began)
+        }))
+    } else {
+        stream.process_concurrently(limit, |message| {
+            let began = meter.begin();
+            thread::sleep(time_of(message));
+            meter.finish(began)
+        })
+    };
+    assert_eq!(outcome, Err(StreamError::Timeout));
+    meter.busy_micros.into_inner() as f64 / MEASURED.as_micros() as f64
+}
+
+/// Adds up the time of the handlers, from the start of the first one until `MEASURED` later.
+#[derive(Default)]
+struct Meter {
+    end: OnceLock<Instant>,
+    busy_micros: AtomicU64,
+}
+
+impl Meter {
+    fn begin(&self) -> Instant {
+        let now = Instant::now();
+        self.end.get_or_init(|| now + MEASURED);
+        now
+    }
+
+    /// Ends the call with `Timeout` when the time is over.
+    fn finish(&self, began: Instant) -> Result<(), StreamError> {
+        let (now, end) = (Instant::now(), *self.end.get().unwrap());
+        let busy = now.min(end).saturating_duration_since(began);
+        self.busy_micros
+            .fetch_add(busy.as_micros() as u64, Ordering::Relaxed);
+        if now < end {
+            Ok(())
+        } else {
+            Err(StreamError::Timeout)
+        }
+    }
+}
