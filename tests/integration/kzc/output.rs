@@ -13,7 +13,7 @@ use super::running::{Running, cluster, consume, words};
 use crate::kit::*;
 use crate::support::*;
 
-/// Number of messages that fill a pipe several times, in one batch.
+/// Number of messages that fill a pipe several times.
 const COUNT: i64 = 500;
 
 /// Whether a run notices the lines that are left in a closed pipe. It then fails, and consumes none of their batch.
