@@ -25,7 +25,7 @@ mod on_2_8_2 {
         let (status, _, stderr) = consume(&cluster, "--offset -1 --timeout-ms 2000");
         assert_eq!(status, Some(1), "{stderr}");
         assert!(stderr.contains(WAITING), "{stderr}");
-        assert!(stderr.contains("no leader of orders/1"), "{stderr}");
+        assert!(stderr.contains("timed out while requesting"), "{stderr}");
 
         // Without a leader, the run must list the topic, to distinguish partition 2 from a typo.
         cluster.broker(1).stop();
