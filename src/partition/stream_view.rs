@@ -1,7 +1,7 @@
 //! What a stream learns of its partition.
 
 use crate::error::StreamError;
-use crate::partition::acks::AckCounts;
+use crate::partition::commits::acks::AckCounts;
 
 /// The part of the state that the stream needs for each message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -52,7 +52,7 @@ impl SkippedBacklog {
     }
 
     /// Counts the offsets of `log` that the group has not read.
-    pub(super) fn count(&mut self, log: Range<i64>, now: Instant) {
+    pub(in crate::partition) fn count(&mut self, log: Range<i64>, now: Instant) {
         let unread = match self.last_known_commit {
             Some(offset) if (log.start..=log.end).contains(&offset) => offset..log.end,
             _ => log,

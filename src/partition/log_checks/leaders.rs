@@ -11,8 +11,8 @@
 //! Without epochs, we skip the verification. Comparing the messages themselves could only warn, can double the CPU
 //! time for compressed sets, and for a stopped group would need a second write for each commit.
 
+use crate::partition::log_checks::unverified_position::{EpochStart, UnverifiedPosition};
 use crate::partition::ticket::Ticket;
-use crate::partition::unverified_position::{EpochStart, UnverifiedPosition};
 use crate::protocol::OuterEntries;
 
 /// The leaders from which a partition was fetched, and the epochs of its messages.
@@ -55,7 +55,7 @@ impl StoredEpoch {
 
 impl LeaderHistory {
     /// Creates the history of a partition that starts at `offset`, which was committed with the leader `epoch`.
-    pub(super) fn new(offset: Option<i64>, epoch: Option<i32>) -> Self {
+    pub(in crate::partition) fn new(offset: Option<i64>, epoch: Option<i32>) -> Self {
         let mut history = Self::default();
         if let (Some(offset), Some(epoch)) = (offset, epoch) {
             history.set_stored(StoredEpoch { offset, epoch });
@@ -66,11 +66,11 @@ impl LeaderHistory {
     // The present leader.
 
     /// Records a new leader. It may be another broker, or the same one after a restart.
-    pub(super) fn on_new_leader(&mut self) {
+    pub(in crate::partition) fn on_new_leader(&mut self) {
         self.current_leader = self.current_leader.wrapping_add(1);
     }
 
-    pub(super) fn current(&self) -> u64 {
+    pub(in crate::partition) fn current(&self) -> u64 {
         self.current_leader
     }
 
@@ -103,7 +103,7 @@ impl LeaderHistory {
     // The verification.
 
     /// Accepts a new leader without a request, if there is nothing to verify at `fetch_offset`.
-    pub(super) fn skip_needless_verification(&mut self, fetch_offset: i64) {
+    pub(in crate::partition) fn skip_needless_verification(&mut self, fetch_offset: i64) {
         if self.is_verified() {
             return;
         }
@@ -119,7 +119,7 @@ impl LeaderHistory {
     }
 
     /// Returns what the fetcher must verify before it fetches with `ticket`.
-    pub(super) fn unverified(&self, ticket: Ticket) -> Option<UnverifiedPosition> {
+    pub(in crate::partition) fn unverified(&self, ticket: Ticket) -> Option<UnverifiedPosition> {
         if self.is_verified() {
             return None;
         }
@@ -141,7 +141,7 @@ impl LeaderHistory {
         has_moved.then_some(true)
     }
 
-    pub(super) fn set_verified(&mut self) {
+    pub(in crate::partition) fn set_verified(&mut self) {
         self.verified_leader = self.current_leader;
         self.expects_new_epoch = true;
     }
@@ -153,7 +153,7 @@ impl LeaderHistory {
     // The epochs of the fetched messages.
 
     /// Records the epochs of a fetched `set`. Returns `false` if the fetcher must drop it, and verify its position.
-    pub(super) fn try_record_set(&mut self, set: &[u8]) -> bool {
+    pub(in crate::partition) fn try_record_set(&mut self, set: &[u8]) -> bool {
         let first_epoch = OuterEntries::new(set)
             .next()
             .and_then(|entry| entry.leader_epoch());
@@ -197,7 +197,7 @@ impl LeaderHistory {
     }
 
     /// Returns the leader epoch of the last message before `offset`, which must not be after the fetch offset.
-    pub(super) fn epoch_before(&self, offset: i64) -> Option<i32> {
+    pub(in crate::partition) fn epoch_before(&self, offset: i64) -> Option<i32> {
         let epoch = match self.epochs.iter().rfind(|it| it.first_offset < offset) {
             Some(fetched) => fetched.leader_epoch,
             None => self.stored_epoch_at(offset)?,
@@ -208,7 +208,7 @@ impl LeaderHistory {
     }
 
     /// Forgets the leader epochs that have ended before `offset`.
-    pub(super) fn forget_before(&mut self, offset: i64) {
+    pub(in crate::partition) fn forget_before(&mut self, offset: i64) {
         // The last of these epochs stays, because it has the message before `offset`.
         let begun = self.epochs.partition_point(|it| it.first_offset < offset);
         self.epochs.drain(..begun.saturating_sub(1));

@@ -17,7 +17,7 @@
 use std::ops::Range;
 
 use crate::cluster::TopicPartition;
-use crate::partition::uncommitted::{CommitEvent, Uncommitted};
+use crate::partition::commits::uncommitted::{CommitEvent, Uncommitted};
 use crate::topics::TopicChange;
 
 /// The commits of one partition during one assignment. The offset that was stored before counts as the first commit.
@@ -66,7 +66,7 @@ struct ConfirmedCommit {
 }
 
 impl CommitHistory {
-    pub(super) fn new(stored: Option<i64>) -> Self {
+    pub(in crate::partition) fn new(stored: Option<i64>) -> Self {
         let mut history = Self::default();
         if let Some(offset) = stored {
             history.record_attempt(offset, stored);
@@ -78,7 +78,7 @@ impl CommitHistory {
     // The next commit.
 
     /// Records that a commit of `consumed` begins, and returns its offset. `None` if it must omit the partition.
-    pub(super) fn begin_commit(&mut self, consumed: Option<i64>) -> Option<i64> {
+    pub(in crate::partition) fn begin_commit(&mut self, consumed: Option<i64>) -> Option<i64> {
         match self.deletion {
             None => {
                 let offset = self.offset_to_commit(consumed)?;
@@ -94,7 +94,7 @@ impl CommitHistory {
     /// Records that a commit of the application's own `offset` begins. Returns the offset to store, or why not.
     ///
     /// The stream has delivered the messages before `returned`.
-    pub(super) fn begin_explicit_commit(
+    pub(in crate::partition) fn begin_explicit_commit(
         &mut self,
         partition: &TopicPartition,
         offset: i64,
@@ -136,7 +136,7 @@ impl CommitHistory {
     }
 
     /// Records that a commit of the partition's first `start` begins. Returns `false` if the group may have an offset.
-    pub(super) fn begin_start_commit(&mut self, start: i64) -> bool {
+    pub(in crate::partition) fn begin_start_commit(&mut self, start: i64) -> bool {
         // A failed commit of a later offset may have been stored, and the start must not undo it.
         let is_needed = self.stored.is_none() && self.highest <= Some(start) && !self.is_deleted();
         if is_needed {
@@ -184,7 +184,7 @@ impl CommitHistory {
     }
 
     /// Records that a seek or a reset has moved the position to `target`, and lowers the floor to it.
-    pub(super) fn on_move(&mut self, target: i64) {
+    pub(in crate::partition) fn on_move(&mut self, target: i64) {
         self.lowest_move = Some(self.lowest_since_commit(target));
         if let Some(floor) = &mut self.floor {
             floor.offset = floor.offset.min(target);
@@ -219,7 +219,7 @@ impl CommitHistory {
     }
 
     /// Whether a commit of a lower offset may have replaced the [stored](Self::stored) one.
-    pub(super) fn stored_may_be_lower(&self) -> bool {
+    pub(in crate::partition) fn stored_may_be_lower(&self) -> bool {
         self.stored.is_some_and(|it| it.may_be_lower)
     }
 
@@ -242,7 +242,7 @@ impl CommitHistory {
 
     // The uncommitted messages. `Uncommitted` has the rules, and an example.
 
-    pub(super) fn record(&mut self, event: CommitEvent) {
+    pub(in crate::partition) fn record(&mut self, event: CommitEvent) {
         self.uncommitted = self.uncommitted.after(event);
     }
 
@@ -258,7 +258,7 @@ impl CommitHistory {
 
     /// Whether a seek, a pause or a commit has failed because the member was giving up the partition.
     #[inline]
-    pub(super) fn is_refused(&self) -> bool {
+    pub(in crate::partition) fn is_refused(&self) -> bool {
         self.uncommitted == Uncommitted::Refused
     }
 
@@ -302,7 +302,7 @@ impl CommitHistory {
     }
 
     /// Records that the log was cut at `end`. If the stored offset may be after it, `offset` must replace it.
-    pub(super) fn on_cut(&mut self, end: i64, offset: i64) {
+    pub(in crate::partition) fn on_cut(&mut self, end: i64, offset: i64) {
         if let Some(highest) = self.highest
             && highest > end
         {
@@ -319,7 +319,7 @@ impl CommitHistory {
     }
 
     /// Records that the topic was deleted. Called before the last commit of a revoked partition.
-    pub(super) fn end_topic(&mut self, change: TopicChange) {
+    pub(in crate::partition) fn end_topic(&mut self, change: TopicChange) {
         debug_assert!(change.is_final(), "{change:?} ends a topic");
         // Threads report in any order, so a late `Deleted` must not hide that the topic exists again.
         if self.deletion != Some(TopicChange::Recreated) {

@@ -18,7 +18,7 @@ pub(crate) struct UnverifiedPosition {
     /// The epoch of the last message before the position.
     pub(crate) last_epoch: EpochStart,
     /// Whether the position and its epoch come from a commit, which does not show where that epoch began.
-    pub(super) is_stored: bool,
+    pub(in crate::partition) is_stored: bool,
     /// Whether there was an election after that epoch. `None` if only the leader knows, as often before Kafka 2.4.
     pub(crate) follows_election: Option<bool>,
 }
@@ -27,7 +27,7 @@ pub(crate) struct UnverifiedPosition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EpochStart {
     pub(crate) leader_epoch: i32,
-    pub(super) first_offset: i64,
+    pub(in crate::partition) first_offset: i64,
 }
 
 impl UnverifiedPosition {

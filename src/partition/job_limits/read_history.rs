@@ -9,7 +9,7 @@
 
 use std::ops::Range;
 
-use crate::partition::offset_ranges::OffsetRanges;
+use crate::partition::job_limits::offset_ranges::OffsetRanges;
 
 /// The runs of one partition during one assignment.
 #[derive(Clone, Debug, Default)]
@@ -23,12 +23,12 @@ pub(super) struct ReadHistory {
 
 /// The offsets of a partition just before a seek or a reset.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct OffsetsBeforeMove {
+pub(crate) struct OffsetsBeforeMove {
     /// The application has finished all messages before this offset.
-    pub(super) consumed: Option<i64>,
+    pub(crate) consumed: Option<i64>,
     /// The application has received the messages before this offset.
-    pub(super) returned: Option<i64>,
-    pub(super) fetched: Option<i64>,
+    pub(crate) returned: Option<i64>,
+    pub(crate) fetched: Option<i64>,
 }
 
 impl ReadHistory {

@@ -27,7 +27,7 @@ pub(super) enum Uncommitted {
 
 /// Something that happens to the uncommitted messages of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum CommitEvent {
+pub(crate) enum CommitEvent {
     /// A commit has stored the partition.
     Store,
     /// A commit of the application has failed or omitted it.

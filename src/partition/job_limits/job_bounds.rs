@@ -17,8 +17,8 @@
 
 use std::ops::Range;
 
-use crate::partition::offset_ranges::OffsetRanges;
-use crate::partition::read_history::{OffsetsBeforeMove, ReadHistory};
+use crate::partition::job_limits::offset_ranges::OffsetRanges;
+use crate::partition::job_limits::read_history::{OffsetsBeforeMove, ReadHistory};
 use crate::partition::ticket::LookupTicket;
 
 /// The offsets that a job reads in one partition, during one assignment. The default is for a consumer without a job.
@@ -55,7 +55,7 @@ enum Limit {
 
 impl JobBounds {
     /// Begins a job in a partition that is at `position`. Its limit is not known yet.
-    pub(super) fn new(ranges: OffsetRanges, position: Option<i64>) -> Self {
+    pub(in crate::partition) fn new(ranges: OffsetRanges, position: Option<i64>) -> Self {
         Self {
             limit: Limit::Pending,
             ranges,
@@ -65,7 +65,7 @@ impl JobBounds {
     }
 
     /// Whether the job has nothing more to fetch from `fetch_offset` on.
-    pub(super) fn is_fetching_done(&self, fetch_offset: Option<i64>) -> bool {
+    pub(in crate::partition) fn is_fetching_done(&self, fetch_offset: Option<i64>) -> bool {
         self.is_limit_reached(fetch_offset) || self.is_stopped_past_limit || self.is_truncated
     }
 
@@ -80,7 +80,7 @@ impl JobBounds {
     /// Ends fetching if `fetch_offset` is at or past the limit. Returns whether it is.
     ///
     /// Call this once a response has shown that the log extends to `fetch_offset`, and drop the response on `true`.
-    pub(super) fn stop_if_past_limit(&mut self, fetch_offset: i64) -> bool {
+    pub(in crate::partition) fn stop_if_past_limit(&mut self, fetch_offset: i64) -> bool {
         if fetch_offset < self.limit() {
             return false;
         }
@@ -91,7 +91,7 @@ impl JobBounds {
     }
 
     /// Undoes [`stop_if_past_limit`](Self::stop_if_past_limit), after a move of the position or a dropped queue.
-    pub(super) fn resume_fetching(&mut self) {
+    pub(in crate::partition) fn resume_fetching(&mut self) {
         self.is_stopped_past_limit = false;
     }
 
@@ -102,7 +102,7 @@ impl JobBounds {
     // The limit.
 
     /// Sets the limit to the end of `span`, the offsets that the log had when the job started.
-    pub(super) fn set_span(&mut self, span: Range<i64>) {
+    pub(in crate::partition) fn set_span(&mut self, span: Range<i64>) {
         debug_assert!(self.is_limit_pending(), "the end of a job moves");
         self.limit = Limit::Fixed {
             log_start: span.start,
@@ -116,11 +116,11 @@ impl JobBounds {
         self.limit = Limit::Excluded { limit: position };
     }
 
-    pub(super) fn is_in_job(&self) -> bool {
+    pub(in crate::partition) fn is_in_job(&self) -> bool {
         self.limit != Limit::NoJob
     }
 
-    pub(super) fn is_limit_pending(&self) -> bool {
+    pub(in crate::partition) fn is_limit_pending(&self) -> bool {
         self.limit == Limit::Pending
     }
 
@@ -146,12 +146,12 @@ impl JobBounds {
 
     // The ranges. The examples use 2..4 and 7..10.
 
-    pub(super) fn has_ranges(&self) -> bool {
+    pub(in crate::partition) fn has_ranges(&self) -> bool {
         !self.ranges.is_empty()
     }
 
     /// Returns the first offset to read from `offset` on: 3 for 3, but 7 for 5.
-    pub(super) fn next_wanted(&self, offset: i64) -> i64 {
+    pub(in crate::partition) fn next_wanted(&self, offset: i64) -> i64 {
         self.next_range(offset).map_or(offset, |range| range.start)
     }
 
@@ -180,7 +180,7 @@ impl JobBounds {
     // Moves of the position.
 
     /// Records a move to `target` that drops the queued messages, such as a seek. Returns where reading continues.
-    pub(super) fn on_move(&mut self, from: OffsetsBeforeMove, target: i64) -> i64 {
+    pub(in crate::partition) fn on_move(&mut self, from: OffsetsBeforeMove, target: i64) -> i64 {
         let next = self.next_wanted(target);
         if self.is_in_job() {
             let read_until = self.history.run_end_at_seek(from, target);
@@ -193,7 +193,7 @@ impl JobBounds {
     }
 
     /// Records that a reset moves the fetch offset forward to `target`. Queued messages stay valid.
-    pub(super) fn on_reset_forward(&mut self, from: OffsetsBeforeMove, target: i64) {
+    pub(in crate::partition) fn on_reset_forward(&mut self, from: OffsetsBeforeMove, target: i64) {
         if !self.is_in_job() {
             return;
         }
@@ -207,7 +207,7 @@ impl JobBounds {
     }
 
     /// Records that the log ends before `fetch_offset`. That is a truncation if it was long enough at the job's start.
-    pub(super) fn on_log_too_short(&mut self, fetch_offset: i64) {
+    pub(in crate::partition) fn on_log_too_short(&mut self, fetch_offset: i64) {
         if let Limit::Fixed { limit, .. } = self.limit
             && fetch_offset <= limit
         {
@@ -216,7 +216,7 @@ impl JobBounds {
     }
 
     /// Records that the leader epochs show a truncation before `fetch_offset` (KIP-320).
-    pub(super) fn on_divergence(&mut self, fetch_offset: i64) {
+    pub(in crate::partition) fn on_divergence(&mut self, fetch_offset: i64) {
         // If we are still at the stored offset where we began, the truncation may have happened before the job.
         let has_advanced = self
             .first_offset()
@@ -226,14 +226,14 @@ impl JobBounds {
         }
     }
 
-    pub(super) fn is_truncated(&self) -> bool {
+    pub(in crate::partition) fn is_truncated(&self) -> bool {
         self.is_truncated
     }
 
     // Progress.
 
     /// Returns the lowest offset that the job has consumed, or will consume next.
-    pub(super) fn first_offset(&self) -> Option<i64> {
+    pub(in crate::partition) fn first_offset(&self) -> Option<i64> {
         self.history.first_offset()
     }
 
@@ -243,7 +243,7 @@ impl JobBounds {
     }
 
     /// Returns the number of offsets left to read from `position` on. `None` if the position or the limit is unknown.
-    pub(super) fn remaining(&self, position: Option<i64>) -> Option<u64> {
+    pub(in crate::partition) fn remaining(&self, position: Option<i64>) -> Option<u64> {
         let rest = position?..self.known_limit()?;
         let parts = self.history.without_skipped(rest, &self.ranges);
         Some(parts.iter().map(|part| part.end.abs_diff(part.start)).sum())

@@ -107,11 +107,11 @@ impl LogEndTracker {
     // The end of the log.
 
     /// Records the high watermark of a response, if it has one.
-    pub(super) fn on_high_watermark(&mut self, offset: Option<i64>) {
+    pub(in crate::partition) fn on_high_watermark(&mut self, offset: Option<i64>) {
         self.high_watermark = offset.or(self.high_watermark);
     }
 
-    pub(super) fn forget_high_watermark(&mut self) {
+    pub(in crate::partition) fn forget_high_watermark(&mut self) {
         self.high_watermark = None;
     }
 
@@ -120,12 +120,12 @@ impl LogEndTracker {
         self.high_watermark = self.high_watermark.max(offset);
     }
 
-    pub(super) fn high_watermark(&self) -> Option<i64> {
+    pub(in crate::partition) fn high_watermark(&self) -> Option<i64> {
         self.high_watermark
     }
 
     /// Returns the high watermark, or the start of an open transaction that hides the rest of the log.
-    pub(super) fn readable_end(&self) -> Option<i64> {
+    pub(in crate::partition) fn readable_end(&self) -> Option<i64> {
         Some(self.high_watermark?.min(self.readable.unwrap_or(i64::MAX)))
     }
 
@@ -134,18 +134,18 @@ impl LogEndTracker {
         self.readable_end().is_none_or(|end| end <= offset)
     }
 
-    pub(super) fn set_readable(&mut self, offset: Option<i64>) {
+    pub(in crate::partition) fn set_readable(&mut self, offset: Option<i64>) {
         self.readable = offset;
     }
 
     /// Whether the leader's log ends before `limit`. That can be temporary after an election.
-    pub(super) fn is_truncated(&self, limit: i64) -> bool {
+    pub(in crate::partition) fn is_truncated(&self, limit: i64) -> bool {
         let is_short = limit < i64::MAX && self.readable.is_some_and(|end| end < limit);
         is_short && self.open_transaction(limit).is_none()
     }
 
     /// Returns the first offset of a transaction that hides messages before `limit`, in a log that reaches `limit`.
-    pub(super) fn open_transaction(&self, limit: i64) -> Option<i64> {
+    pub(in crate::partition) fn open_transaction(&self, limit: i64) -> Option<i64> {
         let (readable, high_watermark) = (self.readable?, self.high_watermark?);
         (readable < limit && limit <= high_watermark).then_some(readable)
     }
@@ -153,7 +153,7 @@ impl LogEndTracker {
     // Empty responses.
 
     /// Records that a fetch before `limit` returned nothing. Returns the check or the report that is due.
-    pub(super) fn on_empty(
+    pub(in crate::partition) fn on_empty(
         &mut self,
         ticket: Ticket,
         response: EmptyResponse,
@@ -211,7 +211,7 @@ impl LogEndTracker {
     }
 
     /// Records the result of the check that the last empty response required.
-    pub(super) fn on_finding(&mut self, ticket: Ticket, finding: Finding) {
+    pub(in crate::partition) fn on_finding(&mut self, ticket: Ticket, finding: Finding) {
         if let Finding::Remote { local_start } = finding {
             self.remote = Some(RemotePart {
                 leader: ticket.leader,
@@ -225,7 +225,7 @@ impl LogEndTracker {
     }
 
     /// Whether the leader has a backlog from `ticket` on. `false` in a possible gap, and in tiered storage.
-    pub(super) fn is_behind(&self, ticket: Ticket) -> bool {
+    pub(in crate::partition) fn is_behind(&self, ticket: Ticket) -> bool {
         let may_be_gap = self
             .run
             .as_ref()
@@ -234,18 +234,18 @@ impl LogEndTracker {
     }
 
     /// Forgets the empty responses so far.
-    pub(super) fn restart(&mut self) {
+    pub(in crate::partition) fn restart(&mut self) {
         self.run = None;
     }
 
     /// Whether the last responses at `position` were empty, although the log may have messages there.
-    pub(super) fn is_withheld(&self, position: LookupTicket) -> bool {
+    pub(in crate::partition) fn is_withheld(&self, position: LookupTicket) -> bool {
         self.run_at(position)
             .is_some_and(|run| run.is_before_end && run.gap_end().is_none())
     }
 
     /// Whether the last response at `position` was empty, and the log has that offset but nothing to read after it.
-    pub(super) fn is_at_end(&self, position: LookupTicket) -> bool {
+    pub(in crate::partition) fn is_at_end(&self, position: LookupTicket) -> bool {
         let Some(run) = self.run_at(position) else {
             return false;
         };
@@ -269,7 +269,7 @@ impl LogEndTracker {
     /// Returns how long a fetch must allow the broker to wait. Zero unless the offset is in tiered storage.
     ///
     /// Kafka 3.6 and 3.7 cancel a remote read at the end of the request's wait (KAFKA-15776).
-    pub(super) fn least_wait(&self, ticket: Ticket) -> Duration {
+    pub(in crate::partition) fn least_wait(&self, ticket: Ticket) -> Duration {
         self.remote_at(ticket).map_or(Duration::ZERO, |it| it.wait)
     }
 

@@ -13,8 +13,8 @@
 use std::ops::Range;
 
 use crate::error::Shortfall;
-use crate::partition::job_bounds::JobBounds;
-use crate::partition::offset_ranges::OffsetRanges;
+use crate::partition::job_limits::job_bounds::JobBounds;
+use crate::partition::job_limits::offset_ranges::OffsetRanges;
 use crate::partition::state::PartitionState;
 use crate::partition::stop::StopReason;
 use crate::partition::ticket::LookupTicket;

@@ -20,7 +20,7 @@ pub(crate) struct TopicIdentity {
 }
 
 impl TopicIdentity {
-    pub(super) fn new(origin: LogOrigin) -> Self {
+    pub(in crate::partition) fn new(origin: LogOrigin) -> Self {
         Self {
             stamp: origin.topic_id.into(),
             partitions: origin.partitions,
@@ -37,7 +37,7 @@ impl TopicIdentity {
     }
 
     /// Returns the id for a fetch. A leader that reports none would reject it.
-    pub(super) fn id_for_fetch(&self) -> Option<TopicId> {
+    pub(in crate::partition) fn id_for_fetch(&self) -> Option<TopicId> {
         self.id().filter(|_| !self.is_unreported)
     }
 
@@ -49,28 +49,28 @@ impl TopicIdentity {
     }
 
     /// Records something that another topic of the same name would explain.
-    pub(super) fn doubt(&mut self) {
+    pub(in crate::partition) fn doubt(&mut self) {
         self.is_doubted = self.id().is_some();
     }
 
-    pub(super) fn is_doubted(&self) -> bool {
+    pub(in crate::partition) fn is_doubted(&self) -> bool {
         self.is_doubted
     }
 
     /// Records the id that the leader reports. Returns whether it belongs to another topic.
-    pub(super) fn differs_from(&mut self, id: Option<TopicId>) -> bool {
+    pub(in crate::partition) fn differs_from(&mut self, id: Option<TopicId>) -> bool {
         (self.is_doubted, self.is_unreported) = (false, id.is_none());
         TopicStamp::differ(self.stamp, id)
     }
 
     /// Follows a new topic. The group has chosen a start for none of its other partitions.
-    pub(super) fn replace(&mut self, id: Option<TopicId>) {
+    pub(in crate::partition) fn replace(&mut self, id: Option<TopicId>) {
         self.stamp = id.into();
         self.partitions = Some(1);
     }
 
     /// Returns the origin of an offset.
-    pub(super) fn origin(&self, leader_epoch: Option<i32>) -> LogOrigin {
+    pub(in crate::partition) fn origin(&self, leader_epoch: Option<i32>) -> LogOrigin {
         LogOrigin {
             leader_epoch,
             topic_id: self.id(),

@@ -13,7 +13,7 @@ const LONGEST_LAG: Duration = Duration::from_secs(30);
 /// a lower end counts only after a proof of the loss, or if a response confirms it after [`LONGEST_LAG`]. The time alone
 /// is not enough: during a pause, an outage or a full queue, the end can rise again unnoticed.
 #[derive(Debug, Default)]
-pub(super) struct FirstEnd {
+pub(crate) struct FirstEnd {
     /// `None` before the first response. It never rises, so a member also reaches it on a busy topic.
     offset: Option<i64>,
     lower: Option<LowerEnd>,
@@ -35,7 +35,7 @@ struct LowerEnd {
 
 impl FirstEnd {
     /// Records the end of the log from a response, including the offsets that an open transaction hides.
-    pub(super) fn on_high_watermark(&mut self, offset: i64, now: Instant) {
+    pub(crate) fn on_high_watermark(&mut self, offset: i64, now: Instant) {
         let mut first = self.offset.unwrap_or(offset);
         if self.is_truncated {
             first = first.min(offset);
@@ -49,7 +49,7 @@ impl FirstEnd {
     }
 
     /// Records that the last known end still applies.
-    pub(super) fn confirm(&mut self, now: Instant) {
+    pub(crate) fn confirm(&mut self, now: Instant) {
         if let Some(lower) = self.lower
             && now - lower.since >= LONGEST_LAG
         {
@@ -59,24 +59,24 @@ impl FirstEnd {
     }
 
     /// Whether a lower end waits for a later response.
-    pub(super) fn needs_confirmation(&self) -> bool {
+    pub(crate) fn needs_confirmation(&self) -> bool {
         self.lower.is_some()
     }
 
-    pub(super) fn on_truncation(&mut self) {
+    pub(crate) fn on_truncation(&mut self) {
         self.is_truncated = true;
         self.gap = 0..0;
     }
 
     /// Records the proof that the log has no message in `gap`.
-    pub(super) fn on_gap(&mut self, gap: Range<i64>) {
+    pub(crate) fn on_gap(&mut self, gap: Range<i64>) {
         if Some(gap.start) < self.offset {
             self.gap = gap;
         }
     }
 
     /// Whether `consumed` has passed all messages before the first end.
-    pub(super) fn is_reached(&self, consumed: i64, high_watermark: Option<i64>) -> bool {
+    pub(crate) fn is_reached(&self, consumed: i64, high_watermark: Option<i64>) -> bool {
         let Some(end) = self.offset else {
             return false;
         };

@@ -26,7 +26,7 @@
 //!  a commit is     0            0            0                       2
 //! ```
 //!
-//! The stream's `Keeper` finds the kept messages, and [`Rounds`](super::Rounds) counts the rounds. Neither tracks
+//! The stream's `Keeper` finds the kept messages, and [`Rounds`](crate::partition::Rounds) counts the rounds. Neither tracks
 //! single messages of a batch, so one kept message holds back the whole batch in its partition. The same applies to up
 //! to 128 messages that a loop keeps within a millisecond.
 
@@ -127,7 +127,7 @@ impl Kept {
     }
 
     /// Forgets the abandoned messages, which a seek repeats or skips on purpose.
-    pub(super) fn on_seek(&mut self) {
+    pub(in crate::partition) fn on_seek(&mut self) {
         self.abandoned = None;
     }
 
@@ -139,13 +139,13 @@ impl Kept {
     }
 
     /// Returns the offset that no commit may pass.
-    pub(super) fn first_unfinished(&self) -> Option<i64> {
+    pub(in crate::partition) fn first_unfinished(&self) -> Option<i64> {
         let dropped = self.drops.iter().map(|it| it.lowest_offset);
         dropped.chain(self.first_held()).min()
     }
 
     /// Returns the first offset that the application still holds, or has abandoned.
-    pub(super) fn first_held(&self) -> Option<i64> {
+    pub(in crate::partition) fn first_held(&self) -> Option<i64> {
         let held = self.held.first().map(|it| it.offset);
         held.into_iter().chain(self.abandoned).min()
     }
@@ -153,7 +153,11 @@ impl Kept {
     /// Returns offset and age of a message that has stopped the commits for a minute, at most once a minute.
     ///
     /// A correct loop can hold its last message while the topic is quiet, so the `consumed` offset must have moved on.
-    pub(super) fn overdue(&mut self, consumed: i64, now: Instant) -> Option<(i64, Duration)> {
+    pub(in crate::partition) fn overdue(
+        &mut self,
+        consumed: i64,
+        now: Instant,
+    ) -> Option<(i64, Duration)> {
         let first = self.first_held();
         self.stall.take_if(|it| Some(it.offset) != first);
         let offset = first?;
@@ -176,7 +180,7 @@ impl Kept {
 mod tests {
     use super::*;
     use crate::partition::Rounds;
-    use crate::partition::rounds::SHARED_ROUND;
+    use crate::partition::commits::rounds::SHARED_ROUND;
     use Step::*;
 
     const READER: usize = 0;

@@ -34,7 +34,7 @@ impl ListedEnd {
     }
 
     /// Records a fetch response. It has no `high_watermark` if a fetch session omits an unchanged partition.
-    pub(super) fn on_fetched(&mut self, high_watermark: Option<i64>) {
+    pub(in crate::partition) fn on_fetched(&mut self, high_watermark: Option<i64>) {
         self.was_fetched = true;
         if high_watermark.is_some() {
             self.forget();
@@ -42,11 +42,11 @@ impl ListedEnd {
     }
 
     /// Discards the end, and the result of any lookup that is under way.
-    pub(super) fn forget(&mut self) {
+    pub(in crate::partition) fn forget(&mut self) {
         self.replace(None);
     }
 
-    pub(super) fn offset(&self) -> Option<i64> {
+    pub(in crate::partition) fn offset(&self) -> Option<i64> {
         self.offset
     }
 

@@ -70,7 +70,7 @@ struct Returned {
 impl Unacknowledged {
     /// Adds a message with one ack handle. It was returned at `now` or, if that is stale, after the last check.
     #[inline(always)]
-    pub(super) fn add(&mut self, id: MessageId, now: Instant) {
+    pub(in crate::partition) fn add(&mut self, id: MessageId, now: Instant) {
         let at = Some(self.last_check.map_or(now, |it| it.max(now)));
         if self.peeked.is_some() || self.ring.back().is_some_and(|last| last.id >= id) {
             return self.insert(id.position_version, id.offset, id.place, at);
@@ -231,7 +231,7 @@ impl Unacknowledged {
     }
 
     /// Keeps commits from passing `offset`, until a seek or the release. No rebalance waits for that message.
-    pub(super) fn discard_from(&mut self, offset: i64) {
+    pub(in crate::partition) fn discard_from(&mut self, offset: i64) {
         self.discarded = Some(self.discarded.unwrap_or(i64::MAX).min(offset));
     }
 
@@ -241,7 +241,7 @@ impl Unacknowledged {
     }
 
     /// Forgets the unacknowledged messages after `earlier`, or all without it. Returns their lowest offset.
-    pub(super) fn forget_after(&mut self, earlier: Option<MessageId>) -> Option<i64> {
+    pub(in crate::partition) fn forget_after(&mut self, earlier: Option<MessageId>) -> Option<i64> {
         let is_later = |id: MessageId| earlier.is_none_or(|it| it < id);
         let open = self
             .ring
@@ -255,12 +255,12 @@ impl Unacknowledged {
     }
 
     /// Whether a message keeps commits from passing it.
-    pub(super) fn holds_commits(&self) -> bool {
+    pub(in crate::partition) fn holds_commits(&self) -> bool {
         self.len > 0 || self.discarded.is_some()
     }
 
     /// Whether a message at `offset` is unacknowledged, or may have been taken back.
-    pub(super) fn is_unfinished(&self, offset: i64) -> bool {
+    pub(in crate::partition) fn is_unfinished(&self, offset: i64) -> bool {
         let is_open = |it: &Returned| it.id.offset == offset && it.at.is_some();
         self.ring.iter().any(is_open)
             || self.discarded.is_some_and(|first| first <= offset)
@@ -282,7 +282,7 @@ impl Unacknowledged {
     }
 
     /// Returns the next offset to commit if the stream is at `position`.
-    pub(super) fn before_oldest(&self, position: Option<i64>) -> Option<i64> {
+    pub(in crate::partition) fn before_oldest(&self, position: Option<i64>) -> Option<i64> {
         let oldest = self.oldest().map(|(offset, _)| offset);
         // The position is lower after a truncation.
         [oldest, self.discarded, position]
@@ -305,7 +305,7 @@ impl Unacknowledged {
     }
 
     /// Offset and age of the oldest message.
-    pub(super) fn oldest_age(&self, now: Instant) -> Option<(i64, Duration)> {
+    pub(in crate::partition) fn oldest_age(&self, now: Instant) -> Option<(i64, Duration)> {
         let (offset, returned) = self.oldest()?;
         Some((offset, now.saturating_duration_since(returned)))
     }

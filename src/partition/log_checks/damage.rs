@@ -51,7 +51,7 @@ impl Damage {
     /// Returns the usable part of a fetched message `set`, and the next fetch offset.
     ///
     /// `ticket` has the offset of the request. `end` is the readable end of the log, or the partition's limit if lower.
-    pub(super) fn on_response(
+    pub(in crate::partition) fn on_response(
         &mut self,
         ticket: Ticket,
         set: &[u8],
@@ -121,7 +121,7 @@ impl Damage {
     }
 
     /// Whether a fetch at `offset` is a step of the search, so that valid messages may be before it.
-    pub(super) fn is_searching_at(&self, offset: i64) -> bool {
+    pub(in crate::partition) fn is_searching_at(&self, offset: i64) -> bool {
         let search = self.skipped.as_ref().and_then(|skipped| skipped.search);
         search.is_some_and(|search| search.position != offset)
     }
@@ -131,38 +131,38 @@ impl Damage {
         self.skipped.is_some() || self.misplaced.is_some()
     }
 
-    pub(super) fn set_entry_start(&mut self, offset: Option<i64>) {
+    pub(in crate::partition) fn set_entry_start(&mut self, offset: Option<i64>) {
         self.entry_start = offset;
     }
 
-    pub(super) fn set_misplaced(&mut self, offset: i64, reason: String) {
+    pub(in crate::partition) fn set_misplaced(&mut self, offset: i64, reason: String) {
         self.misplaced = Some((offset, reason));
     }
 
-    pub(super) fn set_skipped(&mut self, head: Option<EntryHead>) {
+    pub(in crate::partition) fn set_skipped(&mut self, head: Option<EntryHead>) {
         self.skipped = head.map(|head| Box::new(SkippedEntry { head, search: None }));
     }
 
     /// Restarts the search after a skipped entry, because the position has moved.
-    pub(super) fn restart_search(&mut self) {
+    pub(in crate::partition) fn restart_search(&mut self) {
         if let Some(skipped) = &mut self.skipped {
             skipped.search = None;
         }
     }
 
     /// Forgets damage that the log may not have after a reset.
-    pub(super) fn forget(&mut self) {
+    pub(in crate::partition) fn forget(&mut self) {
         (self.suspect, self.skipped) = (None, None);
     }
 }
 
 /// Where a partition continues after a response.
-pub(super) struct Continuation {
+pub(crate) struct Continuation {
     /// The new fetch offset.
-    pub(super) fetched: i64,
+    pub(crate) fetched: i64,
     /// Whether the stream's position must move to `fetched`, because the log has no messages in between.
-    pub(super) is_jump: bool,
-    pub(super) start: UsablePart,
+    pub(crate) is_jump: bool,
+    pub(crate) start: UsablePart,
 }
 
 /// Where the usable part of a fetched message set begins.

@@ -9,7 +9,7 @@
 use std::ops::Range;
 use std::time::Instant;
 
-use crate::partition::skipped_backlog::SkippedBacklog;
+use crate::partition::commits::skipped_backlog::SkippedBacklog;
 
 /// The start of a partition for which the group has no offset.
 #[derive(Clone, Copy, Debug, Default)]
@@ -37,7 +37,7 @@ enum StartSource {
 
 impl FirstStart {
     /// Records the offset that `auto.offset.reset` has `found`, and returns where to start.
-    pub(super) fn on_lookup(&mut self, found: i64, is_log_end: bool) -> i64 {
+    pub(in crate::partition) fn on_lookup(&mut self, found: i64, is_log_end: bool) -> i64 {
         let start = match self.offset {
             // Return to 20 if the log has grown to 25, but take its end if it has shrunk to 15.
             Some(first) if is_log_end => first.min(found),
@@ -50,7 +50,7 @@ impl FirstStart {
     /// Records a seek to `target`. The stream has delivered the messages before `returned`.
     ///
     /// The caller then calls [`on_move`](Self::on_move), as for any other move.
-    pub(super) fn on_seek(&mut self, returned: Option<i64>, target: i64) {
+    pub(in crate::partition) fn on_seek(&mut self, returned: Option<i64>, target: i64) {
         let is_before_first_message = match returned {
             Some(returned) => self.offset.is_some_and(|start| returned <= start),
             None => true,
@@ -71,11 +71,11 @@ impl FirstStart {
     }
 
     /// Lowers a known start to the `target` of a seek or a truncation.
-    pub(super) fn on_move(&mut self, target: i64) {
+    pub(in crate::partition) fn on_move(&mut self, target: i64) {
         self.offset = self.offset.map(|start| start.min(target));
     }
 
-    pub(super) fn offset(&self) -> Option<i64> {
+    pub(in crate::partition) fn offset(&self) -> Option<i64> {
         self.offset
     }
 
