@@ -2,8 +2,8 @@
 
 use crate::cluster::{LogOrigin, TopicId};
 use crate::offsets::start_offsets;
-use crate::offsets::stored_offsets::StartOffset::{At, First};
-use crate::offsets::stored_offsets::StoredOffsets;
+use crate::offsets::stores::stored_offsets::StartOffset::{At, First};
+use crate::offsets::stores::stored_offsets::StoredOffsets;
 use crate::offsets::tests::member::{orders, topic};
 use crate::topics::TopicStamp;
 

@@ -14,7 +14,7 @@
 //! partition, the service forgets both offsets, and warns with `StartNotStored`. Until the first commit, each later
 //! owner then starts at the end, even this service.
 
-use crate::offsets::stored_offsets::StartOffset;
+use crate::offsets::stores::stored_offsets::StartOffset;
 use crate::partition::CommitHistory;
 
 /// Where a partition starts.

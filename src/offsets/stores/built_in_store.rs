@@ -5,12 +5,12 @@ use std::sync::Arc;
 use crate::config::OffsetsStorage;
 use crate::context::Context;
 use crate::coordination::GroupRegistry;
-use crate::offsets::dual_offsets::DualOffsets;
-use crate::offsets::kafka_offsets::KafkaOffsets;
 use crate::offsets::offset_store::OffsetStore;
-use crate::offsets::other_storage::OtherStorage;
-use crate::offsets::zookeeper_directory::ZooKeeperDirectory;
-use crate::offsets::zookeeper_offsets::ZooKeeperOffsets;
+use crate::offsets::stores::dual_offsets::DualOffsets;
+use crate::offsets::stores::kafka_offsets::KafkaOffsets;
+use crate::offsets::stores::other_storage::OtherStorage;
+use crate::offsets::stores::zookeeper_directory::ZooKeeperDirectory;
+use crate::offsets::stores::zookeeper_offsets::ZooKeeperOffsets;
 use crate::zk::ZkClient;
 
 /// Creates the store that `offsets.storage` and `dual.commit.enabled` select.

@@ -23,7 +23,7 @@ use crate::events::Event;
 use crate::offsets::offset_store::{
     OffsetCall, OffsetStore, StartOffset, StoredOffsets, commit_due,
 };
-use crate::offsets::unchecked_writes::UncheckedWrites;
+use crate::offsets::stores::unchecked_writes::UncheckedWrites;
 use crate::topics::TopicStamp;
 
 /// The offset store for `offsets.storage=zookeeper`.

@@ -46,7 +46,11 @@ pub(crate) struct StoredOffsets {
 
 impl StoredOffsets {
     /// Whether the store has found the topic with this `stamp` when it read the offset of `partition`.
-    pub(super) fn is_present_topic(&self, partition: &TopicPartition, stamp: TopicStamp) -> bool {
+    pub(in crate::offsets) fn is_present_topic(
+        &self,
+        partition: &TopicPartition,
+        stamp: TopicStamp,
+    ) -> bool {
         let found = match stamp {
             TopicStamp::Id(_) => self.origins.get(partition).map(|it| it.topic_id.into()),
             _ => self.stamps.get(partition.topic()).copied(),
@@ -57,7 +61,7 @@ impl StoredOffsets {
     /// Adds the offsets of a second store. The larger ones count, because some members update only one store.
     ///
     /// [`StartOffset::Unusable`] is larger than any offset.
-    pub(super) fn merged(mut self, other: Self) -> Self {
+    pub(in crate::offsets) fn merged(mut self, other: Self) -> Self {
         for (partition, offset) in other.offsets {
             if self.offsets.get(&partition) < Some(&offset) {
                 if let Some(origin) = self.origins.get_mut(&partition) {

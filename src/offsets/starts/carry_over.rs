@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::cluster::LogOrigin;
 use crate::context::Context;
 use crate::events::Event;
-use crate::offsets::start::{KeepPolicy, KeptPosition};
+use crate::offsets::starts::start::{KeepPolicy, KeptPosition};
 use crate::partition::{FirstStart, PartitionState};
 use crate::queue::PartitionTopicInfo;
 use crate::topics::TopicStamp;

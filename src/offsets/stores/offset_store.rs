@@ -6,7 +6,7 @@ use crate::cluster::{LogOrigin, TopicPartition};
 use crate::error::Error;
 use crate::thread::StopSignal;
 
-pub(crate) use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
+pub(crate) use crate::offsets::stores::stored_offsets::{StartOffset, StoredOffsets};
 
 /// Stores the next offset to read of each partition.
 ///
@@ -76,7 +76,7 @@ impl OffsetCall {
 }
 
 /// Passes to `commit` only the `offsets` that are due. Returns a result for each offset, with `Ok` for the others.
-pub(super) fn commit_due(
+pub(crate) fn commit_due(
     offsets: &[(TopicPartition, i64)],
     is_due: &[bool],
     commit: impl FnOnce(&[(TopicPartition, i64)]) -> Result<Vec<Result<(), Error>>, Error>,

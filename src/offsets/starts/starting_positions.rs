@@ -18,14 +18,14 @@ use std::sync::Arc;
 use crate::cluster::{LogOrigin, TopicPartition};
 use crate::config::AutoOffsetReset::{self, Smallest};
 use crate::context::Context;
-use crate::offsets::carry_over::{
+use crate::offsets::owned_partitions::{AssignedPartition, OwnedPartition, OwnedPartitions};
+use crate::offsets::starts::carry_over::{
     CarryOver, lowered_offset, replaced_offsets, report_unstored_starts,
 };
-use crate::offsets::lost_seeks::report_lost_seeks;
-use crate::offsets::owned_partitions::{AssignedPartition, OwnedPartition, OwnedPartitions};
-use crate::offsets::skip_policy::SkipPolicy;
-use crate::offsets::start::{KeepPolicy, Start, StartFacts};
-use crate::offsets::stored_offsets::{StartOffset, StoredOffsets};
+use crate::offsets::starts::lost_seeks::report_lost_seeks;
+use crate::offsets::starts::skip_policy::SkipPolicy;
+use crate::offsets::starts::start::{KeepPolicy, Start, StartFacts};
+use crate::offsets::stores::stored_offsets::{StartOffset, StoredOffsets};
 use crate::partition::{FirstStart, PartitionState};
 use crate::queue::{ChunkQueue, PartitionTopicInfo, report_jumps};
 use crate::topics::{TopicHistory, TopicStamp};
