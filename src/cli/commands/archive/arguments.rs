@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args};
 use kafka_zk_consumer::{Error, TopicFilter};
 
 use crate::cli::commands::admin::arguments::ClusterOptions;
-use crate::cli::commands::archive::compression::FileCompression;
+use crate::cli::commands::archive::format::compression::FileCompression;
 use crate::cli::commands::consume::json_lines::ValueForm;
 use crate::cli::options::headings;
 use crate::cli::options::value_parsers::{time, within};

@@ -16,10 +16,10 @@ use crossbeam_channel::{SendError, bounded};
 use kafka_zk_consumer::{BatchLimits, MessageStream, TopicPartition};
 use parking_lot::Mutex;
 
-use crate::cli::commands::archive::advisory_lock::AdvisoryLock;
 use crate::cli::commands::archive::backlog::Backlog;
 use crate::cli::commands::archive::setback::Setback;
 use crate::cli::commands::archive::source::{RangeConnector, TopicSetback};
+use crate::cli::commands::archive::storage::advisory_lock::AdvisoryLock;
 use crate::cli::commands::archive::transfer::{
     BATCH, FetchPlan, Polled, StagedTransfer, Transfer, TransferContext,
 };

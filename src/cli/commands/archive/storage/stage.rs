@@ -4,32 +4,32 @@ use std::{io, mem};
 
 use uuid::Uuid;
 
-use crate::cli::commands::archive::chain::Chain;
-use crate::cli::commands::archive::compression::FileCompression;
-use crate::cli::commands::archive::disk::Disk;
-use crate::cli::commands::archive::file_name::{UNDATED, day_folder, day_of, file_stem};
-use crate::cli::commands::archive::log_mark::LogMark;
-use crate::cli::commands::archive::receipt::{LineOptions, Receipt, ReceiptFile};
-use crate::cli::commands::archive::spill::Spill;
-use crate::cli::commands::archive::staged_file::{StagedFile, UnsyncedFile};
+use crate::cli::commands::archive::format::compression::FileCompression;
+use crate::cli::commands::archive::format::file_name::{UNDATED, day_folder, day_of, file_stem};
+use crate::cli::commands::archive::format::log_mark::LogMark;
+use crate::cli::commands::archive::format::receipt::{LineOptions, Receipt, ReceiptFile};
+use crate::cli::commands::archive::storage::chain::Chain;
+use crate::cli::commands::archive::storage::disk::Disk;
+use crate::cli::commands::archive::storage::spill::Spill;
+use crate::cli::commands::archive::storage::staged_file::{StagedFile, UnsyncedFile};
 use crate::cli::commands::consume::record::Record;
 
 /// How a run writes its files.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct FileRules {
-    pub(super) lines: LineOptions,
-    pub(super) compression: FileCompression,
-    pub(super) max_bytes: u64,
+pub(crate) struct FileRules {
+    pub(crate) lines: LineOptions,
+    pub(crate) compression: FileCompression,
+    pub(crate) max_bytes: u64,
     /// The days of a stage that get an open file. At least 1.
-    pub(super) open_files: usize,
+    pub(crate) open_files: usize,
     /// The memory of a stage for the lines of further days.
-    pub(super) spill_bytes: u64,
+    pub(crate) spill_bytes: u64,
 }
 
 /// Files that are not visible yet. Each stage ends with [`commit`](Self::commit) or [`discard`](Self::discard).
-pub(super) struct Stage<D: Disk> {
+pub(crate) struct Stage<D: Disk> {
     rules: FileRules,
-    pub(super) receipt: Receipt,
+    pub(crate) receipt: Receipt,
     /// The first files of the receipt in their order, each with its day.
     files: Vec<(Option<i64>, StagedFile<D>)>,
     /// The last finished file. The commit syncs it.
@@ -37,12 +37,12 @@ pub(super) struct Stage<D: Disk> {
     spill: Spill<D>,
     is_full: bool,
     /// The lines of the closed files that have bytes in `value_base64`.
-    pub(super) base64_values: u64,
+    pub(crate) base64_values: u64,
 }
 
 impl<D: Disk> Stage<D> {
     /// Begins the receipt after the last one of `chain`, at the offset `start`.
-    pub(super) fn new(chain: &Chain<D>, rules: FileRules, start: i64, log: LogMark) -> Self {
+    pub(crate) fn new(chain: &Chain<D>, rules: FileRules, start: i64, log: LogMark) -> Self {
         let receipt = Receipt {
             id: Uuid::new_v4().simple().to_string(),
             topic: chain.partition.topic().to_owned(),
@@ -70,19 +70,19 @@ impl<D: Disk> Stage<D> {
     }
 
     /// Returns `false` if the next stage must take the next message.
-    pub(super) fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         !self.is_full
     }
 
     /// Whether `--by-day` has found no day for a message.
-    pub(super) fn has_undated(&self) -> bool {
+    pub(crate) fn has_undated(&self) -> bool {
         self.receipt
             .files
             .iter()
             .any(|it| it.name.contains(UNDATED))
     }
 
-    pub(super) fn append(&mut self, chain: &Chain<D>, record: &Record<'_>) -> io::Result<()> {
+    pub(crate) fn append(&mut self, chain: &Chain<D>, record: &Record<'_>) -> io::Result<()> {
         let (day, values) = (self.day(record), self.rules.lines.values);
         let place = self.place(day).unwrap_or(self.files.len());
         if place == self.files.len() && place < self.rules.open_files {
@@ -101,7 +101,7 @@ impl<D: Disk> Stage<D> {
     }
 
     /// Moves the end to `offset`, and records that the messages before it could not be read.
-    pub(super) fn lose_until(&mut self, offset: i64) {
+    pub(crate) fn lose_until(&mut self, offset: i64) {
         if self.receipt.end < offset {
             self.receipt.lost.push(self.receipt.end..offset);
             self.receipt.end = offset;
@@ -111,13 +111,13 @@ impl<D: Disk> Stage<D> {
     }
 
     /// Compresses the last lines, so that the commit only waits for the disk. No message may follow.
-    pub(super) fn finish_files(&mut self, chain: &Chain<D>) -> io::Result<()> {
+    pub(crate) fn finish_files(&mut self, chain: &Chain<D>) -> io::Result<()> {
         let finished = self.finish_each_file(chain);
         finished.inspect_err(|_| chain.discard(&self.receipt))
     }
 
     /// See [`Chain::commit`].
-    pub(super) fn commit(&mut self, chain: &mut Chain<D>) -> io::Result<bool> {
+    pub(crate) fn commit(&mut self, chain: &mut Chain<D>) -> io::Result<bool> {
         self.finish_files(chain)?;
         let synced = self.sync_finished(chain);
         synced.inspect_err(|_| chain.discard(&self.receipt))?;
@@ -125,7 +125,7 @@ impl<D: Disk> Stage<D> {
     }
 
     /// Deletes the files, unless a commit has taken them. They may be committed even if that has failed.
-    pub(super) fn discard(self, chain: &Chain<D>) {
+    pub(crate) fn discard(self, chain: &Chain<D>) {
         if !self.files.is_empty() || self.unsynced.is_some() {
             drop((self.files, self.unsynced));
             chain.discard(&self.receipt);

@@ -14,29 +14,29 @@ use std::path::{Path, PathBuf};
 
 use kafka_zk_consumer::TopicPartition;
 
-use crate::cli::commands::archive::disk::Disk;
-use crate::cli::commands::archive::file_name::CODEC_ENDINGS;
-use crate::cli::commands::archive::receipt::{Receipt, ReceiptFile};
-use crate::cli::commands::archive::sealed::{RESTORE, read_sealed, seal};
+use crate::cli::commands::archive::format::file_name::CODEC_ENDINGS;
+use crate::cli::commands::archive::format::receipt::{Receipt, ReceiptFile};
+use crate::cli::commands::archive::format::sealed::{RESTORE, read_sealed, seal};
+use crate::cli::commands::archive::storage::disk::Disk;
 
 /// The folder within an archive that has everything except the visible files.
-pub(super) const STATE: &str = "_kzc";
+pub(crate) const STATE: &str = "_kzc";
 
 /// Ends the name of an empty staged file, which stays until a run has ended with the losses of its receipt.
 const UNREPORTED: &str = ".unreported";
 
 /// The receipts of a partition that this worker has found. An outdated view only loses the next commit.
 #[derive(Clone, Debug)]
-pub(super) struct Chain<D> {
-    pub(super) disk: D,
-    pub(super) partition: TopicPartition,
+pub(crate) struct Chain<D> {
+    pub(crate) disk: D,
+    pub(crate) partition: TopicPartition,
     root: PathBuf,
     last: Option<Receipt>,
 }
 
 impl<D: Disk> Chain<D> {
     /// Creates a view without receipts.
-    pub(super) fn new(disk: D, root: &Path, partition: TopicPartition) -> Self {
+    pub(crate) fn new(disk: D, root: &Path, partition: TopicPartition) -> Self {
         let (root, last) = (root.to_owned(), None);
         Self {
             disk,
@@ -49,7 +49,7 @@ impl<D: Disk> Chain<D> {
     /// Finds the last receipt, and writes nothing. Fails if one is missing, given that `least` have existed.
     ///
     /// Reads only the first and the last receipt.
-    pub(super) fn refresh(&mut self, least: u64) -> io::Result<()> {
+    pub(crate) fn refresh(&mut self, least: u64) -> io::Result<()> {
         let numbers = self.numbers()?;
         let count = numbers.last().map_or(0, |it| it.saturating_add(1));
         let count = count.max(least).max(self.count());
@@ -65,7 +65,7 @@ impl<D: Disk> Chain<D> {
     }
 
     /// Fails if one of the `count` receipts before the last is damaged.
-    pub(super) fn check_recent(&self, count: u64) -> io::Result<()> {
+    pub(crate) fn check_recent(&self, count: u64) -> io::Result<()> {
         let last = self.count().saturating_sub(1);
         (last.saturating_sub(count)..last).try_for_each(|it| self.receipt(it).map(drop))
     }
@@ -73,7 +73,7 @@ impl<D: Disk> Chain<D> {
     /// Publishes the files of the last receipt, and deletes staged files that can never be committed.
     ///
     /// Must succeed before the next commit, because only the last receipt is ever completed.
-    pub(super) fn finish(&self) -> io::Result<()> {
+    pub(crate) fn finish(&self) -> io::Result<()> {
         let Some(last) = &self.last else {
             return Ok(());
         };
@@ -100,7 +100,7 @@ impl<D: Disk> Chain<D> {
     /// Commits the next receipt, whose files are staged and synced. Returns `false` if another worker was first.
     ///
     /// [`finish`](Self::finish) must follow.
-    pub(super) fn commit(&mut self, receipt: &Receipt) -> io::Result<bool> {
+    pub(crate) fn commit(&mut self, receipt: &Receipt) -> io::Result<bool> {
         debug_assert_eq!(receipt.number, self.count());
         self.prepare(receipt)
             .inspect_err(|_| self.discard(receipt))?;
@@ -115,7 +115,7 @@ impl<D: Disk> Chain<D> {
     }
 
     /// Deletes what was staged for a receipt that was never linked. The next commit deletes what remains.
-    pub(super) fn discard(&self, receipt: &Receipt) {
+    pub(crate) fn discard(&self, receipt: &Receipt) {
         let files = receipt.files.iter().map(|it| self.staged(it));
         for path in files.chain([self.draft(receipt), self.reminder(receipt)]) {
             let _ = self.disk.remove(&path);
@@ -125,7 +125,7 @@ impl<D: Disk> Chain<D> {
     }
 
     /// Returns the names of the staged files that have messages.
-    pub(super) fn parts(&self) -> io::Result<Vec<String>> {
+    pub(crate) fn parts(&self) -> io::Result<Vec<String>> {
         let mut names = self.disk.list(&self.staging())?;
         names.retain(|it| it.ends_with(".part"));
         Ok(names)
@@ -134,7 +134,7 @@ impl<D: Disk> Chain<D> {
     /// Deletes the staged files of workers that have not begun their commit. Needs no free block.
     ///
     /// Such a worker may be alive. An empty file takes the name of its draft first, so that its commit fails.
-    pub(super) fn evict(&self) -> io::Result<()> {
+    pub(crate) fn evict(&self) -> io::Result<()> {
         let mut fenced = BTreeSet::new();
         for name in &self.parts()? {
             let Some((number, (stem, _))) = number_of(name).zip(name.rsplit_once('-')) else {
@@ -152,7 +152,7 @@ impl<D: Disk> Chain<D> {
     }
 
     /// Returns the receipts with losses from the number `first` on, and earlier ones that have a reminder.
-    pub(super) fn losses(&self, first: u64) -> io::Result<Vec<Receipt>> {
+    pub(crate) fn losses(&self, first: u64) -> io::Result<Vec<Receipt>> {
         let names = self.disk.list(&self.staging())?;
         let reminders = names.iter().filter(|it| it.ends_with(UNREPORTED));
         let earlier = reminders
@@ -166,25 +166,25 @@ impl<D: Disk> Chain<D> {
     }
 
     /// Returns the file to remove once the losses of `receipt` are reported.
-    pub(super) fn reminder(&self, receipt: &Receipt) -> PathBuf {
+    pub(crate) fn reminder(&self, receipt: &Receipt) -> PathBuf {
         self.staging().join(receipt.stem() + UNREPORTED)
     }
 
     /// Whether another worker has committed the next receipt.
-    pub(super) fn is_overtaken(&self) -> bool {
+    pub(crate) fn is_overtaken(&self) -> bool {
         self.disk.exists(&self.path(self.count())).unwrap_or(false)
     }
 
-    pub(super) fn last(&self) -> Option<&Receipt> {
+    pub(crate) fn last(&self) -> Option<&Receipt> {
         self.last.as_ref()
     }
 
-    pub(super) fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.last().map_or(0, |it| it.number.saturating_add(1))
     }
 
     /// Returns the sorted numbers of the receipts.
-    pub(super) fn numbers(&self) -> io::Result<Vec<u64>> {
+    pub(crate) fn numbers(&self) -> io::Result<Vec<u64>> {
         let names = self.disk.list(&self.folder())?;
         let number = |name: &String| {
             let digits = name.strip_suffix(".receipt").filter(|it| it.len() >= 10)?;
@@ -196,7 +196,7 @@ impl<D: Disk> Chain<D> {
     }
 
     /// Reads a receipt that must exist.
-    pub(super) fn receipt(&self, number: u64) -> io::Result<Receipt> {
+    pub(crate) fn receipt(&self, number: u64) -> io::Result<Receipt> {
         let (path, partition) = (self.path(number), &self.partition);
         let place = (partition.topic(), partition.partition(), number);
         let problem = match read_sealed::<Receipt>(&self.disk, &path)? {
@@ -210,16 +210,16 @@ impl<D: Disk> Chain<D> {
         Err(io::Error::other(text))
     }
 
-    pub(super) fn folder(&self) -> PathBuf {
+    pub(crate) fn folder(&self) -> PathBuf {
         let topic = self.root.join(STATE).join(self.partition.topic());
         topic.join(self.partition.partition().to_string())
     }
 
-    pub(super) fn staging(&self) -> PathBuf {
+    pub(crate) fn staging(&self) -> PathBuf {
         self.folder().join("tmp")
     }
 
-    pub(super) fn staged(&self, file: &ReceiptFile) -> PathBuf {
+    pub(crate) fn staged(&self, file: &ReceiptFile) -> PathBuf {
         self.staging().join(&file.staged)
     }
 

@@ -5,13 +5,13 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Read, Seek, Write};
 use std::ops::Range;
 use std::path::Path;
 
-use crate::cli::commands::archive::advisory_lock::least_receipts;
-use crate::cli::commands::archive::chain::Chain;
-use crate::cli::commands::archive::compression::FileCompression;
-use crate::cli::commands::archive::disk::Disk;
-use crate::cli::commands::archive::local_disk::LocalDisk;
-use crate::cli::commands::archive::receipt::{Receipt, ReceiptFile};
-use crate::cli::commands::archive::staged_file::Measured;
+use crate::cli::commands::archive::format::compression::FileCompression;
+use crate::cli::commands::archive::format::receipt::{Receipt, ReceiptFile};
+use crate::cli::commands::archive::storage::advisory_lock::least_receipts;
+use crate::cli::commands::archive::storage::chain::Chain;
+use crate::cli::commands::archive::storage::disk::Disk;
+use crate::cli::commands::archive::storage::local_disk::LocalDisk;
+use crate::cli::commands::archive::storage::staged_file::Measured;
 
 /// The lines of a file. An error of the kind `InvalidData` means that the file differs from its receipt.
 pub(super) struct StoredLines {
@@ -94,7 +94,7 @@ impl StoredLines {
 }
 
 /// Returns the receipts of a partition one at a time, and the errors of their chain.
-pub(super) fn receipts(
+pub(crate) fn receipts(
     chain: &Chain<LocalDisk>,
 ) -> io::Result<impl Iterator<Item = io::Result<Receipt>>> {
     let chain_error = chain.clone().refresh(least_receipts(&chain.folder())).err();

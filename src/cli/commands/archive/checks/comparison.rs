@@ -14,7 +14,7 @@ use crate::cli::commands::archive::wave::{Attempt, Outcome, fail_topic, ranges};
 use crate::cli::ending::Ending;
 
 /// Compares the last archived message of each partition with its log.
-pub(super) fn compare_last_messages(
+pub(crate) fn compare_last_messages(
     source: &Source<'_>,
     ending: &Ending,
     mut attempts: Vec<Attempt>,
@@ -36,7 +36,7 @@ pub(super) fn compare_last_messages(
 /// Returns the outcome of a partition that has no new message, and no message that differs from the archive.
 ///
 /// A topic with a new creation time and no id may have been replaced, so it fails unless its last message has matched.
-pub(super) fn finish_caught_up((backlog, plan): Attempt) -> Outcome {
+pub(crate) fn finish_caught_up((backlog, plan): Attempt) -> Outcome {
     (backlog, plan.log.require_proof())
 }
 

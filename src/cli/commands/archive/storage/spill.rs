@@ -8,8 +8,8 @@ use std::io::{self, Write};
 use std::mem;
 use std::path::PathBuf;
 
-use crate::cli::commands::archive::disk::{Disk, failed};
-use crate::cli::commands::archive::staged_file::{StagedFile, StagedLines};
+use crate::cli::commands::archive::storage::disk::{Disk, failed};
+use crate::cli::commands::archive::storage::staged_file::{StagedFile, StagedLines};
 use crate::cli::commands::consume::json_lines::ValueForm;
 use crate::cli::commands::consume::record::Record;
 

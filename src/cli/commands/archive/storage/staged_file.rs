@@ -3,9 +3,9 @@
 use std::io::{self, Write};
 use std::path::PathBuf;
 
-use crate::cli::commands::archive::compression::{FileCompression, FileEncoder};
-use crate::cli::commands::archive::disk::{Disk, failed};
-use crate::cli::commands::archive::receipt::ReceiptFile;
+use crate::cli::commands::archive::format::compression::{FileCompression, FileEncoder};
+use crate::cli::commands::archive::format::receipt::ReceiptFile;
+use crate::cli::commands::archive::storage::disk::{Disk, failed};
 use crate::cli::commands::consume::json_lines::{ValueForm, ends_with_base64};
 use crate::cli::commands::consume::record::Record;
 
@@ -35,10 +35,10 @@ pub(super) struct StagedLines {
 }
 
 /// A writer with the size and the checksum of what has passed through it.
-pub(super) struct Measured<W> {
+pub(crate) struct Measured<W> {
     inner: W,
-    pub(super) size: u64,
-    pub(super) checksum: crc32fast::Hasher,
+    pub(crate) size: u64,
+    pub(crate) checksum: crc32fast::Hasher,
 }
 
 impl<D: Disk> StagedFile<D> {
@@ -98,7 +98,7 @@ impl StagedLines {
 }
 
 impl<W> Measured<W> {
-    pub(super) fn new(inner: W) -> Self {
+    pub(crate) fn new(inner: W) -> Self {
         Self {
             inner,
             size: 0,

@@ -18,55 +18,55 @@ use std::ops::Range;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-use crate::cli::commands::archive::log_mark::LogMark;
+use crate::cli::commands::archive::format::log_mark::LogMark;
 use crate::cli::commands::consume::json_lines::ValueForm;
 
 /// States that the messages from `start` to before `end` are in `files`, except for those in `lost`.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub(super) struct Receipt {
+pub(crate) struct Receipt {
     /// Random, so that a worker recognises its own receipt.
-    pub(super) id: String,
-    pub(super) topic: String,
-    pub(super) partition: i32,
-    pub(super) number: u64,
-    pub(super) start: i64,
-    pub(super) end: i64,
-    pub(super) options: LineOptions,
-    pub(super) log: LogMark,
-    pub(super) lost: Vec<Range<i64>>,
-    pub(super) files: Vec<ReceiptFile>,
+    pub(crate) id: String,
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) number: u64,
+    pub(crate) start: i64,
+    pub(crate) end: i64,
+    pub(crate) options: LineOptions,
+    pub(crate) log: LogMark,
+    pub(crate) lost: Vec<Range<i64>>,
+    pub(crate) files: Vec<ReceiptFile>,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub(super) struct ReceiptFile {
+pub(crate) struct ReceiptFile {
     /// The name in the folder `tmp` of the partition.
-    pub(super) staged: String,
+    pub(crate) staged: String,
     /// The final path within the archive.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// The number of messages.
-    pub(super) count: u64,
+    pub(crate) count: u64,
     /// The number of stored bytes.
-    pub(super) size: u64,
+    pub(crate) size: u64,
     /// The CRC-32 of the stored bytes.
-    pub(super) checksum: u32,
+    pub(crate) checksum: u32,
 }
 
 /// The options on which all runs of a topic must agree, because one query reads all their files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-pub(super) struct LineOptions {
-    pub(super) by_day: bool,
-    pub(super) values: ValueForm,
-    pub(super) read_committed: bool,
+pub(crate) struct LineOptions {
+    pub(crate) by_day: bool,
+    pub(crate) values: ValueForm,
+    pub(crate) read_committed: bool,
 }
 
 impl Receipt {
     /// Returns the beginning of the names of its staged files.
-    pub(super) fn stem(&self) -> String {
+    pub(crate) fn stem(&self) -> String {
         format!("{:010}-{}", self.number, self.id)
     }
 
     /// Whether its files are within the folders of its topic. Otherwise it could make a run move any file.
-    pub(super) fn has_own_files(&self) -> bool {
+    pub(crate) fn has_own_files(&self) -> bool {
         let is_own = |file: &ReceiptFile| {
             let mut parts = file.name.split('/');
             parts.next() == Some(&self.topic)

@@ -5,14 +5,14 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use crate::cli::commands::archive::disk::{Disk, failed, if_found};
+use crate::cli::commands::archive::storage::disk::{Disk, failed, if_found};
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct LocalDisk;
+pub(crate) struct LocalDisk;
 
 impl LocalDisk {
     /// As [`exists`](Disk::exists), but an error counts as a missing name.
-    pub(super) fn has(self, path: &Path) -> bool {
+    pub(crate) fn has(self, path: &Path) -> bool {
         self.exists(path).unwrap_or(false)
     }
 }

@@ -19,15 +19,15 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::cli::commands::archive::chain::STATE;
-use crate::cli::commands::archive::disk::Disk;
-use crate::cli::commands::archive::local_disk::LocalDisk;
-use crate::cli::commands::archive::log_mark::LogMark;
-use crate::cli::commands::archive::receipt::LineOptions;
-use crate::cli::commands::archive::sealed::{cure_for, read_sealed, seal};
+use crate::cli::commands::archive::format::log_mark::LogMark;
+use crate::cli::commands::archive::format::receipt::LineOptions;
+use crate::cli::commands::archive::format::sealed::{cure_for, read_sealed, seal};
+use crate::cli::commands::archive::storage::chain::STATE;
+use crate::cli::commands::archive::storage::disk::Disk;
+use crate::cli::commands::archive::storage::local_disk::LocalDisk;
 
 /// The name of each topic file.
-pub(super) const START: &str = "start";
+pub(crate) const START: &str = "start";
 
 /// A run file: the topics that one run has added to the archive. This is stored data.
 #[derive(Debug, Deserialize, Serialize)]
@@ -42,22 +42,22 @@ struct FirstRun {
 
 /// Where the archive of a topic begins. This is stored data.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub(super) struct TopicStart {
-    pub(super) options: LineOptions,
+pub(crate) struct TopicStart {
+    pub(crate) options: LineOptions,
     /// The identity that the topic had then.
-    pub(super) log: LogMark,
+    pub(crate) log: LogMark,
     /// The first offset of each partition that does not start at 0.
-    pub(super) offsets: BTreeMap<i32, i64>,
+    pub(crate) offsets: BTreeMap<i32, i64>,
     /// The partitions whose leader the first run has not reached. An empty receipt records their start later.
     #[serde(default)]
-    pub(super) deferred: BTreeSet<i32>,
+    pub(crate) deferred: BTreeSet<i32>,
     /// The `--from-time` for the deferred partitions. Without it, they start at their oldest message.
-    pub(super) from_time: Option<i64>,
+    pub(crate) from_time: Option<i64>,
 }
 
 impl TopicStart {
     /// Records the first offset of a partition. `None` defers it.
-    pub(super) fn add_partition(&mut self, partition: i32, offset: Option<i64>) {
+    pub(crate) fn add_partition(&mut self, partition: i32, offset: Option<i64>) {
         match offset {
             Some(0) => {}
             Some(offset) => _ = self.offsets.insert(partition, offset),
@@ -66,7 +66,7 @@ impl TopicStart {
     }
 
     /// Returns the first offset to archive, or `None` for a deferred partition.
-    pub(super) fn offset(&self, partition: i32) -> Option<i64> {
+    pub(crate) fn offset(&self, partition: i32) -> Option<i64> {
         let offset = self.offsets.get(&partition).copied().unwrap_or(0);
         (!self.deferred.contains(&partition)).then_some(offset)
     }
@@ -74,13 +74,13 @@ impl TopicStart {
 
 /// The run files of an archive, oldest first. Topic files are read on demand.
 #[derive(Debug)]
-pub(super) struct Starts {
+pub(crate) struct Starts {
     folder: PathBuf,
     runs: Vec<FirstRun>,
 }
 
 impl Starts {
-    pub(super) fn read(root: &Path) -> io::Result<Self> {
+    pub(crate) fn read(root: &Path) -> io::Result<Self> {
         let mut starts = Self {
             folder: root.join(STATE),
             runs: Vec::new(),
@@ -92,29 +92,29 @@ impl Starts {
     }
 
     /// Whether there is no run file, as in a new archive.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.runs.is_empty()
     }
 
     /// Returns `None` if `topic` has no topic file.
-    pub(super) fn read_topic_file(&self, topic: &str) -> io::Result<Option<TopicStart>> {
+    pub(crate) fn read_topic_file(&self, topic: &str) -> io::Result<Option<TopicStart>> {
         read_sealed(&LocalDisk, &self.topic_file_path(topic))
     }
 
     /// Whether a run file proves that `topic` once had a topic file. If that is gone, the user has moved the topic.
-    pub(super) fn had_topic_file(&self, topic: &str) -> bool {
+    pub(crate) fn had_topic_file(&self, topic: &str) -> bool {
         self.runs
             .iter()
             .any(|it| it.has_topic_files && it.topics.contains_key(topic))
     }
 
     /// Returns the start of `topic` in the newest run file that lists it.
-    pub(super) fn listed(&self, topic: &str) -> Option<&TopicStart> {
+    pub(crate) fn listed(&self, topic: &str) -> Option<&TopicStart> {
         self.runs.iter().rev().find_map(|run| run.topics.get(topic))
     }
 
     /// Returns the default `isolation.level` of a run: that of the archive, or `read_committed` for a new one.
-    pub(super) fn isolation_level(&self, is_selected: impl Fn(&str) -> bool) -> &'static str {
+    pub(crate) fn isolation_level(&self, is_selected: impl Fn(&str) -> bool) -> &'static str {
         match self.stored_options(is_selected) {
             Some(options) if !options.read_committed => "read_uncommitted",
             _ => "read_committed",
@@ -141,7 +141,7 @@ impl Starts {
     }
 
     /// Fails unless a run file lists `topic`. Call it for a topic with receipts, which are written after that file.
-    pub(super) fn require_listed(&self, topic: &str) -> io::Result<()> {
+    pub(crate) fn require_listed(&self, topic: &str) -> io::Result<()> {
         if self.listed(topic).is_some() {
             return Ok(());
         }
@@ -154,13 +154,13 @@ impl Starts {
     }
 
     /// Whether an earlier run had this filter.
-    pub(super) fn has_filter(&self, filter: &str) -> bool {
+    pub(crate) fn has_filter(&self, filter: &str) -> bool {
         let mut filters = self.runs.iter().map(|it| it.filter.as_deref());
         filters.any(|it| it == Some(filter))
     }
 
     /// Writes the topic file unless it exists. Returns the stored start, which can be that of another worker.
-    pub(super) fn create_topic_file(
+    pub(crate) fn create_topic_file(
         &self,
         topic: &str,
         start: &TopicStart,
@@ -175,7 +175,7 @@ impl Starts {
     }
 
     /// Writes a run file, unless the earlier ones cover `filter` and `topics`. The topic files must exist.
-    pub(super) fn append_run_file(
+    pub(crate) fn append_run_file(
         &mut self,
         filter: Option<&str>,
         topics: &BTreeMap<String, TopicStart>,

@@ -9,13 +9,13 @@ use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::monitoring::TopicDescription;
 
 use crate::cli::commands::archive::backlog::Backlog;
-use crate::cli::commands::archive::folder::chains;
 use crate::cli::commands::archive::source::Source;
+use crate::cli::commands::archive::storage::folder::chains;
 
 /// Returns the first archived partition after the listed ones of `topic`.
 ///
 /// Ignores unreadable folders and the receipts of an earlier topic of that name, which later checks report.
-pub(super) fn first_unlisted(
+pub(crate) fn first_unlisted(
     root: &Path,
     name: &str,
     topic: &TopicDescription,
@@ -37,7 +37,7 @@ pub(super) fn first_unlisted(
 }
 
 /// Returns an error for each omitted partition, unless the run accepts losses. The library has warned of them.
-pub(super) fn omission_errors(source: &Source<'_>) -> Vec<String> {
+pub(crate) fn omission_errors(source: &Source<'_>) -> Vec<String> {
     if !source.config.fail_on_data_loss() {
         return Vec::new();
     }

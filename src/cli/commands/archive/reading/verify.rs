@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use crate::cli::commands::archive::chain::Chain;
-use crate::cli::commands::archive::disk::failed;
-use crate::cli::commands::archive::folder::{
+use crate::cli::commands::archive::format::receipt::Receipt;
+use crate::cli::commands::archive::format::starts::Starts;
+use crate::cli::commands::archive::reading::reader::{StoredLines, receipts};
+use crate::cli::commands::archive::report::{LostRange, VerifyReport};
+use crate::cli::commands::archive::storage::chain::Chain;
+use crate::cli::commands::archive::storage::disk::failed;
+use crate::cli::commands::archive::storage::folder::{
     chains, folders, is_hidden, list_files, require_topics, stored_topics,
 };
-use crate::cli::commands::archive::local_disk::LocalDisk;
-use crate::cli::commands::archive::reader::{StoredLines, receipts};
-use crate::cli::commands::archive::receipt::Receipt;
-use crate::cli::commands::archive::report::{LostRange, VerifyReport};
-use crate::cli::commands::archive::starts::Starts;
+use crate::cli::commands::archive::storage::local_disk::LocalDisk;
 use crate::cli::terminal::message_progress::MessageProgress;
 
 /// Reads `topics`, or the whole archive if there are none. Changes nothing.
-pub(super) fn verify(
+pub(crate) fn verify(
     root: &Path,
     topics: &[String],
     progress: &MessageProgress,

@@ -6,7 +6,7 @@ use std::path::Path;
 use rustix::io::Errno;
 
 /// A file system. A change survives a power loss only after a sync, and an error does not prove that it has failed.
-pub(super) trait Disk {
+pub(crate) trait Disk {
     type File: Write;
 
     /// Creates a file that must not exist.
@@ -83,7 +83,7 @@ pub(super) trait Disk {
 }
 
 /// Returns a function that adds the action and the path to an error.
-pub(super) fn failed(action: &str, path: &Path) -> impl Fn(io::Error) -> io::Error {
+pub(crate) fn failed(action: &str, path: &Path) -> impl Fn(io::Error) -> io::Error {
     move |error| {
         let cure = match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "; free some space",
@@ -101,7 +101,7 @@ pub(super) fn failed(action: &str, path: &Path) -> impl Fn(io::Error) -> io::Err
 }
 
 /// Replaces the error for a missing file by `None`.
-pub(super) fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+pub(crate) fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         result => result.map(Some),

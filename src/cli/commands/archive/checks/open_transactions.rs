@@ -16,7 +16,7 @@ use crate::cli::ending::Ending;
 
 /// The transactions at which the finished partitions of a run have ended.
 #[derive(Default)]
-pub(super) struct OpenTransactions {
+pub(crate) struct OpenTransactions {
     /// From the first message of each transaction to the end of its log.
     hidden: BTreeMap<TopicPartition, Range<i64>>,
     /// The positions of the archive before this run.
@@ -27,7 +27,7 @@ pub(super) struct OpenTransactions {
 
 impl OpenTransactions {
     /// Records the transaction at which a finished partition has ended, if there is one.
-    pub(super) fn add(&mut self, backlog: &Backlog) {
+    pub(crate) fn add(&mut self, backlog: &Backlog) {
         let Some(hidden) = backlog.hidden_offsets() else {
             return;
         };
@@ -40,7 +40,7 @@ impl OpenTransactions {
     }
 
     /// Waits for the transactions that seem to hang. Returns an error for each that stays open, or `None` at a signal.
-    pub(super) fn await_suspects(
+    pub(crate) fn await_suspects(
         self,
         source: &Source<'_>,
         ending: &Ending,

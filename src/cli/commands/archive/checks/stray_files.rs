@@ -6,18 +6,18 @@ use std::path::Path;
 
 use kafka_zk_consumer::TopicPartition;
 
-use crate::cli::commands::archive::chain::{Chain, STATE};
-use crate::cli::commands::archive::disk::Disk;
-use crate::cli::commands::archive::file_name::{is_day_folder, origin};
+use crate::cli::commands::archive::format::file_name::{is_day_folder, origin};
+use crate::cli::commands::archive::storage::chain::{Chain, STATE};
+use crate::cli::commands::archive::storage::disk::Disk;
 use crate::cli::printable::printable;
 
 /// An error with a printable line for each file.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(super) struct StrayFiles(String);
+pub(crate) struct StrayFiles(String);
 
 /// Fails with all such files of `topic`. A run would repeat their messages, and a restore would omit them.
-pub(super) fn refuse_stray_files<D: Disk + Clone>(
+pub(crate) fn refuse_stray_files<D: Disk + Clone>(
     disk: &D,
     root: &Path,
     topic: &str,

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::path::Path;
 
-use crate::cli::commands::archive::chain::Chain;
-use crate::cli::commands::archive::disk::{failed, if_found};
-use crate::cli::commands::archive::folder::{chains, require_topics};
-use crate::cli::commands::archive::local_disk::LocalDisk;
-use crate::cli::commands::archive::reader::{StoredLines, receipts};
-use crate::cli::commands::archive::receipt::{Receipt, ReceiptFile};
+use crate::cli::commands::archive::checks::stray_files::refuse_stray_files;
+use crate::cli::commands::archive::format::receipt::{Receipt, ReceiptFile};
+use crate::cli::commands::archive::reading::reader::{StoredLines, receipts};
 use crate::cli::commands::archive::report::LostRange;
-use crate::cli::commands::archive::stray_files::refuse_stray_files;
+use crate::cli::commands::archive::storage::chain::Chain;
+use crate::cli::commands::archive::storage::disk::{failed, if_found};
+use crate::cli::commands::archive::storage::folder::{chains, require_topics};
+use crate::cli::commands::archive::storage::local_disk::LocalDisk;
 use crate::cli::printable::counted;
 use crate::cli::terminal::warning_kind::{LISTED_MISSING_OUTPUTS, WarningKind, warning};
 
@@ -23,7 +23,7 @@ const WINDOW_BYTES: usize = 48 << 20;
 const LINE_COST: usize = 80;
 
 /// Checks all files of `topics`, and only then prints them, because half a restore is hard to undo.
-pub(super) fn print(
+pub(crate) fn print(
     root: &Path,
     topics: &[String],
     allows_moved: bool,

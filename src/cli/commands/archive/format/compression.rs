@@ -12,7 +12,7 @@ const GZIP_LEVEL: u32 = 2;
 const ZSTD_LEVEL: i32 = 1;
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
-pub(super) enum FileCompression {
+pub(crate) enum FileCompression {
     #[cfg(feature = "zstd")]
     #[default]
     Zstd,
@@ -21,7 +21,7 @@ pub(super) enum FileCompression {
     None,
 }
 
-pub(super) enum FileEncoder<W: Write> {
+pub(crate) enum FileEncoder<W: Write> {
     #[cfg(feature = "zstd")]
     Zstd(zstd::Encoder<'static, W>),
     Gzip(GzEncoder<W>),
@@ -29,7 +29,7 @@ pub(super) enum FileEncoder<W: Write> {
 }
 
 impl FileCompression {
-    pub(super) fn extension(self) -> &'static str {
+    pub(crate) fn extension(self) -> &'static str {
         match self {
             #[cfg(feature = "zstd")]
             Self::Zstd => "jsonl.zst",
@@ -38,12 +38,12 @@ impl FileCompression {
         }
     }
 
-    pub(super) fn of_file(name: &str) -> Option<Self> {
+    pub(crate) fn of_file(name: &str) -> Option<Self> {
         let mut all = Self::value_variants().iter().copied();
         all.find(|it| name.ends_with(it.extension()))
     }
 
-    pub(super) fn encoder<W: Write>(self, file: W) -> io::Result<FileEncoder<W>> {
+    pub(crate) fn encoder<W: Write>(self, file: W) -> io::Result<FileEncoder<W>> {
         Ok(match self {
             #[cfg(feature = "zstd")]
             Self::Zstd => {
@@ -59,7 +59,7 @@ impl FileCompression {
         })
     }
 
-    pub(super) fn decoder<'a>(self, file: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
+    pub(crate) fn decoder<'a>(self, file: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
         Ok(match self {
             #[cfg(feature = "zstd")]
             Self::Zstd => Box::new(zstd::Decoder::new(file)?),
@@ -70,7 +70,7 @@ impl FileCompression {
 }
 
 impl<W: Write> FileEncoder<W> {
-    pub(super) fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub(crate) fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
         match self {
             #[cfg(feature = "zstd")]
             Self::Zstd(encoder) => encoder.write_all(bytes),
@@ -79,7 +79,7 @@ impl<W: Write> FileEncoder<W> {
         }
     }
 
-    pub(super) fn finish(self) -> io::Result<W> {
+    pub(crate) fn finish(self) -> io::Result<W> {
         match self {
             #[cfg(feature = "zstd")]
             Self::Zstd(encoder) => encoder.finish(),

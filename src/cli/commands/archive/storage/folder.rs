@@ -11,15 +11,15 @@ use kafka_zk_consumer::{TopicFilter, TopicPartition};
 use rustix::fs::{Access, access};
 use uuid::Uuid;
 
-use crate::cli::commands::archive::chain::{Chain, STATE};
-use crate::cli::commands::archive::disk::{Disk, failed, if_found};
-use crate::cli::commands::archive::local_disk::LocalDisk;
-use crate::cli::commands::archive::starts::START;
+use crate::cli::commands::archive::format::starts::START;
+use crate::cli::commands::archive::storage::chain::{Chain, STATE};
+use crate::cli::commands::archive::storage::disk::{Disk, failed, if_found};
+use crate::cli::commands::archive::storage::local_disk::LocalDisk;
 
 /// Creates the folder, and returns the errors of the `topics` that it cannot take.
 ///
 /// A new archive fails for such a topic, and then leaves no folder.
-pub(super) fn prepare_folder(
+pub(crate) fn prepare_folder(
     root: &Path,
     topics: &[&str],
 ) -> io::Result<BTreeMap<String, io::Error>> {
@@ -47,7 +47,7 @@ pub(super) fn prepare_folder(
 }
 
 /// Fails unless `root` is an archive that has `topics`.
-pub(super) fn require_topics(root: &Path, topics: &[String]) -> io::Result<()> {
+pub(crate) fn require_topics(root: &Path, topics: &[String]) -> io::Result<()> {
     if !LocalDisk
         .confirm(&root.join(STATE), Path::metadata)
         .is_ok_and(|it| it.is_dir())
@@ -70,7 +70,7 @@ pub(super) fn require_topics(root: &Path, topics: &[String]) -> io::Result<()> {
 /// Returns the commands that move the folders of `topic` to another archive.
 ///
 /// That is a hidden folder within `root`, because the parent can be read-only, or outside the volume of a container.
-pub(super) fn restart_advice(root: &Path, topic: &str) -> String {
+pub(crate) fn restart_advice(root: &Path, topic: &str) -> String {
     let root = root.components().as_path().display();
     let old = format!(
         "{root}/_until-{}",
@@ -91,7 +91,7 @@ pub(super) fn restart_advice(root: &Path, topic: &str) -> String {
 }
 
 /// Returns the sorted topics of the archive. Other programs add folders such as `.snapshots/1`.
-pub(super) fn stored_topics(root: &Path) -> io::Result<Vec<String>> {
+pub(crate) fn stored_topics(root: &Path) -> io::Result<Vec<String>> {
     let has_receipts = |it: &Chain<_>| it.numbers().is_ok_and(|it| !it.is_empty());
     let mut topics = folders(&root.join(STATE))?;
     topics.retain(|name| {
@@ -104,7 +104,7 @@ pub(super) fn stored_topics(root: &Path) -> io::Result<Vec<String>> {
 }
 
 /// Returns the stored topics that `filter` selects, except for those whose deletion was reported.
-pub(super) fn expected_topics(
+pub(crate) fn expected_topics(
     root: &Path,
     filter: &TopicFilter,
     exclude_internal: bool,
@@ -122,12 +122,12 @@ pub(super) fn expected_topics(
 }
 
 /// Returns the empty file which records that a run has reported the deletion of `topic`.
-pub(super) fn deletion_mark(root: &Path, topic: &str) -> PathBuf {
+pub(crate) fn deletion_mark(root: &Path, topic: &str) -> PathBuf {
     root.join(STATE).join(topic).join("deleted")
 }
 
 /// Returns the sorted names of the folders in `path`.
-pub(super) fn folders(path: &Path) -> io::Result<Vec<String>> {
+pub(crate) fn folders(path: &Path) -> io::Result<Vec<String>> {
     let mut names = LocalDisk.list(path)?;
     names.retain(|it| path.join(it).is_dir());
     names.sort();
@@ -135,7 +135,7 @@ pub(super) fn folders(path: &Path) -> io::Result<Vec<String>> {
 }
 
 /// Returns the stored partitions of `topic`, sorted. Reads no receipt.
-pub(super) fn chains(root: &Path, topic: &str) -> io::Result<Vec<Chain<LocalDisk>>> {
+pub(crate) fn chains(root: &Path, topic: &str) -> io::Result<Vec<Chain<LocalDisk>>> {
     let names = LocalDisk.list(&root.join(STATE).join(topic))?;
     let numbers = BTreeSet::<i32>::from_iter(names.iter().filter_map(|it| it.parse().ok()));
     let chain = |number| Chain::new(LocalDisk, root, TopicPartition::new(topic, number));
@@ -143,12 +143,12 @@ pub(super) fn chains(root: &Path, topic: &str) -> io::Result<Vec<Chain<LocalDisk
 }
 
 /// Whether readers such as Spark and Hive ignore this name.
-pub(super) fn is_hidden(name: &str) -> bool {
+pub(crate) fn is_hidden(name: &str) -> bool {
     name.starts_with(['_', '.'])
 }
 
 /// Adds the files in `folder` and below it, as paths within the archive.
-pub(super) fn list_files(
+pub(crate) fn list_files(
     root: &Path,
     folder: &str,
     files: &mut BTreeSet<String>,

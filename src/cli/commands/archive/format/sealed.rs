@@ -8,15 +8,15 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::cli::commands::archive::disk::Disk;
-use crate::cli::commands::archive::log_mark::NEW_FOLDER;
+use crate::cli::commands::archive::format::log_mark::NEW_FOLDER;
+use crate::cli::commands::archive::storage::disk::Disk;
 
 const VERSION: u64 = 1;
 
 /// Precedes the CRC-32 of the text before it.
 const CHECKSUM: &str = ",\"checksum\":";
 
-pub(super) const RESTORE: &str =
+pub(crate) const RESTORE: &str =
     "restore it from a backup, or start the topic again as docs/archive.md#recovery shows";
 
 #[derive(Deserialize, Serialize)]
@@ -26,7 +26,7 @@ struct Versioned<T> {
     value: T,
 }
 
-pub(super) fn seal(value: &impl Serialize) -> io::Result<Vec<u8>> {
+pub(crate) fn seal(value: &impl Serialize) -> io::Result<Vec<u8>> {
     let version = VERSION;
     let mut text = serde_json::to_string(&Versioned { version, value })?;
     text.pop();
@@ -35,7 +35,7 @@ pub(super) fn seal(value: &impl Serialize) -> io::Result<Vec<u8>> {
 }
 
 /// Reads a sealed file. Returns `None` if it does not exist.
-pub(super) fn read_sealed<T: DeserializeOwned>(
+pub(crate) fn read_sealed<T: DeserializeOwned>(
     disk: &impl Disk,
     path: &Path,
 ) -> io::Result<Option<T>> {

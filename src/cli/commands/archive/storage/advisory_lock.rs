@@ -10,19 +10,19 @@ use std::path::Path;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use crate::cli::commands::archive::disk::Disk;
-use crate::cli::commands::archive::local_disk::LocalDisk;
+use crate::cli::commands::archive::storage::disk::Disk;
+use crate::cli::commands::archive::storage::local_disk::LocalDisk;
 
 /// The open file of a partition in work. Dropping it releases the lock.
 #[derive(Debug)]
-pub(super) struct AdvisoryLock {
+pub(crate) struct AdvisoryLock {
     file: Option<File>,
-    pub(super) is_busy: bool,
+    pub(crate) is_busy: bool,
 }
 
 impl AdvisoryLock {
     /// Takes the lock of the partition with this `folder`, unless it is busy.
-    pub(super) fn request(folder: &Path) -> Self {
+    pub(crate) fn request(folder: &Path) -> Self {
         let _ = fs::create_dir_all(folder);
         let mut options = File::options();
         let options = options.write(true).create(true).truncate(false);
@@ -35,7 +35,7 @@ impl AdvisoryLock {
     }
 
     /// Records progress. The `receipts` must be synced.
-    pub(super) fn write_progress(&self, receipts: u64, offset: i64) {
+    pub(crate) fn write_progress(&self, receipts: u64, offset: i64) {
         if let Some(file) = &self.file {
             let _ = file.write_all_at(format!("{receipts:020} {offset:020}\n").as_bytes(), 0);
         }
@@ -43,13 +43,13 @@ impl AdvisoryLock {
 }
 
 /// Returns a text that changes while a worker makes progress.
-pub(super) fn sign_of_progress(folder: &Path) -> String {
+pub(crate) fn sign_of_progress(folder: &Path) -> String {
     let sign = LocalDisk.confirm(&folder.join("lock"), |it| fs::read_to_string(it));
     sign.unwrap_or_default()
 }
 
 /// Returns a number of receipts that have existed.
-pub(super) fn least_receipts(folder: &Path) -> u64 {
+pub(crate) fn least_receipts(folder: &Path) -> u64 {
     let sign = sign_of_progress(folder);
     let number = sign.split_once(' ').and_then(|(it, _)| it.parse().ok());
     number.unwrap_or(0)

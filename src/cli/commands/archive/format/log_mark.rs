@@ -16,21 +16,21 @@ const CREATED_AGAIN: &str = "the topic was deleted and created again";
 pub(super) const RESTART: &str = "start the topic again";
 
 /// Advice for an archive that cannot continue. In a new folder, the start options would apply again, and skip messages.
-pub(super) const NEW_FOLDER: &str = "a new folder, without --from-time and --from-group";
+pub(crate) const NEW_FOLDER: &str = "a new folder, without --from-time and --from-group";
 
 /// The evidence that a receipt stores of its log.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
-pub(super) struct LogMark {
+pub(crate) struct LogMark {
     #[serde(flatten)]
     identity: LogIdentity,
-    pub(super) last_message: Option<LastMessage>,
+    pub(crate) last_message: Option<LastMessage>,
     /// Whether the creation time has changed, so that only the last message can prove the same log.
     #[serde(skip)]
     is_doubted: bool,
 }
 
 impl LogMark {
-    pub(super) fn of(topic: &TopicDescription) -> Self {
+    pub(crate) fn of(topic: &TopicDescription) -> Self {
         Self {
             identity: topic.into(),
             ..Self::default()
@@ -38,7 +38,7 @@ impl LogMark {
     }
 
     /// Adds the ids that an upgraded cluster reports. Fails if they show another topic.
-    pub(super) fn continued_in(&self, topic: &TopicDescription) -> Result<Self, Setback> {
+    pub(crate) fn continued_in(&self, topic: &TopicDescription) -> Result<Self, Setback> {
         let mut mark = self.clone();
         mark.fit(0, Found::Identity(&topic.into()))?;
         mark.identity = LogIdentity::from(topic).or(&self.identity);
@@ -46,7 +46,7 @@ impl LogMark {
     }
 
     /// Fails if the topic is another one, unless [`check`](Self::check) has found the last message in it.
-    pub(super) fn require_proof(&self) -> Result<(), Setback> {
+    pub(crate) fn require_proof(&self) -> Result<(), Setback> {
         if self.is_doubted {
             return Err(replaced(CREATED_AGAIN));
         }
@@ -54,14 +54,14 @@ impl LogMark {
     }
 
     /// Checks a message before the end of the archive, from the last archived one on. No other one was there.
-    pub(super) fn check(&mut self, message: &Message) -> Result<(), Setback> {
+    pub(crate) fn check(&mut self, message: &Message) -> Result<(), Setback> {
         self.fit(0, Found::Message(last_message(message)))?;
         self.is_doubted = false;
         Ok(())
     }
 
     /// Fails unless an archive that ends at `offset` can continue in the `found` log.
-    pub(super) fn fit(&mut self, offset: i64, found: Found<'_>) -> Result<(), Setback> {
+    pub(crate) fn fit(&mut self, offset: i64, found: Found<'_>) -> Result<(), Setback> {
         let position = Position {
             offset,
             leader_epoch: None,
@@ -87,12 +87,12 @@ impl LogMark {
     }
 }
 
-pub(super) fn last_message(message: &Message) -> LastMessage {
+pub(crate) fn last_message(message: &Message) -> LastMessage {
     let time = message.timestamp().map(|it| it.millis);
     LastMessage::new(message.offset(), time, [message.key(), message.value()])
 }
 
 /// Returns the error for a log that the archive cannot continue.
-pub(super) fn replaced(reason: &str) -> Setback {
+pub(crate) fn replaced(reason: &str) -> Setback {
     Setback::Replaced(format!("{reason}; {RESTART}"))
 }

@@ -6,10 +6,10 @@ use jiff::Timestamp;
 use jiff::civil::Date;
 
 /// The folder of messages without a usable timestamp.
-pub(super) const UNDATED: &str = "day=__HIVE_DEFAULT_PARTITION__";
+pub(crate) const UNDATED: &str = "day=__HIVE_DEFAULT_PARTITION__";
 
 /// Follow `.jsonl`. A run of another build can have had a codec that this one lacks.
-pub(super) const CODEC_ENDINGS: [&str; 3] = ["", ".gz", ".zst"];
+pub(crate) const CODEC_ENDINGS: [&str; 3] = ["", ".gz", ".zst"];
 
 const DAY_MILLIS: i64 = 86_400_000;
 
@@ -17,29 +17,29 @@ const DAY_MILLIS: i64 = 86_400_000;
 const DAYS: Range<i64> = -719_162..2_932_896;
 
 /// Returns the days since 1970. `None` if no folder can have that date.
-pub(super) fn day_of(millis: i64) -> Option<i64> {
+pub(crate) fn day_of(millis: i64) -> Option<i64> {
     Some(millis.div_euclid(DAY_MILLIS)).filter(|it| DAYS.contains(it))
 }
 
-pub(super) fn day_folder(day: Option<i64>) -> String {
+pub(crate) fn day_folder(day: Option<i64>) -> String {
     match day.and_then(|it| Timestamp::from_millisecond(it * DAY_MILLIS).ok()) {
         Some(time) => format!("day={}", time.strftime("%Y-%m-%d")),
         None => String::from(UNDATED),
     }
 }
 
-pub(super) fn is_day_folder(name: &str) -> bool {
+pub(crate) fn is_day_folder(name: &str) -> bool {
     let is_date = |text: &str| text.parse::<Date>().is_ok_and(|it| it.to_string() == text);
     name == UNDATED || name.strip_prefix("day=").is_some_and(is_date)
 }
 
 /// Returns the name of a file without its extension.
-pub(super) fn file_stem(partition: i32, start: i64) -> String {
+pub(crate) fn file_stem(partition: i32, start: i64) -> String {
     format!("{partition}-{start:020}")
 }
 
 /// Returns the partition and the start in the name of a file, if a run could have written it.
-pub(super) fn origin(name: &str) -> Option<(i32, i64)> {
+pub(crate) fn origin(name: &str) -> Option<(i32, i64)> {
     let (stem, ending) = name.split_once(".jsonl")?;
     let (partition, start) = stem.split_once('-')?;
     let (partition, start) = partition.parse().ok().zip(start.parse().ok())?;
