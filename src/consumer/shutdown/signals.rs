@@ -34,7 +34,7 @@ enum SignalState {
 type SignalWait = Box<dyn FnOnce() -> &'static str + Send>;
 
 /// Shuts `member` down at the first signal, or at once if that has arrived.
-pub(super) fn shut_down_on_signals(member: &Arc<Lifecycle>) -> Result<(), Error> {
+pub(crate) fn shut_down_on_signals(member: &Arc<Lifecycle>) -> Result<(), Error> {
     let weak = Arc::downgrade(member);
     let mut state = SIGNAL_STATE.lock();
     match &mut *state {

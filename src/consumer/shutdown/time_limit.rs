@@ -8,14 +8,14 @@ use crate::thread::{ShutdownableThread, StopSignal, Stopper};
 
 /// The time limit of a member. By default there is none.
 #[derive(Default)]
-pub(super) struct TimeLimit {
+pub(crate) struct TimeLimit {
     /// Ends the thread `time-limit`. We never join it, because it can run a shutdown that waits for the caller.
     timer: Mutex<Option<Stopper>>,
 }
 
 impl TimeLimit {
     /// Calls `expire` in a new thread after `limit`, unless a shutdown or another limit comes first.
-    pub(super) fn set(
+    pub(crate) fn set(
         &self,
         limit: Duration,
         shutdown_begun: StopSignal,
@@ -43,7 +43,7 @@ impl TimeLimit {
 }
 
 /// Logs that `limit` has expired. Only a job that knows its ends has `remaining` offsets.
-pub(super) fn log_expiry(limit: Duration, has_streams: bool, remaining: Option<u64>) {
+pub(crate) fn log_expiry(limit: Duration, has_streams: bool, remaining: Option<u64>) {
     let expiry = format!("shutting down at the time limit of {limit:?}");
     if !has_streams {
         log::warn!(

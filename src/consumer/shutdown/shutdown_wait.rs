@@ -22,19 +22,19 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The waits of drops for the shutdown of one member.
 #[derive(Default)]
-pub(super) struct ShutdownWait {
+pub(crate) struct ShutdownWait {
     /// Set by the first wait, so that a shutdown that hangs delays the exit only once.
     deadline: OnceLock<Instant>,
 }
 
 impl ShutdownWait {
     /// Waits for the drop of the last stream, whose thread may acknowledge messages next.
-    pub(super) fn for_stream(&self, delivery: &Delivery) {
+    pub(crate) fn for_stream(&self, delivery: &Delivery) {
         self.wait(delivery, || may_need_application(delivery));
     }
 
     /// Waits for the drop of the last handle, except within a call for which the shutdown waits.
-    pub(super) fn for_handle(&self, delivery: &Delivery) {
+    pub(crate) fn for_handle(&self, delivery: &Delivery) {
         self.wait(delivery, || {
             delivery.listener.is_caller() || delivery.committer.hook.is_caller()
         });
@@ -58,7 +58,7 @@ impl ShutdownWait {
 /// Returns whether a shutdown may wait for a thread of the application, which must therefore not wait for the shutdown.
 ///
 /// That thread may have messages to acknowledge, or the listener or the commit hook may join it.
-pub(super) fn may_need_application(delivery: &Delivery) -> bool {
+pub(crate) fn may_need_application(delivery: &Delivery) -> bool {
     delivery.queues().has_messages_in_flight()
         || delivery.listener.is_set()
         || delivery.committer.hook.is_set()

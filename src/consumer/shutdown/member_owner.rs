@@ -8,21 +8,21 @@ use crate::stream::StreamOwner;
 /// Shuts a member down when dropped. All handles share one, and all streams another.
 ///
 /// The member's threads and its listener must not hold one, or the member would never shut down.
-pub(super) struct MemberOwner {
-    pub(super) core: Arc<ConnectorCore>,
+pub(crate) struct MemberOwner {
+    pub(crate) core: Arc<ConnectorCore>,
     /// The streams hold the owner of the handles, so that dropping all handles does not shut the member down.
-    pub(super) handles: Option<Arc<MemberOwner>>,
+    pub(crate) handles: Option<Arc<MemberOwner>>,
 }
 
 impl MemberOwner {
-    pub(super) fn of_handles(core: &Arc<ConnectorCore>) -> Arc<Self> {
+    pub(crate) fn of_handles(core: &Arc<ConnectorCore>) -> Arc<Self> {
         Arc::new(Self {
             core: Arc::clone(core),
             handles: None,
         })
     }
 
-    pub(super) fn of_streams(core: &Arc<ConnectorCore>, handles: Option<Arc<Self>>) -> Arc<Self> {
+    pub(crate) fn of_streams(core: &Arc<ConnectorCore>, handles: Option<Arc<Self>>) -> Arc<Self> {
         Arc::new(Self {
             core: Arc::clone(core),
             handles,
@@ -52,7 +52,7 @@ impl Drop for MemberOwner {
 /// Shared by the application's handles, so that dropping the last one can wait for a running shutdown.
 ///
 /// Their `MemberOwner` cannot notice that drop, because the streams of other threads may still hold it.
-pub(super) struct HandleWait(pub(super) Arc<ConnectorCore>);
+pub(crate) struct HandleWait(pub(crate) Arc<ConnectorCore>);
 
 impl Drop for HandleWait {
     fn drop(&mut self) {
