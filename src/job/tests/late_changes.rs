@@ -1,8 +1,8 @@
 //! Ends, offsets and topics that change after the first assignment.
 
-use crate::job::dropped_message::DroppedMessage;
-use crate::job::log_status::LogStatus;
-use crate::job::reached_time_limit::ReachedTimeLimit;
+use crate::job::completion::log_status::LogStatus;
+use crate::job::failures::dropped_message::DroppedMessage;
+use crate::job::failures::reached_time_limit::ReachedTimeLimit;
 use crate::partition::Ownership;
 use crate::topics::{Sighting, TopicHistory, TopicStamp};
 

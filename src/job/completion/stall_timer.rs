@@ -11,7 +11,7 @@ use crate::partition::{Arrived, Progress};
 
 /// The timer that all streams of a worker share.
 #[derive(Debug)]
-pub(super) struct StallTimer {
+pub(crate) struct StallTimer {
     /// `stop.wait.ms`.
     timeout: Duration,
     /// Whether the timer also runs while the application pauses a partition or withholds an acknowledgement.
@@ -20,7 +20,7 @@ pub(super) struct StallTimer {
 }
 
 impl StallTimer {
-    pub(super) fn new(timeout: Duration, counts_application_waits: bool, now: Instant) -> Self {
+    pub(crate) fn new(timeout: Duration, counts_application_waits: bool, now: Instant) -> Self {
         Self {
             timeout,
             counts_application_waits,
@@ -29,17 +29,17 @@ impl StallTimer {
     }
 
     /// Returns when a stream times out that has had no message since `idle_since`.
-    pub(super) fn deadline(&self, idle_since: Instant) -> Instant {
+    pub(crate) fn deadline(&self, idle_since: Instant) -> Instant {
         idle_since.max(self.last_progress) + self.timeout
     }
 
     /// Restarts the timer at `time`, unless it has a later start. A future time stops the timer until then.
-    pub(super) fn restart(&mut self, time: Instant) {
+    pub(crate) fn restart(&mut self, time: Instant) {
         self.last_progress = self.last_progress.max(time);
     }
 
     /// Whether the application holds a partition back, and may do so without a time limit.
-    pub(super) fn is_suspended_by(&self, progress: &Progress) -> bool {
+    pub(crate) fn is_suspended_by(&self, progress: &Progress) -> bool {
         let waits_for_application = matches!(
             progress.obstacle,
             Some(Shortfall::Paused | Shortfall::Unacknowledged)
@@ -53,7 +53,7 @@ impl StallTimer {
 /// Only a new maximum counts as progress. Otherwise a response that always breaks halfway would restart the timer
 /// with each retry, and the job would never end.
 #[derive(Debug, Default)]
-pub(super) struct FurthestProgress {
+pub(crate) struct FurthestProgress {
     offset: Option<i64>,
     /// The fetch offset of an incomplete response, and the number of its bytes that have arrived.
     partial_response: Option<(i64, usize)>,
@@ -61,14 +61,14 @@ pub(super) struct FurthestProgress {
 
 impl FurthestProgress {
     /// Records a consumed or committed offset. Returns whether it is a new maximum.
-    pub(super) fn advance_offset(&mut self, offset: i64) -> bool {
+    pub(crate) fn advance_offset(&mut self, offset: i64) -> bool {
         raise(&mut self.offset, offset)
     }
 
     /// Records a part of a response. Returns whether it is a new maximum.
     ///
     /// Bytes count as progress because one large batch can take longer than the timeout on a slow link.
-    pub(super) fn advance_bytes(&mut self, arrived: Arrived) -> bool {
+    pub(crate) fn advance_bytes(&mut self, arrived: Arrived) -> bool {
         raise(&mut self.partial_response, arrived.position)
     }
 }

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use crate::cluster::TopicPartition;
 use crate::error::{Shortfall, Truncated};
 use crate::events::{EventSender, POSSIBLE_LOSS};
-use crate::job::late_start::{LateStart, judge_late_starts};
+use crate::job::time_window::late_start::{LateStart, judge_late_starts};
 use crate::net::{FoundOffset, FoundOffsets, LeaderRequests, TimeBound, warn_of_file_times};
 use crate::protocol::OffsetTime;
 
@@ -118,7 +118,7 @@ impl TimeWarnings {
     }
 
     /// Reports the doubtful ends of a window.
-    pub(super) fn on_ends<'a>(
+    pub(in crate::job) fn on_ends<'a>(
         &self,
         ends: impl Iterator<Item = (&'a TopicPartition, FoundOffset)>,
     ) {

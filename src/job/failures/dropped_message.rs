@@ -12,7 +12,7 @@ use crate::queue::PartitionTopicInfo;
 
 /// The first dropped message of a partition. Its acknowledgement, a position past it, or a seek clears it.
 #[derive(Debug, Default)]
-pub(super) struct DroppedMessage {
+pub(crate) struct DroppedMessage {
     offset: Option<i64>,
     /// A snapshot of the partition with a higher version shows a seek after the drop.
     seek_version: u64,
@@ -20,7 +20,7 @@ pub(super) struct DroppedMessage {
 
 impl DroppedMessage {
     /// Notes the dropped message of an assignment that is about to end. Keeps the earlier one if there is none.
-    pub(super) fn note(&mut self, progress: &Progress) {
+    pub(crate) fn note(&mut self, progress: &Progress) {
         // A session that ends during a drain causes a second call. A correct program may have dropped messages by then.
         if progress.ownership != Ownership::Owned {
             return;
@@ -32,11 +32,11 @@ impl DroppedMessage {
     }
 
     /// Records that the partition is assigned again. Each assignment counts its versions from 0.
-    pub(super) fn on_prepare(&mut self) {
+    pub(crate) fn on_prepare(&mut self) {
         self.seek_version = 0;
     }
 
-    pub(super) fn on_progress(&mut self, progress: &Progress) {
+    pub(crate) fn on_progress(&mut self, progress: &Progress) {
         if progress.seek_version > self.seek_version {
             self.offset = None;
         }
@@ -44,7 +44,7 @@ impl DroppedMessage {
     }
 
     /// Forgets the message if its second delivery has succeeded. An unfinished message can keep the position before it.
-    pub(super) fn forget_if_acknowledged(&mut self, info: &Arc<PartitionTopicInfo>) {
+    pub(crate) fn forget_if_acknowledged(&mut self, info: &Arc<PartitionTopicInfo>) {
         if let Some(offset) = self.offset
             && info.with_state(|state| state.is_acknowledged(offset))
         {
@@ -53,7 +53,7 @@ impl DroppedMessage {
     }
 
     /// Records our position, or the group's offset while we do not own the partition.
-    pub(super) fn on_position(&mut self, position: Option<i64>) {
+    pub(crate) fn on_position(&mut self, position: Option<i64>) {
         if let (Some(position), Some(offset)) = (position, self.offset)
             && position > offset
         {
@@ -61,7 +61,7 @@ impl DroppedMessage {
         }
     }
 
-    pub(super) fn offset(&self) -> Option<i64> {
+    pub(crate) fn offset(&self) -> Option<i64> {
         self.offset
     }
 }

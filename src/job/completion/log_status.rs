@@ -1,7 +1,7 @@
 //! What has become of the log of a job's partition.
 
 use crate::error::Shortfall;
-use crate::job::log_ends::LogEnds;
+use crate::job::ends::log_ends::LogEnds;
 
 /// The state of a log, also if another member owns its partition.
 ///
@@ -11,7 +11,7 @@ use crate::job::log_ends::LogEnds;
 ///     +----------------------+
 /// ```
 #[derive(Clone, Debug)]
-pub(super) enum LogStatus {
+pub(crate) enum LogStatus {
     /// The leader has not reported the ends, because of this failure.
     Pending(Shortfall),
     /// The job reads the log up to these ends.
@@ -28,7 +28,7 @@ impl Default for LogStatus {
 
 impl LogStatus {
     /// Records the ends, or if the limit `may_rise` a later one. Returns whether it has risen.
-    pub(super) fn on_ends(&mut self, ends: LogEnds, may_rise: bool) -> bool {
+    pub(crate) fn on_ends(&mut self, ends: LogEnds, may_rise: bool) -> bool {
         debug_assert!(ends.goal <= ends.limit, "a worker stops before its goal");
         match self {
             Self::Pending(_) => *self = Self::Known(ends),
@@ -43,24 +43,24 @@ impl LogStatus {
     }
 
     /// Records why the ends are still unknown.
-    pub(super) fn on_failure(&mut self, failure: &Shortfall) {
+    pub(crate) fn on_failure(&mut self, failure: &Shortfall) {
         if let Self::Pending(cause) = self {
             cause.clone_from(failure);
         }
     }
 
     /// Records that the log has the offsets up to `end`.
-    pub(super) fn on_log_end(&mut self, end: i64) {
+    pub(crate) fn on_log_end(&mut self, end: i64) {
         if let Self::Known(ends) = self {
             ends.highest = ends.highest.max(end);
         }
     }
 
-    pub(super) fn on_deleted(&mut self) {
+    pub(crate) fn on_deleted(&mut self) {
         *self = Self::Deleted(self.ends());
     }
 
-    pub(super) fn ends(&self) -> Option<LogEnds> {
+    pub(crate) fn ends(&self) -> Option<LogEnds> {
         match self {
             Self::Pending(_) => None,
             Self::Known(ends) => Some(*ends),
@@ -68,11 +68,11 @@ impl LogStatus {
         }
     }
 
-    pub(super) fn is_pending(&self) -> bool {
+    pub(crate) fn is_pending(&self) -> bool {
         matches!(self, Self::Pending(_))
     }
 
-    pub(super) fn is_deleted(&self) -> bool {
+    pub(crate) fn is_deleted(&self) -> bool {
         matches!(self, Self::Deleted(_))
     }
 }

@@ -19,10 +19,10 @@ use std::time::{Duration, Instant};
 use crate::cluster::{TopicPartition, topic_names};
 use crate::config::ConsumerConfig;
 use crate::error::Error;
-use crate::job::completed_work;
+use crate::job::commits::unstored_positions::UnstoredPositions;
+use crate::job::completion::completed_work;
 use crate::job::job_partition::JobPartition;
 use crate::job::locked_job::LockedJob;
-use crate::job::unstored_positions::UnstoredPositions;
 use crate::offsets::{Committer, ManualCommit, Offsets, OnOutage, OwnedPartitions};
 use crate::partition::Progress;
 use crate::sync::{self, Mutex};
@@ -31,7 +31,7 @@ use crate::sync::{self, Mutex};
 const COMMIT_PAUSE: Duration = Duration::from_millis(20);
 
 /// One call of the application, with all its attempts.
-pub(super) struct JobCommit<'a> {
+pub(crate) struct JobCommit<'a> {
     call: ManualCommit<'a>,
     /// The index of the stream that commits. `None` for all streams.
     stream: Option<usize>,
@@ -46,7 +46,7 @@ pub(super) struct JobCommit<'a> {
 }
 
 impl<'a> JobCommit<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         call: ManualCommit<'a>,
         stream: Option<usize>,
         config: &'a ConsumerConfig,
@@ -63,7 +63,7 @@ impl<'a> JobCommit<'a> {
     }
 
     /// Commits until an attempt succeeds without a change of the assignment, or may not be retried.
-    pub(super) fn run(
+    pub(crate) fn run(
         mut self,
         job: &Mutex<LockedJob>,
         committer: &Committer,

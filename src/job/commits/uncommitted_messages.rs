@@ -12,7 +12,7 @@ use crate::partition::{OffsetRanges, Progress};
 
 /// The uncommitted messages of one partition. Only a release adds any, and a later release without any keeps them.
 #[derive(Debug, Default)]
-pub(super) struct UncommittedMessages {
+pub(crate) struct UncommittedMessages {
     /// The highest consumed offset that was not stored at a release: 8 in the example.
     ///
     /// The current position cannot replace it, because a slow handler can finish a message after the last commit.
@@ -34,7 +34,7 @@ impl UncommittedMessages {
     /// - `consumed` has the offsets that the worker has consumed in all its assignments.
     /// - `in_flight_end` is the offset after the messages that the application is still processing.
     /// - `committing_stream` is the stream of the partition if the application commits manually.
-    pub(super) fn on_release(
+    pub(crate) fn on_release(
         &mut self,
         progress: &Progress,
         consumed: &OffsetRanges,
@@ -66,17 +66,17 @@ impl UncommittedMessages {
     /// Forgets the consumed offset of earlier releases, because a later assignment has consumed messages.
     ///
     /// That assignment may have sought back and committed a lower offset. The old one would then look uncommitted.
-    pub(super) fn on_consumed_again(&mut self) {
+    pub(crate) fn on_consumed_again(&mut self) {
         self.consumed_end = None;
     }
 
     /// Records that we own the partition again, so the application's next commit covers it.
-    pub(super) fn on_reassigned(&mut self) {
+    pub(crate) fn on_reassigned(&mut self) {
         self.held = None;
     }
 
     /// Whether the application had consumed messages at a release that the `stored` offset does not cover.
-    pub(super) fn has_consumed_past(&self, stored: Option<i64>) -> bool {
+    pub(crate) fn has_consumed_past(&self, stored: Option<i64>) -> bool {
         self.consumed_end.is_some_and(|end| is_past(end, stored))
     }
 
@@ -86,7 +86,7 @@ impl UncommittedMessages {
     }
 
     /// Returns the stream that holds uncommitted messages.
-    pub(super) fn holder(&self) -> Option<usize> {
+    pub(crate) fn holder(&self) -> Option<usize> {
         self.held.map(|held| held.stream)
     }
 

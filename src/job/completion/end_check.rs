@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
+use crate::job::completion::job_streams::WaitsFor;
 use crate::job::job_state::JobPhase;
-use crate::job::job_streams::WaitsFor;
 use crate::job::locked_job::LockedJob;
 use crate::queue::ChunkQueue;
 use crate::stream::Verdict;
@@ -17,7 +17,7 @@ use crate::sync;
 ///
 /// `has_read` is whether it has taken an entry from its `queue` since the last call. Unless it `may_end`, it waits as
 /// if it had messages left.
-pub(super) fn check_idle_stream(
+pub(crate) fn check_idle_stream(
     job: &mut LockedJob,
     stream: usize,
     queue: Option<&Arc<ChunkQueue>>,
@@ -62,7 +62,7 @@ pub(super) fn check_idle_stream(
 }
 
 /// Whether the stream has taken all messages of its partitions from the queue.
-pub(super) fn is_queue_exhausted(
+pub(crate) fn is_queue_exhausted(
     job: &mut LockedJob,
     stream: usize,
     queue: &Arc<ChunkQueue>,
@@ -81,7 +81,7 @@ pub(super) fn is_queue_exhausted(
 /// Copies the progress of a stream, and returns whether it is still stopped by *abandoned* messages.
 ///
 /// The application has dropped those without an acknowledgement, and they have reached `ack.max.pending`.
-pub(super) fn confirm_blocked(job: &mut LockedJob, queue: &Arc<ChunkQueue>) -> bool {
+pub(crate) fn confirm_blocked(job: &mut LockedJob, queue: &Arc<ChunkQueue>) -> bool {
     if job.state.phase != JobPhase::Assigned {
         return false;
     }

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 /// The streams of one worker. Their number is fixed, and a closed stream never opens again.
 #[derive(Debug)]
-pub(super) struct JobStreams {
+pub(crate) struct JobStreams {
     streams: Vec<JobStream>,
 }
 
@@ -26,7 +26,7 @@ struct JobStream {
 
 /// What a stream without a message needs next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum WaitsFor {
+pub(crate) enum WaitsFor {
     /// Its partitions have messages left to fetch, in its queue, or in flight.
     Messages,
     /// A commit, an assignment or other workers must decide whether it succeeds.
@@ -35,7 +35,7 @@ pub(super) enum WaitsFor {
 
 impl JobStreams {
     /// Creates an open stream for each item of `topics`.
-    pub(super) fn new(topics: impl Iterator<Item = Option<String>>) -> Self {
+    pub(crate) fn new(topics: impl Iterator<Item = Option<String>>) -> Self {
         let streams = topics.map(|topic| JobStream {
             topic,
             is_open: true,
@@ -50,7 +50,7 @@ impl JobStreams {
     /// Records that a stream has no message. `has_read` is whether it has had one since the last call.
     ///
     /// Returns whether a new wait begins. The caller then wakes the watcher thread, which commits and polls offsets.
-    pub(super) fn on_idle(
+    pub(crate) fn on_idle(
         &mut self,
         index: usize,
         has_read: bool,
@@ -72,14 +72,14 @@ impl JobStreams {
     ///
     /// The fetchers start first, so a stream may have read everything already. It then waits for a commit next, which
     /// must count as a new wait in order to wake the watcher.
-    pub(super) fn on_assign(&mut self) {
+    pub(crate) fn on_assign(&mut self) {
         for stream in &mut self.streams {
             stream.is_waiting = false;
         }
     }
 
     /// Counts the idle time of a stream from `now`, if it has begun.
-    pub(super) fn restart_idle_time(&mut self, index: usize, now: Instant) {
+    pub(crate) fn restart_idle_time(&mut self, index: usize, now: Instant) {
         if let Some(stream) = self.streams.get_mut(index)
             && stream.idle_since.is_some()
         {
@@ -87,41 +87,41 @@ impl JobStreams {
         }
     }
 
-    pub(super) fn idle_since(&self, index: usize) -> Option<Instant> {
+    pub(crate) fn idle_since(&self, index: usize) -> Option<Instant> {
         self.streams.get(index)?.idle_since
     }
 
     /// Records that a stream has ended, or that the application has dropped it.
-    pub(super) fn close(&mut self, index: usize) {
+    pub(crate) fn close(&mut self, index: usize) {
         if let Some(stream) = self.streams.get_mut(index) {
             stream.is_open = false;
             stream.is_waiting = false;
         }
     }
 
-    pub(super) fn is_open(&self, index: usize) -> bool {
+    pub(crate) fn is_open(&self, index: usize) -> bool {
         self.streams.get(index).is_some_and(|it| it.is_open)
     }
 
-    pub(super) fn is_closed(&self, index: usize) -> bool {
+    pub(crate) fn is_closed(&self, index: usize) -> bool {
         self.streams.get(index).is_some_and(|it| !it.is_open)
     }
 
-    pub(super) fn is_any_open(&self) -> bool {
+    pub(crate) fn is_any_open(&self) -> bool {
         self.streams.iter().any(|it| it.is_open)
     }
 
     /// Whether no other stream of any topic is open.
-    pub(super) fn is_only_open(&self, index: usize) -> bool {
+    pub(crate) fn is_only_open(&self, index: usize) -> bool {
         self.open().all(|other| other == index)
     }
 
-    pub(super) fn are_all_waiting(&self) -> bool {
+    pub(crate) fn are_all_waiting(&self) -> bool {
         self.open().eq(self.waiting())
     }
 
     /// Whether no other stream with the same subscription is open.
-    pub(super) fn is_last_open(&self, index: usize) -> bool {
+    pub(crate) fn is_last_open(&self, index: usize) -> bool {
         let Some(stream) = self.streams.get(index) else {
             return true;
         };
@@ -130,7 +130,7 @@ impl JobStreams {
     }
 
     /// Returns an open stream for `topic`. That is `preferred` if it qualifies, or if no stream does.
-    pub(super) fn find_open(&self, topic: &str, preferred: usize) -> usize {
+    pub(crate) fn find_open(&self, topic: &str, preferred: usize) -> usize {
         if self.is_open(preferred) && self.subscribes_to(preferred, topic) {
             return preferred;
         }
@@ -140,16 +140,16 @@ impl JobStreams {
     }
 
     /// Returns the topic of a stream, or `None` for a stream of all topics.
-    pub(super) fn topic(&self, index: usize) -> Option<&str> {
+    pub(crate) fn topic(&self, index: usize) -> Option<&str> {
         self.streams.get(index)?.topic.as_deref()
     }
 
-    pub(super) fn subscribes_to(&self, index: usize, topic: &str) -> bool {
+    pub(crate) fn subscribes_to(&self, index: usize, topic: &str) -> bool {
         self.topic(index).is_none_or(|own| own == topic)
     }
 
     /// Returns the topics that have their own streams, all of which are closed.
-    pub(super) fn ended_topics(&self) -> BTreeSet<String> {
+    pub(crate) fn ended_topics(&self) -> BTreeSet<String> {
         let open: BTreeSet<_> = self.open().filter_map(|index| self.topic(index)).collect();
         self.streams
             .iter()
@@ -163,7 +163,7 @@ impl JobStreams {
         self.indices_where(|stream| stream.is_open)
     }
 
-    pub(super) fn waiting(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = usize> {
         self.indices_where(|stream| stream.is_waiting)
     }
 

@@ -6,13 +6,13 @@
 
 use crate::cluster::TopicPartition;
 use crate::error::Shortfall;
+use crate::job::completion::log_status::LogStatus;
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{CompletionRule, JobPhase, JobState};
-use crate::job::log_status::LogStatus;
 
 /// Why a stream ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum EndCause {
+pub(crate) enum EndCause {
     /// The stream has succeeded or failed, and has nothing left to wait for.
     OutcomeKnown,
     /// The job has made no progress for `stop.wait.ms`.
@@ -23,7 +23,7 @@ pub(super) enum EndCause {
 }
 
 /// Returns why a partition is incomplete. The checks are in the order of their priority.
-pub(super) fn explain(
+pub(crate) fn explain(
     job: &JobState,
     name: &TopicPartition,
     partition: &JobPartition,
@@ -111,18 +111,18 @@ fn explain_wait(job: &JobState, partition: &JobPartition) -> Shortfall {
 
 /// The latest errors of background requests, which the reasons quote. A success clears the error of its kind.
 #[derive(Debug, Default)]
-pub(super) struct LastErrors {
+pub(crate) struct LastErrors {
     /// The failure of the last commit of partitions that are read to their ends.
-    pub(super) commit_error: Option<String>,
+    pub(crate) commit_error: Option<String>,
     /// The failure of the commit before the worker releases its partitions.
-    pub(super) release_commit_error: Option<String>,
+    pub(crate) release_commit_error: Option<String>,
     /// The failure of the last check that the fetched topics were not deleted and created again.
-    pub(super) topic_check_error: Option<String>,
+    pub(crate) topic_check_error: Option<String>,
 }
 
 impl LastErrors {
     /// Whether the last assignment has ended without its commit, as after a lost session.
-    pub(super) fn has_release_failed(&self) -> bool {
+    pub(crate) fn has_release_failed(&self) -> bool {
         self.release_commit_error.is_some()
     }
 }

@@ -11,12 +11,14 @@ use crate::context::Context;
 use crate::coordination::{TopicCount, TopicRegistry, nearest_topic, unknown_topic};
 use crate::error::{CURE_OMITTED, Error, Truncated};
 use crate::events::POSSIBLE_LOSS;
-use crate::job::late_partitions::find_late_partitions;
-use crate::job::log_ends::JobLogs;
-use crate::job::omitted_partition_wait::{IncompleteLists, ListingStep, OmittedPartitionWait};
-use crate::job::open_transactions::OpenTransactions;
-use crate::job::second_list::WholeTopics;
-use crate::job::window_ends::WindowEnds;
+use crate::job::ends::late_partitions::find_late_partitions;
+use crate::job::ends::log_ends::JobLogs;
+use crate::job::ends::omitted_partition_wait::{
+    IncompleteLists, ListingStep, OmittedPartitionWait,
+};
+use crate::job::ends::open_transactions::OpenTransactions;
+use crate::job::ends::second_list::WholeTopics;
+use crate::job::time_window::window_ends::WindowEnds;
 use crate::net::{
     ClusterMetadata, Confirmation, FoundOffsets, LeaderRequests, OffsetMap, PartitionResults,
     TimeLookup,

@@ -3,8 +3,8 @@
 use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel;
 use crate::error::Error;
-use crate::job::cluster_logs::ClusterLogs;
-use crate::job::second_list::WholeTopics;
+use crate::job::ends::cluster_logs::ClusterLogs;
+use crate::job::ends::second_list::WholeTopics;
 use crate::net::TimeBound;
 use crate::protocol::OffsetTime;
 use crate::sync;

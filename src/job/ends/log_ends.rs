@@ -7,8 +7,8 @@ use crate::cluster::TopicPartition;
 use crate::config::IsolationLevel;
 use crate::context::Context;
 use crate::error::Error;
-use crate::job::open_transactions::OpenTransactions;
-use crate::job::second_list::WholeTopics;
+use crate::job::ends::open_transactions::OpenTransactions;
+use crate::job::ends::second_list::WholeTopics;
 use crate::net::{OffsetMap, PartitionResults};
 use crate::protocol::OffsetTime;
 use crate::sync::unix_millis;
@@ -76,20 +76,20 @@ pub(crate) trait JobLogs: Send + Sync {
 
 /// The offsets of a log when the worker started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct LogEnds {
+pub(crate) struct LogEnds {
     /// The first offset of the log.
-    pub(super) start: i64,
+    pub(crate) start: i64,
     /// The offset that the group must commit.
-    pub(super) goal: i64,
+    pub(crate) goal: i64,
     /// The offset where this worker stops reading.
-    pub(super) limit: i64,
+    pub(crate) limit: i64,
     /// The highest offset that the log is known to have. A stored offset after it proves nothing.
-    pub(super) highest: i64,
+    pub(crate) highest: i64,
 }
 
 impl LogEnds {
     /// Returns the ends of a job that reads from the start of `range` to its end.
-    pub(super) fn of(range: Range<i64>) -> Self {
+    pub(crate) fn of(range: Range<i64>) -> Self {
         Self {
             start: range.start,
             goal: range.end,
@@ -99,12 +99,12 @@ impl LogEnds {
     }
 
     /// Whether the log has no offsets before the goal.
-    pub(super) fn is_empty(self) -> bool {
+    pub(crate) fn is_empty(self) -> bool {
         self.start >= self.goal
     }
 
     /// Whether `offset` is at or after the goal, and within the known log.
-    pub(super) fn is_goal_reached_at(self, offset: i64) -> bool {
+    pub(crate) fn is_goal_reached_at(self, offset: i64) -> bool {
         (self.goal..=self.highest).contains(&offset)
     }
 

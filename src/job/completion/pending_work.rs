@@ -7,7 +7,7 @@ use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{JobPhase, JobState};
 
 /// Returns the number of offsets that the job has yet to pass. `None` if the goal of any partition is unknown.
-pub(super) fn remaining(job: &JobState) -> Option<u64> {
+pub(crate) fn remaining(job: &JobState) -> Option<u64> {
     let mut total = 0_u64;
     for partition in job.partitions.values() {
         total = total.saturating_add(remaining_in(job, partition)?);
@@ -16,7 +16,7 @@ pub(super) fn remaining(job: &JobState) -> Option<u64> {
 }
 
 /// As [`remaining`], for one partition.
-pub(super) fn remaining_in(job: &JobState, partition: &JobPartition) -> Option<u64> {
+pub(crate) fn remaining_in(job: &JobState, partition: &JobPartition) -> Option<u64> {
     let ends = partition.log.ends()?;
     // This comes first, because our own count is outdated after a release, or a deletion of the topic.
     if depends_on_group(job, partition) && partition.is_group_at_goal() {
@@ -44,18 +44,18 @@ fn is_owned_now(job: &JobState, partition: &JobPartition) -> bool {
 }
 
 /// Whether one of our partitions is read to its end, and waits for its commit.
-pub(super) fn needs_commit(job: &JobState) -> bool {
+pub(crate) fn needs_commit(job: &JobState) -> bool {
     let mut owned = job.partitions.values().filter(|it| is_owned_now(job, it));
     owned.any(|partition| partition.progress.is_read && !job.is_own_work_done(partition))
 }
 
 /// Returns the partitions whose stored offsets the watcher must poll, because other workers commit them.
-pub(super) fn partitions_to_poll(job: &JobState) -> Vec<TopicPartition> {
+pub(crate) fn partitions_to_poll(job: &JobState) -> Vec<TopicPartition> {
     job.select(|partition| needs_poll(job, partition))
 }
 
 /// As [`partitions_to_poll`], with one list for each subscription that has a waiting stream.
-pub(super) fn awaited_partitions(job: &JobState) -> Vec<Vec<TopicPartition>> {
+pub(crate) fn awaited_partitions(job: &JobState) -> Vec<Vec<TopicPartition>> {
     let awaited_by = |stream| {
         job.subscribed_partitions(stream)
             .filter(|(_, partition)| needs_poll(job, partition))
@@ -75,7 +75,7 @@ fn needs_poll(job: &JobState, partition: &JobPartition) -> bool {
 }
 
 /// Returns when the next waiting stream times out. The watcher polls all offsets before that.
-pub(super) fn next_deadline(job: &JobState, now: Instant) -> Option<Instant> {
+pub(crate) fn next_deadline(job: &JobState, now: Instant) -> Option<Instant> {
     job.streams
         .waiting()
         .map(|stream| job.deadline(stream, now))
@@ -84,7 +84,7 @@ pub(super) fn next_deadline(job: &JobState, now: Instant) -> Option<Instant> {
 }
 
 /// Returns the topics to watch for a deletion, which would otherwise keep the job waiting until its timeout. Sorted.
-pub(super) fn unfinished_topics(job: &JobState) -> Vec<String> {
+pub(crate) fn unfinished_topics(job: &JobState) -> Vec<String> {
     let unfinished = job.select(|partition| {
         let is_done = if partition.is_in_latest_assignment() {
             job.is_own_work_done(partition)
@@ -97,7 +97,7 @@ pub(super) fn unfinished_topics(job: &JobState) -> Vec<String> {
 }
 
 /// Returns the partitions that a stream must check before it ends: its own, or all if it is the last of its topics.
-pub(super) fn checked_by(job: &JobState, stream: usize) -> impl Iterator<Item = &TopicPartition> {
+pub(crate) fn checked_by(job: &JobState, stream: usize) -> impl Iterator<Item = &TopicPartition> {
     let is_last = job.streams.is_last_open(stream);
     job.subscribed_partitions(stream)
         .filter(move |(_, partition)| is_last || partition.stream() == Some(stream))
@@ -105,7 +105,7 @@ pub(super) fn checked_by(job: &JobState, stream: usize) -> impl Iterator<Item = 
 }
 
 /// Returns our partitions that have messages left, although their stream has ended.
-pub(super) fn without_reader(job: &JobState) -> Vec<TopicPartition> {
+pub(crate) fn without_reader(job: &JobState) -> Vec<TopicPartition> {
     job.select(|partition| match partition.stream() {
         Some(stream) => job.streams.is_closed(stream) && !partition.progress.is_read,
         None => false,
@@ -115,7 +115,7 @@ pub(super) fn without_reader(job: &JobState) -> Vec<TopicPartition> {
 /// Returns the unfinished partitions of other workers, if we end without waiting for them.
 ///
 /// The caller reports them, because the run would otherwise look complete.
-pub(super) fn left_to_others(job: &JobState) -> Vec<TopicPartition> {
+pub(crate) fn left_to_others(job: &JobState) -> Vec<TopicPartition> {
     if job.awaits_group() {
         return Vec::new();
     }

@@ -13,7 +13,7 @@ use crate::net::OffsetMap;
 
 /// The transactions that seem to hang, and that were open at the last poll.
 #[derive(Debug, Default)]
-pub(super) struct SuspectTransactions(BTreeMap<TopicPartition, SuspectTransaction>);
+pub(crate) struct SuspectTransactions(BTreeMap<TopicPartition, SuspectTransaction>);
 
 #[derive(Debug)]
 struct SuspectTransaction {
@@ -24,31 +24,31 @@ struct SuspectTransaction {
 
 impl SuspectTransactions {
     /// Adds the transactions that begin at `offsets`.
-    pub(super) fn add(&mut self, offsets: OffsetMap, deadline: Instant) {
+    pub(crate) fn add(&mut self, offsets: OffsetMap, deadline: Instant) {
         for (partition, offset) in offsets {
             self.0
                 .insert(partition, SuspectTransaction { offset, deadline });
         }
     }
 
-    pub(super) fn partitions(&self) -> Vec<TopicPartition> {
+    pub(crate) fn partitions(&self) -> Vec<TopicPartition> {
         self.0.keys().cloned().collect()
     }
 
     /// Forgets each transaction that the `stable` end of its log has passed. A later transaction may be open by then.
-    pub(super) fn on_stable_ends(&mut self, stable: &OffsetMap) {
+    pub(crate) fn on_stable_ends(&mut self, stable: &OffsetMap) {
         self.0
             .retain(|partition, it| stable.get(partition).is_none_or(|end| *end <= it.offset));
     }
 
     /// Returns until when a stream waits for the transactions of the topics that it `reads`. `None` if there are none.
-    pub(super) fn deadline(&self, reads: impl Fn(&str) -> bool) -> Option<Instant> {
+    pub(crate) fn deadline(&self, reads: impl Fn(&str) -> bool) -> Option<Instant> {
         let own = self.0.iter().filter(|(name, _)| reads(name.topic()));
         own.map(|(_, it)| it.deadline).max()
     }
 
     /// Removes the hanging transactions of the topics that a stream `reads`, and returns their offsets.
-    pub(super) fn take_hanging(&mut self, reads: impl Fn(&str) -> bool, now: Instant) -> OffsetMap {
+    pub(crate) fn take_hanging(&mut self, reads: impl Fn(&str) -> bool, now: Instant) -> OffsetMap {
         let mut hanging = OffsetMap::new();
         self.0.retain(|partition, it| {
             let hangs = reads(partition.topic()) && now >= it.deadline;

@@ -15,8 +15,8 @@ use parking_lot::Mutex;
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
 use crate::error::Error;
-use crate::job::time_warnings::TimeWarnings;
-use crate::job::transaction_wait::TransactionWait;
+use crate::job::ends::transaction_wait::TransactionWait;
+use crate::job::time_window::time_warnings::TimeWarnings;
 use crate::net::{
     FoundOffset, LeaderRequests, OffsetMap, PartitionResults, SimpleConsumer, TimeBound, TimeLookup,
 };
@@ -62,12 +62,12 @@ impl WindowEnds {
         }
     }
 
-    pub(super) fn awaits_transactions(&self) -> bool {
+    pub(in crate::job) fn awaits_transactions(&self) -> bool {
         self.awaits_transactions
     }
 
     /// Returns the ends of the last [`find`](Self::find) whose messages are stamped in the future.
-    pub(super) fn future_ends(&self) -> OffsetMap {
+    pub(in crate::job) fn future_ends(&self) -> OffsetMap {
         let known = self.known.lock();
         let future = known.iter().filter(|(_, it)| it.found.is_in_future());
         future

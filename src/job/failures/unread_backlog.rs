@@ -8,15 +8,15 @@ use std::fmt;
 
 use crate::cluster::TopicPartition;
 use crate::error::{Shortfall, Truncated};
-use crate::job::error_reasons::{EndCause, explain};
+use crate::job::completion::pending_work::remaining_in;
+use crate::job::failures::error_reasons::{EndCause, explain};
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::JobState;
 use crate::job::locked_job::LockedJob;
-use crate::job::pending_work::remaining_in;
 use crate::partition::jobs;
 
 /// The one warning of a run, with its sorted partitions.
-pub(super) enum UnreadBacklog {
+pub(crate) enum UnreadBacklog {
     /// These partitions of our worker were still waiting for their first turn.
     Unreached(Vec<TopicPartition>),
     /// Our worker has consumed nothing, and no other member has advanced these partitions.
@@ -27,7 +27,7 @@ pub(super) enum UnreadBacklog {
 
 impl UnreadBacklog {
     /// Returns the warning for a job whose shutdown has released its partitions.
-    pub(super) fn find(job: &LockedJob) -> Option<Self> {
+    pub(crate) fn find(job: &LockedJob) -> Option<Self> {
         let state = &job.state;
         // After any other shutdown, each unfinished partition has an error.
         if !state.time_limit.as_ref()?.is_resumable {

@@ -5,17 +5,17 @@
 
 /// The moment at which a stream of a job ends.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct EndFacts {
+pub(crate) struct EndFacts {
     /// Whether the job succeeds only once the group has committed all partitions.
-    pub(super) awaits_group: bool,
+    pub(crate) awaits_group: bool,
     /// Whether no other stream of its topics is open.
-    pub(super) is_last: bool,
-    pub(super) assignment: AssignmentStatus,
+    pub(crate) is_last: bool,
+    pub(crate) assignment: AssignmentStatus,
 }
 
 /// What the worker knows of its assignment at that moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum AssignmentStatus {
+pub(crate) enum AssignmentStatus {
     /// It has had no assignment.
     Joining,
     /// It owns its last assignment, or did until its shutdown.
@@ -28,7 +28,7 @@ pub(super) enum AssignmentStatus {
 
 /// The reader of a partition in the last assignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Assignee {
+pub(crate) enum Assignee {
     ThisStream,
     OtherStream,
     OtherMember,
@@ -36,7 +36,7 @@ pub(super) enum Assignee {
 
 /// What must hold for a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Requirement {
+pub(crate) enum Requirement {
     /// Another stream or member is responsible.
     None,
     /// This worker has read it, and committed it unless the application does.
@@ -49,7 +49,7 @@ pub(super) enum Requirement {
 
 impl EndFacts {
     /// Returns the requirement for a partition. One that is deleted or denied `is_unreadable`.
-    pub(super) fn requirement(self, assignee: Assignee, is_unreadable: bool) -> Requirement {
+    pub(crate) fn requirement(self, assignee: Assignee, is_unreadable: bool) -> Requirement {
         match (self.assignment, assignee) {
             (AssignmentStatus::Assigned, Assignee::ThisStream) => Requirement::OwnWorkDone,
             _ if !self.is_last => Requirement::None,

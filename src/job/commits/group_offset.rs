@@ -9,12 +9,12 @@
 //!
 //! Each `progress` argument is our latest snapshot of the partition, from the time when we last owned it.
 
-use crate::job::log_ends::LogEnds;
+use crate::job::ends::log_ends::LogEnds;
 use crate::partition::Progress;
 
 /// What we know of the group's offset in one partition.
 #[derive(Debug, Default)]
-pub(super) struct GroupOffset {
+pub(crate) struct GroupOffset {
     /// The result of the last poll or commit.
     stored: Option<i64>,
     /// Whether a commit of a lower offset has failed since then.
@@ -41,7 +41,7 @@ enum SeekBack {
 
 impl GroupOffset {
     /// Returns the offset up to which the group's work counts as done. `None` if that is unknown.
-    pub(super) fn reliable(&self, progress: &Progress) -> Option<i64> {
+    pub(crate) fn reliable(&self, progress: &Progress) -> Option<i64> {
         if self.may_be_lower || self.seek_back == SeekBack::Resuming {
             return None;
         }
@@ -56,40 +56,40 @@ impl GroupOffset {
         self.is_released_after_seek_back() && self.stored == progress.stored
     }
 
-    pub(super) fn is_released_after_seek_back(&self) -> bool {
+    pub(crate) fn is_released_after_seek_back(&self) -> bool {
         self.seek_back == SeekBack::Released
     }
 
     /// Returns the last known offset, even if it is not reliable.
-    pub(super) fn stored(&self) -> Option<i64> {
+    pub(crate) fn stored(&self) -> Option<i64> {
         self.stored
     }
 
     /// Returns the first offset of the log that the group has not committed.
-    pub(super) fn next_to_read(&self, ends: LogEnds) -> i64 {
+    pub(crate) fn next_to_read(&self, ends: LogEnds) -> i64 {
         self.stored.unwrap_or(0).max(ends.start)
     }
 
     /// Whether the group has committed no further message since we first saw its offset. `false` if we never have.
-    pub(super) fn is_unmoved(&self, ends: LogEnds) -> bool {
+    pub(crate) fn is_unmoved(&self, ends: LogEnds) -> bool {
         self.first_seen
             .is_some_and(|first| self.next_to_read(ends) <= first.max(ends.start))
     }
 
     /// Whether we have seen the group commit further messages.
-    pub(super) fn has_moved(&self, ends: LogEnds) -> bool {
+    pub(crate) fn has_moved(&self, ends: LogEnds) -> bool {
         self.first_seen.is_some() && !self.is_unmoved(ends)
     }
 
     /// Records the offset that the server has returned.
-    pub(super) fn on_poll(&mut self, stored: Option<i64>) {
+    pub(crate) fn on_poll(&mut self, stored: Option<i64>) {
         self.first_seen.get_or_insert(stored.unwrap_or(0));
         self.stored = stored;
         self.may_be_lower = false;
     }
 
     /// Records the result of our own commits.
-    pub(super) fn on_progress(&mut self, progress: &Progress) {
+    pub(crate) fn on_progress(&mut self, progress: &Progress) {
         // After a deletion, a commit stores an offset for the next topic of that name, which is not part of the job.
         if !progress.is_deleted {
             self.first_seen.get_or_insert(progress.stored.unwrap_or(0));
@@ -104,7 +104,7 @@ impl GroupOffset {
     }
 
     /// Records that we give up the partition. Follows `on_assign`, even if the assignment has failed to start.
-    pub(super) fn on_release(&mut self, progress: &Progress) {
+    pub(crate) fn on_release(&mut self, progress: &Progress) {
         let needs_commit = !progress.is_committed && !progress.is_deleted;
         self.seek_back = if needs_commit && progress.goes_back {
             SeekBack::Released
@@ -114,7 +114,7 @@ impl GroupOffset {
     }
 
     /// Records that our next assignment includes the partition.
-    pub(super) fn on_prepare(&mut self, progress: &Progress) {
+    pub(crate) fn on_prepare(&mut self, progress: &Progress) {
         self.seek_back = if self.is_seek_back_pending(progress) {
             SeekBack::Resuming
         } else {
@@ -123,7 +123,7 @@ impl GroupOffset {
     }
 
     /// Records that a new assignment has taken effect, with or without the partition.
-    pub(super) fn on_assign(&mut self) {
+    pub(crate) fn on_assign(&mut self) {
         if self.seek_back == SeekBack::Resuming {
             self.seek_back = SeekBack::None;
         }

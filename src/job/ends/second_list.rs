@@ -18,10 +18,10 @@ pub(crate) struct WholeTopics {
 
 /// A second list that has not succeeded yet.
 #[derive(Debug)]
-pub(super) struct SecondList {
-    pub(super) wanted: WholeTopics,
+pub(crate) struct SecondList {
+    pub(crate) wanted: WholeTopics,
     /// The error of the last attempt.
-    pub(super) failure: Option<String>,
+    pub(crate) failure: Option<String>,
     /// `None` until the last stream waits for the result.
     deadline: Option<Instant>,
     /// `stop.wait.ms`.
@@ -29,7 +29,7 @@ pub(super) struct SecondList {
 }
 
 impl SecondList {
-    pub(super) fn new(wanted: WholeTopics, timeout: Duration) -> Self {
+    pub(crate) fn new(wanted: WholeTopics, timeout: Duration) -> Self {
         Self {
             wanted,
             failure: None,
@@ -39,11 +39,11 @@ impl SecondList {
     }
 
     /// Records that the last stream waits for the result, and returns when that wait ends.
-    pub(super) fn begin_wait(&mut self, now: Instant) -> Instant {
+    pub(crate) fn begin_wait(&mut self, now: Instant) -> Instant {
         *self.deadline.get_or_insert(now + self.timeout)
     }
 
-    pub(super) fn deadline(&self) -> Option<Instant> {
+    pub(crate) fn deadline(&self) -> Option<Instant> {
         self.deadline
     }
 }

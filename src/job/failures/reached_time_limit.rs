@@ -9,23 +9,23 @@ use std::collections::BTreeMap;
 
 use crate::cluster::TopicPartition;
 use crate::error::Shortfall;
+use crate::job::completion::job_streams::JobStreams;
+use crate::job::completion::log_status::LogStatus;
 use crate::job::job_partition::JobPartition;
-use crate::job::job_streams::JobStreams;
-use crate::job::log_status::LogStatus;
 use crate::partition::Ownership;
 
 /// The state of a job when its time limit begins the shutdown.
 #[derive(Debug)]
-pub(super) struct ReachedTimeLimit {
+pub(crate) struct ReachedTimeLimit {
     /// Whether automatic commits store the progress in a group, so that the next run continues.
-    pub(super) is_resumable: bool,
+    pub(crate) is_resumable: bool,
     /// Noted before the shutdown, which forgets the dropped messages, and makes running requests fail.
     obstacles: BTreeMap<TopicPartition, Shortfall>,
 }
 
 impl ReachedTimeLimit {
     /// Notes the obstacles. A worker that `is_cut_off` has lost its partitions, and has no new assignment.
-    pub(super) fn new(
+    pub(crate) fn new(
         partitions: &BTreeMap<TopicPartition, JobPartition>,
         streams: &JobStreams,
         is_resumable: bool,
@@ -50,7 +50,7 @@ impl ReachedTimeLimit {
     }
 
     /// Returns the reason that a released partition reports instead of the shutdown.
-    pub(super) fn obstacle(
+    pub(crate) fn obstacle(
         &self,
         name: &TopicPartition,
         partition: &JobPartition,

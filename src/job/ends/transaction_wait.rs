@@ -56,7 +56,7 @@ impl TransactionWait {
     }
 
     /// Records that the transaction at `offset` is still open, and warns once of a slow wait. Returns its length.
-    pub(super) fn on_open(&mut self, partition: &TopicPartition, offset: i64) -> Duration {
+    pub(in crate::job) fn on_open(&mut self, partition: &TopicPartition, offset: i64) -> Duration {
         let waited = sync::now() - *self.since.get_or_insert_with(sync::now);
         if (SLOW_WAIT..self.timeout).contains(&waited) && !self.is_reported {
             self.is_reported = true;

@@ -8,7 +8,7 @@ use crate::job::locked_job::LockedJob;
 use crate::partition::{Progress, jobs};
 
 /// Returns the ranges that this worker has consumed in all its assignments, sorted.
-pub(super) fn ranges_read(job: &LockedJob) -> Vec<(TopicPartition, Range<i64>)> {
+pub(crate) fn ranges_read(job: &LockedJob) -> Vec<(TopicPartition, Range<i64>)> {
     let mut all = Vec::new();
     for (name, partition) in &job.state.partitions {
         // `consumed` grows only at a release, so add the assignments that can have advanced since then.
@@ -29,12 +29,12 @@ pub(super) fn ranges_read(job: &LockedJob) -> Vec<(TopicPartition, Range<i64>)> 
 }
 
 /// Whether all streams have ended, and the application has nothing left to commit.
-pub(super) fn is_over(job: &LockedJob) -> bool {
+pub(crate) fn is_over(job: &LockedJob) -> bool {
     !job.state.streams.is_any_open() && left_to_commit(job).next().is_none()
 }
 
 /// Returns the topics whose own streams have ended, and in which the application has nothing left to commit.
-pub(super) fn finished_topics(job: &LockedJob) -> BTreeSet<String> {
+pub(crate) fn finished_topics(job: &LockedJob) -> BTreeSet<String> {
     let mut topics = job.state.streams.ended_topics();
     if !topics.is_empty() {
         for partition in left_to_commit(job) {
