@@ -5,9 +5,9 @@ use std::time::Instant;
 
 use crate::error::StreamError;
 use crate::queue::{ChunkQueue, PermitResult};
-use crate::stream::ack_wait::{AckCheck, AckWait};
-use crate::stream::cheap_clock::CheapClock;
-use crate::stream::end_state::EndState;
+use crate::stream::ending::end_state::EndState;
+use crate::stream::in_flight::ack_wait::{AckCheck, AckWait};
+use crate::stream::in_flight::cheap_clock::CheapClock;
 use crate::stream::stream_parts::StreamParts;
 use crate::sync::{self, ThreadId};
 

@@ -14,11 +14,11 @@ use crate::partition::MessageId;
 use crate::queue::PartitionTopicInfo;
 use crate::stream::concurrent::lanes::Task;
 use crate::stream::demand::Handover;
-use crate::stream::end_state::is_failure;
-use crate::stream::hold::KeptToken;
+use crate::stream::ending::end_state::is_failure;
+use crate::stream::ending::stream_drop::StreamDrop;
+use crate::stream::in_flight::hold::KeptToken;
 use crate::stream::message::Message;
 use crate::stream::queue_reader::QueueReader;
-use crate::stream::stream_drop::StreamDrop;
 
 /// A blocking or an async stream.
 pub(super) trait Source {

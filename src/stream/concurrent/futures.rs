@@ -9,14 +9,14 @@ use futures_lite::FutureExt;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 
 use crate::error::StreamError;
-use crate::stream::alarm::Alarm;
 use crate::stream::concurrent::call::{Call, Failure, Read, Source};
 use crate::stream::concurrent::lanes::{Lane, Lanes, Task};
-use crate::stream::hold::KeptToken;
+use crate::stream::ending::stream_drop::StreamDrop;
+use crate::stream::in_flight::hold::KeptToken;
 use crate::stream::message::Message;
-use crate::stream::polled_stream::PolledStream;
+use crate::stream::polling::alarm::Alarm;
+use crate::stream::polling::polled_stream::PolledStream;
 use crate::stream::queue_reader::QueueReader;
-use crate::stream::stream_drop::StreamDrop;
 
 /// Implements `AsyncMessageStream::process_concurrently`.
 pub(crate) async fn process_in_futures<E: From<StreamError>>(

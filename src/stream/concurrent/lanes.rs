@@ -8,7 +8,7 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
-use crate::stream::hold::KeptToken;
+use crate::stream::in_flight::hold::KeptToken;
 use crate::stream::message::Message;
 use crate::sync;
 

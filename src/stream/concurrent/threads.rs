@@ -11,11 +11,11 @@ use crate::queue::ChunkQueue;
 use crate::stream::concurrent::call::{Call, Failure, Read, Source};
 use crate::stream::concurrent::lanes::{Lane, Lanes, Task};
 use crate::stream::demand::Wait;
-use crate::stream::hold::KeptToken;
+use crate::stream::ending::stream_drop::StreamDrop;
+use crate::stream::in_flight::hold::KeptToken;
 use crate::stream::message::Message;
 use crate::stream::message_stream::MessageStream;
 use crate::stream::queue_reader::QueueReader;
-use crate::stream::stream_drop::StreamDrop;
 use crate::sync::{self, Condvar, Mutex, MutexGuard};
 
 /// Implements [`MessageStream::process_concurrently`].

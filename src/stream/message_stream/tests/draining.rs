@@ -1,6 +1,6 @@
 //! Tests of the wait for messages in flight, in a rebalance or a shutdown.
 
-use crate::stream::drain::Drain;
+use crate::stream::in_flight::drain::Drain;
 
 use super::*;
 

@@ -18,14 +18,14 @@ use crate::error::{Error, StreamError};
 use crate::offsets::Offsets;
 use crate::partition::Rounds;
 use crate::stream::batch_limits::BatchLimits;
-use crate::stream::commit_guard::CommitGuard;
 use crate::stream::demand::{Handover, Wait};
-use crate::stream::handed_out::warn_if_consumed;
-use crate::stream::keeper::Evidence;
-use crate::stream::lent_batch::LentBatch;
+use crate::stream::in_flight::handed_out::warn_if_consumed;
+use crate::stream::in_flight::keeper::Evidence;
+use crate::stream::in_flight::lent_batch::LentBatch;
 use crate::stream::message::Message;
 use crate::stream::message_stream::MessageStream;
-use crate::stream::polled_batch::{BatchStep, PolledBatch};
+use crate::stream::polling::commit_guard::CommitGuard;
+use crate::stream::polling::polled_batch::{BatchStep, PolledBatch};
 use crate::stream::stream_parts::StreamParts;
 use crate::sync;
 
@@ -47,7 +47,7 @@ pub(crate) type BatchPoll = Poll<Result<Option<Vec<Message>>, StreamError>>;
 /// cancelled call loses nothing.
 #[derive(Debug)]
 pub(crate) struct PolledStream {
-    pub(super) stream: MessageStream,
+    pub(in crate::stream) stream: MessageStream,
     /// The messages that a pending or cancelled batch call has collected. Otherwise empty.
     batch: PolledBatch,
     /// The items that the task may still take before it yields. A batch uses them all up, even an unfinished one.
@@ -103,7 +103,7 @@ impl PolledStream {
 
     /// As [`poll`](Self::poll), but ignores `consumer.timeout.ms`. A timeout of 0 would otherwise cause a busy loop.
     #[inline]
-    pub(super) fn poll_without_timeout(
+    pub(in crate::stream) fn poll_without_timeout(
         &mut self,
         task: &Waker,
     ) -> Poll<Option<Result<Message, StreamError>>> {
@@ -255,7 +255,7 @@ impl PolledStream {
     }
 
     /// Consumes the returned messages, and puts back the batch of a cancelled call.
-    pub(super) fn put_back_collected(&mut self) {
+    pub(in crate::stream) fn put_back_collected(&mut self) {
         self.batch.put_back(&mut self.stream.reader);
     }
 

@@ -7,8 +7,8 @@ use std::{mem, vec};
 use crate::config::OnBadMessage;
 use crate::error::{IncompleteReason, StreamError};
 use crate::queue::NoEntry;
-use crate::stream::ack_wait::AckCheck;
-use crate::stream::stream_end::Verdict;
+use crate::stream::ending::stream_end::Verdict;
+use crate::stream::in_flight::ack_wait::AckCheck;
 use crate::stream::stream_parts::StreamParts;
 use crate::thread::ignore_panic;
 
@@ -16,9 +16,9 @@ use crate::thread::ignore_panic;
 const INCOMPLETE_STREAM: &str = "kafka_zk_consumer::stream::incomplete";
 
 /// Whether a stream has ended, and the errors that it must still return.
-pub(super) struct EndState {
+pub(crate) struct EndState {
     /// The position of the stream in `StreamQueues`, by which the job knows it.
-    pub(super) number: usize,
+    pub(crate) number: usize,
     /// Whether the stream has taken an entry since it last checked for its end.
     has_read: bool,
     /// Errors for the partitions that were not read to their end. `None` until the stream ends.
@@ -30,11 +30,11 @@ pub(super) struct EndState {
     /// The first returned error after which messages can be missing.
     first_failure: Option<Box<StreamError>>,
     /// Whether a call of `process_concurrently` has failed or was cancelled, after which finished messages come again.
-    pub(super) has_failed_call: bool,
+    pub(crate) has_failed_call: bool,
 }
 
 impl EndState {
-    pub(super) fn new(number: usize) -> Self {
+    pub(crate) fn new(number: usize) -> Self {
         Self {
             number,
             has_read: false,
@@ -46,17 +46,17 @@ impl EndState {
         }
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.final_errors.is_some()
     }
 
     /// Whether the stream has returned an error after which messages can be missing.
-    pub(super) fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         self.first_failure.is_some()
     }
 
     /// Fails unless the stream has returned all its messages, and then its end.
-    pub(super) fn check_success(&self) -> Result<(), String> {
+    pub(crate) fn check_success(&self) -> Result<(), String> {
         if let Some(error) = &self.first_failure {
             return Err(format!("the stream has returned an error: {error}"));
         }
@@ -71,19 +71,19 @@ impl EndState {
     }
 
     /// Records an error that the stream returns.
-    pub(super) fn on_error(&mut self, error: &StreamError, parts: &StreamParts) {
+    pub(crate) fn on_error(&mut self, error: &StreamError, parts: &StreamParts) {
         if is_failure(error, parts) && self.first_failure.is_none() {
             self.first_failure = Some(Box::new(error.clone()));
         }
     }
 
     /// Records that the stream has taken an entry from its queue.
-    pub(super) fn on_read(&mut self) {
+    pub(crate) fn on_read(&mut self) {
         self.has_read = true;
     }
 
     /// Returns whether the stream of a job has taken all its messages from the queue.
-    pub(super) fn has_taken_all(&self, parts: &StreamParts) -> bool {
+    pub(crate) fn has_taken_all(&self, parts: &StreamParts) -> bool {
         parts
             .end
             .as_ref()
@@ -93,7 +93,7 @@ impl EndState {
     /// Ends the stream if its job is over. Otherwise returns the time of the next check, or `None` without a job.
     ///
     /// Unless it `may_end`, a stream without further messages times out instead.
-    pub(super) fn check(
+    pub(crate) fn check(
         &mut self,
         parts: &StreamParts,
         may_end: bool,
@@ -122,12 +122,12 @@ impl EndState {
     }
 
     /// Ends the stream after it has returned `errors`.
-    pub(super) fn end_with(&mut self, errors: Vec<StreamError>) {
+    pub(crate) fn end_with(&mut self, errors: Vec<StreamError>) {
         self.final_errors = Some(errors.into_iter());
     }
 
     /// Returns the cause of an unrequested shutdown, an error for each short partition of a job, and then `None` forever.
-    pub(super) fn next_unread<T>(&mut self, parts: &StreamParts) -> Result<Option<T>, StreamError> {
+    pub(crate) fn next_unread<T>(&mut self, parts: &StreamParts) -> Result<Option<T>, StreamError> {
         let at_shutdown = || parts.end.as_ref().map(|end| end.at_shutdown(self.number));
         let final_errors = self
             .final_errors
@@ -153,7 +153,7 @@ impl EndState {
 }
 
 /// Whether messages can be missing after `error`. A timeout loses nothing, and the application has chosen any skip.
-pub(super) fn is_failure(error: &StreamError, parts: &StreamParts) -> bool {
+pub(crate) fn is_failure(error: &StreamError, parts: &StreamParts) -> bool {
     match error {
         StreamError::Timeout => false,
         StreamError::Corrupt { .. } | StreamError::TooLarge { .. } => {

@@ -27,7 +27,7 @@ pub(crate) struct HandedOut {
     ///
     /// If the handler fails, `process_batch` retries the batch, or `mark_consumed` rewinds to it. Neither relies on a
     /// destructor, so the batch is safe even if the future of an async call is leaked.
-    pub(super) unprocessed: Vec<Message>,
+    pub(in crate::stream) unprocessed: Vec<Message>,
     /// For each partition, the highest offset that a rewind has taken out of `unprocessed`.
     last_failed: BTreeMap<TopicPartition, i64>,
 }
@@ -89,7 +89,7 @@ impl HandedOut {
     }
 
     /// Whether a batch has failed, and the stream has not consumed all its messages since. `infos` are its partitions.
-    pub(super) fn has_failed_batch<'a>(
+    pub(in crate::stream) fn has_failed_batch<'a>(
         &self,
         mut infos: impl Iterator<Item = &'a Arc<PartitionTopicInfo>>,
     ) -> bool {
@@ -104,7 +104,7 @@ impl HandedOut {
     }
 
     /// Forgets the returned messages without consuming them.
-    pub(super) fn clear(&mut self) {
+    pub(in crate::stream) fn clear(&mut self) {
         self.present = None;
         self.before.clear();
         self.unprocessed.clear();
@@ -151,7 +151,7 @@ impl HandedOut {
 }
 
 /// Warns if the application puts back messages that will not come again.
-pub(super) fn warn_if_consumed(rest: &[Message]) {
+pub(crate) fn warn_if_consumed(rest: &[Message]) {
     let is_consumed = |message: &&Message| {
         let (info, _) = message.info_and_version();
         message.may_deliver() && info.with_state(|it| it.read_position()) > Some(message.offset())

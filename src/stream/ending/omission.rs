@@ -19,7 +19,7 @@ pub(crate) struct Omission(Mutex<Option<BTreeMap<TopicPartition, Range<i64>>>>);
 
 impl Omission {
     /// Stops the commits of all partitions at their previous offsets.
-    pub(super) fn begin(&self, owned: &OwnedPartitions) {
+    pub(in crate::stream) fn begin(&self, owned: &OwnedPartitions) {
         self.0.lock().get_or_insert_default();
         self.renew(owned);
     }

@@ -7,7 +7,7 @@ use crate::error::StreamError;
 use crate::events::Event;
 use crate::partition::AckCounts;
 use crate::queue::ChunkQueue;
-use crate::stream::end_state::EndState;
+use crate::stream::ending::end_state::EndState;
 use crate::stream::stream_parts::StreamParts;
 use crate::sync;
 
@@ -21,7 +21,7 @@ pub(crate) const WARNING_WAIT: Duration = Duration::from_secs(8);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time for which a stream has neither returned a message nor received an acknowledgement.
-pub(super) struct AckWait {
+pub(crate) struct AckWait {
     /// The time for a seek while a partition with abandoned messages is paused: an explicit `stop.wait.ms`, or forever.
     pause_wait: Duration,
     /// `None` until the first check of a wait.
@@ -42,17 +42,17 @@ struct Standstill {
 
 /// The result of [`AckWait::check`].
 #[derive(Clone, Copy)]
-pub(super) struct AckCheck {
+pub(crate) struct AckCheck {
     /// The time of the next check.
-    pub(super) next: Instant,
+    pub(crate) next: Instant,
     /// Whether messages are abandoned, and the time for a seek is not over.
-    pub(super) awaits_seek: bool,
+    pub(crate) awaits_seek: bool,
     /// Whether all unacknowledged messages are abandoned, and that time is over.
-    pub(super) gives_up: bool,
+    pub(crate) gives_up: bool,
 }
 
 impl AckWait {
-    pub(super) fn new(parts: &StreamParts) -> Self {
+    pub(crate) fn new(parts: &StreamParts) -> Self {
         let config = &parts.context.config;
         let is_limited = parts.end.is_some() && config.application_wait().is_some();
         Self {
@@ -69,12 +69,12 @@ impl AckWait {
 
     /// Records that the stream has returned a message.
     #[inline]
-    pub(super) fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         self.standstill = None;
     }
 
     /// Continues the wait of a stream, and warns if it is long. `None` without unacknowledged messages.
-    pub(super) fn check(
+    pub(crate) fn check(
         &mut self,
         queue: &Arc<ChunkQueue>,
         ending: &EndState,
@@ -132,7 +132,7 @@ impl AckWait {
     }
 
     /// Returns the error of a stream that abandoned messages have stopped, once for each wait.
-    pub(super) fn take_error(
+    pub(crate) fn take_error(
         &mut self,
         queue: &Arc<ChunkQueue>,
         parts: &StreamParts,

@@ -1,7 +1,7 @@
 //! Lends a batch to the handler of `process_batch`.
 
 use crate::stream::demand::Handover;
-use crate::stream::keeper::Evidence;
+use crate::stream::in_flight::keeper::Evidence;
 use crate::stream::message::Message;
 use crate::stream::queue_reader::QueueReader;
 use crate::stream::read_permit::PermitGuard;
@@ -16,7 +16,10 @@ pub(crate) struct LentBatch<'a> {
 
 impl<'a> LentBatch<'a> {
     /// Lends the `batch` that `reader` has just taken with [`Handover::Next`]. `None` if it is empty.
-    pub(super) fn new(reader: &'a mut QueueReader, mut batch: Vec<Message>) -> Option<Self> {
+    pub(in crate::stream) fn new(
+        reader: &'a mut QueueReader,
+        mut batch: Vec<Message>,
+    ) -> Option<Self> {
         if batch.is_empty() {
             return None;
         }

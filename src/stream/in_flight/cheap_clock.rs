@@ -14,7 +14,7 @@ const PRECISION: Duration = Duration::from_millis(1);
 ///
 /// If the calls slow down at once, the next few still return the old time.
 #[derive(Debug)]
-pub(super) struct CheapClock {
+pub(crate) struct CheapClock {
     time: Instant,
     /// The number of calls that share `time`, and how many of them are left.
     shared: u32,
@@ -22,7 +22,7 @@ pub(super) struct CheapClock {
 }
 
 impl CheapClock {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             time: sync::now(),
             shared: 1,
@@ -31,7 +31,7 @@ impl CheapClock {
     }
 
     #[inline]
-    pub(super) fn now(&mut self) -> Instant {
+    pub(crate) fn now(&mut self) -> Instant {
         if self.remaining == 0 {
             self.set(sync::now());
         }
@@ -40,7 +40,7 @@ impl CheapClock {
     }
 
     /// Makes the next call read the system's clock. Called after a wait.
-    pub(super) fn expire(&mut self) {
+    pub(crate) fn expire(&mut self) {
         self.remaining = 0;
     }
 

@@ -30,7 +30,7 @@ use crate::thread::ignore_panic;
 /// The last calls of a stream, as far as they concern its drop.
 ///
 /// A call is remembered by the count of returned messages after it. A flag would cost `next` a write for each message.
-pub(super) struct StreamDrop {
+pub(crate) struct StreamDrop {
     returned: Arc<CounterPart>,
     /// The count after the last call, if that was orderly.
     orderly_at: Option<u64>,
@@ -43,7 +43,7 @@ pub(super) struct StreamDrop {
 }
 
 impl StreamDrop {
-    pub(super) fn new(returned: Arc<CounterPart>) -> Self {
+    pub(crate) fn new(returned: Arc<CounterPart>) -> Self {
         Self {
             returned,
             orderly_at: None,
@@ -54,23 +54,23 @@ impl StreamDrop {
     }
 
     /// Records whether a call was a timeout, a successful commit, or a successful `process_batch`.
-    pub(super) fn set_orderly(&mut self, is_orderly: bool) {
+    pub(crate) fn set_orderly(&mut self, is_orderly: bool) {
         self.orderly_at = is_orderly.then(|| self.returned.get());
     }
 
     /// Records that the last messages have gone to a handler of `process_batch` or `process_concurrently`.
-    pub(super) fn on_handler(&mut self) {
+    pub(crate) fn on_handler(&mut self) {
         self.handled_at = Some(self.returned.get());
     }
 
-    pub(super) fn on_put_back(&mut self) {
+    pub(crate) fn on_put_back(&mut self) {
         self.uses_put_back = true;
     }
 
     /// Begins the omission if the program has failed. Returns whether the other streams must end too.
     ///
     /// Only the first call decides, because an async stream completes its drop in a thread that is not panicking.
-    pub(super) fn prepare(&mut self, reader: &QueueReader, is_panicking: bool) -> bool {
+    pub(crate) fn prepare(&mut self, reader: &QueueReader, is_panicking: bool) -> bool {
         if let Some(ends_member) = self.ends_member {
             return ends_member;
         }
@@ -102,7 +102,7 @@ impl StreamDrop {
     }
 
     /// Runs the drop. Reports the unread partitions if the member continues.
-    pub(super) fn run(&mut self, reader: &mut QueueReader) {
+    pub(crate) fn run(&mut self, reader: &mut QueueReader) {
         // First, because a waiting rebalance commits as soon as the permit is released.
         let ends_member = self.prepare(reader, thread::panicking());
         // `end` is the job, if there is one. It must know that this stream reads no further.

@@ -9,7 +9,7 @@ use crate::queue::PartitionTopicInfo;
 use crate::sync::{self, ThreadId};
 
 /// Links the holds of a stream with its `Keeper`. Each hold has a reference, and the first one sets the flag.
-pub(super) type KeptToken = Arc<AtomicBool>;
+pub(crate) type KeptToken = Arc<AtomicBool>;
 
 /// The part of a buffer that stops commits while the application keeps any of its messages.
 #[derive(Debug, Default)]
@@ -35,14 +35,14 @@ struct KeptBuffer {
 
 impl Hold {
     /// Keeps commits from passing the consumed offset of `info`, until the buffer's drop counts.
-    pub(super) fn begin(&self, info: &PartitionTopicInfo, token: &KeptToken) {
+    pub(in crate::stream) fn begin(&self, info: &PartitionTopicInfo, token: &KeptToken) {
         if let Some(id) = info.keep() {
             self.begin_with(id, token);
         }
     }
 
     /// As [`begin`](Self::begin), for messages that the partition has registered as `id`.
-    pub(super) fn begin_with(&self, id: KeptId, token: &KeptToken) {
+    pub(in crate::stream) fn begin_with(&self, id: KeptId, token: &KeptToken) {
         token.store(true, Ordering::Relaxed);
         let result = self.kept.set(KeptBuffer {
             id,
@@ -53,18 +53,18 @@ impl Hold {
     }
 
     #[inline(always)]
-    pub(super) fn has_begun(&self) -> bool {
+    pub(in crate::stream) fn has_begun(&self) -> bool {
         self.kept.get().is_some()
     }
 
     /// Whether [`on_message_drop`](Self::on_message_drop) would have anything to record. Called for each message.
     #[inline(always)]
-    pub(super) fn needs_drops(&self) -> bool {
+    pub(in crate::stream) fn needs_drops(&self) -> bool {
         (self.has_begun() && !self.is_shared.load(Ordering::Relaxed)) || thread::panicking()
     }
 
     /// Records the drop of one message or `Acker`.
-    pub(super) fn on_message_drop(&self, info: &Arc<PartitionTopicInfo>, offset: i64) {
+    pub(in crate::stream) fn on_message_drop(&self, info: &Arc<PartitionTopicInfo>, offset: i64) {
         if thread::panicking() {
             self.panic_end
                 .fetch_max(offset.saturating_add(1), Ordering::Relaxed);
@@ -78,7 +78,7 @@ impl Hold {
     }
 
     /// Records that the last message of the buffer is gone.
-    pub(super) fn on_buffer_drop(&self, info: &PartitionTopicInfo) {
+    pub(in crate::stream) fn on_buffer_drop(&self, info: &PartitionTopicInfo) {
         let Some(&KeptBuffer { id, .. }) = self.kept.get() else {
             return;
         };
@@ -89,7 +89,7 @@ impl Hold {
         }
     }
 
-    pub(super) fn has_panicked(&self) -> bool {
+    pub(in crate::stream) fn has_panicked(&self) -> bool {
         self.panic_end.load(Ordering::Relaxed) > 0
     }
 }

@@ -17,7 +17,7 @@ pub(crate) struct CommitGuard {
 }
 
 impl CommitGuard {
-    pub(super) fn new(
+    pub(in crate::stream) fn new(
         committer: &Arc<Committer>,
         queue: &Arc<ChunkQueue>,
         permit: PermitGuard,

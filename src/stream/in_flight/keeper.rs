@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 
 use crate::queue::InFlight;
 use crate::stats::CounterPart;
-use crate::stream::cheap_clock::CheapClock;
 use crate::stream::chunk_reader::{ChunkReader, OWN_REFERENCES};
-use crate::stream::hold::KeptToken;
+use crate::stream::in_flight::cheap_clock::CheapClock;
+use crate::stream::in_flight::hold::KeptToken;
 use crate::stream::message::MessageBuffer;
 use crate::sync;
 
@@ -29,7 +29,7 @@ pub(crate) const RUN_MESSAGES: u64 = 128;
 
 /// The reason why the stream consumes the messages of its last call.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Evidence {
+pub(crate) enum Evidence {
     /// The application requests more.
     Request,
     /// A handler of `process_batch` has succeeded. That finishes its messages without copies, even in a shared stream.
@@ -39,7 +39,7 @@ pub(super) enum Evidence {
 }
 
 /// Checks the references to the buffers of one stream.
-pub(super) struct Keeper {
+pub(crate) struct Keeper {
     /// A request needs a check if the open buffer has more references. `usize::MAX` for no request, and 0 for each.
     max_references: usize,
     /// The buffers that the stream has left since the last check, and of which the application may have messages.
@@ -60,7 +60,7 @@ pub(super) struct Keeper {
 }
 
 impl Keeper {
-    pub(super) fn new(is_enabled: bool, returned: Arc<CounterPart>) -> Self {
+    pub(crate) fn new(is_enabled: bool, returned: Arc<CounterPart>) -> Self {
         Self {
             max_references: if is_enabled {
                 OWN_REFERENCES
@@ -81,7 +81,7 @@ impl Keeper {
 
     /// Whether a request must call [`check`](Self::check). Called for each message.
     #[inline(always)]
-    pub(super) fn needs_check(&self, open: Option<&ChunkReader>) -> bool {
+    pub(crate) fn needs_check(&self, open: Option<&ChunkReader>) -> bool {
         open.map_or(OWN_REFERENCES, ChunkReader::references) > self.max_references
     }
 
@@ -89,7 +89,7 @@ impl Keeper {
     ///
     /// After `false`, the request must call [`check`](Self::check), which ends the run.
     #[inline]
-    pub(super) fn try_join_run(&mut self, open: Option<&ChunkReader>) -> bool {
+    pub(crate) fn try_join_run(&mut self, open: Option<&ChunkReader>) -> bool {
         let Some(buffer) = open.and_then(ChunkReader::only_buffer) else {
             return false;
         };
@@ -114,7 +114,7 @@ impl Keeper {
     /// Stops the commits at the messages of the last call, if the application keeps them.
     ///
     /// Must run before the consumed offsets move, or a commit in between would pass these messages.
-    pub(super) fn check(
+    pub(crate) fn check(
         &mut self,
         evidence: Evidence,
         mut open: Option<&mut ChunkReader>,
@@ -178,7 +178,7 @@ impl Keeper {
     }
 
     /// Takes the buffers of a `chunk` that the stream is about to drop, for the next check.
-    pub(super) fn leave(&mut self, chunk: &mut ChunkReader, in_flight: &InFlight) {
+    pub(crate) fn leave(&mut self, chunk: &mut ChunkReader, in_flight: &InFlight) {
         if !self.is_enabled() {
             return;
         }
@@ -194,7 +194,7 @@ impl Keeper {
     ///
     /// A handler can keep a clone. Its drop counts only in a later round, so the requests must then count as rounds.
     #[inline]
-    pub(super) fn pass_to_handlers(&mut self) {
+    pub(crate) fn pass_to_handlers(&mut self) {
         self.returned_at_check = self.returned.get();
         if self.token.load(Ordering::Relaxed) {
             self.has_kept = true;
@@ -203,16 +203,16 @@ impl Keeper {
     }
 
     /// Returns the token for the holds that handlers begin. `None` if the keeper is disabled.
-    pub(super) fn token(&self) -> Option<KeptToken> {
+    pub(crate) fn token(&self) -> Option<KeptToken> {
         self.is_enabled().then(|| Arc::clone(&self.token))
     }
 
-    pub(super) fn is_enabled(&self) -> bool {
+    pub(crate) fn is_enabled(&self) -> bool {
         self.max_references < usize::MAX
     }
 
     /// Whether the application holds any kept message.
-    pub(super) fn is_any_held(&self) -> bool {
+    pub(crate) fn is_any_held(&self) -> bool {
         Arc::strong_count(&self.token) > 1
     }
 }
