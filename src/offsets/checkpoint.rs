@@ -54,18 +54,12 @@ const ACCEPTED: &str = "accepted";
 ///
 /// # If the checkpoint does not fit
 /// [`open`](crate::TopicScan::open) fails before the first message if the log has changed under the checkpoint. Keep
-/// the stored result, because it is still right. Apply the cure for one run, and then remove it, or it hides the next
-/// change:
+/// the stored result, because it is still right, and apply the
+/// [cure](crate::manual::troubleshooting#a-checkpoint-does-not-fit) for that change.
 ///
-/// | the error names | cure | effect |
-/// |---|---|---|
-/// | expired offsets | `fail_on_data_loss(false)` on the scan | the expired messages do not count |
-/// | a topic that was created again | [`forget`](Self::forget) | all messages of the new topic count |
-/// | another cluster | correct the address; after a move to a copy with the same offsets, [`accept`](Self::accept) | the scan continues at the same offsets |
-/// | other messages before the offset | `accept`, or `forget` if the topic is new | the messages that have replaced lost ones do not count |
-/// | an offset past the end | `forget` if the topic is new; otherwise `accept` and `fail_on_data_loss(false)` | as in the rows above |
-/// | a topic that an ACL hides from the filter | grant the right, or else `forget` | after `forget`, the topic counts from its oldest message if it returns |
-/// | a partition that the cluster does not list | run again when all brokers have started | none |
+/// If an ACL hides a topic from the filter, grant the right. Or call [`forget`](Self::forget), after which the topic
+/// counts from its oldest message if it returns. If the cluster does not list a partition, run again when all brokers
+/// have started.
 ///
 /// Old brokers hide a new topic before Kafka 2.8 without ZooKeeper, and a log that has grown back before Kafka 0.11. The
 /// scan then compares its last delivered message, and misses the change only if that offset has no other message.

@@ -29,14 +29,15 @@ const ROUNDING_WAIT: Duration = Duration::from_millis(2);
 /// ended, use [`after`](Self::after).
 ///
 /// ```no_run
-/// # use kafka_zk_consumer::{ConsumerConfig, TopicScan};
-/// # fn run(start: std::time::SystemTime, end: std::time::SystemTime) -> Result<(), Box<dyn std::error::Error>> {
-/// let config = ConsumerConfig::builder().load("consumer.properties")?;
-/// for message in TopicScan::new("orders").since(start).until(end).open(config)? {
-///     println!("{:?}", message?.value());
+/// use kafka_zk_consumer::{ConsumerConfig, TopicScan};
+///
+/// fn run(start: std::time::SystemTime, end: std::time::SystemTime) -> Result<(), Box<dyn std::error::Error>> {
+///     let config = ConsumerConfig::builder().load("consumer.properties")?;
+///     for message in TopicScan::new("orders").since(start).until(end).open(config)? {
+///         println!("{}", message?.offset());
+///     }
+///     Ok(())
 /// }
-/// # Ok(())
-/// # }
 /// ```
 ///
 /// # Rare cases of a window

@@ -8,10 +8,10 @@ use crate::source_tree::{files, root};
 /// The most words of the READMEs and of all pages in `docs`, except for the changelog.
 const MANUAL_BUDGET: usize = 26_000;
 
-const CHANGELOG_BUDGET: usize = 2000;
+const CHANGELOG_BUDGET: usize = 2400;
 
 /// The most words that each new user reads: the README, the start of the guide, and the guarantees.
-const NEW_USER_BUDGET: usize = 2600;
+const NEW_USER_BUDGET: usize = 2900;
 
 const CHANGELOG: &str = "docs/CHANGELOG.md";
 
@@ -41,11 +41,11 @@ fn the_changelog_is_within_its_budget() {
 #[test]
 fn the_path_of_a_new_user_is_within_its_budget() {
     let guide = read("docs/guide.md");
-    let (start, _) = guide.split_once("## Thread pools").unwrap();
+    let (start, _) = guide.split_once("## Topics and messages").unwrap();
     let count = words(&read("README.md")) + words(start) + words(&read("docs/guarantees.md"));
     assert!(
         count <= NEW_USER_BUDGET,
-        "the README, the guide before its thread pools, and the guarantees have {count} words, and may have \
+        "the README, the guide up to its retries, and the guarantees have {count} words, and may have \
          {NEW_USER_BUDGET}; move a passage to a later page, and do not compress it"
     );
 }

@@ -85,9 +85,9 @@ fn map_of_the_readme_links_each_name_to_its_file() {
 }
 
 #[test]
-fn smaller_build_of_the_guide_handles_signals() {
-    let page = fs::read_to_string(root().join("docs/guide.md")).unwrap();
-    let (_, section) = page.split_once("## A smaller build").unwrap();
+fn smaller_build_of_the_readme_handles_signals() {
+    let page = fs::read_to_string(root().join("README.md")).unwrap();
+    let (_, section) = page.split_once("For a smaller build").unwrap();
     let manifest = section.split("```").nth(1).unwrap();
     assert!(
         manifest.contains("\"signals\""),

@@ -7,6 +7,10 @@
 //!
 //! A new version of Kafka changes `setup.sh`, `kafka_version.rs`, `every_broker.rs`, and the tested brokers of the
 //! manual. A test for a known defect of Kafka has a comment that begins with `KAFKA-` or `Kafka 0.8.2.2`.
+//!
+//! Behaviour that hardly depends on the broker, such as an outage of ZooKeeper, is tested on 0.8.2.2 and on the embedded
+//! cluster. Other tests cover a rolling upgrade from 0.9.0.1 to 3.9.2, `roundrobin` with JVM members up to 1.1.1, and
+//! failures among three ZooKeeper servers.
 
 // Clippy does not treat shared helpers as test code.
 #![allow(

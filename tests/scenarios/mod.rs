@@ -16,6 +16,9 @@
 //! Both test binaries include this folder and create a test for each scenario of the lists below.
 //! This also shows that the embedded cluster behaves like Kafka.
 //!
+//! Write a scenario as `pub(crate) fn NAME(version: impl Version)`, and get its cluster from `version.start(1)`. Then
+//! add it to one list, whose comment states the versions on which it runs.
+//!
 //! `tests/run.sh --all-brokers` adds the other versions of each list. A test that needs Kafka's tools on each version
 //! takes a `KafkaVersion`, and is listed in `real/every_broker.rs`. There, a JVM client that uses ZooKeeper must not be
 //! newer than the brokers.

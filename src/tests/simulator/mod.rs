@@ -13,6 +13,18 @@
 //! - `simulated_cluster`: an embedded cluster in that network
 //! - `cluster_start`: its partial metadata after a power cut
 //! - `taps`: brokers that fail chosen requests, or change their responses
+//!
+//! A simulated test proves nothing about these parts, so test a change of them on real sockets:
+//!
+//! | part | its tests, below `src` |
+//! |---|---|
+//! | the ZooKeeper session: reconnects, heartbeats, watches, logins, and the timers of a shutdown | `zk/tests` |
+//! | TLS to ZooKeeper | `zk/login/tls_tunnel/tests.rs` |
+//! | a broker's socket: the lookup, connecting, blocked reads and writes, and their cancellation | `net/broker/tests` |
+//! | TLS over such a socket, and the wait for an OAuth token | `net/broker/transport/tests` |
+//!
+//! Kerberos needs a KDC, so its tests are in `tests/real/security`. `ScriptedServers` in `zk/tests` delays, fails or
+//! drops a chosen request to ZooKeeper, so that a race has the same order in each run.
 
 #[cfg(feature = "embedded")]
 mod cluster_start;

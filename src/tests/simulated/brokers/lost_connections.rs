@@ -21,6 +21,8 @@ fn forgotten_connections_to_six_brokers_cost_no_lease() {
 
 #[test]
 fn a_forgotten_connection_delays_a_lookup_by_a_second() {
+    // `start` creates `TOPIC` with one partition and two messages. The first lookup opens a connection, and `cut` drops
+    // it so that neither end notices. The second lookup must wait only a second, and then open a new connection.
     for version in [BrokerVersion::V0_8_2, BrokerVersion::V4_4] {
         simulate(move || {
             let cluster = start(modern().version(version), 1);

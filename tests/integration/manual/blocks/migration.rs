@@ -13,11 +13,9 @@ fn main() -> Outcome {
     let connector = ConsumerConnector::connect(config)?;
     connector.shutdown_on_signals()?;
     let mut readers = Vec::new();
-    for mut stream in connector.create_message_streams([("orders", 4)])?.into_values().flatten() {
-        let connector = connector.clone();
-        // A failure must end all streams, because no other takes over its partitions.
-        let reader = move || read(&mut stream).inspect_err(|_| connector.shutdown());
-        readers.push(std::thread::spawn(reader));
+    for stream in connector.create_message_streams([("orders", 4)])?.into_values().flatten() {
+        // An error drops the stream, which ends the other streams too.
+        readers.push(std::thread::spawn(move || read(stream)));
     }
     for reader in readers {
         reader.join().map_err(|_| "a reader has panicked")??;
@@ -25,7 +23,7 @@ fn main() -> Outcome {
     Ok(())
 }
 
-fn read(stream: &mut MessageStream) -> Outcome {
+fn read(stream: MessageStream) -> Outcome {
     for message in stream {
         println!("{}", message?.offset());
     }

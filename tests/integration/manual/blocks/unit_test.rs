@@ -1,16 +1,21 @@
-use kafka_zk_consumer::ConsumerConnector;
 use kafka_zk_consumer::embedded::EmbeddedCluster;
+use kafka_zk_consumer::{ConsumerConnector, Message, TopicScan};
 
 #[test]
 fn reads_all_orders() -> Result<(), Box<dyn std::error::Error>> {
-    let cluster = EmbeddedCluster::builder().topic("orders", 1, 1).start()?;
+    let (partitions, replicas) = (1, 1);
+    let cluster = EmbeddedCluster::builder().topic("orders", partitions, replicas).start()?;
     cluster.produce("orders", 0, ["first", "second"])?;
-    // The stream ends after the last message, so the test needs no timeout.
+
+    // Pass such a stream to your `run`. It ends after the last message, so the test needs no timeout.
     let config = cluster.consumer_config("billing").stop_at_end(true).build()?;
-    let mut offsets = Vec::new();
     for message in ConsumerConnector::connect(config)?.create_message_stream("orders")? {
-        offsets.push(message?.offset());
+        assert!(message?.value().is_some());
     }
-    assert_eq!(offsets, [0, 1]);
+
+    // Collect with a scan. In a group, kept messages would stop the last commit, and fail the job.
+    let scan = TopicScan::new("orders").open(cluster.consumer_config("test"))?;
+    let messages: Vec<Message> = scan.collect::<Result<_, _>>()?;
+    assert_eq!(messages[1].value(), Some("second".as_bytes()));
     Ok(())
 }

@@ -1,0 +1,17 @@
+use kafka_zk_consumer::{AsyncMessageStream, ConsumerConfig, Message};
+
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+async fn run(config: ConsumerConfig) -> Result<(), Failure> {
+    let mut stream = AsyncMessageStream::connect(config, "orders").await?;
+    stream.connector().shutdown_on_signals()?;
+    stream.process_concurrently(200, async |message| store(message).await).await?;
+    stream.shutdown().await;
+    Ok(())
+}
+
+/// Retry in this function. Its error ends `run`, and the next start repeats the message.
+async fn store(message: &Message) -> Result<(), Failure> {
+    println!("{}", message.offset());
+    Ok(())
+}

@@ -1,0 +1,56 @@
+//! The wrong loop and the right loop of the guide, with the output that it states for each.
+
+use std::error::Error;
+use std::sync::mpsc::channel;
+
+use kafka_zk_consumer::MessageStream;
+
+use crate::kit::{GROUP, TOPIC, connect, quick_cluster, steady_config};
+
+const PAGE: &str = include_str!("../../../docs/guide.md");
+
+type Outcome = Result<(), Box<dyn Error>>;
+type Store = Box<dyn FnMut(&[i64]) -> Outcome>;
+
+mod wrong_loop {
+    include!("blocks/wrong_loop.rs");
+
+    #[test]
+    fn loses_the_copied_values_of_a_failed_store() {
+        assert_eq!(super::two_starts(run), super::stated_output(0));
+    }
+}
+
+mod right_loop {
+    include!("blocks/right_loop.rs");
+
+    #[test]
+    fn repeats_the_kept_messages_of_a_failed_store() {
+        assert_eq!(super::two_starts(run), super::stated_output(1));
+    }
+}
+
+/// Runs a service whose store fails, and then a job whose store works. Returns the lines of both.
+fn two_starts(run: fn(MessageStream, Store) -> Outcome) -> Vec<String> {
+    let cluster = quick_cluster().topic(TOPIC, 1, 1).start().unwrap();
+    cluster.produce(TOPIC, 0, ["order"; 6]).unwrap();
+    let start = |is_job: bool, store: Store| {
+        let connector = connect(steady_config(&cluster, GROUP).stop_at_end(is_job));
+        run(connector.create_message_stream(TOPIC).unwrap(), store)
+    };
+
+    let error = start(false, Box::new(|_| Err("disk full".into()))).unwrap_err();
+    let (sender, stored) = channel();
+    start(true, Box::new(move |rows| Ok(sender.send(rows.to_vec())?))).unwrap();
+
+    let mut lines = vec![format!("start 1: {error}")];
+    lines.extend(stored.iter().map(|it| format!("start 2: stored {it:?}")));
+    lines
+}
+
+/// Returns the lines of the first or the second output in the guide.
+fn stated_output(index: usize) -> Vec<&'static str> {
+    let blocks = PAGE.split("```").filter_map(|it| it.strip_prefix("text\n"));
+    let mut outputs = blocks.filter(|it| it.starts_with("start 1"));
+    outputs.nth(index).unwrap().lines().collect()
+}
