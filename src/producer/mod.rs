@@ -9,7 +9,7 @@
 //! - `topic_producer`, `outgoing_message`, `partitioner`: the public types, which `net` exports
 //! - `input_message`, `message_batch`: collect and encode the messages of each partition
 //! - `batch_sender`: sends a batch, with retries
-//! - `send_window`, `send_deadline`: limit the size of requests, and the time without an acknowledgement
+//! - `send_deadline`: limits the time without an acknowledgement
 //! - `topic_leaders`: knows the leaders, and keeps a connection to each
 //! - `key_partitions`: keeps the partitions of keys while the brokers omit some
 //! - `leader_calls`: runs requests at the same time, and ends them at the deadline
@@ -24,7 +24,6 @@ mod outgoing_message;
 mod partitioner;
 pub(crate) mod send_deadline;
 pub(crate) mod send_failure;
-mod send_window;
 pub(crate) mod topic_leaders;
 mod topic_producer;
 

@@ -8,7 +8,6 @@ mod derivation;
 mod encryption;
 mod extensions;
 mod folder;
-mod identity;
 mod jks;
 mod pem;
 mod pkcs12;

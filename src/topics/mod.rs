@@ -12,7 +12,6 @@
 //! - `sighting`: what one response shows of a topic
 //! - `topic_life`: what has become of the topics of one name, with the only timer for a missing one
 //! - `history`: the lives of all topics of a connector
-//! - `known_offsets`: the part of that history which notices that offsets have vanished
 //! - `position`: whether a position that an earlier run has stored fits its log
 //!
 //! If the history returned a change only once, a rebalance could overtake the thread that has received the change, and
@@ -23,7 +22,6 @@
 //! its own leader has that topic.
 
 mod history;
-mod known_offsets;
 mod position;
 mod sighting;
 mod stamp;

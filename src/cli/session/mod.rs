@@ -12,14 +12,12 @@
 //! - `limits`: the maximum number of messages, and the maximum time without one
 //! - `run_watcher`: reads the connector's events, and updates the progress bar
 //! - `wait_report`: explains why a run prints nothing
-//! - `topic_access`: distinguishes a denied topic from an empty one
 
 mod lifecycle;
 pub(crate) mod limits;
 pub(crate) mod missing_topics;
 mod run_watcher;
 pub(crate) mod subscription;
-mod topic_access;
 mod wait_report;
 
 pub(crate) use lifecycle::run;

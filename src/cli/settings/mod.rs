@@ -7,7 +7,6 @@
 //! - `consumer_settings`: merges the three sources, of which each overrides the one before it
 //! - `consume_flags`: translates the flags of `consume` into keys, and rejects one that contradicts `--property`
 //! - `group_id`: finds the group that the command line or the file names
-//! - `commit_keys`: refuses a file that switches off the commits of a named group
 //! - `builder_values`: reads the keys of a configuration that is not built yet
 //! - `listed_names`: accepts the names of groups as tables print them
 //! - `kerberos_restart`: replaces the process if Kerberos needs other environment variables
@@ -17,7 +16,6 @@
 
 mod broker_wait;
 pub(crate) mod builder_values;
-mod commit_keys;
 mod consume_flags;
 mod consumer_settings;
 pub(crate) mod group_id;

@@ -14,14 +14,13 @@
 //!
 //! Read `check` first. The argument `end` cancels the requests of a method, for example at the shutdown.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::cluster::{TopicPartition, topic_names};
 use crate::coordination::TopicCount;
 use crate::error::Error;
-use crate::group::broker_group::awaited_topics::AwaitedTopics;
 use crate::group::broker_group::broker_session::BrokerSession;
 use crate::group::broker_group::membership::MemberStatus;
 use crate::group::broker_group::subscriptions::Partitions;
@@ -362,4 +361,72 @@ impl MemberTopics {
 /// Returns whether `topic` was requested, and is missing or denied.
 pub(super) fn is_absent(sightings: &Sightings, topic: &str) -> bool {
     sightings.get(topic).is_some_and(|it| !it.exists())
+}
+
+/// Each awaited topic, with the time since which the brokers have listed it.
+///
+/// When such a topic is created, the group's leader starts a rebalance, and the follower finds the topic at that join.
+/// Until then the follower must not count it as present, because it may still get partitions of it.
+///
+/// But the topic may have existed all along, if the follower's request has failed or its brokers have lagged. No
+/// rebalance follows then, so the follower accepts a topic once the leader has had the time to notice it.
+#[derive(Default)]
+struct AwaitedTopics(BTreeMap<String, Option<Instant>>);
+
+impl AwaitedTopics {
+    fn new(topics: Vec<String>) -> Self {
+        Self(topics.into_iter().map(|it| (it, None)).collect())
+    }
+
+    fn names(&self) -> Vec<String> {
+        self.0.keys().cloned().collect()
+    }
+
+    /// Records a response. Removes and returns the topics that all responses have listed for `delay`.
+    fn accept(&mut self, found: Sightings, delay: Duration, now: Instant) -> Sightings {
+        let mut accepted = Sightings::new();
+        for (topic, sighting) in found {
+            let Some(listed_since) = self.0.get_mut(&topic) else {
+                continue;
+            };
+            match *listed_since {
+                _ if !sighting.exists() => *listed_since = None,
+                None => *listed_since = Some(now),
+                Some(since) if now - since < delay => {}
+                Some(_) => {
+                    self.0.remove(&topic);
+                    accepted.insert(topic, sighting);
+                }
+            }
+        }
+        accepted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::topics::{Sighting, TopicStamp};
+
+    #[test]
+    fn a_topic_is_accepted_once_it_has_existed_for_the_delay() {
+        let (start, delay) = (Instant::now(), Duration::from_secs(10));
+        let present = Sighting::Present {
+            stamp: TopicStamp::Unknown,
+            partitions: vec![0],
+        };
+        let mut awaited = AwaitedTopics::new(vec![String::from("t")]);
+        for (second, sighting, is_accepted) in [
+            (0, &present, false),
+            (10, &Sighting::Missing, false),
+            (20, &present, false),
+            (29, &present, false),
+            (30, &present, true),
+        ] {
+            let found = Sightings::from([(String::from("t"), sighting.clone())]);
+            let accepted = awaited.accept(found, delay, start + Duration::from_secs(second));
+            assert_eq!(accepted.contains_key("t"), is_accepted, "at {second} s");
+            assert_eq!(awaited.names().is_empty(), is_accepted, "at {second} s");
+        }
+    }
 }

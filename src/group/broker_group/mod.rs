@@ -21,10 +21,8 @@
 //! - `broker_rebalancer`: waits until the group has no members in ZooKeeper, decides when to rebalance, and retries
 //! - `broker_member`: the steps of one attempt
 //! - `member_topics`: the checks for changed topics
-//! - `awaited_topics`: the named topics that a follower has not found
 //! - `subscriptions`: the leader's assignment for all members
 //! - `membership`: member id, generation and lease, and how responses change them
-//! - `lease`: combines heartbeats and confirmations of the coordinator
 //! - `broker_session`: sends heartbeats and confirms the coordinator until the shutdown
 //! - `committed_partitions`: finds committed partitions that the brokers do not list
 //!
@@ -46,12 +44,10 @@
 //! | `GroupSession` knows whether it still owns it | `ZkClient` | `BrokerSession` |
 //! | `BrokerDirectory` lists the brokers | `ZooKeeperDirectory` | `BootstrapDirectory` |
 
-mod awaited_topics;
 mod broker_member;
 mod broker_rebalancer;
 mod broker_session;
 mod committed_partitions;
-mod lease;
 mod member_topics;
 mod membership;
 mod subscriptions;

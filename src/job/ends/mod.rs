@@ -13,7 +13,7 @@
 //! A cluster that starts again omits partitions for some seconds:
 //!
 //! - `omitted_partition_wait`: how long the start waits for them
-//! - `second_list`, `late_partitions`: find the last ones, at the end of a run without a group
+//! - `second_list`: finds the last ones, at the end of a run without a group
 //!
 //! An open transaction hides the messages after it:
 //!
@@ -22,7 +22,6 @@
 
 pub(crate) mod cluster_logs;
 pub(crate) mod end_finder;
-mod late_partitions;
 pub(crate) mod log_ends;
 pub(crate) mod omitted_partition_wait;
 mod open_transactions;

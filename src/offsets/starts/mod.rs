@@ -10,10 +10,8 @@
 //! - `starting_positions`: collects the facts for it, and creates the partitions
 //! - `carry_over`: what a partition inherits from an earlier assignment
 //! - `skip_policy`: whether to report a start at the end of a log
-//! - `lost_seeks`: warns if a job continues before its first seek
 
 pub(crate) mod carry_over;
-mod lost_seeks;
 mod skip_policy;
 pub(crate) mod start;
 pub(crate) mod starting_positions;

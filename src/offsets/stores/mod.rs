@@ -4,7 +4,6 @@
 //! - `stored_offsets`: what a store knows of the partitions of an assignment
 //! - `built_in_store`: chooses the store
 //! - `zookeeper_offsets`, `kafka_offsets`, `dual_offsets`, `memory_offsets`: the stores
-//! - `unchecked_writes`: undoes commits to ZooKeeper that would apply to a recreated topic
 //! - `other_storage`: reports offsets in the store that the member does not use
 //! - `zookeeper_directory`: the brokers that are registered in ZooKeeper
 //!
@@ -18,6 +17,5 @@ pub(crate) mod memory_offsets;
 pub(crate) mod offset_store;
 pub(crate) mod other_storage;
 pub(crate) mod stored_offsets;
-mod unchecked_writes;
 pub(crate) mod zookeeper_directory;
 pub(crate) mod zookeeper_offsets;

@@ -5,17 +5,13 @@
 //! - `commit_history`: the offset that a commit may store
 //! - `acks`: unacknowledged messages
 //! - `kept`: messages that the application has kept beyond its next request, and their rules
-//! - `rounds`: decides when the drop of such a message counts
 //! - `uncommitted`: whether uncommitted messages must come again
 //! - `last_write`: whether Kafka has the offset already
-//! - `first_start`: the start of a partition without a stored offset
-//! - `skipped_backlog`: the messages before that start
+//! - `first_start`: the start of a partition without a stored offset, and the messages that it skips
 
 pub(crate) mod acks;
 pub(crate) mod commit_history;
 pub(crate) mod first_start;
 pub(crate) mod kept;
 pub(crate) mod last_write;
-pub(crate) mod rounds;
-pub(crate) mod skipped_backlog;
 pub(crate) mod uncommitted;

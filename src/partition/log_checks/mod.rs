@@ -7,12 +7,10 @@
 //! - `damage`: damaged entries of the log
 //! - `bad_messages`: confirms and reports damage. It builds on `PartitionState`, and cannot write its offsets
 //! - `identity`: the id of the topic, which may be created again
-//! - `leaders`: new leaders, which may have lost messages
-//! - `unverified_position`: where the log of such a leader diverges
+//! - `leaders`: new leaders, which may have lost messages, and where their logs diverge
 
 pub(crate) mod bad_messages;
 pub(crate) mod damage;
 pub(crate) mod gap;
 pub(crate) mod identity;
 pub(crate) mod leaders;
-pub(crate) mod unverified_position;

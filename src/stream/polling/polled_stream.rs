@@ -15,8 +15,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::error::{Error, StreamError};
-use crate::offsets::Offsets;
+use crate::offsets::{Committer, Offsets};
 use crate::partition::Rounds;
+use crate::queue::ChunkQueue;
 use crate::stream::batch_limits::BatchLimits;
 use crate::stream::demand::{Handover, Wait};
 use crate::stream::in_flight::handed_out::warn_if_consumed;
@@ -24,10 +25,11 @@ use crate::stream::in_flight::keeper::Evidence;
 use crate::stream::in_flight::lent_batch::LentBatch;
 use crate::stream::message::Message;
 use crate::stream::message_stream::MessageStream;
-use crate::stream::polling::commit_guard::CommitGuard;
 use crate::stream::polling::polled_batch::{BatchStep, PolledBatch};
+use crate::stream::read_permit::PermitGuard;
 use crate::stream::stream_parts::StreamParts;
 use crate::sync;
+use crate::thread::{StopSignal, Stopper};
 
 /// The maximum number of messages and errors in one time slice.
 const SLICE_ITEMS: u32 = 128;
@@ -306,4 +308,43 @@ impl PolledStream {
 
 fn earliest(first: Option<Instant>, second: Option<Instant>) -> Option<Instant> {
     first.into_iter().chain(second).min()
+}
+
+/// Lives as long as the application awaits a commit. A drop without [`finish`](Self::finish) cancels that commit.
+pub(crate) struct CommitGuard {
+    committer: Arc<Committer>,
+    queue: Arc<ChunkQueue>,
+    call: Stopper,
+    /// A rebalance waits for its drop, as it does for the commit of a blocking stream.
+    _permit: PermitGuard,
+}
+
+impl CommitGuard {
+    fn new(committer: &Arc<Committer>, queue: &Arc<ChunkQueue>, permit: PermitGuard) -> Self {
+        Self {
+            committer: Arc::clone(committer),
+            queue: Arc::clone(queue),
+            call: Stopper::new(),
+            _permit: permit,
+        }
+    }
+
+    /// Returns the signal after which the commit must start no further attempt.
+    fn cancelled(&self) -> StopSignal {
+        self.call.signal()
+    }
+
+    /// Records that the application receives the result.
+    pub(crate) fn finish(self) {
+        self.call.stop();
+    }
+}
+
+impl Drop for CommitGuard {
+    fn drop(&mut self) {
+        let was_running = self.call.stop();
+        if was_running {
+            self.committer.on_cancelled_commit(&self.queue);
+        }
+    }
 }

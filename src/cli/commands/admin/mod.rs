@@ -6,14 +6,13 @@
 //! - `check`, `reset_offsets`, `top`, `topics`: the command of that name
 //! - `changes`: planned and applied changes, and notes
 //! - `skipped_groups`: the groups that fail while a command continues with the others
-//! - `table`, `live_table`: aligned columns or JSON, and a table that is redrawn
+//! - `table`: aligned columns or JSON
 
 mod action_flags;
 pub(crate) mod arguments;
 mod changes;
 mod check;
 mod groups;
-mod live_table;
 mod reset_offsets;
 mod skipped_groups;
 mod table;

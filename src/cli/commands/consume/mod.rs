@@ -4,7 +4,7 @@
 //! - `consumption`: reads the streams until the run ends
 //! - `console_options`: the options of `kafka-console-consumer`
 //! - `record`, `output_format`, `deserializer`: turn a message into a line
-//! - `json_lines`, `json_string`, `json_syntax`: the lines of `--json`, which an archive also has
+//! - `json_lines`, `json_syntax`: the lines of `--json`, which an archive also has
 //! - `offsets_format`: the lines of Kafka's formatters for `__consumer_offsets`
 //! - `output`: writes the lines
 //! - `checkpoint`: stores `output_file` and `ranges_out` before each commit
@@ -22,7 +22,6 @@ mod consumption;
 mod deserializer;
 mod incomplete_report;
 pub(crate) mod json_lines;
-mod json_string;
 mod json_syntax;
 mod offsets_format;
 mod output;

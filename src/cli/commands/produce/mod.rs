@@ -7,13 +7,11 @@
 //! - `input_encoding`, `lines`: split the input into lines
 //! - `line_format`, `json_line`, `header_limit`: turn a line into a message
 //! - `json_field`: one field of a JSON line, read without a tree
-//! - `foreign_json`: the advice for the JSON of other tools
 //! - `line_batch`: decides which lines share a batch
 //! - `line_sender`: passes batches to the library's `producer`, and reports the results
 
 pub(crate) mod arguments;
 mod console_options;
-mod foreign_json;
 mod header_limit;
 mod input_encoding;
 mod json_field;
