@@ -9,7 +9,7 @@ use std::fmt;
 use crate::cluster::TopicPartition;
 use crate::error::{Shortfall, Truncated};
 use crate::job::completion::pending_work::remaining_in;
-use crate::job::failures::error_reasons::{EndCause, explain};
+use crate::job::failures::stream_errors::{EndCause, explain};
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::JobState;
 use crate::job::locked_job::LockedJob;

@@ -1,11 +1,15 @@
-//! Chooses the reason that a batch job reports for an incomplete partition.
+//! Builds the errors of a stream that ends before its batch job is complete.
 //!
 //! Several reasons can be true at once, but an error has only one, a [`Shortfall`]. For example, a worker must read up
 //! to offset 10, stops at a corrupt message at 4, and is then shut down. It reports the corrupt message. Without that
 //! message it would report the shutdown, and if it had reached 10, the missing commit.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::time::Instant;
+
 use crate::cluster::TopicPartition;
-use crate::error::Shortfall;
+use crate::error::{Shortfall, StreamError};
 use crate::job::completion::log_status::LogStatus;
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{CompletionRule, JobPhase, JobState};
@@ -20,6 +24,127 @@ pub(crate) enum EndCause {
     /// The messages that the application has dropped without an acknowledgement have reached `ack.max.pending`.
     Blocked,
     Shutdown,
+}
+
+/// Returns the errors of a stream that ends, and removes them from the job, so that no other stream repeats them.
+pub(crate) fn take_errors(
+    job: &mut JobState,
+    stream: usize,
+    cause: EndCause,
+    now: Instant,
+) -> Vec<StreamError> {
+    let mut errors = report_incomplete_partitions(job, stream, cause);
+    if job.streams.is_last_open(stream) {
+        errors.extend(report_data_losses(job, stream));
+        errors.extend(report_denied_topics(job, stream));
+        errors.extend(report_hanging_transactions(job, stream, now));
+        errors.extend(report_omitted_partitions(job, stream));
+    }
+    if errors.is_empty() && job.streams.is_only_open(stream) {
+        errors.extend(report_missing_list(job, now));
+    }
+    // Last, because most programs exit at their first error, and the next run may not detect a loss again.
+    errors.extend(report_kept(job, stream));
+    errors
+}
+
+/// Returns an error for each incomplete partition, unless another stream has reported it.
+fn report_incomplete_partitions(
+    job: &mut JobState,
+    stream: usize,
+    cause: EndCause,
+) -> Vec<StreamError> {
+    let mut errors = Vec::new();
+    for name in job.incomplete_partitions(stream, cause) {
+        let Some(partition) = job.partitions.get(&name).filter(|it| !it.is_reported) else {
+            continue;
+        };
+        let reason = explain(job, &name, partition, cause);
+        let error = partition.to_error(&name, &reason);
+        job.with_partition(&name, |it| it.on_report(&error));
+        errors.push(error);
+    }
+    errors
+}
+
+/// Returns an error for each partition whose last commit stops at kept messages. The last stream checks all.
+fn report_kept(job: &mut JobState, stream: usize) -> Vec<StreamError> {
+    let is_last = job.streams.is_last_open(stream);
+    let mut errors = Vec::new();
+    for (name, partition) in &mut job.partitions {
+        let is_subscribed = job.streams.subscribes_to(stream, name.topic());
+        if partition.stream() == Some(stream) || (is_last && is_subscribed) {
+            errors.extend(partition.report_kept(name));
+        }
+    }
+    errors
+}
+
+/// Returns an error for each data loss, even in a finished partition, because the next run may not detect it.
+fn report_data_losses(job: &mut JobState, stream: usize) -> Vec<StreamError> {
+    let mut errors = Vec::new();
+    for (name, partition) in &mut job.partitions {
+        if job.streams.subscribes_to(stream, name.topic()) {
+            errors.extend(partition.report_data_losses(name));
+        }
+    }
+    errors
+}
+
+fn report_denied_topics(job: &mut JobState, stream: usize) -> Vec<StreamError> {
+    let (subscribed, others): (BTreeSet<_>, _) = mem::take(&mut job.denied_at_start)
+        .into_iter()
+        .partition(|topic| job.streams.subscribes_to(stream, topic));
+    job.denied_at_start = others;
+    let to_error = |topic: String| {
+        // We know none of its partitions, but this public error must name one.
+        let first = TopicPartition::new(topic.as_str(), 0);
+        StreamError::incomplete(first, None, None, &Shortfall::Unlisted(topic))
+    };
+    subscribed.into_iter().map(to_error).collect()
+}
+
+fn report_hanging_transactions(
+    job: &mut JobState,
+    stream: usize,
+    now: Instant,
+) -> Vec<StreamError> {
+    let reads = |topic: &str| job.streams.subscribes_to(stream, topic);
+    let mut errors = Vec::new();
+    for (name, offset) in job.suspects.take_hanging(reads, now) {
+        // The transaction of a deleted topic hides nothing.
+        if let Some(partition) = job.partitions.get(&name)
+            && !partition.is_topic_deleted()
+        {
+            errors.push(partition.to_error(&name, &Shortfall::HangingTransaction(offset)));
+        }
+    }
+    errors
+}
+
+fn report_omitted_partitions(job: &mut JobState, stream: usize) -> Vec<StreamError> {
+    // The second list can come after the end of a topic's own streams.
+    let takes_all = job.streams.is_only_open(stream);
+    let (own, others): (BTreeMap<_, _>, _) = mem::take(&mut job.omitted)
+        .into_iter()
+        .partition(|(name, _)| takes_all || job.streams.subscribes_to(stream, name.topic()));
+    job.omitted = others;
+    let to_error = |(name, reason)| StreamError::incomplete(name, None, None, &reason);
+    own.into_iter().map(to_error).collect()
+}
+
+/// Returns an error if the last stream has waited in vain for the second list.
+fn report_missing_list(job: &mut JobState, now: Instant) -> Option<StreamError> {
+    let list = job.second_list.take()?;
+    let reason = if now < list.deadline()? {
+        Shortfall::ShutDown
+    } else {
+        let failure = list.failure.as_deref();
+        Shortfall::NoSecondList(failure.unwrap_or("no broker has responded").to_owned())
+    };
+    // No partition is known to be incomplete, but this public error must name one.
+    let (name, partition) = job.partitions.last_key_value()?;
+    Some(partition.to_error(name, &reason))
 }
 
 /// Returns why a partition is incomplete. The checks are in the order of their priority.
