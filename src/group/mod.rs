@@ -28,8 +28,7 @@
 //! - `job_release`: when a worker of a job releases its topics
 //! - `reported_problems`: reports each problem of an assignment once
 //! - `broker_group`: replaces the first two steps on clusters without ZooKeeper
-//! - `ungrouped_assignment`: replaces them outside a group, and follows the topics
-//! - `tail_topics`: lets such streams of `kzc` outlast missing, deleted and recreated topics
+//! - `ungrouped`: replaces them outside a group, and follows the topics
 //!
 //! The layers `offsets`, `job` and `topics` define their own terms, such as *share* and *stamp*.
 //!
@@ -77,10 +76,9 @@ mod rebalance_schedule;
 mod rebalancer;
 mod reported_problems;
 mod settled_assignment;
-mod tail_topics;
 mod topic_checks;
 mod topic_tracker;
-mod ungrouped_assignment;
+mod ungrouped;
 mod zookeeper_rebalancer;
 
 #[cfg(test)]
@@ -96,5 +94,5 @@ pub(crate) use listener_calls::{Listener, ListenerMethod, guarded};
 pub(crate) use member::Member;
 pub(crate) use rebalancer::Rebalancer;
 pub(crate) use topic_checks::{check_job_topics, has_denial};
-pub(crate) use ungrouped_assignment::{UngroupedAssignment, UngroupedStart, threads_of};
+pub(crate) use ungrouped::{UngroupedAssignment, UngroupedStart, threads_of};
 pub(crate) use zookeeper_rebalancer::ZooKeeperRebalancer;
