@@ -26,7 +26,7 @@
 //! terms are:
 //!
 //! - *backlog*: the unfetched messages of a partition, or a partition that has some
-//! - *round*: one request of a fetcher, from its plan to its response
+//! - *cycle*: one request of a fetcher, from its plan to its response
 //! - *line*: the partitions of a fetcher that wait for room in one queue
 //! - *rank*: the number that orders a line and a request. A partition gets the highest one after its turn
 //! - *idle*: at the end of its log. The fetch session repeats its *standing* request

@@ -110,8 +110,8 @@ fn first_with_waiting_drops(owned: &OwnedPartitions) -> Option<&Arc<PartitionTop
     owned.infos().find(|info| {
         info.queue()
             .in_flight()
-            .with_rounds(|it| it.check_idle(now))
-            && info.with_state(|state| state.kept.awaits_round())
+            .with_periods(|it| it.check_idle(now))
+            && info.with_state(|state| state.kept.awaits_period())
     })
 }
 

@@ -1,4 +1,4 @@
-//! Notifies a fetcher of changes in the partitions that its rounds do not visit.
+//! Notifies a fetcher of changes in the partitions that its cycles do not visit.
 
 use std::mem;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use crossbeam_channel::Sender;
 use crate::cluster::TopicPartition;
 use crate::sync::Mutex;
 
-/// The watched partitions of a fetcher that have changed since its last round.
+/// The watched partitions of a fetcher that have changed since its last cycle.
 #[derive(Debug)]
 pub(crate) struct Changes {
     partitions: Mutex<Vec<TopicPartition>>,

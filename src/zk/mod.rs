@@ -3,7 +3,7 @@
 //! ```text
 //!  any thread                                   thread zk-session
 //!
-//!  ZkClient ---- call: rounds of requests ----> Link, one connection --> server
+//!  ZkClient ------------ call: requests ------> Link, one connection --> server
 //!     ^            (deadline, cancel, retry)      ^
 //!     |                                           | opens, keeps alive, drops
 //!  Receiver<ZkEvent> <-- EventQueue <-- Watches   |

@@ -4,19 +4,19 @@
 //! reserve *room* for each response: bytes in the bounded queue of the stream that reads the partition. A partition
 //! that gets no room is left out, so a full queue never blocks the fetcher.
 //!
-//! A *round* is one request: `plan` builds it, `take_request` and `set_result` record the response for each partition,
-//! and `end_round` orders the next request. Each partition has a *slot* here, in one of these states:
+//! A *cycle* is one request: `plan` builds it, `take_request` and `set_result` record the response for each partition,
+//! and `end_cycle` orders the next request. Each partition has a *slot* here, in one of these states:
 //!
-//! - `Due`: the next round must decide whether the partition can be fetched.
+//! - `Due`: the next cycle must decide whether the partition can be fetched.
 //! - `InLine`: it waits for room. Each queue has one *line* of waiting partitions, sorted by a number, their *rank*. A
 //!   partition that has had its *turn*, one message set, gets the highest rank, and so goes to the back.
-//! - `Requested`: it is in the current request. The next round treats it as due.
+//! - `Requested`: it is in the current request. The next cycle treats it as due.
 //! - `Idle`: it is at the end of its log, and reserves no room. The `FetchSession` keeps it in each request (KIP-227).
 //! - `Parked`: it is paused, stopped by an error, or has reached the fixed offset at which a batch *job* ends. It stays
 //!   so until another thread changes it.
 //! - `Failed`: the fetcher must hand it back to the leader finder.
 //!
-//! A round visits only the due partitions and the front of each line. So its cost depends on the partitions that have
+//! A cycle visits only the due partitions and the front of each line. So its cost depends on the partitions that have
 //! changed, not on the number of all partitions.
 //!
 //! At a first reading, skip idle partitions and *lookups*. These are the requests that can precede a fetch: for a start
@@ -45,7 +45,7 @@ use crate::protocol::FetchRequest;
 use crate::queue::{Changes, PartitionTopicInfo, QueueId};
 use crate::sync;
 
-/// The number of partitions without room after which a round skips the rest of a line.
+/// The number of partitions without room after which a cycle skips the rest of a line.
 ///
 /// More than one, because a later partition can still get room. It may need less, or the queue may prefer it: a queue
 /// keeps its own order of turns, among the partitions of all fetchers.
@@ -68,13 +68,13 @@ pub(crate) struct FetcherPartitions {
     id_timer: IdTimer,
     /// Whether a partition was not requested for so long that its topic may have been created again.
     ///
-    /// It stays set until a fetch is planned. A resumed partition can become idle in a round without a request, and no
-    /// later round visits it, so it would otherwise be fetched without a check.
+    /// It stays set until a fetch is planned. A resumed partition can become idle in a cycle without a request, and no
+    /// later cycle visits it, so it would otherwise be fetched without a check.
     may_have_missed_deletion: bool,
     /// Postpones a kind of lookup that has failed, so that its retries leave time for fetches.
     failed_lookups: FailedLookups,
-    /// The number of the current round. An idle slot stores it as `confirmed` if the response shows it unchanged.
-    round: u64,
+    /// The number of the current cycle. An idle slot stores it as `confirmed` if the response shows it unchanged.
+    cycle: u64,
 }
 
 /// The next request of a fetcher.
@@ -91,7 +91,7 @@ pub(crate) enum Plan {
     Wait,
 }
 
-/// The parts of a plan, while a round visits its partitions.
+/// The parts of a plan, while a cycle visits its partitions.
 struct Draft<'a> {
     request: RequestBuilder<'a>,
     session: &'a mut FetchSession,
@@ -102,7 +102,7 @@ struct Draft<'a> {
     needs_ids: bool,
 }
 
-/// The next partition that a round visits in a line.
+/// The next partition that a cycle visits in a line.
 struct LineFront {
     queue: QueueId,
     partition: TopicPartition,
@@ -120,7 +120,7 @@ impl FetcherPartitions {
             id_timer: IdTimer::new(sync::now()),
             may_have_missed_deletion: false,
             failed_lookups: FailedLookups::default(),
-            round: 0,
+            cycle: 0,
         }
     }
 
@@ -145,7 +145,7 @@ impl FetcherPartitions {
             unverified: Vec::new(),
             needs_ids: false,
         };
-        self.round += 1;
+        self.cycle += 1;
         self.line_up(&mut draft);
         self.slots.update_session(draft.session);
         // Lookups precede the reservations. A queue counts a reservation as a turn, even if no fetch follows.
@@ -291,7 +291,7 @@ impl FetcherPartitions {
             let next = state.next();
             let needs = FetchNeeds::of(next, state);
             if matches!(next, Next::Wait | Next::AtEnd) || needs.is_some_and(|it| it.is_idle) {
-                // No round visits a parked or idle partition, so it must notify us of changes. We subscribe under its
+                // No cycle visits a parked or idle partition, so it must notify us of changes. We subscribe under its
                 // lock, because we would miss a resume or seek that came in between.
                 info.watcher.set(Some(Arc::clone(&self.changes)));
             }
@@ -372,7 +372,7 @@ impl FetcherPartitions {
     /// Records that a log still ends at `end`. Returns whether its partition is idle there, and so needs nothing.
     pub(crate) fn confirm_idle(&mut self, partition: &TopicPartition, end: i64) -> bool {
         let slot = self.slots.get_mut(partition);
-        slot.is_some_and(|slot| slot.confirm_idle(self.round, end))
+        slot.is_some_and(|slot| slot.confirm_idle(self.cycle, end))
     }
 
     /// Returns the request of a partition that has no response yet. `None` also if the partition was removed since.
@@ -403,7 +403,7 @@ impl FetcherPartitions {
     /// Call it if the response had to name every partition.
     pub(crate) fn mark_unconfirmed_idle_missing(&mut self) {
         let is_unconfirmed = |slot: &&Slot| match slot.state() {
-            SlotState::Idle { confirmed, .. } => *confirmed != self.round,
+            SlotState::Idle { confirmed, .. } => *confirmed != self.cycle,
             _ => false,
         };
         let missing = self.slots.all_idle().filter(is_unconfirmed);
@@ -458,7 +458,7 @@ impl FetcherPartitions {
     ///
     /// The room of a queue and of the response goes to the first partitions. So partitions that did not fit into
     /// this response come first, then partitions that wait for room, and partitions that have got messages last.
-    pub(crate) fn end_round(&mut self, response: ResponseKind) -> Option<Lookup> {
+    pub(crate) fn end_cycle(&mut self, response: ResponseKind) -> Option<Lookup> {
         debug_assert!(!self.slots.due().any(|it| it.state().has_request()));
         self.slots.rank_requested(response);
         let out_of_range = |slot: &Slot| match slot.state().result()? {

@@ -14,7 +14,7 @@
 //! ```
 //!
 //! - `fetcher_partitions`: chooses the partitions of a request, and records their results
-//! - `slot_state`: where a partition can be in a round
+//! - `slot_state`: where a partition can be in a cycle
 //! - `slots`: moves the partitions between these states. Partitions wait for room in `Lines`. At the end of their
 //!   logs they stay in `IdlePartitions`, until a response or `queue::Changes` ends that
 //! - `line_order`: lets other streams go first after a message above `fetch.max.bytes`

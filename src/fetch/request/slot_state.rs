@@ -1,7 +1,7 @@
-//! Where a partition is in the rounds of its fetcher.
+//! Where a partition is in the cycles of its fetcher.
 //!
 //! ```text
-//!            +------------- the next round -------------+
+//!            +------------- the next cycle -------------+
 //!            v                                          |
 //!  new ---> Due ------> InLine ------ room ------> Requested
 //!            |           |  |                           ^
@@ -15,7 +15,7 @@ use crate::fetch::fetch_failure::FetchFailure;
 use crate::fetch::request::request_builder::RequestedPartition;
 use crate::partition::Ticket;
 
-/// The state of a partition in a round.
+/// The state of a partition in a cycle.
 pub(super) enum SlotState {
     /// Its next step is unknown, or a lookup.
     Due,
@@ -71,7 +71,7 @@ impl SlotState {
         }
     }
 
-    /// Whether a partition may move from this state to `next`. The next round makes a requested one due first.
+    /// Whether a partition may move from this state to `next`. The next cycle makes a requested one due first.
     pub(super) fn leads_to(&self, next: &Self) -> bool {
         match next {
             Self::Due | Self::Failed(_) => true,

@@ -16,11 +16,11 @@ use crate::queue::{PartitionTopicInfo, QueueId};
 
 /// One slot for each partition of a fetcher.
 ///
-/// The other collections are indexes of the states, so that a round need not visit all partitions.
+/// The other collections are indexes of the states, so that a cycle need not visit all partitions.
 #[derive(Default)]
 pub(super) struct Slots {
     slots: IndexMap<TopicPartition, Slot>,
-    /// The due and the requested partitions, which the next round visits. May also have removed and failed ones.
+    /// The due and the requested partitions, which the next cycle visits. May also have removed and failed ones.
     due: IndexSet<TopicPartition>,
     lines: Lines,
     idle: IdlePartitions,

@@ -287,7 +287,7 @@ impl Rounds {
         let mut handler = ResponseHandler::new(&self.partitions, &self.context, None);
         Fetcher::receive(&mut response, &mut handler).unwrap();
         handler.finish(&Ok(absence));
-        self.partitions.lock().end_round(ResponseKind::Data);
+        self.partitions.lock().end_cycle(ResponseKind::Data);
     }
 
     /// Applies the next request to the session of the broker.

@@ -55,7 +55,7 @@ pub(crate) struct FetchSession {
     /// Whether the last request had topic ids.
     is_by_id: bool,
     /// The number of the current incremental request.
-    round: u64,
+    request_number: u64,
     /// The connection on which the session started.
     connection: u64,
     versions: RangeInclusive<i16>,
@@ -64,8 +64,8 @@ pub(crate) struct FetchSession {
 #[derive(Debug)]
 struct SentPartition {
     partition: FetchPartition,
-    /// The last round in which `add_changes` found the partition wanted or kept.
-    round: u64,
+    /// The number of the last request for which `add_changes` found the partition wanted or kept.
+    request_number: u64,
 }
 
 impl FetchSession {
@@ -79,7 +79,7 @@ impl FetchSession {
             request: FetchRequest::default(),
             without_id: HashSet::new(),
             is_by_id: false,
-            round: 0,
+            request_number: 0,
             connection: 0,
             versions: FETCH_BY_NAME,
         }
@@ -231,21 +231,21 @@ impl FetchSession {
 
     /// Adds the differences from the broker's session to the request.
     fn add_changes(&mut self, wanted: &[FetchPartition]) {
-        self.round = self.round.wrapping_add(1);
+        self.request_number = self.request_number.wrapping_add(1);
         let kept = self
             .dirty
             .iter()
             .filter_map(|topic_partition| self.kept.get(topic_partition));
         for partition in wanted.iter().chain(kept) {
-            let has_changed = record_sent(&mut self.sent, partition, self.round);
+            let has_changed = record_sent(&mut self.sent, partition, self.request_number);
             if has_changed {
                 self.request.partitions.push(partition.clone());
             }
         }
-        // A dirty partition that the loop above has not marked with this round is neither wanted nor kept.
+        // A dirty partition that the loop above has not given this number is neither wanted nor kept.
         for topic_partition in &self.dirty {
             let sent = self.sent.get(topic_partition);
-            if sent.is_some_and(|it| it.round != self.round) {
+            if sent.is_some_and(|it| it.request_number != self.request_number) {
                 self.sent.remove(topic_partition);
                 self.request.forgotten.push(topic_partition.clone());
             }
@@ -269,7 +269,7 @@ impl FetchSession {
         if is_new_session {
             self.sent.clear();
             for partition in &self.request.partitions {
-                record_sent(&mut self.sent, partition, self.round);
+                record_sent(&mut self.sent, partition, self.request_number);
             }
         }
     }
@@ -321,16 +321,16 @@ pub(super) fn ends_session(code: ErrorCode) -> bool {
     )
 }
 
-/// Records a partition, and marks it with `round`. Returns whether it is new or has changed.
+/// Records a partition, with the `request_number`. Returns whether it is new or has changed.
 fn record_sent(
     sent: &mut HashMap<TopicPartition, SentPartition>,
     partition: &FetchPartition,
-    round: u64,
+    request_number: u64,
 ) -> bool {
     match sent.entry(partition.topic_partition.clone()) {
         Entry::Occupied(mut known) => {
             let known = known.get_mut();
-            known.round = round;
+            known.request_number = request_number;
             let has_changed = known.partition != *partition;
             if has_changed {
                 known.partition = partition.clone();
@@ -339,7 +339,10 @@ fn record_sent(
         }
         Entry::Vacant(entry) => {
             let partition = partition.clone();
-            entry.insert(SentPartition { partition, round });
+            entry.insert(SentPartition {
+                partition,
+                request_number,
+            });
             true
         }
     }

@@ -11,6 +11,9 @@
 //! - `broker_directory`, `broker_order`: the registered brokers, and in which order to try them
 //! - `bootstrap_directory`: the brokers of a cluster without ZooKeeper
 //!
+//! A *round* sends a request to each of several brokers at most once. We *doubt* what may be outdated or incomplete,
+//! such as a response or the known coordinator, and rely on it only after a further check.
+//!
 //! The client checks the id of its cluster on each new connection. Brokers before 0.10.1 have no id, and
 //! `SimpleConsumer` and `SyncProducer::new` check none.
 //!

@@ -7,10 +7,10 @@
 //! 2. A message that is gone at the next request is finished. So is one that is gone when its handler in
 //!    `process_batch` or `process_concurrently` succeeds. Any other is *kept*, as in a `Vec`, a channel or a task.
 //! 3. A drop proves nothing, because `?` drops a message just as a success does. But a program that has failed stops
-//!    reading. So the drop of a kept message counts only when the next request begins a new *round*.
+//!    reading. So the drop of a kept message counts only when the next request begins a new *period*.
 //! 4. A reader learns of a worker's failure only later. So once other threads or tasks have kept messages, the stream
-//!    is *shared*, and each drop counts only after two more rounds, even a drop before the next request. Only handlers
-//!    keep rule 2. A round then lasts at least a second, and ends at a request that follows a message.
+//!    is *shared*, and each drop counts only after two more periods, even a drop before the next request. Only handlers
+//!    keep rule 2. A period then lasts at least a second, and ends at a request that follows a message.
 //! 5. A kept message that is dropped in a panic is *abandoned*. It stays unfinished until a seek or a rebalance.
 //! 6. A rebalance, a shutdown and a job do not wait for kept messages, because only a request could finish them. They
 //!    commit up to the first one, and the job fails.
@@ -26,7 +26,7 @@
 //!  a commit is     0            0            0                       2
 //! ```
 //!
-//! The stream's `Keeper` finds the kept messages, and [`Rounds`] counts the rounds. Neither tracks
+//! The stream's `Keeper` finds the kept messages, and [`Periods`] counts the periods. Neither tracks
 //! single messages of a batch, so one kept message holds back the whole batch in its partition. The same applies to up
 //! to 128 messages that a loop keeps within a millisecond.
 
@@ -50,7 +50,7 @@ pub(crate) struct Kept {
     /// The messages that the application still holds.
     held: BTreeSet<KeptId>,
     last_number: u64,
-    /// The drops that do not count yet, with one entry for each of the next two rounds.
+    /// The drops that do not count yet, with one entry for each of the next two periods.
     drops: Vec<PendingDrops>,
     /// The lowest offset that was dropped in a panic.
     abandoned: Option<i64>,
@@ -59,10 +59,10 @@ pub(crate) struct Kept {
     pub(crate) left_at: Option<i64>,
 }
 
-/// The drops that count from the same round on.
+/// The drops that count from the same period on.
 #[derive(Clone, Copy, Debug)]
 struct PendingDrops {
-    round: u64,
+    period: u64,
     lowest_offset: i64,
 }
 
@@ -88,15 +88,15 @@ impl Kept {
         id
     }
 
-    /// Records a drop that counts from `round` on. Has no effect if a commit or a release has forgotten the messages.
-    pub(crate) fn on_drop(&mut self, id: KeptId, round: u64) {
+    /// Records a drop that counts from `period` on. Has no effect if a commit or a release has forgotten the messages.
+    pub(crate) fn on_drop(&mut self, id: KeptId, period: u64) {
         if !self.held.remove(&id) {
             return;
         }
-        match self.drops.iter_mut().find(|it| it.round == round) {
+        match self.drops.iter_mut().find(|it| it.period == period) {
             Some(drops) => drops.lowest_offset = drops.lowest_offset.min(id.offset),
             None => self.drops.push(PendingDrops {
-                round,
+                period,
                 lowest_offset: id.offset,
             }),
         }
@@ -115,15 +115,15 @@ impl Kept {
         self.abandoned.is_some()
     }
 
-    /// Whether a later round would finish any message.
+    /// Whether a later period would finish any message.
     #[inline]
-    pub(crate) fn awaits_round(&self) -> bool {
+    pub(crate) fn awaits_period(&self) -> bool {
         !self.drops.is_empty()
     }
 
-    /// Finishes the dropped messages for which the stream has reached their `round`.
-    pub(crate) fn on_round(&mut self, round: u64) {
-        self.drops.retain(|it| it.round > round);
+    /// Finishes the dropped messages for which the stream has reached their `period`.
+    pub(crate) fn on_period(&mut self, period: u64) {
+        self.drops.retain(|it| it.period > period);
     }
 
     /// Forgets the abandoned messages, which a seek repeats or skips on purpose.
@@ -176,29 +176,29 @@ impl Kept {
     }
 }
 
-/// The minimum length of a round of a shared stream. The failure of a worker must stop the reader within this time.
-const SHARED_ROUND: Duration = Duration::from_secs(1);
+/// The minimum length of a period of a shared stream. The failure of a worker must stop the reader within this time.
+const SHARED_PERIOD: Duration = Duration::from_secs(1);
 
 /// The time without a message after which a shared stream counts as idle.
 const IDLE_TIME: Duration = Duration::from_secs(5);
 
-/// The rounds of one stream, for all its partitions. They begin when the application first keeps a message.
+/// The periods of one stream, for all its partitions. They begin when the application first keeps a message.
 ///
 /// A thread is identified by its number.
 #[derive(Debug, Default)]
-pub(crate) struct Rounds {
+pub(crate) struct Periods {
     present: u64,
     /// The thread that has kept the first message.
     reader: Option<usize>,
     is_async: bool,
     is_shared: bool,
-    /// The start of the present round. `None` until a request of the shared stream has followed a message.
+    /// The start of the present period. `None` until a request of the shared stream has followed a message.
     began: Option<Instant>,
     /// The time of the last such request, or else of the first check by `check_idle`.
     active_at: Option<Instant>,
 }
 
-impl Rounds {
+impl Periods {
     pub(crate) fn present(&self) -> u64 {
         self.present
     }
@@ -207,7 +207,7 @@ impl Rounds {
         self.is_shared
     }
 
-    /// Returns whether the stream is shared, and has lacked the messages for a new round for some seconds.
+    /// Returns whether the stream is shared, and has lacked the messages for a new period for some seconds.
     pub(crate) fn check_idle(&mut self, now: Instant) -> bool {
         self.is_shared && now >= *self.active_at.get_or_insert(now) + IDLE_TIME
     }
@@ -231,15 +231,15 @@ impl Rounds {
         self.is_shared = true;
     }
 
-    /// Records that `thread` has dropped kept messages. Returns the round from which they are finished.
+    /// Records that `thread` has dropped kept messages. Returns the period from which they are finished.
     pub(crate) fn on_drop(&mut self, thread: usize) -> u64 {
         self.on_use(thread);
-        // The present round can end at once, so only the next one gives a failure its time to reach the reader.
-        let rounds = if self.is_shared { 2 } else { 1 };
-        self.present + rounds
+        // The present period can end at once, so only the next one gives a failure its time to reach the reader.
+        let periods = if self.is_shared { 2 } else { 1 };
+        self.present + periods
     }
 
-    /// Records a request of `thread`, and begins a new round if one is due.
+    /// Records a request of `thread`, and begins a new period if one is due.
     ///
     /// `now` is a closure, because only a shared stream needs the clock.
     pub(crate) fn on_request(
@@ -259,7 +259,7 @@ impl Rounds {
         }
         let now = now();
         self.active_at = Some(now);
-        if now >= *self.began.get_or_insert(now) + SHARED_ROUND {
+        if now >= *self.began.get_or_insert(now) + SHARED_PERIOD {
             self.began = Some(now);
             self.present += 1;
         }
@@ -282,12 +282,12 @@ mod tests {
         ("a drop alone finishes nothing",  &[Drop(0, READER), Drop(1, READER), Wait], Some(0)),
         ("the next request finishes it",   &[Drop(0, READER), Read], Some(1)),
         ("an idle request does too",       &[Drop(1, READER), Drop(0, READER), Poll], None),
-        ("a worker's drop: one round",     &[Drop(0, WORKER), Read, Wait, Read], Some(0)),
-        ("a worker's drop: two rounds",    &[Drop(0, WORKER), Read, Wait, Read, Wait, Read], Some(1)),
-        ("a round lasts a second",         &[Drop(0, WORKER), Read, Read, Read, Read], Some(0)),
-        ("a round needs a message",        &[Drop(0, WORKER), Read, Wait, Poll, Wait, Poll], Some(0)),
+        ("a worker's drop: one period",     &[Drop(0, WORKER), Read, Wait, Read], Some(0)),
+        ("a worker's drop: two periods",    &[Drop(0, WORKER), Read, Wait, Read, Wait, Read], Some(1)),
+        ("a period lasts a second",         &[Drop(0, WORKER), Read, Read, Read, Read], Some(0)),
+        ("a period needs a message",        &[Drop(0, WORKER), Read, Wait, Poll, Wait, Poll], Some(0)),
         ("a stream stays shared",          &[Drop(1, WORKER), Drop(0, READER), Read, Wait, Read], Some(0)),
-        ("drops of two rounds",            &[Drop(0, WORKER), Read, Wait, Read, Drop(1, WORKER), Wait, Read], Some(1)),
+        ("drops of two periods",            &[Drop(0, WORKER), Read, Wait, Read, Drop(1, WORKER), Wait, Read], Some(1)),
         ("another reader shares it",       &[Drop(0, READER), ReadIn(WORKER), Read], Some(0)),
         ("a task shares it",               &[BecomeAsync, Drop(0, READER), Read, Read], Some(0)),
         ("a panic abandons",               &[Panic(0), Drop(1, READER), Read, Wait, Read, Wait, Read], Some(0)),
@@ -304,7 +304,7 @@ mod tests {
         ReadIn(usize),
         /// A request that follows a timeout.
         Poll,
-        /// The time of a round passes.
+        /// The time of a period passes.
         Wait,
         Drop(usize, usize),
         Panic(usize),
@@ -316,23 +316,23 @@ mod tests {
     #[test]
     fn each_row_finishes_the_right_messages() {
         for &(label, steps, expected) in RULES {
-            let (mut kept, mut rounds) = (Kept::default(), Rounds::default());
+            let (mut kept, mut periods) = (Kept::default(), Periods::default());
             let mut now = Instant::now();
             let ids = [kept.add(0), kept.add(1)];
-            rounds.on_use(READER);
+            periods.on_use(READER);
             for &step in steps {
                 match step {
-                    Read => rounds.on_request(READER, true, || now),
-                    ReadIn(thread) => rounds.on_request(thread, true, || now),
-                    Poll => rounds.on_request(READER, false, || now),
-                    Wait => now += SHARED_ROUND,
-                    Drop(index, thread) => kept.on_drop(ids[index], rounds.on_drop(thread)),
+                    Read => periods.on_request(READER, true, || now),
+                    ReadIn(thread) => periods.on_request(thread, true, || now),
+                    Poll => periods.on_request(READER, false, || now),
+                    Wait => now += SHARED_PERIOD,
+                    Drop(index, thread) => kept.on_drop(ids[index], periods.on_drop(thread)),
                     Panic(index) => _ = kept.abandon(ids[index]),
-                    BecomeAsync => rounds.set_async(),
+                    BecomeAsync => periods.set_async(),
                     Seek => kept.on_seek(),
                     Commit => kept.clear(),
                 }
-                kept.on_round(rounds.present());
+                kept.on_period(periods.present());
             }
             assert_eq!(kept.first_unfinished(), expected, "{label}");
         }

@@ -72,7 +72,7 @@ impl Hold {
         // The drop of the buffer would miss a worker if the reader holds another message of the batch for longer.
         let is_worker = |kept: &KeptBuffer| kept.reader != sync::thread_id();
         if self.kept.get().is_some_and(is_worker) {
-            info.queue().in_flight().with_rounds(|it| it.share());
+            info.queue().in_flight().with_periods(|it| it.share());
             self.is_shared.store(true, Ordering::Relaxed);
         }
     }

@@ -44,7 +44,7 @@ pub(crate) struct Keeper {
     max_references: usize,
     /// The buffers that the stream has left since the last check, and of which the application may have messages.
     left: Vec<Arc<MessageBuffer>>,
-    /// Whether the application has ever kept a message. From then on, the requests count as rounds.
+    /// Whether the application has ever kept a message. From then on, the requests count as periods.
     has_kept: bool,
     /// Each kept buffer has a reference to this.
     token: KeptToken,
@@ -151,28 +151,28 @@ impl Keeper {
         self.left.retain(|buffer| !buffer.hold.has_begun());
     }
 
-    /// Reports a request to the rounds. Returns whether the stream is shared.
+    /// Reports a request to the periods. Returns whether the stream is shared.
     fn count_request(&mut self, in_flight: &InFlight) -> bool {
         let returned = self.returned.get();
         let follows_message = mem::replace(&mut self.returned_at_request, returned) != returned;
         if !self.has_kept {
             return false;
         }
-        in_flight.with_rounds(|rounds| {
-            rounds.on_request(sync::thread_id().0, follows_message, sync::now);
-            rounds.is_shared()
+        in_flight.with_periods(|periods| {
+            periods.on_request(sync::thread_id().0, follows_message, sync::now);
+            periods.is_shared()
         })
     }
 
     fn keep(&mut self, buffer: Arc<MessageBuffer>, in_flight: &InFlight) {
         if !self.has_kept {
             self.has_kept = true;
-            in_flight.with_rounds(|it| it.on_use(sync::thread_id().0));
+            in_flight.with_periods(|it| it.on_use(sync::thread_id().0));
         }
         buffer.hold.begin(&buffer.info, &self.token);
         // If ours is the last reference, a worker has dropped the messages. Our drop must not count as the reader's.
         if let Some(last) = Arc::into_inner(buffer) {
-            in_flight.with_rounds(|it| it.share());
+            in_flight.with_periods(|it| it.share());
             drop(last);
         }
     }
@@ -183,7 +183,7 @@ impl Keeper {
             return;
         }
         // `visit_batch` can pass a clone to a worker that fails before the batch is complete.
-        let is_shared = self.has_kept && in_flight.with_rounds(|it| it.is_shared());
+        let is_shared = self.has_kept && in_flight.with_periods(|it| it.is_shared());
         chunk.take_buffers(is_shared, &mut self.left);
         if !self.left.is_empty() {
             self.max_references = 0;
@@ -192,7 +192,7 @@ impl Keeper {
 
     /// Leaves the returned messages to the handlers of `process_concurrently`, whose success finishes them.
     ///
-    /// A handler can keep a clone. Its drop counts only in a later round, so the requests must then count as rounds.
+    /// A handler can keep a clone. Its drop counts only in a later period, so the requests must then count as periods.
     #[inline]
     pub(crate) fn pass_to_handlers(&mut self) {
         self.returned_at_check = self.returned.get();

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use crate::error::{Error, StreamError};
 use crate::offsets::{Committer, Offsets};
-use crate::partition::Rounds;
+use crate::partition::Periods;
 use crate::queue::ChunkQueue;
 use crate::stream::batch_limits::BatchLimits;
 use crate::stream::demand::{Handover, Wait};
@@ -66,7 +66,7 @@ impl PolledStream {
             .reader
             .queue
             .in_flight()
-            .with_rounds(Rounds::set_async);
+            .with_periods(Periods::set_async);
         Self {
             stream,
             batch: PolledBatch::new(),

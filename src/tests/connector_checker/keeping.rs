@@ -25,7 +25,7 @@ const PARTITIONS: i32 = 2;
 
 const COMMIT_INTERVAL: Duration = millis(100);
 
-/// The time in which a slow program reads a message and passes it on. So its 40 messages take several rounds.
+/// The time in which a slow program reads a message and passes it on. So its 40 messages take several periods.
 const READING: Duration = millis(100);
 
 #[test]

@@ -21,7 +21,7 @@ pub(super) enum Setback {
     Unreachable(String),
     /// No message has arrived for a short time, so other partitions go first.
     Silent,
-    /// A signal, or the failure of another partition, has ended the round.
+    /// A signal, or the failure of another partition, has ended the pass.
     Postponed,
     Failed(String),
 }

@@ -190,7 +190,7 @@ pub(super) fn ranges(attempts: &[Attempt]) -> Vec<(TopicPartition, Range<i64>)> 
     attempts.iter().map(range).collect()
 }
 
-/// Fails the partitions that `failure` concerns, and leaves the others to the next round.
+/// Fails the partitions that `failure` concerns, and leaves the others to the next pass.
 pub(super) fn fail_topic(attempts: Vec<Attempt>, failure: &TopicSetback) -> Vec<Outcome> {
     let outcomes = attempts
         .into_iter()

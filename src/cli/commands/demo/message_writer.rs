@@ -18,7 +18,7 @@ use crate::cli::exit_error::ExitError;
 
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// The size and the length of a round.
+/// The size and the length of a burst.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pace {
     /// Number of messages per partition.
@@ -35,7 +35,7 @@ impl Default for Pace {
     }
 }
 
-/// Time limit for the retries after the last round.
+/// Time limit for the retries after the last burst.
 const LAST_TRY: Duration = Duration::from_secs(5);
 
 /// The thread that writes. It resends unacknowledged messages before new ones for their partition.
@@ -59,7 +59,7 @@ impl MessageWriter {
         let failed = |error: Error| ExitError::runtime("looking for leaders", &error);
         let mut leaders = TopicLeaders::connect(&config, topic, CLIENT_ID).map_err(failed)?;
         leaders.await_partitions().map_err(failed)?;
-        let mut rounds = Rounds {
+        let mut bursts = Bursts {
             leaders,
             pending: BTreeMap::new(),
             ledger: Arc::clone(ledger),
@@ -68,7 +68,7 @@ impl MessageWriter {
         let is_finished = Arc::clone(&is_over);
         let thread = thread::Builder::new()
             .name(String::from("writer"))
-            .spawn(move || rounds.write(pace, &is_finished))
+            .spawn(move || bursts.write(pace, &is_finished))
             .map_err(|error| ExitError::runtime("starting a thread", &error))?;
         Ok(Self {
             is_over,
@@ -89,14 +89,14 @@ impl Drop for MessageWriter {
     }
 }
 
-struct Rounds {
+struct Bursts {
     leaders: TopicLeaders,
     /// Unacknowledged message numbers by partition.
     pending: BTreeMap<i32, Vec<usize>>,
     ledger: Arc<Ledger>,
 }
 
-impl Rounds {
+impl Bursts {
     fn write(&mut self, pace: Pace, is_over: &AtomicBool) {
         loop {
             let began = Instant::now();
@@ -110,7 +110,7 @@ impl Rounds {
             while began.elapsed() < pace.pause && !is_over.load(Ordering::SeqCst) {
                 thread::sleep(PAUSE.min(pace.pause.saturating_sub(began.elapsed())));
             }
-            // After the round, because a run without messages fails.
+            // After the burst, because a run without messages fails.
             if is_over.load(Ordering::SeqCst) {
                 break;
             }

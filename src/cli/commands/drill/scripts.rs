@@ -69,7 +69,7 @@ impl DrillScript {
 
 fn read(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
     run.codec = Some(Codec::Gzip);
-    rounds(run, ALL_PARTITIONS, 3, "")
+    write_batches(run, ALL_PARTITIONS, 3, "")
 }
 
 fn slow_broker(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
@@ -77,9 +77,9 @@ fn slow_broker(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
     others.retain(|partition| partition % usize::from(BROKERS) != usize::from(VICTIM));
     let silence = ConnectionFault::Silence;
     run.cluster.embedded.disturb(VICTIM.into(), silence)?;
-    // A single thread can pass the first rounds, before its next request to the victim.
+    // A single thread can pass the first batches, before its next request to the victim.
     let context = format!(" while broker {VICTIM}, which is not its leader, was silent");
-    let result = rounds(run, &others, 5, &context);
+    let result = write_batches(run, &others, 5, &context);
     run.cluster.embedded.heal(VICTIM.into())?;
     result
 }
@@ -92,7 +92,7 @@ fn leader(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
     run.wait(run.patience, |run| run.cluster.has_replaced_victim())?;
     run.trickles = true;
     let context = format!(" after broker {VICTIM} was killed");
-    rounds(run, ALL_PARTITIONS, 2, &context)
+    write_batches(run, ALL_PARTITIONS, 2, &context)
 }
 
 fn crash(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
@@ -106,7 +106,7 @@ fn crash(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
 fn join(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
     run.start_copy()?;
     // The check needs new messages, so a slow program must first print the old ones.
-    rounds(run, ALL_PARTITIONS, 1, " after copy 2 had joined")?;
+    write_batches(run, ALL_PARTITIONS, 1, " after copy 2 had joined")?;
     run.wait(run.patience, |run| run.history.unshared().is_none())?;
     if let Some(story) = run.history.unshared() {
         return Err(DrillEnd::Failed(story));
@@ -121,7 +121,7 @@ fn join(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
     if !terminate(run)? {
         await_session(run)?;
     }
-    rounds(run, ALL_PARTITIONS, 1, " after copy 2 had ended")
+    write_batches(run, ALL_PARTITIONS, 1, " after copy 2 had ended")
 }
 
 fn zombie(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
@@ -144,7 +144,7 @@ fn zombie(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
 }
 
 /// Writes `count` batches, each after the copies have printed the previous one from `partitions`.
-fn rounds(
+fn write_batches(
     run: &mut DrillRun<'_>,
     partitions: &[usize],
     count: usize,
