@@ -43,7 +43,6 @@
 //! | lose | release without these steps, and call `on_lost` |
 //! | recover | continue lost partitions at their positions |
 //! | patience | how long a topic must be missing before it counts as deleted |
-//! | doubt | a sign that another broker has become the coordinator |
 //! | newcomer | a member that the last successful rebalance did not know |
 //! | early commit | stores the finished batches while a shutdown waits for a handler |
 //!

@@ -127,22 +127,22 @@ impl TopicLife {
         }
     }
 
-    /// Starts the timer unless it runs for the same `doubt`. Returns whether it has ended.
+    /// Starts the timer unless it runs for the same state. Returns whether it has ended.
     fn has_waited(
         &mut self,
-        doubt: fn(Instant) -> Presence,
+        state_since: fn(Instant) -> Presence,
         patience: Duration,
         now: Instant,
     ) -> bool {
         let since = match self.presence {
             Presence::Missing(since) | Presence::Shrinking(since)
-                if self.presence == doubt(since) =>
+                if self.presence == state_since(since) =>
             {
                 since
             }
             _ => now,
         };
-        self.presence = doubt(since);
+        self.presence = state_since(since);
         now >= since + patience
     }
 }

@@ -155,7 +155,7 @@ impl Drop for Keyboard {
 
 const ESCAPE: u8 = 0x1b;
 
-/// The position in an escape sequence, which can continue in the next read.
+/// The progress in an escape sequence, which can continue in the next read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum KeyDecoder {
     #[default]

@@ -249,7 +249,7 @@ impl Translation {
 struct NestedCounts(Vec<CountedPart>);
 
 struct CountedPart {
-    /// Its position in the translation.
+    /// Its index in the translation.
     start: usize,
     /// The most repetitions of anything in it.
     product: u64,

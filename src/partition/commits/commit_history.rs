@@ -121,7 +121,7 @@ impl CommitHistory {
         {
             let floor = self.floor_at(consumed).unwrap_or(0);
             let lowered = offset.min(replaced.start).max(floor);
-            self.doubt_stored(lowered);
+            self.on_possible_write(lowered);
             return Ok(lowered);
         }
         self.record_attempt(offset, consumed);
@@ -131,7 +131,7 @@ impl CommitHistory {
     /// Records that a commit begins to replace a void offset, and returns the replacement.
     pub(crate) fn begin_lowering(&mut self) -> Option<i64> {
         let offset = self.lowered()?;
-        self.doubt_stored(offset);
+        self.on_possible_write(offset);
         Some(offset)
     }
 
@@ -140,18 +140,18 @@ impl CommitHistory {
         // A failed commit of a later offset may have been stored, and the start must not undo it.
         let is_needed = self.stored.is_none() && self.highest <= Some(start) && !self.is_deleted();
         if is_needed {
-            self.doubt_stored(start);
+            self.on_possible_write(start);
         }
         is_needed
     }
 
     fn record_attempt(&mut self, offset: i64, consumed: Option<i64>) {
         self.floor = Some(CommitFloor { offset, consumed });
-        self.doubt_stored(offset);
+        self.on_possible_write(offset);
     }
 
     /// Records that the store may have `offset` from here on, even if no response arrives.
-    fn doubt_stored(&mut self, offset: i64) {
+    fn on_possible_write(&mut self, offset: i64) {
         self.highest = self.highest.max(Some(offset));
         if let Some(lowering) = &mut self.lowering {
             lowering.is_attempted = true;

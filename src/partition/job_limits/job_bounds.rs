@@ -183,8 +183,9 @@ impl JobBounds {
     pub(in crate::partition) fn on_move(&mut self, from: OffsetsBeforeMove, target: i64) -> i64 {
         let next = self.next_wanted(target);
         if self.is_in_job() {
-            let read_until = self.history.run_end_at_seek(from, target);
-            self.history.start_new_run(read_until, next, &self.ranges);
+            let read_until = self.history.stretch_end_at_seek(from, target);
+            self.history
+                .start_new_stretch(read_until, next, &self.ranges);
         }
         if let Limit::Excluded { limit } = &mut self.limit {
             *limit = next.min(*limit);
@@ -202,7 +203,7 @@ impl JobBounds {
             self.history.skip(fetched..target);
         } else {
             self.history
-                .start_new_run(from.consumed, target, &self.ranges);
+                .start_new_stretch(from.consumed, target, &self.ranges);
         }
     }
 

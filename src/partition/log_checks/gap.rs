@@ -37,7 +37,7 @@ pub(crate) struct LogEndTracker {
     /// The offset up to which consumers can read the log, from the last response.
     readable: Option<i64>,
     /// The latest series of empty responses. The partition may have moved since, so compare its ticket first.
-    run: Option<EmptyRun>,
+    streak: Option<EmptyStreak>,
     remote: Option<RemotePart>,
     /// Whether the current stall was reported.
     is_reported: bool,
@@ -82,7 +82,7 @@ pub(crate) enum Finding {
 
 /// A series of empty responses at one position, and the result of its last check.
 #[derive(Debug)]
-struct EmptyRun {
+struct EmptyStreak {
     ticket: Ticket,
     /// Whether the ticket's offset is before the readable end and the limit. Otherwise empty responses are normal.
     is_before_end: bool,
@@ -162,17 +162,17 @@ impl LogEndTracker {
         let end = self.readable?.min(limit);
         let is_remote = self.remote_at(ticket).is_some();
         let continues = self
-            .run
+            .streak
             .as_ref()
-            .is_some_and(|run| run.continues(ticket, end));
+            .is_some_and(|streak| streak.continues(ticket, end));
         if !continues {
-            self.run = Some(EmptyRun::new(ticket, end));
+            self.streak = Some(EmptyStreak::new(ticket, end));
             // One report covers all offsets in tiered storage.
             if !is_remote {
                 self.is_reported = false;
             }
         }
-        let check = self.run.as_mut()?.count(response, end);
+        let check = self.streak.as_mut()?.count(response, end);
         // In tiered storage, we know the cause and skip the check. The count still decides when to report the stall.
         if is_remote {
             self.extend_remote_wait();
@@ -189,17 +189,17 @@ impl LogEndTracker {
 
     /// Returns why the partition does not advance, if the responses stay empty after the first check.
     fn stall_reason(&self, end: i64, limit: i64) -> Option<String> {
-        let run = self.run.as_ref()?;
+        let streak = self.streak.as_ref()?;
         // Only `Complete` responses count here. The 2nd starts a check, so the 3rd can report its finding.
-        if run.complete <= EMPTY_BEFORE_CHECK {
+        if streak.complete <= EMPTY_BEFORE_CHECK {
             None
-        } else if self.remote_at(run.ticket).is_some() {
+        } else if self.remote_at(streak.ticket).is_some() {
             Some(REMOTE.to_owned())
-        } else if let Some(Finding::Messages { offset }) = run.finding {
+        } else if let Some(Finding::Messages { offset }) = streak.finding {
             Some(format!(
                 "the broker returns messages only for a separate fetch at {offset}"
             ))
-        } else if let Some(Finding::Unexplained(reason)) = &run.finding {
+        } else if let Some(Finding::Unexplained(reason)) = &streak.finding {
             Some(reason.clone())
         } else if self.is_truncated(limit) {
             Some(format!(
@@ -219,49 +219,49 @@ impl LogEndTracker {
                 wait: FIRST_REMOTE_WAIT,
             });
         }
-        if let Some(run) = &mut self.run {
-            run.finding = Some(finding);
+        if let Some(streak) = &mut self.streak {
+            streak.finding = Some(finding);
         }
     }
 
     /// Whether the leader has a backlog from `ticket` on. `false` in a possible gap, and in tiered storage.
     pub(in crate::partition) fn is_behind(&self, ticket: Ticket) -> bool {
         let may_be_gap = self
-            .run
+            .streak
             .as_ref()
-            .is_some_and(|run| run.ticket == ticket && run.may_be_gap());
+            .is_some_and(|streak| streak.ticket == ticket && streak.may_be_gap());
         !may_be_gap && self.remote_at(ticket).is_none() && !self.is_caught_up(ticket.offset)
     }
 
     /// Forgets the empty responses so far.
     pub(in crate::partition) fn restart(&mut self) {
-        self.run = None;
+        self.streak = None;
     }
 
     /// Whether the last responses at `position` were empty, although the log may have messages there.
     pub(in crate::partition) fn is_withheld(&self, position: LookupTicket) -> bool {
-        self.run_at(position)
-            .is_some_and(|run| run.is_before_end && run.gap_end().is_none())
+        self.streak_at(position)
+            .is_some_and(|streak| streak.is_before_end && streak.gap_end().is_none())
     }
 
     /// Whether the last response at `position` was empty, and the log has that offset but nothing to read after it.
     pub(in crate::partition) fn is_at_end(&self, position: LookupTicket) -> bool {
-        let Some(run) = self.run_at(position) else {
+        let Some(streak) = self.streak_at(position) else {
             return false;
         };
         let (Some(readable), Some(high_watermark)) = (self.readable, self.high_watermark) else {
             return false;
         };
         // The two ends differ while a transaction is open, and no offset between them is readable.
-        let is_end = (readable..=high_watermark).contains(&run.ticket.offset);
-        is_end && !run.is_before_end && self.remote_at(run.ticket).is_none()
+        let is_end = (readable..=high_watermark).contains(&streak.ticket.offset);
+        is_end && !streak.is_before_end && self.remote_at(streak.ticket).is_none()
     }
 
     /// Returns the empty responses, unless the partition has moved or has changed its leader since then.
-    fn run_at(&self, position: LookupTicket) -> Option<&EmptyRun> {
-        let run = self.run.as_ref()?;
-        let run_position: LookupTicket = run.ticket.at(Some(run.ticket.offset));
-        (run_position == position).then_some(run)
+    fn streak_at(&self, position: LookupTicket) -> Option<&EmptyStreak> {
+        let streak = self.streak.as_ref()?;
+        let streak_position: LookupTicket = streak.ticket.at(Some(streak.ticket.offset));
+        (streak_position == position).then_some(streak)
     }
 
     // Tiered storage.
@@ -285,7 +285,7 @@ impl LogEndTracker {
     }
 }
 
-impl EmptyRun {
+impl EmptyStreak {
     fn new(ticket: Ticket, end: i64) -> Self {
         Self {
             ticket,
@@ -297,7 +297,7 @@ impl EmptyRun {
         }
     }
 
-    /// Whether a response belongs to this run. A gap that was proven up to 7 needs a new check once `end` is 10.
+    /// Whether a response belongs to this streak. A gap that was proven up to 7 needs a new check once `end` is 10.
     fn continues(&self, ticket: Ticket, end: i64) -> bool {
         let is_same = self.ticket == ticket && self.is_before_end == (ticket.offset < end);
         is_same && self.gap_end().is_none_or(|proven| proven == end)

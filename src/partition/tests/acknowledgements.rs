@@ -53,7 +53,7 @@ fn a_lent_message_counts_until_its_partition_is_revoked() {
 fn a_commit_goes_back_for_a_second_message_of_an_offset() {
     // The messages of a nested compressed message share their offset.
     let mut state = PartitionState::new(Some(5));
-    state.on_marks(Some(6), Some(6));
+    state.on_stream_offsets(Some(6), Some(6));
     assert_eq!(state.begin_commit(), Some(6));
     assert!(state.on_unacknowledged(MessageId::new(0, 5, 1), Instant::now()));
     assert_eq!(state.begin_commit(), Some(5));
@@ -81,7 +81,7 @@ fn returned_5_to_7() -> PartitionState {
     for offset in 5..8 {
         assert!(state.on_unacknowledged(id(offset), Instant::now()));
     }
-    state.on_marks(Some(8), Some(8));
+    state.on_stream_offsets(Some(8), Some(8));
     state
 }
 

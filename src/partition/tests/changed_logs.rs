@@ -70,12 +70,12 @@ fn messages_after_an_unnoticed_election_wait_for_a_check() {
 fn only_a_returned_message_gives_a_commit_its_leader_epoch() {
     let mut state = PartitionState::new(Some(5));
     assert!(state.on_messages(state.ticket().at(5), &batch(5, 3), 9));
-    state.on_marks(Some(8), Some(7));
+    state.on_stream_offsets(Some(8), Some(7));
     let epochs = [7, 8, 9].map(|it| state.origin(it).leader_epoch);
     assert_eq!(epochs, [Some(3), Some(3), None]);
 
     // With the old epoch, the next owner would find a truncation.
-    state.on_marks(Some(9), Some(9));
+    state.on_stream_offsets(Some(9), Some(9));
     assert!(state.on_start(state.ticket(), 20));
     assert_eq!(state.origin(20).leader_epoch, None);
 }
@@ -186,7 +186,7 @@ fn a_commit_has_the_leader_epoch_of_the_message_before_it() {
         assert!(receive_batch(&mut state, 5, 3));
         state.on_verified(state.ticket().at(6));
         assert!(receive_batch(&mut state, 6, second_epoch));
-        state.on_marks(Some(consumed), Some(consumed));
+        state.on_stream_offsets(Some(consumed), Some(consumed));
         assert!(receive_batch(&mut state, 7, 3));
         assert_eq!(state.origin(consumed).leader_epoch, epoch, "{label}");
     }
@@ -204,7 +204,7 @@ fn batches_after_an_old_format_keep_their_epochs() {
     ] {
         let mut state = PartitionState::new(Some(5));
         assert!(state.on_messages(state.ticket().at(5), &entries.concat(), 8));
-        state.on_marks(Some(8), Some(5));
+        state.on_stream_offsets(Some(8), Some(5));
         let epochs = [6, 8].map(|it| state.origin(it).leader_epoch);
         assert_eq!(epochs, [first_epoch, Some(4)], "{label}");
         state.on_new_leader();

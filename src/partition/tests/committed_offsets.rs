@@ -103,7 +103,7 @@ fn skip_to(state: &mut PartitionState, resume: i64) {
 fn a_commit_that_began_before_a_truncation_is_void() {
     let mut state = PartitionState::new(Some(5));
     receive(&mut state, 10);
-    state.on_marks(Some(10), Some(10));
+    state.on_stream_offsets(Some(10), Some(10));
     assert_eq!(state.begin_commit(), Some(10));
     assert!(state.on_truncation(state.ticket().at(10), 7));
     state.commits.set_stored(10);

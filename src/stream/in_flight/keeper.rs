@@ -5,8 +5,8 @@
 //! leaves the old buffer to the kept messages. Its `Hold` then stops the commits, and reports the last drop.
 //!
 //! A buffer for each message would make a fast loop five times slower. So the messages that a loop keeps within a
-//! millisecond share one buffer, as those of a batch do. They are a *run*. While the application holds any message of
-//! a run, commits stop at its first one.
+//! millisecond share one buffer, as those of a batch do. They are a *burst*. While the application holds any message of
+//! a burst, commits stop at its first one.
 
 use std::mem;
 use std::sync::Arc;
@@ -21,11 +21,11 @@ use crate::stream::in_flight::hold::KeptToken;
 use crate::stream::message::MessageBuffer;
 use crate::sync;
 
-/// The time after which a run ends. A loop that needs longer for each message has no runs, and commits exact offsets.
-pub(crate) const RUN_TIME: Duration = Duration::from_millis(1);
+/// The time after which a burst ends. A loop that needs longer for each message has no bursts, and commits exact offsets.
+pub(crate) const BURST_TIME: Duration = Duration::from_millis(1);
 
-/// The most messages of a run. A fast reader can fill a long channel at once, and its slow worker must still advance.
-pub(crate) const RUN_MESSAGES: u64 = 128;
+/// The most messages of a burst. A fast reader can fill a long channel at once, and its slow worker must still advance.
+pub(crate) const BURST_MESSAGES: u64 = 128;
 
 /// The reason why the stream consumes the messages of its last call.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,8 +55,8 @@ pub(crate) struct Keeper {
     /// Whether a check has found the stream shared. It stays so, and this copy saves a lock for each message.
     is_shared: bool,
     clock: CheapClock,
-    /// The end of the present run, or of the one that the next kept message would begin.
-    run_end: Option<Instant>,
+    /// The end of the present burst, or of the one that the next kept message would begin.
+    burst_end: Option<Instant>,
 }
 
 impl Keeper {
@@ -75,7 +75,7 @@ impl Keeper {
             returned_at_request: 0,
             is_shared: false,
             clock: CheapClock::new(),
-            run_end: None,
+            burst_end: None,
         }
     }
 
@@ -85,11 +85,11 @@ impl Keeper {
         open.map_or(OWN_REFERENCES, ChunkReader::references) > self.max_references
     }
 
-    /// Adds the message of the last call to a run, and begins one if necessary.
+    /// Adds the message of the last call to a burst, and begins one if necessary.
     ///
-    /// After `false`, the request must call [`check`](Self::check), which ends the run.
+    /// After `false`, the request must call [`check`](Self::check), which ends the burst.
     #[inline]
-    pub(crate) fn try_join_run(&mut self, open: Option<&ChunkReader>) -> bool {
+    pub(crate) fn try_join_burst(&mut self, open: Option<&ChunkReader>) -> bool {
         let Some(buffer) = open.and_then(ChunkReader::only_buffer) else {
             return false;
         };
@@ -98,11 +98,11 @@ impl Keeper {
             return false;
         }
         let now = self.clock.now();
-        let has_room = length < RUN_MESSAGES && self.run_end.is_some_and(|end| now < end);
-        // If the reader has dropped the whole run, the check finishes it at once. A worker's drop proves nothing yet.
+        let has_room = length < BURST_MESSAGES && self.burst_end.is_some_and(|end| now < end);
+        // If the reader has dropped the whole burst, the check finishes it at once. A worker's drop proves nothing yet.
         let is_kept = self.is_shared || Arc::strong_count(buffer) > OWN_REFERENCES;
         if !has_room || !is_kept || buffer.hold.has_panicked() {
-            self.run_end = Some(now + RUN_TIME);
+            self.burst_end = Some(now + BURST_TIME);
             return false;
         }
         if !buffer.hold.has_begun() {
@@ -125,11 +125,11 @@ impl Keeper {
         }
         let returned = self.returned.get();
         let has_new_messages = mem::replace(&mut self.returned_at_check, returned) != returned;
-        // Drop our reference to the run before the request counts, or this request could not finish the run.
+        // Drop our reference to the burst before the request counts, or this request could not finish the burst.
         if let Some(chunk) = open.as_deref_mut() {
             chunk.take_buffers(false, &mut self.left);
         }
-        self.end_runs();
+        self.end_bursts();
         let is_shared_request = evidence == Evidence::Request && self.count_request(in_flight);
         self.is_shared |= is_shared_request;
         // A worker can fail and drop its message even before the next request.
@@ -146,8 +146,8 @@ impl Keeper {
         self.max_references = if self.has_kept { 0 } else { OWN_REFERENCES };
     }
 
-    /// Leaves the buffers of runs to their messages. Their holds have begun already.
-    fn end_runs(&mut self) {
+    /// Leaves the buffers of bursts to their messages. Their holds have begun already.
+    fn end_bursts(&mut self) {
         self.left.retain(|buffer| !buffer.hold.has_begun());
     }
 

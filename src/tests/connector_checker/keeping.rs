@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use crate::configuration::ConsumedOn;
 use crate::monitoring::IncompleteReason;
-use crate::stream::{RUN_MESSAGES, RUN_TIME};
+use crate::stream::{BURST_MESSAGES, BURST_TIME};
 use crate::support::Random;
 use crate::tests::group_checker::pick;
 use crate::tests::kit::*;
@@ -42,9 +42,9 @@ struct Program {
     shape: Shape,
     consumed_on: ConsumedOn,
     is_job: bool,
-    /// The time for each message, on both sides of the time of a run.
+    /// The time for each message, on both sides of the time of a burst.
     reading: Duration,
-    /// The number of messages in each partition. A fast program gets enough to fill its runs.
+    /// The number of messages in each partition. A fast program gets enough to fill its bursts.
     end: i64,
     /// The maximum size of a batch or a chunk.
     size: usize,
@@ -85,13 +85,13 @@ impl Program {
 
     /// Returns how far a commit may stop before a held message.
     fn longest_run(&self) -> i64 {
-        if self.reading >= RUN_TIME {
+        if self.reading >= BURST_TIME {
             0
-        } else if self.reading >= RUN_TIME / 4 {
+        } else if self.reading >= BURST_TIME / 4 {
             // The cheap clock can be a few messages late.
             8
         } else {
-            i64::try_from(RUN_MESSAGES).unwrap() - 1
+            i64::try_from(BURST_MESSAGES).unwrap() - 1
         }
     }
 }
@@ -113,7 +113,7 @@ impl Programs {
         );
         let is_fast = matches!(shape, Chunks | Pool | Rest) && !random.is_one_in(3);
         let reading = if is_fast {
-            pick(random, &[Duration::ZERO, RUN_TIME * 3 / 10, RUN_TIME])
+            pick(random, &[Duration::ZERO, BURST_TIME * 3 / 10, BURST_TIME])
         } else {
             READING
         };
@@ -240,7 +240,7 @@ impl Run {
         } else if is_finishing && !is_committed {
             "a program that finishes all messages must commit them"
         } else if program.shape == Shape::Rest && !offsets.iter().all(|it| exact.contains(it)) {
-            "a commit may stop only one run before a held message"
+            "a commit may stop only one burst before a held message"
         } else if program.reading == READING
             && program.shape != Shape::Rest
             && offsets.iter().all(|it| *it == 0)

@@ -37,7 +37,7 @@ pub(crate) type OffsetMap = BTreeMap<TopicPartition, i64>;
 pub(crate) type Times = Vec<(TopicPartition, OffsetTime)>;
 
 /// The result for a time in a partition.
-type ListedPosition = (TopicPartition, OffsetTime, Result<LogPosition, Error>);
+type ListedResult = (TopicPartition, OffsetTime, Result<ListedOffset, Error>);
 
 /// Requests offsets of partitions from the broker that leads them.
 pub(crate) struct OffsetLookup<'a> {
@@ -62,7 +62,7 @@ enum LookupKind {
 }
 
 /// The broker's result for one partition.
-enum LogPosition {
+enum ListedOffset {
     /// An end of the log.
     At(i64),
     /// The start of the newest file that was not written after the time.
@@ -125,9 +125,9 @@ impl<'a> OffsetLookup<'a> {
             .collect();
         let found = self.request(wanted, kind)?.into_iter();
         let offsets = found.map(|(partition, _, position)| match position? {
-            LogPosition::At(offset) | LogPosition::File(offset) | LogPosition::Record(offset) => {
-                Ok(offset)
-            }
+            ListedOffset::At(offset)
+            | ListedOffset::File(offset)
+            | ListedOffset::Record(offset) => Ok(offset),
             _ => Err(self.lacks(format!("an offset of {partition}"))),
         });
         Ok(offsets.collect())
@@ -154,21 +154,21 @@ impl<'a> OffsetLookup<'a> {
         let mut files_only = Times::new();
         for (partition, time, position) in positions {
             match position? {
-                LogPosition::At(offset) => {
+                ListedOffset::At(offset) => {
                     found.insert(partition, FoundOffset::at(offset));
                 }
-                LogPosition::File(start) => {
+                ListedOffset::File(start) => {
                     found.insert(partition, FoundOffset::at_older_file(start));
                 }
-                LogPosition::Record(offset) => {
+                ListedOffset::Record(offset) => {
                     found.insert(partition, FoundOffset::listed(offset, false));
                 }
-                LogPosition::BeforeAll => before_all.push(partition),
-                LogPosition::AfterAll => after_all.push((partition, time)),
-                LogPosition::FilesOnly if needs_timestamps => {
+                ListedOffset::BeforeAll => before_all.push(partition),
+                ListedOffset::AfterAll => after_all.push((partition, time)),
+                ListedOffset::FilesOnly if needs_timestamps => {
                     return Err(no_timestamps(partition.to_string()));
                 }
-                LogPosition::FilesOnly => files_only.push((partition, time)),
+                ListedOffset::FilesOnly => files_only.push((partition, time)),
             }
         }
 
@@ -186,7 +186,7 @@ impl<'a> OffsetLookup<'a> {
         Ok(found)
     }
 
-    fn request_by_timestamps(&self, wanted: Times) -> Result<Vec<ListedPosition>, Error> {
+    fn request_by_timestamps(&self, wanted: Times) -> Result<Vec<ListedResult>, Error> {
         match self.request(wanted, LookupKind::ByTimestamps) {
             Err(Error::UnsupportedVersion { .. }) => {
                 Err(no_timestamps(format!("broker {}", self.leader.address())))
@@ -209,7 +209,7 @@ impl<'a> OffsetLookup<'a> {
         }
         let largest = self.largest_timestamps(partitions())?;
         for (partition, time, position) in self.request(wanted, LookupKind::Any)? {
-            if let LogPosition::Record(offset) = position? {
+            if let ListedOffset::Record(offset) = position? {
                 found.insert(partition, FoundOffset::listed(offset, false));
             } else if let OffsetTime::Timestamp(time) = time
                 && let Some(end) = found.get_mut(&partition)
@@ -275,7 +275,7 @@ impl<'a> OffsetLookup<'a> {
         };
         let mut starts = OffsetMap::new();
         for (partition, _, position) in positions {
-            if let LogPosition::At(start) | LogPosition::File(start) = position? {
+            if let ListedOffset::At(start) | ListedOffset::File(start) = position? {
                 starts.insert(partition, start);
             }
         }
@@ -294,7 +294,7 @@ impl<'a> OffsetLookup<'a> {
     }
 
     /// Sends one request, unless `wanted` is empty. Returns the results in the order of `wanted`.
-    fn request(&self, wanted: Times, kind: LookupKind) -> Result<Vec<ListedPosition>, Error> {
+    fn request(&self, wanted: Times, kind: LookupKind) -> Result<Vec<ListedResult>, Error> {
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
@@ -354,17 +354,17 @@ impl<'a> OffsetLookup<'a> {
         found: &PartitionOffsets,
         time: OffsetTime,
         version: i16,
-    ) -> Result<LogPosition, Error> {
+    ) -> Result<ListedOffset, Error> {
         let is_time = matches!(time, OffsetTime::Timestamp(_));
         let is_by_timestamps = is_time && version >= VERSION_OF_TIMESTAMPS;
         match (found.error, found.offset()) {
-            (None, Some(offset)) if is_by_timestamps => Ok(LogPosition::Record(offset)),
-            (None, Some(offset)) if is_time => Ok(LogPosition::File(offset)),
-            (None, Some(offset)) => Ok(LogPosition::At(offset)),
-            (None, None) if version == VERSION_OF_FILES => Ok(LogPosition::BeforeAll),
-            (None, None) => Ok(LogPosition::AfterAll),
+            (None, Some(offset)) if is_by_timestamps => Ok(ListedOffset::Record(offset)),
+            (None, Some(offset)) if is_time => Ok(ListedOffset::File(offset)),
+            (None, Some(offset)) => Ok(ListedOffset::At(offset)),
+            (None, None) if version == VERSION_OF_FILES => Ok(ListedOffset::BeforeAll),
+            (None, None) => Ok(ListedOffset::AfterAll),
             (Some(ErrorCode::UnsupportedForMessageFormat), _) if is_by_timestamps => {
-                Ok(LogPosition::FilesOnly)
+                Ok(ListedOffset::FilesOnly)
             }
             (Some(code), _) => Err(Error::Partition {
                 address: self.leader.address().clone(),

@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::*;
-use crate::stream::{RUN_MESSAGES, RUN_TIME};
+use crate::stream::{BURST_MESSAGES, BURST_TIME};
 
 type Program = fn(&mut MessageStream) -> Vec<Message>;
 
@@ -59,13 +59,18 @@ fn a_commit_stops_at_the_first_unfinished_message() {
 
 #[test]
 fn a_held_message_stops_the_commits_at_the_start_of_its_run() {
-    // The time for each message, the number of dropped messages, and the commit. Runs begin at the third message.
-    let second_run = 2 + i64::try_from(RUN_MESSAGES).unwrap();
+    // The time for each message, the number of dropped messages, and the commit. Bursts begin at the third message.
+    let second_burst = 2 + i64::try_from(BURST_MESSAGES).unwrap();
     for (label, pause, dropped, expected) in [
-        ("a slow loop", RUN_TIME, 100, 100),
-        ("the end of a full run", Duration::ZERO, second_run - 1, 2),
-        ("the next run", Duration::ZERO, second_run, second_run),
-        ("the end of a run's time", RUN_TIME / 2, 3, 2),
+        ("a slow loop", BURST_TIME, 100, 100),
+        (
+            "the end of a full burst",
+            Duration::ZERO,
+            second_burst - 1,
+            2,
+        ),
+        ("the next burst", Duration::ZERO, second_burst, second_burst),
+        ("the end of a burst's time", BURST_TIME / 2, 3, 2),
         ("a whole vector", Duration::ZERO, 200, 200),
     ] {
         explore(0, move || {
@@ -290,9 +295,9 @@ fn drop_in_panic<T>(message: T) {
     assert!(result.is_err());
 }
 
-/// Collects messages so slowly that they form no run.
+/// Collects messages so slowly that they form no burst.
 fn keep(stream: &mut MessageStream, count: usize) -> Vec<Message> {
-    keep_each(stream, count, RUN_TIME)
+    keep_each(stream, count, BURST_TIME)
 }
 
 fn keep_each(stream: &mut MessageStream, count: usize, pause: Duration) -> Vec<Message> {

@@ -47,14 +47,14 @@ fn fetch_and_compare(
     attempts: &mut [Attempt],
 ) -> Result<BTreeMap<TopicPartition, Setback>, TopicSetback> {
     let (connector, mut streams) = source.fetch(ranges(attempts), 1)?;
-    let mut marks = BTreeMap::from_iter(
+    let mut fingerprints = BTreeMap::from_iter(
         attempts
             .iter_mut()
             .map(|(it, plan)| (it.partition(), &mut plan.log)),
     );
     let mut difference = |message: &Message| {
         let partition = message.topic_partition();
-        let setback = marks.get_mut(partition)?.check(message).err()?;
+        let setback = fingerprints.get_mut(partition)?.check(message).err()?;
         Some((partition.clone(), setback))
     };
     let for_all_topics = |setback| TopicSetback {

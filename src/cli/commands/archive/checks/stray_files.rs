@@ -37,9 +37,9 @@ pub(crate) fn refuse_stray_files<D: Disk + Clone>(
         let is_past = |ends: &BTreeMap<i32, i64>, (number, start): (i32, i64)| {
             ends.get(&number).is_none_or(|end| start >= *end)
         };
-        let doubtful = files().filter(|(_, it)| is_past(&ends, *it));
+        let candidates = files().filter(|(_, it)| is_past(&ends, *it));
         // After the listing, because another worker can add a receipt and its files at any time.
-        for number in BTreeSet::from_iter(doubtful.map(|(_, (number, _))| number)) {
+        for number in BTreeSet::from_iter(candidates.map(|(_, (number, _))| number)) {
             let mut chain = Chain::new(disk.clone(), root, TopicPartition::new(topic, number));
             chain.refresh(0)?;
             ends.extend(chain.last().map(|it| (number, it.end)));

@@ -18,7 +18,7 @@ use std::ops::Range;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-use crate::cli::commands::archive::format::log_mark::LogMark;
+use crate::cli::commands::archive::format::log_fingerprint::LogFingerprint;
 use crate::cli::commands::consume::json_lines::ValueForm;
 
 /// States that the messages from `start` to before `end` are in `files`, except for those in `lost`.
@@ -32,7 +32,7 @@ pub(crate) struct Receipt {
     pub(crate) start: i64,
     pub(crate) end: i64,
     pub(crate) options: LineOptions,
-    pub(crate) log: LogMark,
+    pub(crate) log: LogFingerprint,
     pub(crate) lost: Vec<Range<i64>>,
     pub(crate) files: Vec<ReceiptFile>,
 }

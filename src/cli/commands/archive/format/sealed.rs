@@ -8,7 +8,7 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::cli::commands::archive::format::log_mark::NEW_FOLDER;
+use crate::cli::commands::archive::format::log_fingerprint::NEW_FOLDER;
 use crate::cli::commands::archive::storage::disk::Disk;
 
 const VERSION: u64 = 1;

@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::cli::commands::archive::format::log_mark::LogMark;
+use crate::cli::commands::archive::format::log_fingerprint::LogFingerprint;
 use crate::cli::commands::archive::format::receipt::LineOptions;
 use crate::cli::commands::archive::format::sealed::{cure_for, read_sealed, seal};
 use crate::cli::commands::archive::storage::chain::STATE;
@@ -45,7 +45,7 @@ struct FirstRun {
 pub(crate) struct TopicStart {
     pub(crate) options: LineOptions,
     /// The identity that the topic had then.
-    pub(crate) log: LogMark,
+    pub(crate) log: LogFingerprint,
     /// The first offset of each partition that does not start at 0.
     pub(crate) offsets: BTreeMap<i32, i64>,
     /// The partitions whose leader the first run has not reached. An empty receipt records their start later.

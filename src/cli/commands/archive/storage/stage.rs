@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::cli::commands::archive::format::compression::FileCompression;
 use crate::cli::commands::archive::format::file_name::{UNDATED, day_folder, day_of, file_stem};
-use crate::cli::commands::archive::format::log_mark::LogMark;
+use crate::cli::commands::archive::format::log_fingerprint::LogFingerprint;
 use crate::cli::commands::archive::format::receipt::{LineOptions, Receipt, ReceiptFile};
 use crate::cli::commands::archive::storage::chain::Chain;
 use crate::cli::commands::archive::storage::disk::Disk;
@@ -42,7 +42,7 @@ pub(crate) struct Stage<D: Disk> {
 
 impl<D: Disk> Stage<D> {
     /// Begins the receipt after the last one of `chain`, at the offset `start`.
-    pub(crate) fn new(chain: &Chain<D>, rules: FileRules, start: i64, log: LogMark) -> Self {
+    pub(crate) fn new(chain: &Chain<D>, rules: FileRules, start: i64, log: LogFingerprint) -> Self {
         let receipt = Receipt {
             id: Uuid::new_v4().simple().to_string(),
             topic: chain.partition.topic().to_owned(),

@@ -20,7 +20,7 @@ pub(crate) const NEW_FOLDER: &str = "a new folder, without --from-time and --fro
 
 /// The evidence that a receipt stores of its log.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
-pub(crate) struct LogMark {
+pub(crate) struct LogFingerprint {
     #[serde(flatten)]
     identity: LogIdentity,
     pub(crate) last_message: Option<LastMessage>,
@@ -29,7 +29,7 @@ pub(crate) struct LogMark {
     is_doubted: bool,
 }
 
-impl LogMark {
+impl LogFingerprint {
     pub(crate) fn of(topic: &TopicDescription) -> Self {
         Self {
             identity: topic.into(),
@@ -39,10 +39,10 @@ impl LogMark {
 
     /// Adds the ids that an upgraded cluster reports. Fails if they show another topic.
     pub(crate) fn continued_in(&self, topic: &TopicDescription) -> Result<Self, Setback> {
-        let mut mark = self.clone();
-        mark.fit(0, Found::Identity(&topic.into()))?;
-        mark.identity = LogIdentity::from(topic).or(&self.identity);
-        Ok(mark)
+        let mut fingerprint = self.clone();
+        fingerprint.fit(0, Found::Identity(&topic.into()))?;
+        fingerprint.identity = LogIdentity::from(topic).or(&self.identity);
+        Ok(fingerprint)
     }
 
     /// Fails if the topic is another one, unless [`check`](Self::check) has found the last message in it.
