@@ -12,10 +12,10 @@ use kafka_zk_consumer::monitoring::{Event, IncompleteReason};
 use kafka_zk_consumer::{BatchLimits, ConsumerConnector, Message, MessageStream, StreamError};
 use parking_lot::Mutex;
 
-use crate::cli::commands::consume::checkpoint::Checkpoint;
 use crate::cli::commands::consume::incomplete_report::incomplete_lines;
 use crate::cli::commands::consume::output::Output;
 use crate::cli::commands::consume::output_pipe::{FIRST_BATCH, OutputPipe, PipeWait};
+use crate::cli::commands::consume::output_sync::OutputSync;
 use crate::cli::commands::consume::pipe_watch::while_watching;
 use crate::cli::commands::consume::record::Record;
 use crate::cli::commands::consume::summary::{RunEnd, RunSummary};
@@ -48,7 +48,7 @@ const ONLY_SHARE: &str = "printed only a share of the messages, because other me
 /// State that the threads of all streams share.
 pub(super) struct Consumption<'a> {
     output: &'a Output<File>,
-    checkpoint: &'a Checkpoint,
+    output_sync: &'a OutputSync,
     max_messages: Option<u64>,
     message_limit: MessageLimit,
     batch_size: usize,
@@ -76,7 +76,7 @@ impl<'a> Consumption<'a> {
         arguments: &ConsumeArguments,
         settings: &Settings,
         output: &'a Output<File>,
-        checkpoint: &'a Checkpoint,
+        output_sync: &'a OutputSync,
         ending: &'a Ending,
     ) -> Self {
         let (config, limit) = (&settings.config, arguments.max_messages.flatten());
@@ -84,7 +84,7 @@ impl<'a> Consumption<'a> {
         let shows_progress = config.stop_at_end() && !io::stdout().is_terminal();
         Self {
             output,
-            checkpoint,
+            output_sync,
             max_messages: limit,
             message_limit: MessageLimit::new(limit),
             batch_size: batch_size(settings),
@@ -197,7 +197,7 @@ impl<'a> Consumption<'a> {
     pub(super) fn read(&self, stream: &mut MessageStream) -> bool {
         let has_ended = self.print_batches(stream);
         // The last commit has a time limit, which the sync of a large file would exceed.
-        if let Err(failure) = self.checkpoint.sync() {
+        if let Err(failure) = self.output_sync.sync() {
             self.fail(failure);
         }
         has_ended
@@ -211,7 +211,7 @@ impl<'a> Consumption<'a> {
         };
         self.idle.restart();
         while !self.message_limit.is_spent() {
-            if self.ending.is_due() || self.checkpoint.has_failed() {
+            if self.ending.is_due() || self.output_sync.has_failed() {
                 return false;
             }
             match stream.next_batch(self.limits(batch_size)) {
@@ -350,7 +350,7 @@ impl<'a> Consumption<'a> {
     }
 
     fn pipe(&self) -> Option<&OutputPipe> {
-        self.checkpoint.pipe.as_ref()
+        self.output_sync.pipe.as_ref()
     }
 
     /// Ends the run because standard output is closed.

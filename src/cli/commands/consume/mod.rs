@@ -7,7 +7,7 @@
 //! - `json_lines`, `json_syntax`: the lines of `--json`, which an archive also has
 //! - `offsets_format`: the lines of Kafka's formatters for `__consumer_offsets`
 //! - `output`: writes the lines
-//! - `checkpoint`: stores `output_file` and `ranges_out` before each commit
+//! - `output_sync`: stores `output_file` and `ranges_out` before each commit
 //! - `output_pipe`: keeps commits before the lines that are still in a pipe
 //! - `pipe_watch`: warns if those lines stay there
 //! - `incomplete_report`: lists the partitions that a job has not finished
@@ -15,7 +15,6 @@
 //! - `transaction_check`: finds the open transactions for that check
 //! - `summary`: the fields that `consume` adds to `--summary-json`
 
-mod checkpoint;
 mod command;
 pub(crate) mod console_options;
 mod consumption;
@@ -28,6 +27,7 @@ mod output;
 mod output_file;
 pub(crate) mod output_format;
 mod output_pipe;
+mod output_sync;
 mod pipe_watch;
 mod ranges_out;
 pub(crate) mod record;

@@ -16,7 +16,7 @@ const DELETED: &str = "the output file was deleted, so the run does not commit i
 
 /// The files that must cover the messages of each commit, also after a crash.
 #[derive(Debug)]
-pub(super) struct Checkpoint {
+pub(super) struct OutputSync {
     output: Option<OutputFile>,
     /// Standard output, if it is a pipe instead.
     pub(super) pipe: Option<OutputPipe>,
@@ -28,7 +28,7 @@ pub(super) struct Checkpoint {
     is_unsynced: AtomicBool,
 }
 
-impl Checkpoint {
+impl OutputSync {
     pub(super) fn new(
         output: Option<OutputFile>,
         pipe: Option<OutputPipe>,
@@ -123,27 +123,27 @@ mod tests {
         // Such a descriptor cannot be synced.
         let output = File::from(open(output.path(), OFlags::PATH, Mode::empty()).unwrap());
         let ranges_out = RangesOut::check(&path, None).unwrap();
-        let checkpoint = Checkpoint::new(OutputFile::of(&output).unwrap(), None, Some(ranges_out));
+        let output_sync = OutputSync::new(OutputFile::of(&output).unwrap(), None, Some(ranges_out));
         let ranges = [(TopicPartition::new("orders", 0), 0..5)];
-        let failure = checkpoint.save(Some(&ranges)).unwrap_err();
+        let failure = output_sync.save(Some(&ranges)).unwrap_err();
         assert!(failure.starts_with("cannot sync standard output"));
-        let result = checkpoint.finish(&ranges, Err(ExitError::Runtime(failure)));
-        assert!(result.is_err() && checkpoint.has_failed() && !path.exists());
+        let result = output_sync.finish(&ranges, Err(ExitError::Runtime(failure)));
+        assert!(result.is_err() && output_sync.has_failed() && !path.exists());
     }
 
     #[test]
     fn a_failed_write_of_the_ranges_fails_all_later_commits() {
         let folder = tempfile::tempdir().unwrap();
         let ranges_out = RangesOut::check(&folder.path().join("ranges.csv"), None).unwrap();
-        let checkpoint = Checkpoint::new(None, None, Some(ranges_out));
+        let output_sync = OutputSync::new(None, None, Some(ranges_out));
         let ranges = [(TopicPartition::new("orders", 0), 0..5)];
         std::fs::remove_dir(&folder).unwrap();
-        let failure = checkpoint.save(Some(&ranges)).unwrap_err();
+        let failure = output_sync.save(Some(&ranges)).unwrap_err();
         // The error is then the only record of the ranges.
-        let error = checkpoint.finish(&ranges, Ok(())).unwrap_err();
+        let error = output_sync.finish(&ranges, Ok(())).unwrap_err();
         assert!(error.text().ends_with("\norders,0,0,5"), "{error:?}");
         std::fs::create_dir(&folder).unwrap();
-        assert_eq!(checkpoint.save(Some(&ranges)), Err(failure));
-        assert!(checkpoint.sync().is_err());
+        assert_eq!(output_sync.save(Some(&ranges)), Err(failure));
+        assert!(output_sync.sync().is_err());
     }
 }
