@@ -31,7 +31,6 @@
 //! - *rank*: the number that orders a line and a request. A partition gets the highest one after its turn
 //! - *idle*: at the end of its log. The fetch session repeats its *standing* request
 //! - *omitted*: not in a request, for lack of room
-//! - *passed over*: requested with a backlog, but only other partitions got messages
 //! - *proof*: the separate fetches which show that a log ends with a gap
 //! - *full request*: names all partitions, and so begins a new fetch session
 //! - *lookup*: a request for offsets, epochs or topic ids, between two fetches

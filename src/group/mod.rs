@@ -43,8 +43,6 @@
 //! | lose | release without these steps, and call `on_lost` |
 //! | recover | continue lost partitions at their positions |
 //! | patience | how long a topic must be missing before it counts as deleted |
-//! | newcomer | a member that the last successful rebalance did not know |
-//! | early commit | stores the finished batches while a shutdown waits for a handler |
 //!
 //! While members join one after the other, each attempt can meet a new member, or another owner that is about to
 //! release. So a conflict causes a warning, or ends the first rebalance, only if the same owner node has blocked the

@@ -31,7 +31,7 @@ struct KnownMembers {
 }
 
 impl Newcomers {
-    /// Returns whether a newcomer is about to make its last attempt to rebalance.
+    /// Returns whether a new member is about to make its last attempt to rebalance.
     ///
     /// That attempt follows `rebalance.max.retries` minus 1 pauses. The last of them is for our commit and release.
     pub(super) fn need_partitions(&self, config: &ConsumerConfig) -> bool {
@@ -84,7 +84,7 @@ impl Newcomers {
 impl KnownMembers {
     /// Compares the known members with the `registered` ones, which are sorted.
     fn compare(&mut self, registered: &[String], now: Instant) {
-        // A member that restarts with the same `consumer.id` is a newcomer too.
+        // A member that restarts with the same `consumer.id` counts as new too.
         self.ids.retain(|id| registered.binary_search(id).is_ok());
         let has_newcomer = registered.len() > self.ids.len();
         if !has_newcomer {

@@ -1,8 +1,8 @@
 //! When a rebalance is retried, and when its failures are reported. Reads no clock.
 //!
 //! Suppose `rebalance.backoff.ms` is 2000, and `rebalance.max.retries` is 4. Attempts fail at 0, 2, 4 and 6 s. From 8 s
-//! on, or after a longer `min_duration`, the rebalance is *overdue*, and with 4 failures also *exhausted*. A member
-//! then gives up its first rebalance. In a later one, it reports the fourth failure, and retries forever.
+//! on, or after a longer `min_duration`, the rebalance is *overdue*. If it has also failed 4 times, a member
+//! gives up its first rebalance. In a later one, it reports the fourth failure, and retries forever.
 //!
 //! Two kinds of errors are usual while members join, so each has a separate timer:
 //!

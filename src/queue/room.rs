@@ -10,8 +10,8 @@
 //!
 //! Two rules keep the fetchers from starving each other, and can be skipped at a first reading:
 //!
-//! - A reservation is *overdue* after [`TURN_TIMEOUT`], and another request may then take the same room. The queue is
-//!   then *overbooked*, so a response can be refused despite its reservation, and is fetched again.
+//! - A reservation is *overdue* after [`TURN_TIMEOUT`], and another request may then take the same room. The
+//!   reservations then exceed the limit, so a response can be refused despite its own, and is fetched again.
 //! - Partitions get room in *turns*, which [`Turns`] explains.
 
 use std::collections::btree_map::Entry;
@@ -42,7 +42,7 @@ pub(super) struct Room {
     /// The part of `bytes` that current requests have reserved, by the time of the request.
     reserved: BTreeMap<Instant, usize>,
     /// Whether `bytes` is above the limit because another request has taken the room of an overdue one.
-    is_overbooked: bool,
+    is_reserved_twice: bool,
     /// Since when the stream has left the queue full. See [`Full::Since`].
     full_since: Option<Instant>,
     turns: Turns,
@@ -159,17 +159,17 @@ impl Room {
 
     /// Decides whether a response of `bytes` may replace its reservation `used`. An otherwise empty queue admits any.
     ///
-    /// A response within its reservation is refused only if the queue is overbooked, the received bytes already exceed
+    /// A response within its reservation is refused only if the room was reserved twice, the received bytes already exceed
     /// the limit, and at least two message sets are queued. Without the last condition, a fast broker whose sets each
     /// fill the queue would starve a slow broker.
     pub(super) fn admit(&mut self, used: UsedBytes, bytes: usize, now: Instant) -> bool {
         if bytes > used.bytes {
             return self.admit_more(used, bytes, now);
         }
-        !self.is_overbooked || self.chunks <= 1 || self.received() <= self.max_bytes
+        !self.is_reserved_twice || self.chunks <= 1 || self.received() <= self.max_bytes
     }
 
-    /// Admits more than `used`. Overbooks the room if `bytes` fit only in place of overdue reservations.
+    /// Admits more than `used`. Reserves room twice if `bytes` fit only in place of overdue reservations.
     fn admit_more(&mut self, used: UsedBytes, bytes: usize, now: Instant) -> bool {
         let others = self.bytes.saturating_sub(used.bytes);
         if self.fits(others, bytes) {
@@ -177,7 +177,7 @@ impl Room {
         }
         let without_overdue = others.saturating_sub(self.overdue_bytes(used, now));
         if self.fits(without_overdue, bytes) {
-            self.is_overbooked = true;
+            self.is_reserved_twice = true;
             return true;
         }
         false
@@ -201,7 +201,7 @@ impl Room {
         let others = self.bytes.saturating_sub(used.bytes);
         self.bytes = others.saturating_add(by.bytes);
         if self.bytes <= self.max_bytes {
-            self.is_overbooked = false;
+            self.is_reserved_twice = false;
         }
         if let Some(since) = by.reserved_at {
             let reserved = self.reserved.entry(since).or_default();

@@ -35,7 +35,7 @@ pub(super) enum Stop {
     /// It is at or after the end.
     End,
     /// A rebalance, seek or pause prevents its delivery.
-    Barred,
+    Undeliverable,
     /// The visitor took it as its last one.
     Taken,
     /// The visitor has moved the lent message to it, but only peeked at it, so the next visit gets it again.
@@ -76,7 +76,7 @@ impl<V: FnMut(&mut Message, RawMessage) -> ControlFlow<Stop>> Visitor for Lender
             return Break(Stop::Before(offset));
         }
         if !self.info.may_deliver(self.position_version) {
-            return Break(Stop::Barred);
+            return Break(Stop::Undeliverable);
         }
         let flow = (self.visit)(self.lent, message);
         if !matches!(flow, Continue(()) | Break(Stop::Taken)) {

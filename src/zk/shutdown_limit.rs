@@ -6,8 +6,6 @@
 //! Suppose the limit is 3 s away, and our server is silent. We drop its connection after 1 s, and allow 1.5 s to
 //! connect to the next one. If that server accepts a write at 2 s, the commit makes *progress*, and the limit moves to
 //! 5 s. Otherwise all calls are cancelled at 3 s.
-//!
-//! *Under the limit* means while a limit is set.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -24,10 +22,10 @@ use crate::zk::request::{Outcome, ZkRequest};
 /// How long each phase of a shutdown waits for a server. Progress of a commit restarts that time.
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 
-/// How long a connected server may be silent under the limit.
+/// How long a connected server may be silent while a limit is set.
 pub(super) const SHUTDOWN_SILENCE: Duration = Duration::from_secs(1);
 
-/// How long a new connection may take under the limit, with TLS and a login.
+/// How long a new connection may take while a limit is set, with TLS and a login.
 const SHUTDOWN_ATTEMPT: Duration = Duration::from_millis(1500);
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -108,7 +106,7 @@ impl ShutdownLimit {
         }
     }
 
-    /// Waits until the `deadline` of an attempt to connect, or for a shorter time under the limit.
+    /// Waits until the `deadline` of an attempt to connect, or for a shorter time while a limit is set.
     pub(super) async fn end_of_attempt(&self, began: Instant, deadline: Instant) {
         let usual = async { _ = Timer::at(deadline).await };
         let shortened = self.poll_under_limit(|| began.elapsed() >= SHUTDOWN_ATTEMPT);

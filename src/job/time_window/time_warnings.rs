@@ -2,7 +2,7 @@
 //!
 //! For example, an application reads the *window* from 10:00 to 11:00. We warn in these cases:
 //!
-//! - A *late start*: retention has deleted the log up to 10:20. A lookup does not show which end of a window its time
+//! - A late start: retention has deleted the log up to 10:20. A lookup does not show which end of a window its time
 //!   is, so `on_lookup` only records the result, and `on_seek` reports it if the application starts there.
 //! - A wrong timestamp: a message of 10:30 is dated next year, so the window ends there.
 //! - Missing timestamps: the last messages have none, or the broker knows only the times of the log's files.

@@ -4,7 +4,7 @@
 //!
 //! With `read_committed`, an open transaction can hide a part of the window. For example, the transaction begins at
 //! offset 40, and the high watermark is 50, so the lookup returns 40. If a message from 40 to 49 is older than the
-//! time, the partition is *blocked*: we repeat its lookup until no such message is hidden.
+//! time, we repeat the lookup until no such message is hidden.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -28,7 +28,7 @@ type Ends = BTreeMap<TopicPartition, WindowEnd>;
 pub(crate) struct WindowEnds {
     config: Arc<ConsumerConfig>,
     warnings: Arc<TimeWarnings>,
-    /// Whether a partition can be blocked.
+    /// Whether an open transaction can hide a part of the window.
     awaits_transactions: bool,
     /// Where the searches of a scan with a checkpoint begin. An earlier scan has read the messages before, so one of
     /// them must not end the window, however late its timestamp is.
@@ -43,7 +43,7 @@ struct WindowEnd {
     /// The high watermark at the first lookup. Later transactions are not awaited, because one may always be open.
     first_watermark: Option<i64>,
     /// Whether an open transaction hides messages of the window.
-    is_blocked: bool,
+    has_hidden_messages: bool,
 }
 
 impl WindowEnds {
@@ -102,9 +102,10 @@ impl WindowEnds {
             }
             ends.extend(results.found);
 
-            pending.retain(|partition| ends.get(partition).is_some_and(|it| it.is_blocked));
-            let first_blocked = pending.first().and_then(|it| ends.get_key_value(it));
-            let Some((partition, end)) = first_blocked else {
+            pending
+                .retain(|partition| ends.get(partition).is_some_and(|it| it.has_hidden_messages));
+            let first_hidden = pending.first().and_then(|it| ends.get_key_value(it));
+            let Some((partition, end)) = first_hidden else {
                 break;
             };
             wait.pause(partition, end.found.offset, leaders.stop)?;
@@ -158,12 +159,13 @@ impl WindowEnds {
             let end = WindowEnd {
                 found,
                 first_watermark,
-                is_blocked: false,
+                has_hidden_messages: false,
             };
             ends.insert(partition, end);
         }
         for partition in lookup.with_older_messages(hidden, time)? {
-            ends.entry(partition).and_modify(|it| it.is_blocked = true);
+            ends.entry(partition)
+                .and_modify(|it| it.has_hidden_messages = true);
         }
         Ok(ends)
     }

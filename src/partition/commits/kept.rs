@@ -26,7 +26,7 @@
 //!  a commit is     0            0            0                       2
 //! ```
 //!
-//! The stream's `Keeper` finds the kept messages, and [`Periods`] counts the periods. Neither tracks
+//! The stream's `Keeper` finds the kept messages, and [`Periods`] decides when their drops count. Neither tracks
 //! single messages of a batch, so one kept message holds back the whole batch in its partition. The same applies to up
 //! to 128 messages that a loop keeps within a millisecond.
 

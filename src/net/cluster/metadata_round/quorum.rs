@@ -7,7 +7,7 @@
 //!    broker 3 wins.
 //! 2. Before Kafka 2.4, metadata has no epochs. Brokers 1 and 2 then win as the majority.
 //! 3. Only 1 and 3 respond, without epochs. Broker 1 lists both as alive, but broker 3 omits broker 1. So the cluster
-//!    has *expelled* broker 1, which has not noticed that, and broker 3 wins.
+//!    has removed broker 1, which has not noticed that, and broker 3 wins.
 //!
 //! The result includes the [`LeaderSupport`], so that the caller can verify leaders without an epoch or a majority.
 
@@ -68,7 +68,7 @@ struct Rank {
     is_up_to_date: bool,
     /// The number of agreeing brokers beyond the first.
     confirmations: usize,
-    /// Whether no other response shows that the broker was expelled.
+    /// Whether no other response shows that the cluster has removed the broker.
     is_in_cluster: bool,
 }
 
@@ -167,7 +167,10 @@ impl Quorum {
             is_up_to_date: !self.responses.iter().any(|it| response.is_behind(it)),
             // A response alone has 1 supporter, or 0 if its broker's id is unknown. Both must rank the same.
             confirmations: self.supporters(response).saturating_sub(1),
-            is_in_cluster: !self.responses.iter().any(|it| response.is_expelled_by(it)),
+            is_in_cluster: !self
+                .responses
+                .iter()
+                .any(|it| response.is_removed_according_to(it)),
         }
     }
 
@@ -248,7 +251,7 @@ impl BrokerResponse {
     ///
     /// Then `other` omits this broker, and has other leaders or topic ids. This broker must still list `other`,
     /// because if each omits the other, nothing shows which one is cut off.
-    fn is_expelled_by(&self, other: &Self) -> bool {
+    fn is_removed_according_to(&self, other: &Self) -> bool {
         let has_moved =
             |(partition, leader)| other.leaders.get(partition).is_some_and(|it| it != leader);
         let is_unlisted = match self.broker {
