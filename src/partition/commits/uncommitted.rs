@@ -1,14 +1,18 @@
 //! Decides whether the uncommitted messages of a partition must come again.
 //!
-//! The guide forbids a rollback after a failed commit, but released programs may do one, and then need their messages
-//! again. So we remember the failure, and a lost partition returns to its stored offset.
+//! With manual commits, a member that gets a partition back can continue at its position. That is safe only while the
+//! application still has the results of its uncommitted messages. Otherwise its next commit would cover messages that
+//! have no result.
+//!
+//! So the rule is: once the application has a reason to discard those results, the partition returns to its stored
+//! offset. The reasons are a reported loss of the partition, a loss together with a failed commit, and a refused call.
 
 /// What the application may have done with the results of its uncommitted messages.
 ///
 /// For example, offset 5 is stored, and the application has consumed up to 10:
 ///
 /// 1. Its commit fails: `Omitted`. The member keeps the partition, so the next commit can include the five messages.
-/// 2. The lease ends: `Discarded`. The application has a failed commit of a lost partition, so it may roll back.
+/// 2. The lease ends: `Discarded`. The application has a failed commit of a lost partition, so it may discard its results.
 /// 3. The partition returns, and starts at 5. Without step 1 it would only be `Lost`, and could continue at 10.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Uncommitted {
