@@ -159,9 +159,9 @@ impl Room {
 
     /// Decides whether a response of `bytes` may replace its reservation `used`. An otherwise empty queue admits any.
     ///
-    /// A response within its reservation is refused only if the room was reserved twice, the received bytes already exceed
-    /// the limit, and at least two message sets are queued. Without the last condition, a fast broker whose sets each
-    /// fill the queue would starve a slow broker.
+    /// A response within its reservation is refused only if the room was reserved twice, the received bytes already
+    /// exceed the limit, and at least two message sets are queued. Without the last condition, a fast broker whose sets
+    /// each fill the queue would starve a slow broker.
     pub(super) fn admit(&mut self, used: UsedBytes, bytes: usize, now: Instant) -> bool {
         if bytes > used.bytes {
             return self.admit_more(used, bytes, now);

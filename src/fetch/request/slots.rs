@@ -97,8 +97,8 @@ impl Slots {
 
     /// Ranks the requested partitions after all others. Those with messages come later, and a broken one last.
     ///
-    /// A backlog that got nothing while others got messages keeps its rank and its turn. So do all partitions of a response that
-    /// a quota has emptied, or the same ones could meet each such response.
+    /// A backlog that got nothing while others got messages keeps its rank and its turn. So do all partitions of a
+    /// response that a quota has emptied, or the same ones could meet each such response.
     ///
     /// In Kafka 4.4: `SubscriptionState.movePartitionToEnd`.
     #[doc(alias = "SubscriptionState.movePartitionToEnd")]

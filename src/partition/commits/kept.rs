@@ -16,7 +16,8 @@
 //!    commit up to the first one, and the job fails.
 //! 7. The stream's `commit` finishes all messages that it has returned. `put_back` finishes the rest of its batch.
 //!
-//! A panic or a failed job can also discard the results of finished messages; `stream::ending::stream_drop` handles that.
+//! A panic or a failed job can also discard the results of finished messages; `stream::ending::stream_drop` handles
+//! that.
 //!
 //! For example, a program stores two messages at a time:
 //!

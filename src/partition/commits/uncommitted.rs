@@ -12,7 +12,8 @@
 /// For example, offset 5 is stored, and the application has consumed up to 10:
 ///
 /// 1. Its commit fails: `Omitted`. The member keeps the partition, so the next commit can include the five messages.
-/// 2. The lease ends: `Discarded`. The application has a failed commit of a lost partition, so it may discard its results.
+/// 2. The lease ends: `Discarded`. The application has a failed commit of a lost partition, so it may discard its
+///    results.
 /// 3. The partition returns, and starts at 5. Without step 1 it would only be `Lost`, and could continue at 10.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Uncommitted {

@@ -4,8 +4,8 @@
 //! starts the next. For example, a job starts at 0, consumes up to 4, seeks to 7, and is now at 9. It has the finished
 //! stretch 0..4 and a current stretch from 7, so it has read 0..4 and 7..9.
 //!
-//! We store only the start of the current stretch, and the caller passes its position. Each `ranges` argument has the only
-//! offsets that the job reads, or is empty if the job reads everything.
+//! We store only the start of the current stretch, and the caller passes its position. Each `ranges` argument has the
+//! only offsets that the job reads, or is empty if the job reads everything.
 
 use std::ops::Range;
 
@@ -83,8 +83,8 @@ impl ReadHistory {
     /// Returns where the current stretch ends if the application seeks to `target`.
     ///
     /// A seek confirms the returned messages before its target. Suppose the stretch began at 10, and the stream has
-    /// `returned` messages up to 20, which are `consumed` up to 12. A seek to 15 ends the stretch at 15, and a seek to 30
-    /// ends it at 20. A seek to 5 confirms nothing, so the stretch ends at 12.
+    /// `returned` messages up to 20, which are `consumed` up to 12. A seek to 15 ends the stretch at 15, and a seek to
+    /// 30 ends it at 20. A seek to 5 confirms nothing, so the stretch ends at 12.
     pub(super) fn stretch_end_at_seek(&self, from: OffsetsBeforeMove, target: i64) -> Option<i64> {
         if self.stretch_start.is_some_and(|start| target < start) {
             return from.consumed;

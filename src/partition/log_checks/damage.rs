@@ -13,8 +13,8 @@
 //!
 //! During the search, the *position* (the next offset to deliver) stays at 100, and only the fetch offset moves.
 //!
-//! An entry can also be misplaced, with too small an offset, as the third in 4, 5, 2, 7. A broker searches by offset, so a
-//! fetch at 6 can begin at 7. We remember the entry, because that response alone would look like a compacted log.
+//! An entry can also be misplaced, with too small an offset, as the third in 4, 5, 2, 7. A broker searches by offset,
+//! so a fetch at 6 can begin at 7. We remember the entry, because that response alone would look like a compacted log.
 
 use crate::partition::ticket::Ticket;
 use crate::protocol::{EntryHead, OuterEntries, known_range};

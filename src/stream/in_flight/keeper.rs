@@ -21,7 +21,8 @@ use crate::stream::in_flight::hold::KeptToken;
 use crate::stream::message::MessageBuffer;
 use crate::sync;
 
-/// The time after which a burst ends. A loop that needs longer for each message has no bursts, and commits exact offsets.
+/// The time after which a burst ends. A loop that needs longer for each message has no bursts, and commits exact
+/// offsets.
 pub(crate) const BURST_TIME: Duration = Duration::from_millis(1);
 
 /// The most messages of a burst. A fast reader can fill a long channel at once, and its slow worker must still advance.
@@ -55,7 +56,7 @@ pub(crate) struct Keeper {
     /// Whether a check has found the stream shared. It stays so, and this copy saves a lock for each message.
     is_shared: bool,
     clock: CheapClock,
-    /// The end of the present burst, or of the one that the next kept message would begin.
+    /// The end of the present burst, or of a burst that the next kept message would begin.
     burst_end: Option<Instant>,
 }
 
