@@ -55,6 +55,9 @@
 //! results. On a full link it can repeat the same messages forever, so the second end of a lease logs a warning that
 //! names `socket.receive.buffer.bytes`.
 //!
+//! An idle member sends ZooKeeper a `sync` every eighth of the session timeout, and reads its registration once in each
+//! timeout, for any number of members, topics and partitions.
+//!
 //! The member watches its own owner nodes and the registrations of all members, so it reads only what has changed. The
 //! price is one watch on the server for each partition, and one for each pair of members. The member itself needs about
 //! 2 kB for each watch.

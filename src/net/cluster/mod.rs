@@ -14,6 +14,10 @@
 //! A *round* sends a request to each of several brokers at most once. We *doubt* what may be outdated or incomplete,
 //! such as a response or the known coordinator, and rely on it only after a further check.
 //!
+//! A broker can miss an election, and still name itself as the leader. From Kafka 2.4 on, the higher leader epoch wins,
+//! and before that the majority of three brokers. At a tie, `TieBreaker` reads the partition's `state` node; without
+//! ZooKeeper, a run with an end retries, and then fails.
+//!
 //! The client checks the id of its cluster on each new connection. Brokers before 0.10.1 have no id, and
 //! `SimpleConsumer` and `SyncProducer::new` check none.
 //!
