@@ -282,8 +282,6 @@ fn start_of(seen: &SeenOffset) -> Option<StartOffset> {
     }
 }
 
-#[cfg(feature = "embedded")]
-
 /// Offsets that were sent since the last check of their topics.
 ///
 /// 1. A member checks that `orders` is still the topic that it has read, and sends offset 500.
@@ -373,6 +371,7 @@ impl UncheckedWrites {
     }
 }
 
+#[cfg(feature = "embedded")]
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
