@@ -129,18 +129,22 @@ fn a_limit_commits_an_emptied_pipe_that_is_closed() {
     assert_eq!(committed(&cluster), 60);
 }
 
+// The fifth batch has the lines 30 to 61. A script that has taken all but the last can still have them in its buffer.
 #[test]
-fn a_signal_commits_only_the_whole_lines_that_were_read() {
-    let cluster = filled(100);
-    let (mut running, mut pipe) = piped(&cluster, "");
-    take_lines(&mut pipe, 40);
-    pipe.read_exact(&mut [0; WIDTH - 1]).unwrap();
-    assert_eq!(running.signal(Signal::TERM), 0, "{}", running.stderr());
-    assert_eq!(committed(&cluster), 40);
+fn a_signal_commits_only_the_batches_that_were_read() {
+    for (taken, signal) in [(40, Signal::TERM), (61, Signal::INT)] {
+        println!("{taken} lines");
+        let cluster = filled(100);
+        let (mut running, mut pipe) = piped(&cluster, "");
+        take_lines(&mut pipe, taken);
+        await_lines(&pipe);
+        assert_eq!(running.signal(signal), 0, "{}", running.stderr());
+        assert_eq!(committed(&cluster), 30);
+    }
 }
 
 #[test]
-fn a_rebalance_does_not_wait_for_the_reader() {
+fn a_rebalance_repeats_the_batch_of_a_slow_reader() {
     let cluster = filled(100);
     let more = "--property consumer.id=z --property drain.timeout.ms=3600000";
     let (_running, mut pipe) = piped(&cluster, more);
@@ -148,7 +152,7 @@ fn a_rebalance_does_not_wait_for_the_reader() {
     // This member is sorted first, so it gets the partition.
     let second = "consume --topic orders --group g --max-messages 1 --property consumer.id=a";
     let (line, _) = Operator::of(&cluster).run(second, "", 0);
-    assert_eq!(line, "000000040\n");
+    assert_eq!(line, "000000030\n");
 }
 
 #[test]

@@ -322,23 +322,23 @@ impl<'a> Consumption<'a> {
         piece: &mut Vec<u8>,
     ) -> (usize, io::Result<()>) {
         pipe.set_used();
-        // A rebalance waits for our batch, so a slow reader would stop the whole group. The unread lines repeat instead.
+        // A rebalance waits for our batch, so a slow reader would stop the whole group. The batch repeats instead.
         let must_stop =
             || self.ending.is_interrupted() || messages.iter().any(Message::is_revoking);
-        // A message can have no output, so the last line is that of the last byte.
-        let (others, last) = messages.split_at(self.output.count_before(messages, 1));
+        let (others, last) = messages.split_at(self.output.last_line(messages));
         let mut written = 0;
         for part in [others, last].into_iter().filter(|it| !it.is_empty()) {
             let (count, result) = self.print(part, piece);
             written += count;
-            let (lines, rest) = messages.split_at(written);
             match pipe.await_reader(must_stop) {
                 Ok(PipeWait::Read) if result.is_ok() => {}
                 Ok(PipeWait::Read) => return (written, result),
-                Ok(PipeWait::Stopped { unread }) => {
+                Ok(PipeWait::Stopped) => {
                     // `--max-messages` has counted the whole batch, so the output must not lack its last line.
+                    let (_, rest) = messages.split_at(written);
                     let result = result.and_then(|()| self.print(rest, piece).1);
-                    return (self.output.count_before(lines, unread), result);
+                    // The lines that have left the pipe can still be in the reader's buffer, which Ctrl-C discards.
+                    return (0, result);
                 }
                 Ok(PipeWait::Closed) => {
                     return (0, result.and(Err(io::ErrorKind::BrokenPipe.into())));

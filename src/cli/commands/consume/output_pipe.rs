@@ -53,8 +53,8 @@ pub(super) struct OutputPipe {
 pub(super) enum PipeWait {
     /// The reader has taken all lines.
     Read,
-    /// The stream must stop, and up to this many of its last bytes are still in the pipe.
-    Stopped { unread: u64 },
+    /// The stream must stop, and some of its lines are still in the pipe.
+    Stopped,
     /// The reader has closed the pipe before it took all lines.
     Closed,
 }
@@ -113,7 +113,7 @@ impl OutputPipe {
                 return Ok(PipeWait::Closed);
             }
             if unread > 0 && began.elapsed() >= MIN_WAIT && must_stop() {
-                return Ok(PipeWait::Stopped { unread });
+                return Ok(PipeWait::Stopped);
             }
         }
         Ok(PipeWait::Read)
