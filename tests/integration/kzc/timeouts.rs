@@ -138,6 +138,28 @@ fn a_timeout_waits_for_a_short_transaction_of_old_times() {
     }
 }
 
+// The partition looks like one that was read up to a transaction, but only its leader can confirm that.
+// The timeout ends before the fetcher notices the silence.
+#[test]
+fn a_silent_leader_ends_the_check_for_transactions() {
+    let (mut cluster, kzc) = two_leaders(BrokerVersion::V4_4);
+    let mut open = cluster.begin("open");
+    cluster.send(&mut open, (TOPIC, 1), now());
+    let words = format!(
+        "consume --from-beginning --timeout-ms 2000 --topic orders {}",
+        kzc.options
+    );
+    let mut running = Running::start(&Vec::from_iter(words.split(' ')));
+    let mut lines = running.lines();
+    lines.nth(5).unwrap().unwrap();
+    cluster.pause_broker(1);
+    assert_eq!((lines.count(), running.end()), (0, 1));
+    let stderr = running.stderr();
+    let error = "open transactions: a broker has not responded within 5 s";
+    assert!(stderr.contains(error), "{stderr}");
+    assert!(stderr.contains("`kzc topics`"), "{stderr}");
+}
+
 fn now() -> i64 {
     Timestamp::now().as_millisecond()
 }

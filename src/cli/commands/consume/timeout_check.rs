@@ -56,15 +56,12 @@ impl TimeoutCheck {
         if !unread.errors.is_empty() {
             return unread;
         }
-        match self.transactions.find() {
+        match self.transactions.find(EXTRA_WAIT) {
             Ok(found) => {
                 unread.errors = found.iter().filter_map(HidingTransaction::error).collect();
                 unread.transactions = found;
             }
-            Err(error) => {
-                let failure = ExitError::runtime("checking for open transactions", &error);
-                unread.errors.push(failure.text().into());
-            }
+            Err(failure) => unread.errors.push(failure.text().into()),
         }
         unread
     }

@@ -5,13 +5,19 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::thread;
+use std::time::Duration;
 
+use crossbeam_channel::bounded;
 use kafka_zk_consumer::for_kzc;
 use kafka_zk_consumer::{ConsumerConnector, Error, TopicPartition};
 use parking_lot::Mutex;
 
+use crate::cli::exit_error::ExitError;
 use crate::cli::printable::counted;
 use crate::cli::terminal::warning_kind::{WarningKind, warning};
+
+const CHECKING: &str = "checking for open transactions";
 
 /// A transaction that hides the rest of a log from the run.
 #[derive(Clone, Debug)]
@@ -77,8 +83,10 @@ impl TransactionCheck {
         }
     }
 
-    /// Returns the transactions. Sends no request if all partitions are at their high watermarks.
-    pub(super) fn find(&self) -> Result<Vec<HidingTransaction>, Error> {
+    /// Returns the transactions, or fails after `limit`.
+    ///
+    /// Sends no request if all partitions are at their high watermarks.
+    pub(super) fn find(&self, limit: Duration) -> Result<Vec<HidingTransaction>, ExitError> {
         let unread = self.unread_offsets();
         if unread.is_empty() {
             return Ok(Vec::new());
@@ -91,7 +99,7 @@ impl TransactionCheck {
         if known_for == positions {
             return Ok(known);
         }
-        let found = self.request(&unread)?;
+        let found = self.request_within(unread, limit)?;
         *self.known.lock() = (positions, found.clone());
         Ok(found)
     }
@@ -105,31 +113,58 @@ impl TransactionCheck {
             .collect()
     }
 
-    fn request(&self, unread: &UnreadOffsets) -> Result<Vec<HidingTransaction>, Error> {
-        let mut found = Vec::new();
-        for (partition, log) in self.connector.log_ranges(unread.keys().cloned())? {
-            // The high watermark is older than this response, so a growing log cannot look like a transaction.
-            if let Some(unread) = unread.get(&partition).filter(|it| log.end < it.end) {
-                found.push(HidingTransaction {
-                    partition,
-                    offset: log.end,
-                    hidden: unread.start.max(log.end)..unread.end,
-                    seems_to_hang: false,
-                });
-            }
+    /// Sends the requests from another thread, because those to a silent leader take a minute with their retries.
+    ///
+    /// After `limit`, that thread continues until the requests fail or the connector is shut down.
+    fn request_within(
+        &self,
+        unread: UnreadOffsets,
+        limit: Duration,
+    ) -> Result<Vec<HidingTransaction>, ExitError> {
+        let connector = self.connector.clone();
+        let stored = self.stored.clone();
+        let (sender, receiver) = bounded(1);
+        thread::Builder::new()
+            .name(String::from("transactions"))
+            .spawn(move || drop(sender.send(request(&connector, &stored, &unread))))
+            .map_err(|error| ExitError::runtime(CHECKING, &error))?;
+        match receiver.recv_timeout(limit) {
+            Ok(found) => found.map_err(|error| ExitError::runtime(CHECKING, &error)),
+            Err(_) => Err(ExitError::Runtime(format!(
+                "{CHECKING}: a broker has not responded within {} s",
+                limit.as_secs()
+            ))),
         }
-        let hidden = found
-            .iter()
-            .map(|it| (it.partition.clone(), it.offset..it.hidden.end));
-        let suspects =
-            for_kzc::suspect_transactions(&self.connector, hidden.collect(), &self.stored)?;
-        for transaction in &mut found {
-            transaction.seems_to_hang = suspects.contains_key(&transaction.partition);
-            if transaction.seems_to_hang {
-                let (offset, partition) = (transaction.offset, &transaction.partition);
-                log::info!("the transaction at offset {offset} of {partition} seems to hang");
-            }
-        }
-        Ok(found)
     }
+}
+
+fn request(
+    connector: &ConsumerConnector,
+    stored: &BTreeMap<TopicPartition, i64>,
+    unread: &UnreadOffsets,
+) -> Result<Vec<HidingTransaction>, Error> {
+    let mut found = Vec::new();
+    for (partition, log) in connector.log_ranges(unread.keys().cloned())? {
+        // The high watermark is older than this response, so a growing log cannot look like a transaction.
+        if let Some(unread) = unread.get(&partition).filter(|it| log.end < it.end) {
+            found.push(HidingTransaction {
+                partition,
+                offset: log.end,
+                hidden: unread.start.max(log.end)..unread.end,
+                seems_to_hang: false,
+            });
+        }
+    }
+    let hidden = found
+        .iter()
+        .map(|it| (it.partition.clone(), it.offset..it.hidden.end));
+    let suspects = for_kzc::suspect_transactions(connector, hidden.collect(), stored)?;
+    for transaction in &mut found {
+        transaction.seems_to_hang = suspects.contains_key(&transaction.partition);
+        if transaction.seems_to_hang {
+            let (offset, partition) = (transaction.offset, &transaction.partition);
+            log::info!("the transaction at offset {offset} of {partition} seems to hang");
+        }
+    }
+    Ok(found)
 }
