@@ -99,6 +99,9 @@ fn the_advised_jq_converts_the_json_of_other_tools() {
         let to = ["--broker", &broker(&cluster)];
         let (status, stderr) = produce(to, "orders", &["--json"], &input);
         assert_eq!(status, 1, "{stderr}");
+        // Only kaf prints a payload as a tree, whose numbers jq reads as doubles.
+        let is_tree = input.contains(r#""payload":{"#);
+        assert_eq!(stderr.contains("round long numbers"), is_tree, "{stderr}");
         let mut quoted = stderr.split('`');
         let command = quoted.find(|it| it.contains("jq -c")).expect(&stderr);
         let mut shell = assert_cmd::Command::new("sh");

@@ -287,7 +287,7 @@ const KAF: &str = concat!(
     "value:(.payload|tostring),",
     r#"timestamp:(.timestamp|sub("Z";"+00:00")|((.[:19]+"Z"|fromdate)+("0"+.[19:-6]|tonumber)"#,
     r#"-(.[-6:-5]+"1"|tonumber)*("1970-01-01T"+.[-5:]+":00Z"|fromdate))*1000|round)"#,
-    "}'`, which drops headers and suits only text without tombstones"
+    "}'`, which drops headers, can round long numbers in a JSON payload or key, and suits only text without tombstones"
 );
 
 /// The fields that each line of `kcat -J` and of kaf has, and the one in which they differ.
