@@ -90,13 +90,15 @@ impl ConsumerConfigBuilder {
         } in properties
         {
             let place = || format!("in line {line} of {}", path.as_ref().display());
-            if (follows_secret || lacks_value(&value)) && !is_key_of_any_client(&key) {
+            let is_hidden = (follows_secret || lacks_value(&value)) && !is_key_of_any_client(&key);
+            if is_hidden {
                 self.hidden_keys.insert(key.clone(), place());
             }
             if key == "group.id" {
                 self.suspect_group = SuspectGroup::of(&value, place());
             }
-            follows_secret = Self::is_secret(&key);
+            // A secret can be wrapped over any number of lines, so only a known key ends it.
+            follows_secret = Self::is_secret(&key) || (follows_secret && is_hidden);
             self.properties.insert(key, value);
         }
         Ok(self)

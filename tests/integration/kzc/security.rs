@@ -252,8 +252,9 @@ fn an_unknown_key_after_a_secret_is_named_by_its_line() {
         ("ssl.hunter2=3", 2, "is not a known security key"),
     ] {
         println!("{line}");
-        let text =
-            format!("zookeeper.connect={address}\nssl.truststore.password=\n{line}\napp.name=a");
+        let text = format!(
+            "zookeeper.connect={address}\nssl.truststore.password=\n{line}\nclient.id=c\napp.name=a"
+        );
         fs::write(&file, text).unwrap();
         let (status, _, mut output) = run(&file, &["topics", "-vv"], "");
         assert_eq!(status, expected, "{output}");
@@ -265,6 +266,25 @@ fn an_unknown_key_after_a_secret_is_named_by_its_line() {
         output += &format!("{builder:?} {:?}", builder.clone().build());
         assert!(!output.contains("hunter2"), "{output}");
     }
+}
+
+#[test]
+fn a_secret_in_many_lines_is_hidden_up_to_a_known_key() {
+    let cluster = crate::kit::quick_cluster().topic("t", 1, 1);
+    let cluster = cluster.start().unwrap();
+    let file = NamedTempFile::new().unwrap();
+    let address = cluster.connect_string();
+    let wrapped = "hunter2a:hunter2b\nhunter2c=hunter2d\nhunter2e\nhunter2f hunter2g";
+    let text =
+        format!("ssl.truststore.password=\n{wrapped}\nzookeeper.connect={address}\napp.name=a");
+    fs::write(&file, text).unwrap();
+    let (status, _, mut output) = run(&file, &["topics", "-vv"], "");
+    assert_eq!(status, 0, "{output}");
+    assert!(output.contains("app.name is unknown"), "{output}");
+
+    let builder = ConsumerConfig::builder().load(&file).unwrap();
+    output += &format!("{builder:?} {:?}", builder.clone().build());
+    assert!(!output.contains("hunter2"), "{output}");
 }
 
 #[test]
