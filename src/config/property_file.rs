@@ -24,6 +24,11 @@ const MAX_PLAIN_WORDS: usize = 100;
 /// It must not advise UTF-8. Java reads the file as ISO 8859-1, so JVM members would get another value.
 pub(super) const UNDECODABLE: &str = r"the value is not UTF-8; write each character outside ASCII as an escape, such as \u00e4, which Java reads too";
 
+// These reasons must not quote the escape, which can be a part of a password.
+const MALFORMED_ESCAPE: &str =
+    r"malformed escape: `\u` needs four hexadecimal digits; write a backslash as `\\`";
+const LONE_SURROGATE: &str = r"an escape with `\u` is a lone surrogate; write a backslash as `\\`";
+
 /// One entry of a file.
 #[derive(Debug)]
 pub(super) struct Property {
@@ -208,13 +213,12 @@ fn unicode(rest: &mut Peekable<Chars<'_>>) -> Result<char, String> {
     let unit = code_unit(rest)?;
     let mut units = vec![unit];
     if (0xd800..0xdc00).contains(&unit) && rest.next_if_eq(&'\\').is_some() {
-        rest.next_if_eq(&'u')
-            .ok_or_else(|| format!("lone surrogate `\\u{unit:04x}`"))?;
+        rest.next_if_eq(&'u').ok_or(LONE_SURROGATE)?;
         units.push(code_unit(rest)?);
     }
     match char::decode_utf16(units).next() {
         Some(Ok(c)) => Ok(c),
-        _ => Err(format!("lone surrogate `\\u{unit:04x}`")),
+        _ => Err(LONE_SURROGATE.into()),
     }
 }
 
@@ -224,7 +228,7 @@ fn code_unit(rest: &mut Peekable<Chars<'_>>) -> Result<u16, String> {
     u16::from_str_radix(&digits, 16)
         .ok()
         .filter(|_| all_hex)
-        .ok_or_else(|| format!("malformed escape `\\u{digits}`"))
+        .ok_or_else(|| MALFORMED_ESCAPE.into())
 }
 
 #[cfg(test)]
@@ -300,19 +304,19 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_error_for_a_malformed_escape_has_the_line() {
-        for (text, line, escape) in [
-            ("a=1\n\nb=\\u00g0", 3, "`\\u00g0`"),
-            ("a=\\\n\\u12", 1, "`\\u12`"),
-            ("\\u+123=1", 1, "`\\u+123`"),
-            ("a=\\ud83d", 1, "`\\ud83d`"),
-            ("a=\\ud83d\\u0041", 1, "`\\ud83d`"),
-            ("a=\\ude00", 1, "`\\ude00`"),
+    fn the_error_for_a_bad_escape_has_its_line_but_no_digits() {
+        for (text, line, reason) in [
+            ("a=1\n\nb=\\u00g0", 3, MALFORMED_ESCAPE),
+            ("ssl.key.password=ab\\uSECRET", 1, MALFORMED_ESCAPE),
+            ("a=\\\n\\u12", 1, MALFORMED_ESCAPE),
+            ("\\u+123=1", 1, MALFORMED_ESCAPE),
+            ("a=\\ud83d", 1, LONE_SURROGATE),
+            ("a=\\ud83d\\n", 1, LONE_SURROGATE),
+            ("a=\\ud83d\\u0041", 1, LONE_SURROGATE),
+            ("a=\\ude00", 1, LONE_SURROGATE),
         ] {
-            println!("text {text:?}, line {line:?}");
-            let (number, reason) = parse(&TextFile::decode(text.as_bytes())).unwrap_err();
-            assert_eq!(number, line, "{text:?}");
-            assert!(reason.contains(escape), "{reason}");
+            let error = parse(&TextFile::decode(text.as_bytes())).unwrap_err();
+            assert_eq!(error, (line, reason.to_owned()), "{text:?}");
         }
     }
 
