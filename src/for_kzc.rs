@@ -1,8 +1,8 @@
 //! Only for `kzc`, which is a separate crate. These items are no part of the API, and can change in any release.
 //!
-//! The same holds for six hidden methods, which stay with the private fields that they read:
-//! `GroupPartition::describe_conflict` and `uses_outdated_offset`, `ConsumerConfigBuilder::typo_hint` and
-//! `load_with_keys`, `Message::is_revoking`, and `PartitionStats::is_denied`.
+//! The same holds for seven hidden methods, which stay with the private fields that they read:
+//! `GroupDescription::is_gone`, `GroupPartition::describe_conflict` and `uses_outdated_offset`,
+//! `ConsumerConfigBuilder::typo_hint` and `load_with_keys`, `Message::is_revoking`, and `PartitionStats::is_denied`.
 //! The field `fault` of `Error::InvalidArgument` is hidden too.
 
 pub use crate::admin::concurrent::map_concurrently;

@@ -113,6 +113,12 @@ impl GroupDescription {
         })
     }
 
+    /// Returns whether a topic was created again without this partition. Only for `kzc`, which is a separate crate.
+    #[doc(hidden)]
+    pub fn is_gone(&self, name: &TopicPartition) -> bool {
+        self.gone_partitions.contains(name) && !self.existing_partitions.contains(name)
+    }
+
     /// Returns the total lag of the active partitions. Omits deleted ones, and with `largest` those without an offset.
     ///
     /// `None` if no partition has a lag, or if the end of a log or an offset is unknown.

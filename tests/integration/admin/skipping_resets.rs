@@ -71,6 +71,24 @@ fn an_export_replaces_an_offset_of_an_earlier_topic() {
 }
 
 #[test]
+fn an_export_omits_the_partitions_that_a_topic_has_lost() {
+    let cluster = cluster_with_orders(3, 9);
+    let kzc = Operator::of(&cluster);
+    kzc.import("g", "orders,0,6\norders,1,6\norders,2,0");
+    cluster.delete_topic(TOPIC).unwrap();
+    cluster.create_topic(TOPIC, 1, 1).unwrap();
+    let csv = kzc.reports(
+        "export-offsets g --csv",
+        0,
+        "g: orders/1: omitting offset 6",
+    );
+    assert_eq!(csv, "g,orders,0,0\n");
+    let znodes = kzc.reports("export-offsets g", 0, "g: orders/2: omitting offset 0");
+    kzc.import("copy", &znodes);
+    assert_eq!(kzc.offsets("copy"), ["0"]);
+}
+
+#[test]
 fn a_shift_from_after_the_end_must_reach_the_log() {
     let cluster = cluster_with_orders(1, 9);
     let kzc = Operator::of(&cluster);

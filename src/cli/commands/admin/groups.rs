@@ -319,6 +319,14 @@ fn exported_offsets(group: &GroupDescription) -> Vec<(&str, &TopicPartition, i64
         let Some(mut offset) = partition.offset() else {
             continue;
         };
+        // An import fails as a whole for a partition that does not exist.
+        if group.is_gone(name) {
+            let note = format!(
+                "{name}: omitting offset {offset}, because the topic was created again without this partition"
+            );
+            print_note(&group.name, &note);
+            continue;
+        }
         // The group continues at the start of a recreated topic. An import would make the old offset look new, so a
         // copy of the group would skip the messages before it. If the start is unknown, 0 skips nothing either.
         if partition.uses_outdated_offset() {
