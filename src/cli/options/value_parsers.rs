@@ -47,7 +47,8 @@ impl FromStr for OffsetArgument {
 
 /// Parses a time, a day, a duration ago or a number into milliseconds since 1970.
 ///
-/// The default zone is UTC. Times before 1970 become 0, because brokers give negative ones other meanings.
+/// A day starts in UTC, and a time of day needs its zone unless the host is in UTC.
+/// Times before 1970 become 0, because brokers give negative ones other meanings.
 pub(crate) fn time(text: &str) -> Result<i64, String> {
     // An unknown zone has the offset 0.
     time_on_host(text, &TimeZone::system())

@@ -8,7 +8,7 @@ use crate::kit::{Operator, TOPIC, kzc_command, quick_cluster};
 
 const TAIL: &str = "consume --topic orders --timeout-ms 100 --from-time";
 const RESET: &str = "groups reset-offsets g --topic orders --to-datetime";
-const CAUSE: &str = "the default zone is UTC";
+const CURE: &str = "for a local time, write its offset";
 
 #[test]
 fn each_option_refuses_a_time_without_a_zone_outside_utc() {
@@ -48,19 +48,31 @@ fn a_host_in_utc_or_an_unknown_zone_needs_no_zone() {
 
 // A container is often in UTC, although its user is further east.
 #[test]
-fn a_local_time_in_the_future_is_refused_with_the_cause() {
+fn a_local_time_in_the_future_is_refused_with_the_cure() {
     let (cluster, local) = start();
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path().display();
     for words in [
         format!("{TAIL} {local}"),
         format!("{TAIL} {local} --exit-at-end"),
+        format!("{RESET} {local}"),
         format!("{TAIL} 1h --until-time {local}"),
         format!("archive {folder} --topic orders --from-time {local}"),
     ] {
         let (_, stderr) = run_in("UTC0", &cluster, &words, 2);
-        assert!(stderr.contains(CAUSE), "{words}: {stderr}");
+        assert!(stderr.contains(CURE), "{words}: {stderr}");
     }
+}
+
+#[test]
+fn the_help_of_a_reset_shows_a_time_that_any_host_accepts() {
+    let (cluster, _) = start();
+    let (help, _) = run_in("MSK-3", &cluster, "groups reset-offsets --help", 0);
+    let (_, example) = help.split_once("this past time:").expect(&help);
+    let example = example.split_whitespace().next().unwrap();
+    // The host's clock may be before the example.
+    let example = example.replace("2026", "2020");
+    run_in("MSK-3", &cluster, &format!("{RESET} {example}"), 0);
 }
 
 #[test]
