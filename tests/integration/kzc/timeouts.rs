@@ -103,6 +103,7 @@ fn a_timeout_fails_at_a_hanging_transaction() {
     assert_eq!(stdout.lines().count(), 6);
     let error = "kzc: orders/0: the transaction at offset 3 is still open";
     assert!(stderr.contains(error), "{stderr}");
+    assert!(stderr.ends_with("abort it with that tool\n"), "{stderr}");
     let uncommitted = format!("{dump} --isolation-level read_uncommitted");
     assert!(!kzc.run(&uncommitted, "", 0).1.contains("transaction"));
 }

@@ -38,9 +38,6 @@ const BATCH_LINE: &str = "kafka_zk_consumer::stream::message_stream";
 const DROPPED_LINES: &str = "the reader of standard output has closed the pipe, and may have dropped lines; \
                              the run has refused its last commit; in place of `head`, pass --max-messages";
 
-const TIMED_OUT: &str = "timed out before all waiting messages were read; \
-                         check the topics and their leaders with `kzc topics`, or raise --timeout-ms";
-
 const ONLY_SHARE: &str = "printed only a share of the messages, because other members of the group own partitions, \
                           and a job without commits cannot wait for them; stop those members, \
                           or read all messages without the group";
@@ -139,6 +136,7 @@ impl<'a> Consumption<'a> {
         });
         self.incomplete.lock().extend(unread);
         let mut incomplete = incomplete_lines(&self.incomplete.lock());
+        incomplete.extend(self.unread_at_timeout.get().cloned().unwrap_or_default());
         let cause = match self.ended_by() {
             RunEnd::Signal => Some("interrupted by a signal"),
             RunEnd::Timeout => Some("timed out; raise --timeout-ms or consumer.timeout.ms"),
@@ -148,10 +146,6 @@ impl<'a> Consumption<'a> {
         };
         let cause = cause.filter(|_| self.stop_at_end);
         incomplete.extend(cause.map(|cause| format!("stopped before the end: {cause}")));
-        if let Some(unread) = self.unread_at_timeout.get().filter(|it| !it.is_empty()) {
-            incomplete.extend_from_slice(unread);
-            incomplete.push(TIMED_OUT.into());
-        }
         if self.ended_by() == RunEnd::Share {
             incomplete.push(ONLY_SHARE.into());
         }
@@ -243,10 +237,10 @@ impl<'a> Consumption<'a> {
     fn time_out(&self) {
         if let Some(check) = self.timeout_check.get() {
             let mut unread = check.unread();
-            let extra = if unread.errors.is_empty() {
-                Duration::ZERO
-            } else {
+            let extra = if unread.fails_run() {
                 EXTRA_WAIT
+            } else {
+                Duration::ZERO
             };
             // Another stream can have received messages during the check.
             if !self.idle.has_expired_for(extra) {
@@ -255,7 +249,7 @@ impl<'a> Consumption<'a> {
             self.unread_at_timeout.get_or_init(|| {
                 unread.transactions.iter().for_each(HidingTransaction::warn);
                 unread.errors.extend(check.missing_topics());
-                unread.errors
+                unread.into_lines()
             });
         }
         self.end(RunEnd::Timeout);

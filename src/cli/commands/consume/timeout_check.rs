@@ -18,6 +18,9 @@ use crate::cli::printable::printable;
 /// How much longer a run waits for unread partitions. A first fetch, an election or a rebalance usually ends by then.
 pub(super) const EXTRA_WAIT: Duration = Duration::from_secs(5);
 
+const TIMED_OUT: &str = "timed out before all waiting messages were read; \
+                         check the topics and their leaders with `kzc topics`, or raise --timeout-ms";
+
 /// Finds what a run has left unread.
 pub(super) struct TimeoutCheck {
     connector: ConsumerConnector,
@@ -28,9 +31,30 @@ pub(super) struct TimeoutCheck {
 
 /// What a run would leave unread if it ended now.
 pub(super) struct Unread {
-    /// The reasons for which the run would fail.
+    /// The reasons for which the run would fail, except hanging transactions.
     pub(super) errors: Vec<String>,
     pub(super) transactions: Vec<HidingTransaction>,
+}
+
+impl Unread {
+    pub(super) fn fails_run(&self) -> bool {
+        !self.errors.is_empty() || self.transactions.iter().any(|it| it.error().is_some())
+    }
+
+    /// Returns the lines of the run's error, or none if the run succeeds.
+    pub(super) fn into_lines(self) -> Vec<String> {
+        let mut lines = Vec::from_iter(
+            self.transactions
+                .iter()
+                .filter_map(HidingTransaction::error),
+        );
+        // A hanging transaction names its own cure. Neither a leader nor a longer timeout would end it.
+        if !self.errors.is_empty() {
+            lines.extend(self.errors);
+            lines.push(TIMED_OUT.into());
+        }
+        lines
+    }
 }
 
 impl TimeoutCheck {
@@ -57,10 +81,7 @@ impl TimeoutCheck {
             return unread;
         }
         match self.transactions.find(EXTRA_WAIT) {
-            Ok(found) => {
-                unread.errors = found.iter().filter_map(HidingTransaction::error).collect();
-                unread.transactions = found;
-            }
+            Ok(found) => unread.transactions = found,
             Err(failure) => unread.errors.push(failure.text().into()),
         }
         unread
