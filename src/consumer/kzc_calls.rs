@@ -9,7 +9,7 @@ use crate::consumer::topics::Topics;
 use crate::error::{Error, StreamError};
 use crate::job::JobSelection;
 use crate::net::FoundOffset;
-use crate::partition::unread_part;
+use crate::partition::{awaited_transaction, unread_part};
 use crate::protocol::OffsetTime;
 
 /// Leaves a stored offset as it is even if its log has lost its end. For runs of `kzc` that must not move a group.
@@ -51,6 +51,16 @@ pub fn suspect_transactions(
         .core
         .logs(selection)
         .suspect_transactions(hidden, stored, &stop))
+}
+
+/// Returns the first offset of each open transaction that a job waits for. For `kzc consume --timeout-ms`.
+pub fn awaited_transactions(connector: &ConsumerConnector) -> BTreeMap<TopicPartition, i64> {
+    let owned = connector.core.delivery.owned();
+    let awaited = owned.infos().filter_map(|info| {
+        let offset = info.with_state(|state| awaited_transaction(state))?;
+        Some((info.topic_partition().clone(), offset))
+    });
+    awaited.collect()
 }
 
 /// Returns an `Incomplete` for each owned partition that a service cannot fetch, or has not read to the end that it

@@ -105,7 +105,7 @@ fn obstacle(state: &PartitionState) -> Option<Shortfall> {
 }
 
 /// Returns the first offset of the open transaction at which the fetches of a job have stopped.
-fn awaited_transaction(state: &PartitionState) -> Option<i64> {
+pub(crate) fn awaited_transaction(state: &PartitionState) -> Option<i64> {
     let first = state.gap.open_transaction(state.bounds.limit())?;
     (state.ticket().offset? >= first).then_some(first)
 }

@@ -108,6 +108,19 @@ fn a_timeout_fails_at_a_hanging_transaction() {
     assert!(!kzc.run(&uncommitted, "", 0).1.contains("transaction"));
 }
 
+#[test]
+fn a_job_that_times_out_names_the_awaited_transaction() {
+    let (cluster, kzc) = two_leaders(BrokerVersion::V4_4);
+    let mut open = cluster.begin("open");
+    cluster.send(&mut open, (TOPIC, 0), now());
+    let job = "consume --topic orders --from-beginning --exit-at-end --timeout-ms 1000";
+    let (stdout, stderr) = kzc.run(job, "", 1);
+    assert_eq!(stdout.lines().count(), 6, "{stderr}");
+    let error = "kzc: orders/0: the transaction at offset 3 is still open";
+    assert!(stderr.contains(error), "{stderr}");
+    assert!(!stderr.contains("orders/1"), "{stderr}");
+}
+
 // A busy producer of old timestamps is in another transaction in each run.
 #[test]
 fn a_group_fails_once_it_starts_at_the_old_transaction() {

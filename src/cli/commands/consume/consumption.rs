@@ -54,7 +54,7 @@ pub(super) struct Consumption<'a> {
     stop_at_end: bool,
     /// One error for each partition that was not read to its end.
     incomplete: Mutex<Vec<StreamError>>,
-    /// Set once the streams exist, except in a job, which fails at any timeout.
+    /// Set once the streams exist.
     timeout_check: OnceLock<TimeoutCheck>,
     /// The lines of that check.
     unread_at_timeout: OnceLock<Vec<String>>,
@@ -102,9 +102,7 @@ impl<'a> Consumption<'a> {
     /// Records the number of streams and their check, before they are read.
     pub(super) fn set_streams(&self, count: usize, check: TimeoutCheck) {
         self.open_streams.store(count, Ordering::Relaxed);
-        if !self.stop_at_end {
-            self.timeout_check.get_or_init(|| check);
-        }
+        self.timeout_check.get_or_init(|| check);
     }
 
     /// Calls `run`, and warns if the reader of a group's pipe takes no lines during it.
@@ -235,7 +233,14 @@ impl<'a> Consumption<'a> {
 
     /// Ends the run at its timeout, unless it still waits for unread partitions.
     fn time_out(&self) {
-        if let Some(check) = self.timeout_check.get() {
+        let Some(check) = self.timeout_check.get() else {
+            return self.end(RunEnd::Timeout);
+        };
+        if self.stop_at_end {
+            // A job fails at any timeout, which can come before the library warns of the transaction that it waits for.
+            self.unread_at_timeout
+                .get_or_init(|| check.awaited_transactions());
+        } else {
             let mut unread = check.unread();
             let extra = if unread.fails_run() {
                 EXTRA_WAIT

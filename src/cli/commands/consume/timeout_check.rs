@@ -2,6 +2,8 @@
 //!
 //! Scripts dump a topic with `--from-beginning --timeout-ms 5000`. But a dead leader, a misspelt topic or a hanging
 //! transaction is as silent as a topic that was read to its end, so the timeout alone proves nothing.
+//!
+//! A job fails at any timeout, and needs only the transactions that it has waited for.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +13,9 @@ use kafka_zk_consumer::for_kzc;
 use kafka_zk_consumer::monitoring::{ConnectorState, IncompleteReason};
 
 use crate::cli::commands::consume::incomplete_report::incomplete_lines;
-use crate::cli::commands::consume::transaction_check::{HidingTransaction, TransactionCheck};
+use crate::cli::commands::consume::transaction_check::{
+    HidingTransaction, TransactionCheck, still_open,
+};
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
 
@@ -105,6 +109,16 @@ impl TimeoutCheck {
             unread.retain(|it| it.incomplete_reason() != Some(IncompleteReason::Denied));
         }
         incomplete_lines(&unread)
+    }
+
+    /// Returns a line for each open transaction that a job waits for. Sends no request.
+    pub(super) fn awaited_transactions(&self) -> Vec<String> {
+        let awaited = for_kzc::awaited_transactions(&self.connector);
+        Vec::from_iter(
+            awaited
+                .iter()
+                .map(|(partition, offset)| still_open(partition, *offset)),
+        )
     }
 
     /// Returns a line for each named topic that is missing or denied.

@@ -44,15 +44,17 @@ impl HidingTransaction {
 
     /// Returns the error of a run that ends here, if the transaction seems to hang.
     pub(super) fn error(&self) -> Option<String> {
-        if !self.seems_to_hang {
-            return None;
-        }
-        Some(format!(
-            "{}: the transaction at offset {} is still open, and hides all later messages; \
-             if kafka-transactions.sh find-hanging lists it, abort it with that tool",
-            self.partition, self.offset
-        ))
+        self.seems_to_hang
+            .then(|| still_open(&self.partition, self.offset))
     }
+}
+
+/// Returns the error of a run that has timed out at the transaction at `offset`.
+pub(super) fn still_open(partition: &TopicPartition, offset: i64) -> String {
+    format!(
+        "{partition}: the transaction at offset {offset} is still open, and hides all later messages; \
+         if kafka-transactions.sh find-hanging lists it, abort it with that tool"
+    )
 }
 
 /// Finds the transactions that hide messages from a connector.
