@@ -108,6 +108,18 @@ fn a_panic_abandons_the_whole_run() {
 }
 
 #[test]
+fn a_caught_panic_of_the_newest_message_abandons_no_run() {
+    explore(0, || {
+        let [mut harness, ..] = layouts(&[]);
+        let mut held = keep_each(&mut harness.stream, 6, Duration::ZERO);
+        drop_in_panic(held.pop());
+        drop(held);
+        skip(&mut harness.stream, 3);
+        assert_eq!(harness.info.consumed(), Some(8));
+    });
+}
+
+#[test]
 fn next_and_manual_commits_pass_kept_messages() {
     for property in [("consumed.on", "next"), ("auto.commit.enable", "false")] {
         for mut harness in layouts(&[property]) {
