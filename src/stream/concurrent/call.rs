@@ -43,8 +43,11 @@ pub(super) enum Read {
     Task(Task),
     /// No message is ready, or a bad one was skipped.
     Nothing,
-    End,
-    Failed(StreamError),
+    /// The call reads no further, because the stream has ended or returned this error.
+    ///
+    /// The waiting messages still start, as a loop would have handled them before the error. Otherwise the cure for a
+    /// bad message, to skip it, would skip them too.
+    End(Result<(), StreamError>),
 }
 
 /// The reason why no further handler starts.
@@ -98,14 +101,22 @@ impl<'a, S: Source> Call<'a, S> {
                 reader.keeper.pass_to_handlers();
                 Read::Task(Task::new(message))
             }
-            Some(Err(error)) if is_failure(&error, &reader.parts) => Read::Failed(error),
+            Some(Err(error)) if is_failure(&error, &reader.parts) => Read::End(Err(error)),
             Some(Err(_)) => Read::Nothing,
-            None => Read::End,
+            None => Read::End(Ok(())),
         }
     }
 
     /// Ends the call after its last handler. Resumes a panic.
-    pub(super) fn end<E>(self, failure: Option<Failure<E>>) -> Result<(), E> {
+    ///
+    /// The `failure` of a handler comes before an error at the stream's `end`, because its message came earlier.
+    pub(super) fn end<E: From<StreamError>>(
+        self,
+        failure: Option<Failure<E>>,
+        end: Option<Result<(), StreamError>>,
+    ) -> Result<(), E> {
+        let stream_error = end.and_then(Result::err);
+        let failure = failure.or_else(|| Some(Failure::Error(stream_error?.into())));
         if failure.is_none() {
             self.source.reader().ending.has_failed_call = self.had_failed;
         }

@@ -36,7 +36,7 @@ pub(crate) async fn process_in_futures<E: From<StreamError>>(
         running: FuturesUnordered::new(),
         lanes: Lanes::default(),
         limit,
-        has_ended: false,
+        end: None,
         failure: None,
     };
     let shared = &shared;
@@ -52,7 +52,7 @@ pub(crate) async fn process_in_futures<E: From<StreamError>>(
         polled
     })
     .await;
-    call.end(pool.failure)
+    call.end(pool.failure, pool.end)
 }
 
 /// The state that the futures borrow.
@@ -66,12 +66,12 @@ struct Pool<F, E> {
     running: FuturesUnordered<F>,
     lanes: Lanes,
     limit: usize,
-    /// Whether the stream has returned its end.
-    has_ended: bool,
+    /// Set once the stream has returned its end or an error.
+    end: Option<Result<(), StreamError>>,
     failure: Option<Failure<E>>,
 }
 
-impl<F: Future<Output = Result<Lane, Failure<E>>>, E: From<StreamError>> Pool<F, E> {
+impl<F: Future<Output = Result<Lane, Failure<E>>>, E> Pool<F, E> {
     /// Runs handlers, and reads while a slot is free. Ready after the last handler.
     fn poll(
         &mut self,
@@ -82,7 +82,7 @@ impl<F: Future<Output = Result<Lane, Failure<E>>>, E: From<StreamError>> Pool<F,
     ) -> Poll<()> {
         loop {
             self.poll_handlers(start, context);
-            let is_over = self.has_ended || self.failure.is_some();
+            let is_over = self.end.is_some() || self.failure.is_some();
             if is_over && self.running.is_empty() {
                 return Poll::Ready(());
             }
@@ -97,8 +97,7 @@ impl<F: Future<Output = Result<Lane, Failure<E>>>, E: From<StreamError>> Pool<F,
             match call.on_item(item) {
                 Read::Task(task) => self.running.extend(self.lanes.admit(task).map(&mut *start)),
                 Read::Nothing => {}
-                Read::End => self.has_ended = true,
-                Read::Failed(error) => Failure::Error(error.into()).record(&mut self.failure),
+                Read::End(end) => self.end = Some(end),
             }
         }
     }

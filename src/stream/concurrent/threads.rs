@@ -32,7 +32,7 @@ pub(crate) fn process_in_threads<E: From<StreamError> + Send>(
         state: Mutex::new(PoolState {
             call: Some(&mut call),
             lanes: Lanes::default(),
-            has_ended: false,
+            end: None,
             failure: None,
             is_waking: false,
             sleeping: 0,
@@ -40,8 +40,9 @@ pub(crate) fn process_in_threads<E: From<StreamError> + Send>(
     };
     sync::run_in_threads("handler", threads, &|| pool.work(handler));
     let failure = pool.state.lock().failure.take();
+    let end = pool.state.lock().end.take();
     drop(pool);
-    call.end(failure)
+    call.end(failure, end)
 }
 
 struct Pool<'a, 's, E> {
@@ -56,8 +57,8 @@ struct PoolState<'a, 's, E> {
     /// `None` while a thread reads the stream.
     call: Option<&'a mut Call<'s, MessageStream>>,
     lanes: Lanes,
-    /// Whether the stream has returned its end.
-    has_ended: bool,
+    /// Set once the stream has returned its end or an error.
+    end: Option<Result<(), StreamError>>,
     failure: Option<Failure<E>>,
     /// Whether a thread was woken, and has not run yet.
     is_waking: bool,
@@ -67,7 +68,7 @@ struct PoolState<'a, 's, E> {
 
 type Locked<'g, 'a, 's, E> = MutexGuard<'g, PoolState<'a, 's, E>>;
 
-impl<'a, 's, E: From<StreamError>> Pool<'a, 's, E> {
+impl<'a, 's, E> Pool<'a, 's, E> {
     /// Runs handlers until the stream has ended, or any thread has failed.
     fn work(&self, handler: &impl Fn(&Message) -> Result<(), E>) {
         let worker = self.queue.in_flight().add_worker();
@@ -113,7 +114,7 @@ impl<'a, 's, E: From<StreamError>> Pool<'a, 's, E> {
         mut state: Locked<'g, 'a, 's, E>,
     ) -> (Locked<'g, 'a, 's, E>, Option<Task>) {
         let (mut task, mut must_wait) = (None, false);
-        while task.is_none() && !state.has_ended && state.failure.is_none() {
+        while task.is_none() && state.end.is_none() && state.failure.is_none() {
             let is_full = state.lanes.is_full();
             let Some(call) = state.call.take_if(|_| !is_full) else {
                 self.await_turn(&mut state);
@@ -128,8 +129,7 @@ impl<'a, 's, E: From<StreamError>> Pool<'a, 's, E> {
             match read {
                 Ok(Read::Task(new)) if state.failure.is_none() => task = state.lanes.admit(new),
                 Ok(Read::Task(_) | Read::Nothing) => {}
-                Ok(Read::End) => state.has_ended = true,
-                Ok(Read::Failed(error)) => Failure::Error(error.into()).record(&mut state.failure),
+                Ok(Read::End(end)) => state.end = Some(end),
                 Err(panic) => Failure::Panic(panic).record(&mut state.failure),
             }
         }

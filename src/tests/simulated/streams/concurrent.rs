@@ -140,6 +140,29 @@ fn timeouts_and_skipped_messages_do_not_end_the_call() {
 }
 
 #[test]
+fn a_bad_message_ends_the_call_after_the_messages_before_it() {
+    simulate(|| {
+        let cluster = cluster_with(&[Some("a")], 10, 1);
+        cluster.corrupt(TOPIC, 0, 8).unwrap();
+        let (connector, mut stream) = join(config(&cluster).stop_at_end(true));
+        let handled = Mutex::new(Vec::new());
+        let handler = |message: &Message| -> Outcome {
+            sleep(seconds(1));
+            handled.lock().push(message.offset());
+            Ok(())
+        };
+        let error = stream.process_concurrently(4, handler).unwrap_err();
+        assert!(
+            matches!(error, StreamError::Corrupt { offset: 8, .. }),
+            "{error}"
+        );
+        connector.skip_bad_message(&orders(0)).unwrap();
+        stream.process_concurrently(4, handler).unwrap();
+        assert_eq!(handled.into_inner(), [0, 1, 2, 3, 4, 5, 6, 7, 9]);
+    });
+}
+
+#[test]
 fn a_slow_handler_gets_no_advice_to_acknowledge() {
     for consumed_on in [ConsumedOn::Drop, ConsumedOn::Ack] {
         let log = warnings_of(|| {
