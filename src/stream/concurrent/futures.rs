@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
@@ -9,6 +10,7 @@ use futures_lite::FutureExt;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 
 use crate::error::StreamError;
+use crate::queue::Worker;
 use crate::stream::concurrent::call::{Call, Failure, Read, Source};
 use crate::stream::concurrent::lanes::{Lane, Lanes, Task};
 use crate::stream::ending::stream_drop::StreamDrop;
@@ -27,13 +29,13 @@ pub(crate) async fn process_in_futures<E: From<StreamError>>(
 ) -> Result<(), E> {
     stream.put_back_collected();
     let mut call = Call::begin(stream, limit)?;
-    let worker = call.source.reader().queue.in_flight().add_worker();
     let shared = Shared {
         kept_token: call.kept_token(),
         has_failed: AtomicBool::new(false),
     };
     let mut pool = Pool {
         running: FuturesUnordered::new(),
+        worker: call.source.reader().queue.in_flight().add_worker(),
         lanes: Lanes::default(),
         limit,
         end: None,
@@ -42,16 +44,7 @@ pub(crate) async fn process_in_futures<E: From<StreamError>>(
     let shared = &shared;
     // The closure owns `handler`, so that the future is `Send` even if the handler is not `Sync`.
     let mut start = move |task| handle(handler.clone(), task, shared);
-    poll_fn(|context| {
-        // Each poll can run in another thread, and a shutdown must not wait for its own caller.
-        worker.set_busy();
-        let polled = pool.poll(&mut call, alarm, &mut start, context);
-        if pool.running.is_empty() {
-            worker.set_free();
-        }
-        polled
-    })
-    .await;
+    poll_fn(|context| pool.poll(&mut call, alarm, &mut start, context)).await;
     call.end(pool.failure, pool.end)
 }
 
@@ -64,6 +57,7 @@ struct Shared {
 
 struct Pool<F, E> {
     running: FuturesUnordered<F>,
+    worker: Arc<Worker>,
     lanes: Lanes,
     limit: usize,
     /// Set once the stream has returned its end or an error.
@@ -104,6 +98,8 @@ impl<F: Future<Output = Result<Lane, Failure<E>>>, E> Pool<F, E> {
 
     /// Polls the handlers that were woken, and continues the lane of each finished one.
     fn poll_handlers(&mut self, start: &mut impl FnMut(Task) -> F, context: &mut Context<'_>) {
+        // Each poll can run in another thread, and a shutdown must not wait for its own caller.
+        self.worker.set_busy();
         while let Poll::Ready(Some(result)) = self.running.poll_next_unpin(context) {
             match result {
                 Ok(lane) if self.failure.is_none() => {
@@ -113,6 +109,9 @@ impl<F: Future<Output = Result<Lane, Failure<E>>>, E> Pool<F, E> {
                 Ok(_) => {}
                 Err(failure) => failure.record(&mut self.failure),
             }
+        }
+        if self.running.is_empty() {
+            self.worker.set_free();
         }
     }
 }

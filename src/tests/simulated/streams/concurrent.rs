@@ -168,7 +168,10 @@ fn a_slow_handler_gets_no_advice_to_acknowledge() {
         let log = warnings_of(|| {
             simulate(move || {
                 let cluster = cluster_with(&[None], 2, 1);
-                let config = config(&cluster).consumed_on(consumed_on);
+                // An explicit value limits the waits for the application, but not the time of a handler.
+                let config = config(&cluster)
+                    .consumed_on(consumed_on)
+                    .stop_wait(seconds(30));
                 let (_connector, mut stream) = join(config.stop_at_end(true));
                 stream
                     .process_concurrently(4, work_for(seconds(100)))
