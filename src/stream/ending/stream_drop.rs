@@ -58,7 +58,7 @@ impl StreamDrop {
         self.orderly_at = is_orderly.then(|| self.returned.get());
     }
 
-    /// Records that the last messages have gone to a handler of `process_batch` or `process_concurrently`.
+    /// Records that the application reads with `process_batch` or `process_concurrently`, also before any message.
     pub(crate) fn on_handler(&mut self) {
         self.handled_at = Some(self.returned.get());
     }

@@ -132,6 +132,7 @@ impl PolledStream {
         called: Instant,
         task: &Waker,
     ) -> BatchPoll {
+        self.stream.on_drop.on_handler();
         // If the handler has not completed its last batch, it receives those messages again before any new ones.
         let has_failed_batch = !self.stream.reader.handed_out.unprocessed.is_empty();
         if has_failed_batch {

@@ -77,6 +77,21 @@ fn the_other_streams_are_omitted_too_and_report_the_shutdown() {
 }
 
 #[test]
+fn an_idle_stream_of_process_batch_omits_nothing() {
+    simulate(|| {
+        let cluster = cluster_with_orders(2, 10);
+        let connector = connect(config(&cluster));
+        let mut streams = streams(&connector, TOPIC, 2);
+        connector.pause(&[orders(0)]).unwrap();
+        process(&mut streams[0], Ok(()));
+        process(&mut streams[1], Ok(()));
+        streams[0].prepare_drop(true);
+        drop(streams);
+        assert_eq!(stored(&cluster, 1), Some(3));
+    });
+}
+
+#[test]
 fn a_new_group_stores_its_start_after_a_panic() {
     in_each_kind_of_group(|cluster, config| {
         let config = config.auto_offset_reset(AutoOffsetReset::Largest);
