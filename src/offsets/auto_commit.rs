@@ -108,9 +108,7 @@ impl AutoCommit {
 fn first_with_waiting_drops(owned: &OwnedPartitions) -> Option<&Arc<PartitionTopicInfo>> {
     let now = sync::now();
     owned.infos().find(|info| {
-        info.queue()
-            .in_flight()
-            .with_periods(|it| it.check_idle(now))
+        info.queue().in_flight().with_periods(|it| it.is_idle(now))
             && info.with_state(|state| state.kept.awaits_period())
     })
 }

@@ -195,7 +195,7 @@ pub(crate) struct Periods {
     is_shared: bool,
     /// The start of the present period. `None` until a request of the shared stream has followed a message.
     began: Option<Instant>,
-    /// The time of the last such request, or else of the first check by `check_idle`.
+    /// The time of the last such request, or else of the first drop in the shared stream.
     active_at: Option<Instant>,
 }
 
@@ -208,9 +208,9 @@ impl Periods {
         self.is_shared
     }
 
-    /// Returns whether the stream is shared, and has lacked the messages for a new period for some seconds.
-    pub(crate) fn check_idle(&mut self, now: Instant) -> bool {
-        self.is_shared && now >= *self.active_at.get_or_insert(now) + IDLE_TIME
+    /// Whether the stream is shared, and has lacked the messages for a new period for some seconds.
+    pub(crate) fn is_idle(&self, now: Instant) -> bool {
+        self.active_at.is_some_and(|it| now >= it + IDLE_TIME)
     }
 
     /// Records that tasks read the stream. They share their threads, so the thread of a drop does not show its task.
@@ -233,8 +233,11 @@ impl Periods {
     }
 
     /// Records that `thread` has dropped kept messages. Returns the period from which they are finished.
-    pub(crate) fn on_drop(&mut self, thread: usize) -> u64 {
+    pub(crate) fn on_drop(&mut self, thread: usize, now: impl FnOnce() -> Instant) -> u64 {
         self.on_use(thread);
+        if self.is_shared {
+            self.active_at.get_or_insert_with(now);
+        }
         // The present period can end at once, so only the next one gives a failure its time to reach the reader.
         let periods = if self.is_shared { 2 } else { 1 };
         self.present + periods
@@ -327,7 +330,9 @@ mod tests {
                     ReadIn(thread) => periods.on_request(thread, true, || now),
                     Poll => periods.on_request(READER, false, || now),
                     Wait => now += SHARED_PERIOD,
-                    Drop(index, thread) => kept.on_drop(ids[index], periods.on_drop(thread)),
+                    Drop(index, thread) => {
+                        kept.on_drop(ids[index], periods.on_drop(thread, || now))
+                    }
                     Panic(index) => _ = kept.abandon(ids[index]),
                     BecomeAsync => periods.set_async(),
                     Seek => kept.on_seek(),

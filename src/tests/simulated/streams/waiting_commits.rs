@@ -42,6 +42,18 @@ fn a_pool_on_a_quiet_topic_hears_once_that_its_commits_wait() {
 }
 
 #[test]
+fn the_first_commit_warns_of_a_burst_that_was_read_at_once() {
+    let log = last_warnings(|cluster| {
+        let (_connector, mut stream) = join(config(cluster));
+        let burst = stream.next_batch(seconds(1)).unwrap();
+        stream.next_batch(seconds(1)).unwrap();
+        spawn(move || drop(burst)).join().unwrap();
+        stream.next_batch(seconds(70)).unwrap();
+    });
+    assert_eq!(log.matches(WAITING).count(), 1, "{log}");
+}
+
+#[test]
 fn a_buffer_gets_a_warning_if_each_run_could_repeat_it() {
     type Ending = fn(&ConsumerConnector, MessageStream);
     let endings: [(&str, Ending, usize); 4] = [
