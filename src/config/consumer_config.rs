@@ -121,7 +121,7 @@ impl ConsumerConfig {
         (remaining * 4 / 5).max(self.drain_timeout())
     }
 
-    /// Returns how long a shutdown waits for a running handler of `process_batch`.
+    /// Returns how long a shutdown waits for a running handler of `process_batch` or `process_concurrently`.
     pub(crate) fn handler_timeout(&self) -> Duration {
         // Kubernetes kills a process 30 s after its SIGTERM.
         let default = self.drain_timeout().max(Duration::from_secs(20));

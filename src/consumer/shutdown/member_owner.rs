@@ -1,4 +1,4 @@
-//! Shuts a member down when its last stream is dropped. Without streams, the last handle does that.
+//! Shuts a member down when its last stream, or an unfinished one, is dropped. Without streams, the last handle does.
 
 use std::sync::Arc;
 

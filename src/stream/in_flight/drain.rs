@@ -35,7 +35,7 @@ impl Drain {
         let _ = self.bell.try_send(());
     }
 
-    /// Whether one of these streams runs a handler of `process_batch`, which has not called the shutdown itself.
+    /// Whether one of these streams runs a handler that has not called the shutdown itself.
     pub(crate) fn has_handler<'a>(
         &self,
         mut queues: impl Iterator<Item = &'a Arc<ChunkQueue>>,
