@@ -136,6 +136,10 @@ impl Output {
     }
 
     fn lines_by(&self, sizes: &[(Tick, usize)]) -> Vec<(Tick, String)> {
+        // A worker without a message has not overwritten the line feed of a rewound file.
+        if self.bytes == b"\n" {
+            return Vec::new();
+        }
         let earlier = self.bytes[..self.first].iter().rposition(|it| *it == b'\n');
         let mut end = match self.bytes.get(self.first) {
             Some(b'\n') if earlier.map_or(0, |it| it + 1) < self.first => self.first + 1,
