@@ -67,10 +67,12 @@ fn measure() {
                 for _ in 0..3 {
                     stream.next().unwrap().unwrap();
                 }
+                // A drop would end the other streams.
+                stream
             })
         })
         .collect();
-    readers.into_iter().for_each(|it| it.join().unwrap());
+    let _streams = Vec::from_iter(readers.into_iter().map(|it| it.join().unwrap()));
     let peak = MEMORY.peak_usage() - before;
     assert!(peak > STREAMS * 60 * MIB, "{peak}");
     let [queued, set, unpacked, fetchers] = [MIB, MIB, 64 * MIB, 1];

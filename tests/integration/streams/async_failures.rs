@@ -227,6 +227,8 @@ async fn a_dropped_stream_reports_while_its_member_runs() {
         .map(AsyncMessageStream::from);
     let (mut dropped, mut other) = (streams.next().unwrap(), streams.next().unwrap());
     let message = receive(&mut dropped).await;
+    // After a commit, the drop does not shut the member down.
+    dropped.commit().await.unwrap();
     drop((dropped, message));
     assert_eq!(abandoned(&other), [(0, 0)]);
     other.shutdown().await;

@@ -79,6 +79,7 @@ fn the_progress_of_a_worker_that_has_left_counts() {
         let (connector, stream) = join(named(job(&config), "b"));
         sleep(seconds(5));
         consume_one(&mut of_first);
+        of_first.commit().unwrap();
         drop(of_first);
         wait_until(LIMIT, "the rebalance", || {
             connector.owned_partitions() == [orders(0)]
