@@ -5,7 +5,8 @@ use crate::consumer::{ConsumerConnector, Topics};
 use crate::error::Error;
 use crate::job::WholeTopics;
 use crate::retries::Retries;
-use crate::scan::recent_end::await_late_messages;
+use crate::scan::listing::list;
+use crate::scan::recent_end::{await_late_messages, confirm_topics};
 use crate::scan::start::{Start, check_offset, find_starts};
 use crate::stream::MessageStream;
 
@@ -55,9 +56,10 @@ pub fn open(
             if let Start::Offset(offset) = plan.start {
                 check_offset(connector, partitions, offset)?;
             }
-            if let Some(since) = since {
-                await_late_messages(&connector.core, partitions, since, plan.is_sample)?;
-            }
+            let partitions = match since {
+                Some(since) => await_window(connector, plan, partitions, since, retries)?,
+                None => partitions.clone(),
+            };
             retries
                 .run(|| connector.create_message_streams_for(partitions.clone(), plan.streams))?
         }
@@ -78,4 +80,33 @@ pub fn open(
         connector.seek(&partition, offset)?;
     }
     Ok(streams)
+}
+
+/// Waits for the late messages of a recent window. Returns the `listed` partitions and the added ones.
+fn await_window(
+    connector: &ConsumerConnector,
+    plan: &Plan,
+    listed: &[TopicPartition],
+    since: i64,
+    retries: &Retries<'_>,
+) -> Result<Vec<TopicPartition>, Error> {
+    let core = &connector.core;
+    let mut partitions = listed.to_vec();
+    // A later message in each partition ends the wait early, but a partition that was added may still lack one.
+    while let Some(before) = await_late_messages(core, &partitions, since, plan.is_sample, retries)?
+    {
+        let count = partitions.len();
+        if let Source::WholeTopics(topics, _) = &plan.source {
+            let listing = retries.run(|| list(connector, topics, &[], |_, _| Vec::new()))?;
+            // Keep the partitions that this list lacks, so that the run fails for them.
+            partitions.extend(listing.partitions());
+            partitions.sort();
+            partitions.dedup();
+        }
+        confirm_topics(core, &before, retries)?;
+        if partitions.len() == count {
+            break;
+        }
+    }
+    Ok(partitions)
 }

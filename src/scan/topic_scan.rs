@@ -185,6 +185,8 @@ impl TopicScan {
     /// [`Error::OpenTransaction`] if a transaction that hides messages before `until` stays open for `stop.wait.ms`.
     /// Without `until`, the stream delivers the readable messages first, and then waits.
     ///
+    /// [`Error::Stream`] if a topic is deleted during the wait for a recent [`until`](Self::until).
+    ///
     /// After any [wait for omitted partitions](ConsumerConnector::describe_topics), missing or denied topics fail at
     /// once, and retriable errors are retried for `stop.wait.ms`.
     pub fn open(&self, config: ConsumerConfigBuilder) -> Result<MessageStream, Error> {

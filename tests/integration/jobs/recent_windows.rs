@@ -1,5 +1,7 @@
 //! Time windows whose last messages can still be on their way to the broker.
 
+use std::io::{BufRead, BufReader, read_to_string};
+use std::process::{Command, Stdio};
 use std::thread;
 use std::time::SystemTime;
 
@@ -76,8 +78,85 @@ fn a_window_that_ends_at_a_message_does_not_warn() {
     assert!(!stderr.contains(WARNING), "{stderr}");
 }
 
+#[test]
+fn a_topic_that_is_replaced_during_the_wait_fails_the_run() {
+    for (version, words) in [
+        (BrokerVersion::V4_4, "--topic orders"),
+        (BrokerVersion::V4_4, "--topic orders --partition 0"),
+        (BrokerVersion::V2_3, "--include o.*"),
+    ] {
+        let cluster = with_old_message_on(version);
+        let (status, _, stderr) = during_wait(&cluster, version, words, |end| {
+            cluster.delete_topic(TOPIC).unwrap();
+            cluster.create_topic(TOPIC, 1, 1).unwrap();
+            write(&cluster, TOPIC, 0, "next", end);
+        });
+        assert_eq!(status, Some(1), "{version} {words}: {stderr}");
+        assert!(stderr.contains("deleted during the wait"), "{stderr}");
+    }
+}
+
+#[test]
+fn a_window_has_the_partitions_that_appear_during_the_wait() {
+    for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
+        let cluster = with_old_message_on(version);
+        let (status, stdout, stderr) = during_wait(&cluster, version, "--include o.*", |end| {
+            cluster.add_partitions(TOPIC, 2).unwrap();
+            cluster.create_topic("offers", 1, 1).unwrap();
+            write(&cluster, TOPIC, 1, "added", end - 1);
+            write(&cluster, TOPIC, 1, "next", end);
+            write(&cluster, TOPIC, 0, "next", end);
+            // The new topic has no later message, so the run must still wait.
+            thread::sleep(seconds(3));
+            write(&cluster, "offers", 0, "offer", end - 1);
+            write(&cluster, "offers", 0, "next", end);
+        });
+        let mut lines = Vec::from_iter(stdout.lines());
+        lines.sort_unstable();
+        assert_eq!(lines, ["added", "offer", "old"], "{version}: {stderr}");
+        assert_eq!(status, Some(0), "{stderr}");
+    }
+}
+
+/// Runs a window up to now, and calls `change` with its end once it waits. Uses ZooKeeper on Kafka 2.3.
+fn during_wait(
+    cluster: &EmbeddedCluster,
+    version: BrokerVersion,
+    words: &str,
+    change: impl FnOnce(i64),
+) -> (Option<i32>, String, String) {
+    let address = match version {
+        BrokerVersion::V2_3 => format!("--zookeeper {}", cluster.connect_string()),
+        _ => format!("--bootstrap-server {}", cluster.bootstrap()[0]),
+    };
+    let end = Timestamp::now().as_millisecond();
+    let line = format!("consume {address} {words} --from-time {PRESENT} --until-time {end}");
+    let mut command = Command::new(KZC);
+    let command = command.args(line.split(' ')).stdout(Stdio::piped());
+    let mut run = KilledOnDrop(command.stderr(Stdio::piped()).spawn().unwrap());
+    let mut stderr = BufReader::new(run.0.stderr.take().unwrap());
+    let mut first = String::new();
+    stderr.read_line(&mut first).unwrap();
+    assert!(first.contains("waiting up to"), "{first}");
+    change(end);
+    let stdout = read_to_string(run.0.stdout.take().unwrap()).unwrap();
+    let stderr = read_to_string(stderr).unwrap();
+    (run.0.wait().unwrap().code(), stdout, stderr)
+}
+
+fn write(cluster: &EmbeddedCluster, topic: &str, partition: i32, value: &str, time: i64) {
+    let messages = [timed_message(value, time)];
+    cluster
+        .produce_messages(topic, partition, messages)
+        .unwrap();
+}
+
 fn with_old_message() -> EmbeddedCluster {
-    let builder = quick_cluster().version(BrokerVersion::V4_4);
+    with_old_message_on(BrokerVersion::V4_4)
+}
+
+fn with_old_message_on(version: BrokerVersion) -> EmbeddedCluster {
+    let builder = quick_cluster().version(version);
     let cluster = builder.topic(TOPIC, 1, 1).start().unwrap();
     cluster
         .produce_messages(TOPIC, 0, [timed_message("old", PRESENT)])
