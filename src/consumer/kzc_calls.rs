@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::atomic::Ordering;
 
 use crate::cluster::TopicPartition;
 use crate::consumer::connector::ConsumerConnector;
@@ -15,6 +16,11 @@ use crate::protocol::OffsetTime;
 /// Leaves a stored offset as it is even if its log has lost its end. For runs of `kzc` that must not move a group.
 pub fn keep_void_offsets(connector: &ConsumerConnector) {
     connector.core.delivery.committer.keep_void_offsets();
+}
+
+/// Returns whether `scan::open` is waiting for the late messages of a recent window.
+pub fn awaits_late_messages(connector: &ConsumerConnector) -> bool {
+    connector.core.awaits_late_messages.load(Ordering::Relaxed)
 }
 
 /// Like `offsets_for_times`, with whether each log has a message from before its time. For archives.

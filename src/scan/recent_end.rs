@@ -65,8 +65,10 @@ pub(super) fn await_late_messages(
          arrived, omit the end time (kzc: replace --until-time by --exit-at-end)",
         wait.as_millis().div_ceil(1000)
     );
-    poll_until(core, open, until, deadline)?;
-    Ok(Some(before))
+    core.awaits_late_messages.store(true, Ordering::Relaxed);
+    let result = poll_until(core, open, until, deadline);
+    core.awaits_late_messages.store(false, Ordering::Relaxed);
+    result.map(|()| Some(before))
 }
 
 /// Fails if a topic was deleted since the response `before` a wait. The window of its successor would look complete.

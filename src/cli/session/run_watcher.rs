@@ -6,8 +6,8 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::ConsumerConnector;
 use kafka_zk_consumer::monitoring::{ConnectorState, Event, PartitionStats};
+use kafka_zk_consumer::{ConsumerConnector, for_kzc};
 
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
@@ -57,7 +57,7 @@ impl<'a> RunWatcher<'a> {
     /// Reads events until the connector is shut down. Returns the failure of the last commit.
     pub(crate) fn watch(&self, on_event: impl Fn(&Event)) -> Option<Event> {
         let events = self.connector.events();
-        let began = Instant::now();
+        let mut began = Instant::now();
         let mut failed_commit = None;
         let mut wait_report = WaitReport::new(self.settings);
         loop {
@@ -81,6 +81,10 @@ impl<'a> RunWatcher<'a> {
             }
             if self.progress.is_shown() {
                 self.progress.set_remaining(self.unread());
+            }
+            // The wait for a recent window is no stall, so the time for the start counts from its end.
+            if for_kzc::awaits_late_messages(self.connector) {
+                began = Instant::now();
             }
             if self.is_start_overdue(began.elapsed()) {
                 self.ending.fail(ExitError::Runtime(NO_ENDS.into()));

@@ -27,7 +27,7 @@ pub(crate) struct Subscription {
     pub(crate) start: Start,
     /// The number of streams for each topic.
     pub(crate) streams: usize,
-    /// Whether the run has `--max-messages` or a timeout.
+    /// Whether the run has `--max-messages` or `--timeout-ms`. The key `consumer.timeout.ms` does not count.
     pub(crate) has_limit: bool,
 }
 
@@ -95,9 +95,10 @@ impl Subscription {
 
     /// Returns how long the start waits for brokers and leaders. A sample or a tail needs its start at once.
     fn retry_time(&self, config: &ConsumerConfig) -> Duration {
+        let is_hurried = self.has_limit || config.consumer_timeout().is_some();
         match self.start {
             Start::Offset(_) | Start::Last(_) => Duration::ZERO,
-            Start::Time(_) if self.has_limit || !config.stop_at_end() => Duration::ZERO,
+            Start::Time(_) if is_hurried || !config.stop_at_end() => Duration::ZERO,
             Start::Time(_) | Start::Reset => config.stop_wait(),
         }
     }

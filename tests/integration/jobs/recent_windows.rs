@@ -118,6 +118,20 @@ fn a_window_has_the_partitions_that_appear_during_the_wait() {
     }
 }
 
+#[test]
+fn the_timeout_of_a_file_neither_skips_nor_ends_the_wait() {
+    let cluster = with_old_message();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "consumer.timeout.ms=5000\n").unwrap();
+    let words = format!("--topic orders --config {}", file.path().display());
+    let (status, stdout, stderr) = during_wait(&cluster, BrokerVersion::V4_4, &words, |end| {
+        thread::sleep(seconds(6));
+        write(&cluster, TOPIC, 0, "late", end - 1);
+        write(&cluster, TOPIC, 0, "next", end);
+    });
+    assert_eq!((status, &*stdout), (Some(0), "old\nlate\n"), "{stderr}");
+}
+
 /// Runs a window up to now, and calls `change` with its end once it waits. Uses ZooKeeper on Kafka 2.3.
 fn during_wait(
     cluster: &EmbeddedCluster,
