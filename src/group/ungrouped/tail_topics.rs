@@ -4,7 +4,8 @@
 //! count as unread. It reads a topic that is created again from its first message.
 //!
 //! A starting cluster can omit a topic for long enough to look deleted. So we keep the dropped partitions, and continue
-//! at their positions if the topic returns with the same stamp. Without a stamp we cannot know, and read it again.
+//! at their positions unless the topic returns with another stamp. Without a stamp, a partition starts again only if
+//! the leader rejects its position.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -17,6 +18,7 @@ use crate::events::Event;
 use crate::group::delivery::Delivery;
 use crate::net::ClusterView;
 use crate::offsets::{OwnedPartition, OwnedPartitions};
+use crate::queue::PartitionTopicInfo;
 use crate::sync;
 use crate::topics::{Sighting, Sightings, TopicChange, TopicStamp};
 
@@ -121,9 +123,7 @@ impl TailTopics {
             .with(|it| it.on_sightings(&absent, patience, sync::now()));
 
         let before = delivery.owned();
-        let stopped = before
-            .infos()
-            .filter(|it| it.with_state(|state| state.commits.is_deleted()));
+        let stopped = before.infos().filter(|it| is_stopped(it));
         let stopped = BTreeSet::from_iter(stopped.map(|it| it.topic_partition().topic()));
         let mut partitions = before.partitions.clone();
         let mut has_changed = false;
@@ -146,10 +146,10 @@ impl TailTopics {
                 && let Some(old) = self.dropped.remove(topic)
             {
                 has_changed = true;
-                if stamps.contains_key(topic) {
-                    partitions.extend(old);
-                } else {
+                if is_replaced || old.values().any(|it| is_stopped(&it.info)) {
                     report_replaced(topic, sighting, &old, delivery);
+                } else {
+                    restore(old, stamps.contains_key(topic), &mut partitions);
                 }
             }
         }
@@ -173,6 +173,21 @@ impl TailTopics {
         self.dropped.insert(topic.to_owned(), dropped);
         true
     }
+}
+
+/// Returns whether a fetcher has found another topic in the place of this partition.
+fn is_stopped(info: &Arc<PartitionTopicInfo>) -> bool {
+    info.with_state(|state| state.commits.is_deleted())
+}
+
+/// Continues the `old` partitions of a topic that is listed again. Without a stamp, it may be another topic.
+fn restore(old: Partitions, has_stamp: bool, partitions: &mut Partitions) {
+    if !has_stamp {
+        for partition in old.values() {
+            partition.info.with_state(|state| state.doubt_position());
+        }
+    }
+    partitions.extend(old);
 }
 
 /// Stops the `old` partitions of a topic, and warns that the tail continues in its successor.

@@ -11,3 +11,4 @@ mod chosen;
 mod concurrent;
 mod failed_programs;
 mod positions;
+mod tails;
