@@ -8,8 +8,8 @@
 pub use crate::admin::concurrent::map_concurrently;
 pub use crate::config::TextFile;
 pub use crate::consumer::kzc_calls::{
-    awaited_transactions, awaits_late_messages, keep_void_offsets, offsets_with_reach,
-    require_topic, suspect_transactions, unread_partitions,
+    awaited_transactions, awaits_late_messages, end_at_transactions, keep_void_offsets,
+    offsets_with_reach, require_topic, suspect_transactions, unread_partitions,
 };
 pub use crate::error::{ArgumentFault, omitted_partition};
 pub use crate::producer::batch_sender::{BatchError, BatchSender, SendObserver};

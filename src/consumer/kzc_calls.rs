@@ -18,6 +18,12 @@ pub fn keep_void_offsets(connector: &ConsumerConnector) {
     connector.core.delivery.committer.keep_void_offsets();
 }
 
+/// Lets a job without a group end at an open transaction, as that of a group does. For `kzc perf`.
+pub fn end_at_transactions(connector: &ConsumerConnector) {
+    let flag = &connector.core.ends_at_transactions;
+    flag.store(true, Ordering::Relaxed);
+}
+
 /// Returns whether `scan::open` is waiting for the late messages of a recent window.
 pub fn awaits_late_messages(connector: &ConsumerConnector) -> bool {
     connector.core.awaits_late_messages.load(Ordering::Relaxed)
