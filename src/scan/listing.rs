@@ -65,11 +65,11 @@ pub fn list(
     };
     let found = logs.await_whole(list_once, &core.incomplete_lists, stop)?;
 
-    let mut left_out = Vec::new();
+    let (mut left_out, mut no_match) = (Vec::new(), None);
     for (topic, error) in logs.explain_absent(&selection, &found, stop)? {
         let is_selected = |it: &String| selection.regex().is_none() || read_before.contains(it);
         match (topic, &error) {
-            (None, _) => left_out.push(LeftOut::NoMatch(error)),
+            (None, _) => no_match = Some(LeftOut::NoMatch(error)),
             (Some(topic), Error::TopicDenied { .. }) => {
                 left_out.push(LeftOut::Denied(topic, error))
             }
@@ -81,6 +81,8 @@ pub fn list(
         }
     }
     left_out.extend(omitted.into_iter().map(LeftOut::Omitted));
+    // Callers fail for the first reason, and an ACL that hides all topics of a filter is the more exact one.
+    left_out.extend(no_match);
     Ok(Listing {
         topics: logs.describe(&found, stop)?,
         left_out,

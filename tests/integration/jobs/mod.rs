@@ -2,6 +2,7 @@
 
 mod deleted_topics;
 mod guarantee;
+mod hidden_topics;
 mod lost_data;
 mod manual_commits;
 mod nothing_to_do;
