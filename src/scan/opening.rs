@@ -17,7 +17,7 @@ pub struct Plan {
     pub source: Source,
     /// Where each of them starts.
     pub start: Start,
-    /// The number of streams.
+    /// The number of streams. A tail of named topics gets that many for each topic.
     pub streams: usize,
     /// Whether a limit can end the run early, so that it waits for no late message of its window.
     pub is_sample: bool,

@@ -6,7 +6,7 @@ use kafka_zk_consumer::configuration::Topics;
 use kafka_zk_consumer::embedded::{AccessRight, BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::for_kzc::Retries;
 use kafka_zk_consumer::for_kzc::scan::{self, Plan, Source, Start};
-use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, MessageStream};
+use kafka_zk_consumer::{ConsumerConfig, ConsumerConnector, MessageStream, TopicFilter};
 
 use crate::kit::{TOPIC, quick_cluster, take};
 use crate::support::{LIMIT, wait_until};
@@ -36,6 +36,26 @@ fn without_a_stamp_only_a_rejected_position_starts_again() {
     cluster.create_topic(TOPIC, 1, 1).unwrap();
     cluster.produce(TOPIC, 0, ["c", "d"]).unwrap();
     assert_eq!(take(stream, 2), ["c", "d"]);
+}
+
+#[test]
+fn each_named_topic_has_its_own_streams() {
+    let cluster = quick_cluster().version(BrokerVersion::V4_4);
+    let cluster = cluster.topic("a", 2, 1).topic("b", 2, 1).start().unwrap();
+    let filter = TopicFilter::whitelist("[ab]").unwrap();
+    assert_eq!(tail(&cluster, filter.into(), 2).1.len(), 2);
+
+    let (connector, mut streams) = tail(&cluster, ["a", "b"].into(), 2);
+    let has_started = || connector.stats().offset_resets == 4;
+    wait_until(LIMIT, "the start at the ends", has_started);
+    for (topic, partition) in [("a", 0), ("a", 1), ("b", 0), ("b", 1)] {
+        cluster
+            .produce(topic, partition, [format!("{topic}{partition}")])
+            .unwrap();
+    }
+    let mut firsts = Vec::from_iter(streams.iter_mut().flat_map(|it| take(it, 1)));
+    firsts.sort();
+    assert_eq!(firsts, ["a0", "a1", "b0", "b1"]);
 }
 
 fn tail(
