@@ -121,8 +121,8 @@ impl TopicScan {
     ///
     /// - Partitions and topics that the checkpoint lacks start at their oldest message. A topic that the scan does not
     ///   select keeps its entries, and so does a deleted one.
-    /// - If an ACL hides a topic of the checkpoint from a filter, `open` fails. Kafka 0.10.1 to 0.11 report such a topic
-    ///   as deleted.
+    /// - If an ACL hides a topic of the checkpoint from a filter, `open` fails. But with `bootstrap.servers`, all brokers
+    ///   before Kafka 1.0 make such a topic look deleted, so the scan succeeds without it if another topic matches.
     /// - [`since`](Self::since) applies only to the default checkpoint. [`until`](Self::until) is searched from the
     ///   checkpoint on, and the next scan gets any message that arrives late.
     /// - The scan ends at an [open transaction](crate::manual::jobs#open-transactions), as the job of a group does.

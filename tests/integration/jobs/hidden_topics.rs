@@ -12,6 +12,14 @@ fn a_chain_names_the_acl_that_hides_all_its_topics() {
     assert!(error.contains("call forget(\"orders\")"), "{error}");
 }
 
+#[test]
+fn a_hidden_topic_looks_deleted_before_kafka_1_0() {
+    for version in [BrokerVersion::V0_9_0, BrokerVersion::V0_10_2] {
+        let error = error_of_hidden_topic(version);
+        assert!(error.starts_with("no topic matches"), "{version}: {error}");
+    }
+}
+
 /// Returns the error of a chain with `bootstrap.servers`, after an ACL has hidden the only topic of its filter.
 fn error_of_hidden_topic(version: BrokerVersion) -> String {
     let cluster = quick_cluster().version(version).topic(TOPIC, 1, 1);
