@@ -419,6 +419,10 @@ impl Dialer {
     fn not_connected(&self, source: io::Error) -> Error {
         let kind = source.kind();
         let source = match self.options.address_map.reachable(&self.address) {
+            Some(reachable) if is_unreachable(kind) => {
+                let hint = "check the broker, and its entry in broker.address.map";
+                io::Error::new(kind, format!("at {reachable}: {source}; {hint}"))
+            }
             Some(reachable) => io::Error::new(kind, format!("at {reachable}: {source}")),
             None if is_unreachable(kind) => {
                 let hint = "check the address; if this host reaches the broker at another one, set broker.address.map";
