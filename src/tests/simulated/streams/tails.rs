@@ -32,7 +32,7 @@ fn random_changes_of_topics_lose_and_repeat_nothing() {
             } else {
                 names.into()
             };
-            let (connector, mut stream) = tail(reader(&cluster), topics);
+            let (connector, mut streams) = tail_streams(reader(&cluster), topics);
             // The number of partitions of each topic, which is 0 while it does not exist.
             let mut sizes = [0; 2];
             for step in 0..8 {
@@ -69,10 +69,15 @@ fn random_changes_of_topics_lose_and_repeat_nothing() {
                         written.push(value);
                     }
                 }
-                let mut read = take(&mut stream, written.len());
+                // A filter has one stream, and each named topic has its own.
+                let mut read = Vec::new();
+                for (index, size) in sizes.into_iter().enumerate() {
+                    let number = index % streams.len();
+                    read.extend(take(&mut streams[number], size.try_into().unwrap()));
+                }
                 read.sort();
                 assert_eq!(read, written);
-                assert_silent(&mut stream);
+                streams.iter_mut().for_each(assert_silent);
                 assert_eq!(unread_partitions(&connector), []);
             }
         });
@@ -182,6 +187,14 @@ fn filter() -> Topics {
 }
 
 fn tail(config: ConsumerConfigBuilder, topics: Topics) -> (ConsumerConnector, MessageStream) {
+    let (connector, mut streams) = tail_streams(config, topics);
+    (connector, streams.remove(0))
+}
+
+fn tail_streams(
+    config: ConsumerConfigBuilder,
+    topics: Topics,
+) -> (ConsumerConnector, Vec<MessageStream>) {
     let connector = ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap();
     let plan = Plan {
         source: Source::Tail {
@@ -198,5 +211,5 @@ fn tail(config: ConsumerConfigBuilder, topics: Topics) -> (ConsumerConnector, Me
         &plan,
         &Retries::new(Duration::ZERO, None, |_| false),
     );
-    (connector, streams.unwrap().remove(0))
+    (connector, streams.unwrap())
 }
