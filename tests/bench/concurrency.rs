@@ -1,6 +1,6 @@
 //! How busy `process_concurrently` keeps its handlers, as a share of the ideal.
 //!
-//! An embedded broker has four partitions, whose messages take turns among 1,000 keys. A handler only sleeps. The share
+//! An embedded broker has one partition, whose messages take turns among 1,000 keys. A handler only sleeps. The share
 //! is the time of all handlers during two seconds, divided by that of as many handlers that never pause.
 
 use std::sync::OnceLock;
@@ -19,8 +19,7 @@ use crate::report::Report;
 pub(crate) const NAME: &str = "concurrency";
 
 const TOPIC: &str = "orders";
-const PARTITIONS: i32 = 4;
-const MESSAGES: i64 = 20_000;
+const MESSAGES: i64 = 80_000;
 const WORK: Duration = Duration::from_millis(10);
 const MEASURED: Duration = Duration::from_secs(2);
 
@@ -30,7 +29,7 @@ enum Load {
     /// Every hundredth handler takes twenty times as long.
     HeavyTail,
     NoKeys,
-    /// A fifth of the messages has one key, so in the ideal five handlers run at a time.
+    /// A fifth of the messages has one key. Their handlers run one after the other, so only those count.
     BusyKey,
 }
 
@@ -39,7 +38,7 @@ pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
         let cluster = start(load);
         for _ in 0..arguments.rounds {
             for (is_async, limit) in [(false, 16), (false, 200), (true, 16), (true, 200)] {
-                let ideal = if load == Load::BusyKey { 5 } else { limit };
+                let ideal = if load == Load::BusyKey { 1 } else { limit };
                 let share = busy_handlers(&cluster, load, is_async, limit) / ideal as f64;
                 let kind = if is_async { "futures" } else { "threads" };
                 let figure = format!("share of the ideal, {limit} {kind}");
@@ -51,22 +50,20 @@ pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
 
 fn start(load: Load) -> EmbeddedCluster {
     let builder = EmbeddedCluster::builder().version(BrokerVersion::V4_4);
-    let cluster = builder.topic(TOPIC, PARTITIONS, 1).start().unwrap();
+    let cluster = builder.topic(TOPIC, 1, 1).start().unwrap();
     let key_of = |offset: i64| match load {
         Load::NoKeys => None,
         Load::BusyKey if offset % 5 == 0 => Some(String::from("busy")),
         _ => Some((offset % 1000).to_string()),
     };
     let keys = Vec::from_iter((0..MESSAGES).map(key_of));
-    for partition in 0..PARTITIONS {
-        let messages = keys.iter().map(|key| NewMessage {
+    for batch in keys.chunks(1000) {
+        let messages = batch.iter().map(|key| NewMessage {
             key: key.as_ref().map(String::as_bytes),
             value: Some(&[b'x'; 100]),
             ..NewMessage::default()
         });
-        cluster
-            .produce_messages(TOPIC, partition, messages)
-            .unwrap();
+        cluster.produce_messages(TOPIC, 0, messages).unwrap();
     }
     cluster
 }
@@ -80,19 +77,20 @@ fn busy_handlers(cluster: &EmbeddedCluster, load: Load, is_async: bool, limit: u
         Load::HeavyTail if message.offset() % 100 == 0 => 20 * WORK,
         _ => WORK,
     };
+    let counts = |message: &Message| load != Load::BusyKey || message.offset() % 5 == 0;
     let meter = Meter::default();
     let outcome = if is_async {
         let mut stream = AsyncMessageStream::from(stream);
         async_io::block_on(stream.process_concurrently(limit, async |message| {
             let began = meter.begin();
             async_io::Timer::after(time_of(message)).await;
-            meter.finish(began)
+            meter.finish(began, counts(message))
         }))
     } else {
         stream.process_concurrently(limit, |message| {
             let began = meter.begin();
             thread::sleep(time_of(message));
-            meter.finish(began)
+            meter.finish(began, counts(message))
         })
     };
     assert_eq!(outcome, Err(StreamError::Timeout));
@@ -114,11 +112,13 @@ impl Meter {
     }
 
     /// Ends the call with `Timeout` when the time is over.
-    fn finish(&self, began: Instant) -> Result<(), StreamError> {
+    fn finish(&self, began: Instant, counts: bool) -> Result<(), StreamError> {
         let (now, end) = (Instant::now(), *self.end.get().unwrap());
         let busy = now.min(end).saturating_duration_since(began);
-        self.busy_micros
-            .fetch_add(busy.as_micros() as u64, Ordering::Relaxed);
+        if counts {
+            self.busy_micros
+                .fetch_add(busy.as_micros() as u64, Ordering::Relaxed);
+        }
         if now < end {
             Ok(())
         } else {
