@@ -5,9 +5,9 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 async fn run(config: ConsumerConfig) -> Result<(), Failure> {
     let mut stream = AsyncMessageStream::connect(config, "orders").await?;
     stream.connector().shutdown_on_signals()?;
-    stream.process_concurrently(200, async |message| store(message).await).await?;
+    let result = stream.process_concurrently(200, async |message| store(message).await).await;
     stream.shutdown().await;
-    Ok(())
+    result
 }
 
 /// Retry in this function. Its error ends `run`, and the next start repeats the message.
