@@ -2,7 +2,7 @@
 //!
 //! During the call, the stream returns its messages as with `consumed.on=ack`, so a commit stops at the first one
 //! whose handler has not succeeded. The call is their only *ack handle*: a handler gets a message whose drop means
-//! nothing. So whatever a failure or a cancellation drops, the partitions still know their unfinished messages.
+//! nothing. So the partitions still know their unfinished messages after a failure or a cancellation.
 
 use std::any::Any;
 use std::mem;

@@ -1,6 +1,6 @@
 //! The last commit after a panic, or after a job has left its loop.
 //!
-//! No other thread runs during a panic in the simulator, so `prepare_drop` stands for one. The integration tests have
+//! No other thread runs during a panic in the simulator, so `prepare_drop` imitates one. The integration tests have
 //! real panics.
 
 use crate::configuration::AutoOffsetReset;
