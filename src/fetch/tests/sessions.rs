@@ -223,12 +223,19 @@ fn an_open_transaction_before_the_end_is_not_a_gap() {
     let make = ending_at(10);
     let properties = [("isolation.level", "read_committed")];
     let start = [Some(4)];
+    let requests = Arc::clone(&cluster);
     let harness =
         FetchHarness::start_with_infos(cluster, vec![broker], &start, &properties, None, make);
-    assert!(harness.await_stall().starts_with("the log ends at 4"));
+    // The check for a gap would begin at the second empty response.
+    wait_until(TIMEOUT, "five fetches", || {
+        requests.requested.lock().len() >= 5
+    });
     assert_eq!(harness.infos[0].consumed(), Some(4));
     let obstacle = harness.infos[0].with_state(|it| Progress::of(it).obstacle);
-    assert_eq!(obstacle, Some(crate::error::Shortfall::Truncated));
+    assert_eq!(
+        obstacle,
+        Some(crate::error::Shortfall::HangingTransaction(4))
+    );
 }
 
 #[test]
