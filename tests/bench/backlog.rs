@@ -28,11 +28,12 @@ const OVER_TLS: [&str; 2] = [SMALL.label, LARGE.label];
 const OURS: [&str; 6] = ["loop", "async", "ack", "pool", "batch", "process"];
 
 /// The heading, figure and decimals of each column in docs/reference/benchmarks.md.
-const COLUMNS: [(&str, &str, usize); 6] = [
+const COLUMNS: [(&str, &str, usize); 7] = [
     ("million messages/s", "million messages/s, loop", 1),
     ("speed / best peer", "speed, loop / best peer", 1),
     ("CPU time / best peer", "CPU, loop / best peer", 2),
     ("MiB", "MiB, loop", 0),
+    ("MiB of the leanest peer", "MiB, leanest peer", 0),
     ("ack: speed / best peer", "speed, ack / best peer", 1),
     ("pool: speed / best peer", "speed, pool / best peer", 1),
 ];
@@ -160,7 +161,9 @@ fn add_round(name: &str, readings: &BTreeMap<&str, Reading>, report: &mut Report
             peer.speed / readings["JVM"].speed,
         );
         (best.speed, best.cpu) = (best.speed.max(peer.speed), best.cpu.min(peer.cpu));
+        best.mebibytes = best.mebibytes.min(peer.mebibytes);
     }
+    add("MiB, leanest peer", best.mebibytes);
     for mode in OURS {
         add(
             &format!("speed, {mode} / best peer"),
