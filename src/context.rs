@@ -1,5 +1,6 @@
 //! The handles that all parts of a connector share.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use crossbeam_channel::{Receiver, Sender, bounded};
@@ -27,12 +28,26 @@ pub(crate) struct Context {
 pub(crate) struct CommitRequests {
     sender: Sender<()>,
     pub(crate) receiver: Receiver<()>,
+    /// Whether any request since the last commit needs more than the starts of partitions without an offset.
+    needs_positions: Arc<AtomicBool>,
 }
 
 impl CommitRequests {
+    /// Requests a commit of the consumed offsets.
     pub(crate) fn send(&self) {
+        self.needs_positions.store(true, Ordering::SeqCst);
+        self.send_for_starts();
+    }
+
+    /// Requests a commit of the offsets at which partitions without a stored offset have started.
+    pub(crate) fn send_for_starts(&self) {
         // A full channel has a request already.
         let _ = self.sender.try_send(());
+    }
+
+    /// Returns whether [`send`](Self::send) was called since the last call of this function.
+    pub(crate) fn take_need_of_positions(&self) -> bool {
+        self.needs_positions.swap(false, Ordering::SeqCst)
     }
 }
 
@@ -51,6 +66,7 @@ impl Context {
             commit_requests: CommitRequests {
                 sender: requests,
                 receiver,
+                needs_positions: Arc::default(),
             },
         };
         (context, events)

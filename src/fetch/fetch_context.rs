@@ -85,6 +85,12 @@ impl FetchContext {
         self.connector.commit_requests.send();
     }
 
+    /// As [`on_jumps`](Self::on_jumps), for a partition without a stored offset that has found its start.
+    pub(super) fn on_first_start(&self, info: &Arc<PartitionTopicInfo>) {
+        report_jumps([info], &self.connector);
+        self.connector.commit_requests.send_for_starts();
+    }
+
     pub(super) fn report(&self, event: Event) {
         self.connector.events.send(event);
     }

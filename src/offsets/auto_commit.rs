@@ -26,6 +26,17 @@ pub(crate) struct AutoCommit {
     pub(crate) interval: Option<Duration>,
 }
 
+/// The offsets that an automatic commit stores.
+#[derive(Clone, Copy)]
+enum Extent {
+    /// All consumed offsets. A periodic commit is complete, because old brokers expire single offsets.
+    All,
+    /// The consumed offsets that are not stored, after a reset or a seek.
+    Changed,
+    /// The starts of the partitions that have no stored offset.
+    Starts,
+}
+
 impl AutoCommit {
     pub(crate) fn run(&self, stop: &StopSignal) {
         let backoff = self
@@ -45,8 +56,16 @@ impl AutoCommit {
                 return;
             }
             let is_periodic = !is_requested && due.is_some_and(|it| it <= sync::now());
+            let requests = &self.context.commit_requests;
+            let extent = if is_periodic {
+                Extent::All
+            } else if requests.take_need_of_positions() || retry.is_some() {
+                Extent::Changed
+            } else {
+                Extent::Starts
+            };
             let owned = self.committer.owned();
-            let outcome = self.commit(is_periodic, stop);
+            let outcome = self.commit(extent, stop);
             if is_periodic {
                 due = next_due();
                 if may_warn && let Some(info) = first_with_waiting_drops(&owned) {
@@ -76,17 +95,14 @@ impl AutoCommit {
         }
     }
 
-    fn commit(&self, is_periodic: bool, stop: &StopSignal) -> Result<Offsets, Error> {
-        let attempts = self.context.config.commit_attempts();
-        let positions = if is_periodic {
-            // A periodic commit is complete, because old brokers expire single offsets. Revoked partitions are left to
-            // the commit after `on_revoke`.
-            self.committer
-                .commit_consumed(1, stop, |it| !it.is_revoked())
-        } else if self.interval.is_some() {
-            self.committer.commit_changed(attempts, stop, |_| true)
-        } else {
-            Ok(Offsets::new())
+    fn commit(&self, extent: Extent, stop: &StopSignal) -> Result<Offsets, Error> {
+        let (committer, attempts) = (&self.committer, self.context.config.commit_attempts());
+        let positions = match extent {
+            _ if self.interval.is_none() => Ok(Offsets::new()),
+            // Revoked partitions are left to the commit after `on_revoke`.
+            Extent::All => committer.commit_consumed(1, stop, |it| !it.is_revoked()),
+            Extent::Changed => committer.commit_changed(attempts, stop, |_| true),
+            Extent::Starts => committer.commit_first_offsets(attempts, stop),
         };
         // The commits above omit a partition whose position in a new topic is still unknown, and the application's hook
         // can fail them forever. A lowered offset covers no message, so it needs no hook.

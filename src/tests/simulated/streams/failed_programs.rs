@@ -106,6 +106,20 @@ fn a_new_group_stores_its_start_after_a_panic() {
 }
 
 #[test]
+fn the_commit_of_a_late_start_covers_no_message() {
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V2_3).brokers(2), 2);
+        cluster.stop(1).unwrap();
+        let (_connector, mut stream) = join(config(&cluster));
+        read(&mut stream, 2);
+        cluster.restart(1).unwrap();
+        read(&mut stream, 2);
+        sleep(seconds(1));
+        assert_eq!([0, 1].map(|it| stored(&cluster, it)), [Some(0); 2]);
+    });
+}
+
+#[test]
 fn a_new_partition_repeats_from_its_first_message() {
     simulate(|| {
         let cluster = cluster_with_orders(1, 1);
