@@ -94,5 +94,5 @@ pub(crate) use listener_calls::{Listener, ListenerMethod, guarded};
 pub(crate) use member::Member;
 pub(crate) use rebalancer::Rebalancer;
 pub(crate) use topic_checks::{check_job_topics, has_denial};
-pub(crate) use ungrouped::{UngroupedAssignment, UngroupedStart, threads_of};
+pub(crate) use ungrouped::{FollowerParts, UngroupedAssignment, threads_of};
 pub(crate) use zookeeper_rebalancer::ZooKeeperRebalancer;

@@ -11,4 +11,5 @@ mod topic_follower;
 mod ungrouped_assignment;
 
 pub(crate) use stream_choice::threads_of;
-pub(crate) use ungrouped_assignment::{UngroupedAssignment, UngroupedStart};
+pub(crate) use topic_follower::FollowerParts;
+pub(crate) use ungrouped_assignment::UngroupedAssignment;

@@ -48,17 +48,24 @@ pub(super) struct TopicFollower {
 }
 
 /// The parts of a connector that a [`TopicFollower`] uses.
-pub(super) struct FollowerParts {
-    pub(super) member_id: String,
+pub(crate) struct FollowerParts {
+    pub(crate) member_id: String,
     /// The topics whose later partitions the streams get. `None` if the application has chosen its partitions.
-    pub(super) followed: Option<TopicCount>,
-    pub(super) delivery: Arc<Delivery>,
-    pub(super) metadata: Arc<ClusterMetadata>,
-    pub(super) zk: Option<Arc<ZkClient>>,
+    pub(crate) followed: Option<TopicCount>,
+    /// Whether the streams wait for a missing topic, and continue in a recreated one.
+    pub(crate) outlasts_topics: bool,
+    pub(crate) delivery: Arc<Delivery>,
+    pub(crate) metadata: Arc<ClusterMetadata>,
+    pub(crate) zk: Option<Arc<ZkClient>>,
 }
 
 impl TopicFollower {
-    pub(super) fn new(parts: FollowerParts, tail: Option<TailTopics>) -> Self {
+    pub(super) fn new(parts: FollowerParts, at_start: &Sightings) -> Self {
+        let backoff = parts.delivery.context.config.rebalance_backoff();
+        let patience = parts.zk.is_none().then_some(backoff);
+        let tail = parts
+            .outlasts_topics
+            .then(|| TailTopics::new(at_start, patience));
         Self {
             parts,
             stamps: BTreeMap::new(),

@@ -4,17 +4,14 @@ use std::sync::Arc;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, never};
 
-use crate::coordination::TopicCount;
 use crate::error::{Error, StreamError};
 use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::group::rebalancer::Rebalancer;
-use crate::group::ungrouped::tail_topics::TailTopics;
 use crate::group::ungrouped::topic_follower::{FollowerParts, TICK, TopicFollower};
-use crate::net::ClusterMetadata;
 use crate::sync;
 use crate::topics::{Sightings, TopicChange};
-use crate::zk::{SessionEvent, ZkClient, ZkEvent};
+use crate::zk::{SessionEvent, ZkEvent};
 
 /// An assignment without owner nodes, so it outlasts ZooKeeper sessions.
 pub(crate) struct UngroupedAssignment {
@@ -25,25 +22,8 @@ pub(crate) struct UngroupedAssignment {
     follower: TopicFollower,
     /// `None` without ZooKeeper.
     zk_events: Option<Receiver<ZkEvent>>,
-    shut_down: Box<dyn Fn() + Send>,
-}
-
-/// The inputs of an [`UngroupedAssignment`].
-pub(crate) struct UngroupedStart {
-    pub(crate) member_id: String,
-    pub(crate) partitions: Vec<ThreadPartition>,
-    /// The response in which the `partitions` were found.
-    pub(crate) found: Sightings,
-    /// The topics whose later partitions the streams get. `None` if the application has chosen its partitions.
-    pub(crate) followed: Option<TopicCount>,
-    /// Whether the streams wait for a missing topic, and continue in a recreated one.
-    pub(crate) outlasts_topics: bool,
-    pub(crate) delivery: Arc<Delivery>,
-    pub(crate) metadata: Arc<ClusterMetadata>,
-    /// `None` without ZooKeeper.
-    pub(crate) zk: Option<(Arc<ZkClient>, Receiver<ZkEvent>)>,
     /// Begins the shutdown in another thread, because the shutdown joins ours.
-    pub(crate) shut_down: Box<dyn Fn() + Send>,
+    shut_down: Box<dyn Fn() + Send>,
 }
 
 impl Rebalancer for UngroupedAssignment {
@@ -86,27 +66,20 @@ impl Rebalancer for UngroupedAssignment {
 }
 
 impl UngroupedAssignment {
-    pub(crate) fn new(start: UngroupedStart) -> Self {
-        let backoff = start.delivery.context.config.rebalance_backoff();
-        let patience = start.zk.is_none().then_some(backoff);
-        let tail = start
-            .outlasts_topics
-            .then(|| TailTopics::new(&start.found, patience));
-        let (zk, zk_events) = start.zk.unzip();
-        let parts = FollowerParts {
-            member_id: start.member_id,
-            followed: start.followed,
-            delivery: Arc::clone(&start.delivery),
-            metadata: start.metadata,
-            zk,
-        };
+    pub(crate) fn new(
+        parts: FollowerParts,
+        partitions: Vec<ThreadPartition>,
+        found: Sightings,
+        zk_events: Option<Receiver<ZkEvent>>,
+        shut_down: Box<dyn Fn() + Send>,
+    ) -> Self {
         Self {
-            partitions: start.partitions,
-            found: start.found,
-            delivery: start.delivery,
+            partitions,
+            delivery: Arc::clone(&parts.delivery),
+            follower: TopicFollower::new(parts, &found),
+            found,
             zk_events,
-            shut_down: start.shut_down,
-            follower: TopicFollower::new(parts, tail),
+            shut_down,
         }
     }
 
