@@ -116,7 +116,7 @@ impl<'a> RunWatcher<'a> {
             return false;
         };
         // A service in a group has its own limit for the join.
-        (config.stop_at_end() || !self.settings.has_named_group())
+        (config.stop_at_end() || !self.settings.has_group)
             && elapsed >= timeout.max(MIN_START_TIMEOUT)
             && self.is_joining()
             && self.connector.state() == ConnectorState::Created

@@ -60,12 +60,12 @@ impl Subscription {
             report,
         };
         let created = match &self.selection {
-            Selection::Topics(names) if settings.has_named_group() => {
+            Selection::Topics(names) if settings.has_group => {
                 let counts = names.iter().map(|topic| (topic.as_str(), self.streams));
                 let by_topic = connector.create_message_streams(counts);
                 by_topic.map(|it| it.into_values().flatten().collect())
             }
-            Selection::Filter(filter) if settings.has_named_group() => {
+            Selection::Filter(filter) if settings.has_group => {
                 connector.create_message_streams_by_filter(filter, self.streams)
             }
             Selection::Topics(names) => scan.of_topics(names.into()),

@@ -72,7 +72,7 @@ impl<'a> WaitReport<'a> {
             config.auto_commit_enable() || partitions.iter().any(|it| it.committed.is_some());
         let reason = if is_at_start || partitions.iter().all(|it| it.consumed == Some(0)) {
             "; there are none yet"
-        } else if has_offsets && self.settings.has_named_group() {
+        } else if has_offsets && self.settings.has_group {
             let start = match config.auto_offset_reset() {
                 AutoOffsetReset::Smallest => "",
                 _ => " with --from-beginning",
