@@ -65,23 +65,22 @@ impl<'a> Continuation<'a> {
         })
     }
 
-    fn partitions(&self) -> Vec<TopicPartition> {
-        let topics = self.topics.values();
-        topics.flat_map(|it| it.partitions.clone()).collect()
-    }
-
-    /// Returns the start of each partition, and warns if a start passes messages. Fails unless all offsets fit.
-    pub(super) fn find_starts(&self, core: &ConnectorCore) -> Result<Starts, Error> {
-        let (partitions, stop) = (self.partitions(), &core.delivery.shutdown_begun);
+    /// Returns the starts of `all` partitions, and warns if a start passes messages. Fails unless all offsets fit.
+    pub(super) fn find_starts(
+        &self,
+        core: &ConnectorCore,
+        all: &[TopicPartition],
+    ) -> Result<Starts, Error> {
+        let stop = &core.delivery.shutdown_begun;
         // A former leader that is cut off from its cluster has a short log, which would look like a truncation.
-        let names = topic_names(&partitions);
+        let names = topic_names(all);
         let view = core
             .metadata
             .confirm(&names, Confirmation::Required, stop)?;
-        let logs = core.logs(JobSelection::Partitions(partitions.clone()));
+        let logs = core.logs(JobSelection::Partitions(all.to_vec()));
         let leaders = logs.leaders(stop);
         // Up to the high watermarks, because an earlier scan may have read the messages of an open transaction.
-        let ranges = leaders.ranges(&partitions, ReadUncommitted)?;
+        let ranges = leaders.ranges(all, ReadUncommitted)?;
 
         let (mut starts, mut warnings) = (Starts::new(), Vec::new());
         // The partitions whose logs have offsets before their starts. Only there can other messages show.

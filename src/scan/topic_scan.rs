@@ -227,7 +227,7 @@ impl TopicScan {
             return self.start(&connector, partitions, since, &retries);
         }
 
-        store.fill(retries.run(|| continuation.find_starts(&connector.core))?);
+        store.fill(retries.run(|| continuation.find_starts(&connector.core, &partitions))?);
         let mut stream = self.start(&connector, partitions, since, &retries)?;
         retries.run(|| continuation.confirm_topics(&connector.core))?;
         stream.set_continued(continuation.next);
