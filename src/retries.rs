@@ -88,7 +88,7 @@ impl<'a> Retries<'a> {
     }
 
     /// Returns whether any request was repeated.
-    pub fn has_paused(&self) -> bool {
+    pub(crate) fn has_paused(&self) -> bool {
         self.has_paused.get()
     }
 
