@@ -94,8 +94,12 @@ fn a_wrong_advertised_address_is_named_before_the_failure() {
         warning.contains(&broker.to_string()) && warning.contains("advertised.listeners"),
         "{stderr}"
     );
-    // Only the cause names that key, and only for an address without an entry.
-    assert!(!warning.contains("broker.address.map"), "{stderr}");
+    // The address has an entry, so the cure is to check it.
+    assert!(
+        warning.contains("its entry in broker.address.map"),
+        "{stderr}"
+    );
+    assert!(!warning.contains("set broker.address.map"), "{stderr}");
     assert!(error.contains("could not rebalance"), "{stderr}");
 }
 
