@@ -1,4 +1,4 @@
-//! Decides what to do if a log has a gap, is damaged, or is not the one that we have read.
+//! Decides what to do if a log has a gap, is damaged, or was replaced since we have read it.
 //!
 //! An empty response never moves the position; a job moves over a gap only with evidence. Damage counts once a second
 //! fetch returns it too.
