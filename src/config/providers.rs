@@ -132,7 +132,7 @@ impl ConfigProvider {
             _ if path.is_empty() => Err("expected a path, a colon and a key".into()),
             VariableSource::File => {
                 let properties = property_file::read(self.allowed(path)?, &self.pipes);
-                // The text of a parse error could contain a part of a secret.
+                // The file has only secrets, so report just the line, although the parser's reasons quote nothing.
                 let properties = properties.map_err(|error| match error {
                     Error::PropertyFile {
                         line: Some(line), ..
