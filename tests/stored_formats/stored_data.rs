@@ -166,6 +166,17 @@ fn ranges_files_select_the_same_messages() {
     }
 }
 
+/// A run without a group wrote this file, which has the whole logs of two topics.
+#[test]
+fn ranges_of_a_dump_select_all_its_messages() {
+    let (_folder, cluster) = open(WITH_ZOOKEEPER);
+    let mut lines = messages(&cluster, "--ranges v3_0_0/ranges.csv");
+    let mut expected = [&MESSAGES[..], &["0\t0\tnull\trefund 1"]].concat();
+    lines.sort();
+    expected.sort_unstable();
+    assert_eq!(lines, expected);
+}
+
 #[test]
 fn csv_export_can_be_imported() {
     let builder = EmbeddedCluster::builder().version(BrokerVersion::V4_4);
