@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::unbounded;
-use kafka_zk_consumer::{Message, StreamError};
+use kafka_zk_consumer::{ConsumerConfigBuilder, Message, StreamError};
 
 use super::members::*;
 use crate::kit::*;
@@ -20,19 +20,8 @@ const WORK: Duration = Duration::from_millis(30);
 
 #[test]
 fn a_jvm_member_gets_the_unfinished_messages_of_a_pool() {
-    let cluster = RealCluster::start(KafkaVersion::V0_8_2_2, 1);
-    cluster.create_topic(TOPIC, PARTITIONS, 1);
-    let shell = cluster.shell();
-    let settled = |threads: &[&str]| wait_for_range(&shell, GROUP, TOPIC, PARTITIONS, threads);
-    let flow = NumberedProducer::start(&cluster, TOPIC, PARTITIONS, Duration::from_millis(20));
-    let guard = watch_offsets(&cluster.connect_string(), GROUP, TOPIC, PARTITIONS);
-
-    let config = zookeeper_config(&cluster.connect_string(), GROUP);
-    let connector = connect(
-        config
-            .properties(properties(GROUP, &[("consumer.id", "b")]))
-            .consumer_timeout(None),
-    );
+    let group = PoolGroup::start();
+    let connector = connect(group.config().consumer_timeout(None));
     let stream = only_stream(&connector, TOPIC);
     let (pool, messages) = unbounded::<Message>();
     let results = Arc::new(Mutex::new(Vec::new()));
@@ -52,45 +41,26 @@ fn a_jvm_member_gets_the_unfinished_messages_of_a_pool() {
     });
     let reader = thread::spawn(move || stream.for_each(|it| pool.send(it.unwrap()).unwrap()));
     wait_until(LIMIT, "commits of the pool", || {
-        (0..PARTITIONS).all(|it| stored_offset(&shell, GROUP, TOPIC, it) > Some(0))
+        (0..PARTITIONS).all(|it| stored_offset(&group.shell, GROUP, TOPIC, it) > Some(0))
     });
 
     // The pool gives up one partition in a rebalance and the other at its shutdown, both with unfinished messages.
     *stuck.lock().unwrap() = Some(Vec::new());
     let held = || stuck.lock().unwrap().as_ref().map_or(0, Vec::len);
     wait_for_progress("the stuck pool", held);
-    let properties = properties(GROUP, &[("consumer.id", "a")]);
-    let mut original = theirs(&cluster, cluster.version(), ["--topic", TOPIC], &properties);
-    settled(&["pool_a-0", "pool_b-0"]);
-    wait_for_progress("the JVM member", || original.lines().len());
+    let original = group.add_jvm_member();
     wait_for_progress("the pool beside the JVM member", held);
     connector.shutdown();
     reader.join().unwrap();
     workers.into_iter().for_each(|it| it.join().unwrap());
-    settled(&["pool_a-0"]);
-
-    let written = flow.stop();
-    let ours = numbers(results.lock().unwrap().iter());
-    wait_until(LIMIT, "every message", || {
-        missing(&[&ours, &numbers(original.lines())], &written).is_empty()
-    });
-    original.stop();
-    guard.finish();
+    group.finish(original, &results.lock().unwrap());
 }
 
 #[test]
 fn concurrent_handlers_share_a_group_without_a_repeat() {
-    let cluster = RealCluster::start(KafkaVersion::V0_8_2_2, 1);
-    cluster.create_topic(TOPIC, PARTITIONS, 1);
-    let shell = cluster.shell();
-    let settled = |threads: &[&str]| wait_for_range(&shell, GROUP, TOPIC, PARTITIONS, threads);
-    let flow = NumberedProducer::start(&cluster, TOPIC, PARTITIONS, Duration::from_millis(20));
-    let guard = watch_offsets(&cluster.connect_string(), GROUP, TOPIC, PARTITIONS);
-
-    let config = zookeeper_config(&cluster.connect_string(), GROUP);
-    let config = config.properties(properties(GROUP, &[("consumer.id", "b")]));
+    let group = PoolGroup::start();
     // The short timers of these tests would end the wait for a handler on a busy machine.
-    let connector = connect(config.drain_timeout(Duration::from_secs(5)));
+    let connector = connect(group.config().drain_timeout(Duration::from_secs(5)));
     let mut stream = only_stream(&connector, TOPIC);
     let results = Arc::new(Mutex::new(Vec::new()));
     let of_handlers = Arc::clone(&results);
@@ -105,22 +75,65 @@ fn concurrent_handlers_share_a_group_without_a_repeat() {
     let handled = || results.lock().unwrap().len();
     wait_for_progress("the handlers", handled);
 
-    let properties = properties(GROUP, &[("consumer.id", "a")]);
-    let mut original = theirs(&cluster, cluster.version(), ["--topic", TOPIC], &properties);
-    settled(&["pool_a-0", "pool_b-0"]);
-    wait_for_progress("the JVM member", || original.lines().len());
+    let original = group.add_jvm_member();
     wait_for_progress("the handlers beside the JVM member", handled);
     connector.shutdown();
     call.join().unwrap().unwrap();
-    settled(&["pool_a-0"]);
 
-    let written = flow.stop();
     let ours = results.lock().unwrap().clone();
-    wait_until(LIMIT, "every message", || {
-        missing(&[&numbers(&ours), &numbers(original.lines())], &written).is_empty()
-    });
-    let repeats = Vec::from_iter(original.lines().into_iter().filter(|it| ours.contains(it)));
+    let of_jvm = group.finish(original, &ours);
+    let repeats = Vec::from_iter(of_jvm.iter().filter(|it| ours.contains(it)));
     assert!(repeats.is_empty(), "{repeats:?}");
-    original.stop();
-    guard.finish();
+}
+
+/// A group whose topic gets messages all the time. Our member is `b`, and the JVM member is `a`.
+struct PoolGroup {
+    flow: NumberedProducer,
+    guard: Watch,
+    shell: ZooKeeperShell,
+    cluster: RealCluster,
+}
+
+impl PoolGroup {
+    fn start() -> Self {
+        let cluster = RealCluster::start(KafkaVersion::V0_8_2_2, 1);
+        cluster.create_topic(TOPIC, PARTITIONS, 1);
+        Self {
+            flow: NumberedProducer::start(&cluster, TOPIC, PARTITIONS, Duration::from_millis(20)),
+            guard: watch_offsets(&cluster.connect_string(), GROUP, TOPIC, PARTITIONS),
+            shell: cluster.shell(),
+            cluster,
+        }
+    }
+
+    fn config(&self) -> ConsumerConfigBuilder {
+        zookeeper_config(&self.cluster.connect_string(), GROUP)
+            .properties(properties(GROUP, &[("consumer.id", "b")]))
+    }
+
+    /// Starts the JVM member, and waits until it reads its share.
+    fn add_jvm_member(&self) -> ConsoleConsumer {
+        let cluster = &self.cluster;
+        let properties = properties(GROUP, &[("consumer.id", "a")]);
+        let original = theirs(cluster, cluster.version(), ["--topic", TOPIC], &properties);
+        self.wait_for_threads(&["pool_a-0", "pool_b-0"]);
+        wait_for_progress("the JVM member", || original.lines().len());
+        original
+    }
+
+    /// Waits until the JVM member has taken over, and has read all values that are not `ours`. Returns its values.
+    fn finish(self, mut original: ConsoleConsumer, ours: &[String]) -> Vec<String> {
+        self.wait_for_threads(&["pool_a-0"]);
+        let written = self.flow.stop();
+        wait_until(LIMIT, "every message", || {
+            missing(&[&numbers(ours), &numbers(original.lines())], &written).is_empty()
+        });
+        original.stop();
+        self.guard.finish();
+        original.lines()
+    }
+
+    fn wait_for_threads(&self, threads: &[&str]) {
+        wait_for_range(&self.shell, GROUP, TOPIC, PARTITIONS, threads);
+    }
 }
