@@ -101,6 +101,20 @@ fn a_window_that_awaits_transactions_ignores_a_later_one() {
 }
 
 #[test]
+fn a_window_reports_the_later_transaction_at_which_it_ends() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(modern().topic(TOPIC, 1, 1));
+        let first = message_of_age(Some(180));
+        cluster.produce_messages(TOPIC, 0, [first]).unwrap();
+        open_transaction(&cluster, Some(60));
+        let window = job(&cluster).stop_at_time(Some(unix_millis() - 120 * MINUTE));
+        let (connector, mut stream) = join(window.stop_await_transactions(true));
+        assert_eq!(stream.by_ref().map(Result::unwrap).count(), 1);
+        wait_for_text(&connector, "ends at offset 1 of orders/0 instead of 2");
+    });
+}
+
+#[test]
 fn aborted_messages_are_hidden_by_default() {
     in_each_kind_of_group(|cluster, config| {
         let (aborted, _) = open_transaction(cluster, Some(0));
