@@ -94,6 +94,25 @@ fn an_error_ends_the_call_although_the_topic_is_quiet() {
 }
 
 #[test]
+fn a_failed_call_repeats_no_message_from_before_it() {
+    // The application still holds the first message, so only its acknowledgement may release the commits.
+    simulate(|| {
+        let cluster = cluster_with(&[None], 3, 1);
+        let (_connector, mut stream) = join(config(&cluster).consumed_on(ConsumedOn::Ack));
+        let held = stream.next().unwrap().unwrap();
+        assert_eq!(stream.process_concurrently(1, |_| FAILURE), FAILURE);
+        let repeated = stream.next().unwrap().unwrap();
+        assert_eq!(repeated.offset(), 1);
+        repeated.ack();
+        stream.commit().unwrap();
+        assert_eq!(stored(&cluster, 0), Some(0));
+        held.ack();
+        stream.commit().unwrap();
+        assert_eq!(stored(&cluster, 0), Some(2));
+    });
+}
+
+#[test]
 fn a_shutdown_waits_for_all_handlers_but_its_caller() {
     simulate(|| {
         let cluster = cluster_with(&[Some("a"), Some("b")], 6, 1);
