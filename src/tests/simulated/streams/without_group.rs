@@ -131,6 +131,22 @@ fn a_job_reads_the_partitions_of_its_start_and_ends() {
 }
 
 #[test]
+fn a_job_has_caught_up_before_its_stream_ends() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let config = reader(&cluster).consumed_on(ConsumedOn::Ack);
+        let connector = without_group(config.stop_at_end(true));
+        let mut stream = connector.create_message_stream(TOPIC).unwrap();
+        for _ in 0..2 {
+            let message = next(&mut stream).unwrap();
+            assert!(!connector.stats().has_caught_up());
+            message.ack();
+        }
+        assert!(connector.stats().has_caught_up());
+    });
+}
+
+#[test]
 fn a_missing_topic_fails_the_call_which_can_be_repeated() {
     simulate(|| {
         let cluster = start(modern(), 1);
