@@ -1,10 +1,13 @@
 //! Reports each problem of an assignment once, not in every rebalance.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use crate::context::Context;
-use crate::coordination::{Assignment, TopicCount};
+use crate::coordination::{Assignment, TopicCount, nearest_topic};
+use crate::error::Error;
 use crate::events::Event;
+use crate::topics::{Sighting, Sightings};
 
 /// The problems that the last assignment found.
 #[derive(Default)]
@@ -39,6 +42,30 @@ impl ReportedProblems {
         let mut all = self.problems.iter();
         all.any(|it| matches!(it, Event::UnusableZnode { path: found, .. } if found == path))
     }
+}
+
+/// Returns an event for each named topic that is `found` missing or denied, or one for a filter that lacks a match.
+///
+/// `existing` requests the names of all topics, among which we search for the intended one.
+pub(super) fn absent_topics(
+    wanted: &TopicCount,
+    has_match: bool,
+    found: &Sightings,
+    existing: impl FnOnce() -> Result<Vec<String>, Error>,
+) -> Vec<Event> {
+    // With a filter, a missing topic was deleted just after the list was read, and needs no event.
+    if let Some(regex) = wanted.regex().map(str::to_owned) {
+        return Vec::from_iter((!has_match).then_some(Event::NoTopics { regex }));
+    }
+    let existing = LazyCell::new(|| existing().unwrap_or_default());
+    let absent = found.iter().filter(|(_, it)| !it.exists());
+    Vec::from_iter(absent.map(|(topic, sighting)| {
+        let (topic, nearest) = (topic.clone(), nearest_topic(topic, &existing));
+        match sighting {
+            Sighting::Denied => Event::TopicDenied { topic, nearest },
+            _ => Event::NoPartitions { topic, nearest },
+        }
+    }))
 }
 
 /// Returns an event for each thread of `member` that is idle.

@@ -15,8 +15,7 @@ use std::time::Duration;
 use crate::cluster::TopicPartition;
 use crate::config::PartitionAssignmentStrategy;
 use crate::coordination::{
-    Assignment, AssignmentContext, PartitionAssignor, RangeAssignor, RoundRobinAssignor,
-    TopicCount, nearest_topic,
+    Assignment, AssignmentContext, PartitionAssignor, RangeAssignor, RoundRobinAssignor, TopicCount,
 };
 use crate::error::Error;
 use crate::events::Event;
@@ -26,12 +25,12 @@ use crate::group::broker_group::membership::MemberStatus;
 use crate::group::broker_group::subscriptions::{Partitions, Subscriptions};
 use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::group::job_release::{JobRebalanceTrigger, unfinished};
-use crate::group::reported_problems::{ReportedProblems, idle_threads};
+use crate::group::reported_problems::{ReportedProblems, absent_topics, idle_threads};
 use crate::net::CallEnd;
 use crate::offsets::GroupSession;
 use crate::sync;
 use crate::thread::ShutdownableThread;
-use crate::topics::{Sighting, Sightings};
+use crate::topics::Sightings;
 
 /// After a longer join, the cached leaders of the partitions may be outdated, so we request them again.
 const LONG_JOIN: Duration = Duration::from_secs(1);
@@ -243,27 +242,9 @@ impl BrokerMember {
     fn report_problems(&mut self, assignment: &Assignment, unread: Sightings) {
         let exists = |topic: &str| !is_absent(&unread, topic);
         let mut found = idle_threads(assignment, &self.id, &self.topic_count, exists);
-        let mut missing = unread;
-        missing.retain(|_, it| !it.exists());
-        if !missing.is_empty() {
-            let existing = self
-                .session
-                .topics(&self.delivery.shutdown_begun)
-                .unwrap_or_default();
-            found.extend(missing.into_iter().map(|(topic, sighting)| {
-                let nearest = nearest_topic(&topic, &existing);
-                match sighting {
-                    Sighting::Denied => Event::TopicDenied { topic, nearest },
-                    _ => Event::NoPartitions { topic, nearest },
-                }
-            }));
-        }
-        if let Some(regex) = self.topic_count.regex()
-            && self.topics.subscribed().topics().next().is_none()
-        {
-            let regex = regex.to_owned();
-            found.push(Event::NoTopics { regex });
-        }
+        let has_match = self.topics.subscribed().topics().next().is_some();
+        let all = || self.session.topics(&self.delivery.shutdown_begun);
+        found.extend(absent_topics(&self.topic_count, has_match, &unread, all));
         self.problems.update(found, &self.delivery.context);
     }
 }

@@ -12,11 +12,11 @@ use crate::config::PartitionAssignmentStrategy;
 use crate::context::Context;
 use crate::coordination::{
     Assignment, AssignmentContext, GroupRegistry, PartitionAssignor, RangeAssignor,
-    RegisteredMember, RoundRobinAssignor, TopicCount, TopicRegistry, nearest_topic,
+    RegisteredMember, RoundRobinAssignor, TopicCount, TopicRegistry,
 };
 use crate::error::Error;
 use crate::events::Event;
-use crate::group::reported_problems::{ReportedProblems, idle_threads};
+use crate::group::reported_problems::{ReportedProblems, absent_topics, idle_threads};
 use crate::thread::StopSignal;
 use crate::topics::{Sighting, Sightings, partition_lists};
 
@@ -89,7 +89,9 @@ impl GroupView {
         report(&own_sightings);
 
         let mut problems = unusable_members(group, &members);
-        problems.extend(self.missing_topics(&own_sightings)?);
+        let (wanted, has_match) = (&self.topic_count, !own_sightings.is_empty());
+        let existing = || self.topics.topics();
+        problems.extend(absent_topics(wanted, has_match, &own_sightings, existing));
         self.record_unusable_topics(&sightings, &mut problems);
         if let Some(topic) = self.job_topic_without_partitions(&own_sightings) {
             self.problems.update(problems, &self.context);
@@ -229,28 +231,6 @@ impl GroupView {
         }
         let topics = BTreeSet::from_iter(members.iter().flat_map(|it| it.topic_count.topics()));
         topics.into_iter().map(str::to_owned).collect()
-    }
-
-    /// Returns an event for each named topic that does not exist, or one for a filter that matches nothing.
-    fn missing_topics(&self, own_sightings: &Sightings) -> Result<Vec<Event>, Error> {
-        if let Some(regex) = self.topic_count.regex() {
-            // With a filter, a missing topic was deleted just after the list was read, and needs no event.
-            let regex = regex.to_owned();
-            let event = own_sightings
-                .is_empty()
-                .then_some(Event::NoTopics { regex });
-            return Ok(Vec::from_iter(event));
-        }
-        if own_sightings.values().all(Sighting::exists) {
-            return Ok(Vec::new());
-        }
-        let existing = self.topics.topics()?;
-        let missing = own_sightings.iter().filter(|(_, it)| !it.exists());
-        let events = missing.map(|(topic, _)| Event::NoPartitions {
-            nearest: nearest_topic(topic, &existing),
-            topic: topic.clone(),
-        });
-        Ok(events.collect())
     }
 
     fn record_unusable_topics(&mut self, sightings: &Sightings, problems: &mut Vec<Event>) {

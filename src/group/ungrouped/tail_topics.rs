@@ -13,14 +13,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
-use crate::coordination::{TopicCount, nearest_topic};
+use crate::coordination::TopicCount;
 use crate::events::Event;
 use crate::group::delivery::Delivery;
+use crate::group::reported_problems::{ReportedProblems, absent_topics};
 use crate::net::ClusterView;
 use crate::offsets::{OwnedPartition, OwnedPartitions};
 use crate::queue::PartitionTopicInfo;
 use crate::sync;
-use crate::topics::{Sighting, Sightings, TopicChange, TopicStamp};
+use crate::topics::{Sighting, Sightings, TopicChange, TopicHistory, TopicStamp};
 
 type Partitions = BTreeMap<TopicPartition, OwnedPartition>;
 
@@ -31,22 +32,17 @@ pub(super) struct TailTopics {
     last_update: Instant,
     /// The missing and denied topics of the last response.
     absent: Sightings,
-    /// Whether a filter had no topic in that response.
-    lacks_match: bool,
-    /// The topics that an ACL has hidden since the start. They are not new, so `auto.offset.reset` applies to them.
-    denied_since_start: BTreeSet<String>,
+    problems: ReportedProblems,
     dropped: BTreeMap<String, Partitions>,
 }
 
 impl TailTopics {
-    pub(super) fn new(at_start: &Sightings, patience: Option<Duration>) -> Self {
-        let denied = at_start.iter().filter(|(_, it)| **it == Sighting::Denied);
+    pub(super) fn new(patience: Option<Duration>) -> Self {
         Self {
             patience,
             last_update: sync::now(),
             absent: Sightings::new(),
-            lacks_match: false,
-            denied_since_start: denied.map(|(topic, _)| topic.clone()).collect(),
+            problems: ReportedProblems::default(),
             dropped: BTreeMap::new(),
         }
     }
@@ -60,60 +56,17 @@ impl TailTopics {
             && (!self.absent.is_empty() || owned.partitions.keys().any(has_error))
     }
 
-    pub(super) fn was_denied_since_start(&self, topic: &str) -> bool {
-        self.denied_since_start.contains(topic)
-    }
-
-    /// Reports the topics that the tail begins to wait for.
-    pub(super) fn report_absent(
-        &mut self,
-        found: &Sightings,
-        followed: &TopicCount,
-        delivery: &Delivery,
-    ) {
-        let events = &delivery.context.events;
-        let mut absent = found.clone();
-        absent.retain(|_, it| !it.exists());
-        let before = mem::replace(&mut self.absent, absent);
-        if let Some(regex) = followed.regex() {
-            let lacked_match =
-                mem::replace(&mut self.lacks_match, found.len() == self.absent.len());
-            if self.lacks_match && !lacked_match {
-                let regex = regex.to_owned();
-                events.send(Event::NoTopics { regex });
-            }
-            return;
-        }
-        for (topic, sighting) in self
-            .absent
-            .iter()
-            .filter(|(topic, it)| before.get(*topic) != Some(it))
-        {
-            let existing = delivery.session.topics(&delivery.shutdown_begun);
-            let nearest = nearest_topic(topic, &existing.unwrap_or_default());
-            let topic = topic.clone();
-            events.send(match sighting {
-                Sighting::Denied => Event::TopicDenied { topic, nearest },
-                _ => Event::NoPartitions { topic, nearest },
-            });
-        }
-    }
-
-    /// Drops the partitions of deleted and replaced topics. Returns whether the fetchers must start again.
+    /// Reports absent topics, and drops deleted and replaced ones. Returns whether the fetchers must start again.
     ///
     /// Removes a replaced topic from `stamps`, so that the caller adds it like a new one.
     pub(super) fn update(
         &mut self,
         found: &Sightings,
+        followed: &TopicCount,
         stamps: &mut BTreeMap<String, TopicStamp>,
         delivery: &Delivery,
     ) -> bool {
         self.last_update = sync::now();
-        // Once a topic has been readable or missing, any partition that follows is new.
-        let is_denied =
-            |topics: &Sightings, name: &String| topics.get(name) == Some(&Sighting::Denied);
-        self.denied_since_start
-            .retain(|it| is_denied(found, it) || is_denied(&self.absent, it));
         // Only the history, because `report_topics` would stop the partitions of a missing topic for good.
         let mut absent = found.clone();
         absent.retain(|_, it| !it.exists());
@@ -121,6 +74,13 @@ impl TailTopics {
         delivery
             .topics
             .with(|it| it.on_sightings(&absent, patience, sync::now()));
+        // The report of a named topic requests all topics, so we do not repeat it for each check.
+        if absent != self.absent || followed.regex().is_some() {
+            let all = || delivery.session.topics(&delivery.shutdown_begun);
+            let events = absent_topics(followed, absent.len() < found.len(), found, all);
+            self.problems.update(events, &delivery.context);
+        }
+        self.absent = absent;
 
         let before = delivery.owned();
         let stopped = before.infos().filter(|it| is_stopped(it));
@@ -131,12 +91,9 @@ impl TailTopics {
             let known = stamps.get(topic).copied().unwrap_or_default();
             let is_replaced =
                 TopicStamp::differ(known, sighting.stamp()) || stopped.contains(topic.as_str());
-            let change = || {
-                delivery
-                    .topics
-                    .with(|it| it.change_since(topic, TopicStamp::Unknown))
-            };
-            if is_replaced || (!sighting.exists() && change() == Some(TopicChange::Deleted)) {
+            let change = |it: &mut TopicHistory| it.change_since(topic, TopicStamp::Unknown);
+            let is_deleted = delivery.topics.with(change) == Some(TopicChange::Deleted);
+            if is_replaced || (is_deleted && !sighting.exists()) {
                 has_changed |= self.drop_topic(topic, &mut partitions);
             }
             if is_replaced {

@@ -17,7 +17,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::cluster::{TopicPartition, topic_names};
-use crate::config::AutoOffsetReset;
 use crate::coordination::{TopicCount, TopicRegistry};
 use crate::error::Error;
 use crate::events::{Event, ReportedReasons};
@@ -26,7 +25,7 @@ use crate::group::ungrouped::stream_choice::{resolve, threads_of};
 use crate::group::ungrouped::tail_topics::TailTopics;
 use crate::net::ClusterMetadata;
 use crate::sync;
-use crate::topics::{Sightings, TopicStamp, first_omitted, partitions_of};
+use crate::topics::{Sighting, Sightings, TopicStamp, first_omitted, partitions_of};
 use crate::zk::ZkClient;
 
 /// The interval of the checks that need no request, and the first pause before a request is repeated.
@@ -37,6 +36,8 @@ pub(super) struct TopicFollower {
     parts: FollowerParts,
     /// The stamp of each topic when we first found one.
     stamps: BTreeMap<String, TopicStamp>,
+    /// The topics that an ACL has hidden since the start. They are not new, so `auto.offset.reset` applies to them.
+    denied_since_start: Sightings,
     next_check: Instant,
     /// The pause after a failed check, or one that has found an omitted partition. Doubles each time.
     retry_pause: Duration,
@@ -63,12 +64,13 @@ impl TopicFollower {
     pub(super) fn new(parts: FollowerParts, at_start: &Sightings) -> Self {
         let backoff = parts.delivery.context.config.rebalance_backoff();
         let patience = parts.zk.is_none().then_some(backoff);
-        let tail = parts
-            .outlasts_topics
-            .then(|| TailTopics::new(at_start, patience));
+        let tail = parts.outlasts_topics.then(|| TailTopics::new(patience));
+        let mut denied_since_start = at_start.clone();
+        denied_since_start.retain(|_, it| *it == Sighting::Denied);
         Self {
             parts,
             stamps: BTreeMap::new(),
+            denied_since_start,
             next_check: sync::now(),
             retry_pause: TICK,
             lacks_fetchers: false,
@@ -144,8 +146,8 @@ impl TopicFollower {
 
     fn update_tail(&mut self, found: &Sightings) {
         if let (Some(tail), Some(followed)) = (&mut self.tail, &self.parts.followed) {
-            self.lacks_fetchers |= tail.update(found, &mut self.stamps, &self.parts.delivery);
-            tail.report_absent(found, followed, &self.parts.delivery);
+            let delivery = &self.parts.delivery;
+            self.lacks_fetchers |= tail.update(found, followed, &mut self.stamps, delivery);
         }
     }
 
@@ -190,6 +192,10 @@ impl TopicFollower {
         let Some(followed) = &self.parts.followed else {
             return Ok(());
         };
+        // Once a topic has been readable or missing, any partition that follows is new.
+        let old_topics = Vec::from_iter(self.denied_since_start.keys().cloned());
+        self.denied_since_start
+            .retain(|topic, it| found.get(topic) == Some(it));
         let owned = delivery.owned();
         let mut added = partitions_of(found);
         added.retain(|it| owned.info(it).is_none());
@@ -197,17 +203,7 @@ impl TopicFollower {
             return Ok(());
         }
         let added = threads_of(added, followed, &self.parts.member_id, delivery)?;
-        let is_old = |topic: &str| {
-            self.tail
-                .as_ref()
-                .is_some_and(|it| it.was_denied_since_start(topic))
-        };
-        let (old, new): (Vec<_>, Vec<_>) =
-            added.into_iter().partition(|(it, _)| is_old(it.topic()));
-        let mut extended = delivery.extend(&new, Some(AutoOffsetReset::Smallest));
-        if !old.is_empty() {
-            extended = delivery.extend(&old, None);
-        }
+        let extended = delivery.extend(&added, &old_topics);
         self.lacks_fetchers = extended.is_err();
         delivery.state.set(delivery.consuming_state());
         extended
