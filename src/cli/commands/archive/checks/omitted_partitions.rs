@@ -6,6 +6,7 @@
 use std::path::Path;
 
 use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::for_kzc::scan::LeftOut;
 use kafka_zk_consumer::monitoring::TopicDescription;
 
 use crate::cli::commands::archive::backlog::Backlog;
@@ -41,12 +42,13 @@ pub(crate) fn omission_errors(source: &Source<'_>) -> Vec<String> {
     if !source.config.fail_on_data_loss() {
         return Vec::new();
     }
-    let to_error = |partition| {
-        format!(
+    let to_error = |left_out: &LeftOut| match left_out {
+        LeftOut::Omitted(partition) => Some(format!(
             "{partition}: the brokers omit this partition, and perhaps later ones; if they were starting, run again; \
              if it has never had a leader, start its broker, or exclude the topic; to accept that, pass \
              --property fail.on.data.loss=false"
-        )
+        )),
+        _ => None,
     };
-    source.omitted.iter().map(to_error).collect()
+    source.left_out.iter().filter_map(to_error).collect()
 }
