@@ -8,8 +8,8 @@
 pub use crate::admin::concurrent::map_concurrently;
 pub use crate::config::TextFile;
 pub use crate::consumer::kzc_calls::{
-    awaited_transactions, awaits_late_messages, end_at_transactions, keep_void_offsets,
-    offsets_with_reach, require_topic, suspect_transactions, unread_partitions,
+    absent_topics, awaited_transactions, awaits_late_messages, end_at_transactions,
+    keep_void_offsets, offsets_with_reach, suspect_transactions, unread_partitions,
 };
 pub use crate::error::{ArgumentFault, omitted_partition};
 pub use crate::producer::batch_sender::{BatchError, BatchSender, SendObserver};
@@ -28,5 +28,6 @@ pub use crate::topics::{Found, LastMessage, LogIdentity, Misfit, Position, fit};
 
 /// Reads without a group.
 pub mod scan {
-    pub use crate::scan::{LeftOut, Listing, Plan, Source, Start, list, omit_unreachable, open};
+    pub use crate::job::LeftOut;
+    pub use crate::scan::{Listing, Plan, Source, Start, list, open};
 }

@@ -87,11 +87,6 @@ impl<'a> Retries<'a> {
         may_continue
     }
 
-    /// Returns whether any request was repeated.
-    pub(crate) fn has_paused(&self) -> bool {
-        self.has_paused.get()
-    }
-
     fn use_time_since(&self, began: Instant) {
         let used = sync::now() - began;
         self.remaining

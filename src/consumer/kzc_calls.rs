@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use crate::cluster::TopicPartition;
 use crate::consumer::connector::ConsumerConnector;
-use crate::consumer::topics::Topics;
+use crate::coordination::TopicCount;
 use crate::error::{Error, StreamError};
 use crate::job::JobSelection;
 use crate::net::FoundOffset;
@@ -42,11 +42,14 @@ pub fn offsets_with_reach(
         .collect())
 }
 
-/// Fails if `topic` is missing or denied. Waits for no omitted partition. For `kzc consume --timeout-ms`.
-pub fn require_topic(connector: &ConsumerConnector, topic: &str) -> Result<(), Error> {
-    let stop = connector.core.delivery.stop_of_caller()?;
-    let selection = JobSelection::Topics(Topics::from(topic).with_streams(1)?);
-    connector.core.logs(selection).list(&stop).map(drop)
+/// Returns the error of each of these topics that is missing or denied. Waits for no omitted partition.
+pub fn absent_topics(connector: &ConsumerConnector, names: &[String]) -> Result<Vec<Error>, Error> {
+    let stop = &connector.core.delivery.stop_of_caller()?;
+    let topics = TopicCount::fixed(names.iter().map(|it| (it.clone(), 1)))?;
+    let logs = connector.core.logs(JobSelection::Topics(topics.clone()));
+    let left_out = logs.explain_absent(&topics, &logs.find_topics(&topics, &[], stop)?, stop)?;
+    let errors = left_out.into_iter().filter_map(|it| it.into_result().err());
+    Ok(errors.collect())
 }
 
 /// Returns the first offsets of those open transactions that [seem to hang](crate::monitoring::Event::OpenTransaction).

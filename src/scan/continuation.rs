@@ -4,13 +4,12 @@
 //! verify their leader epochs as they do for a group, and the job ends at an open transaction. This file sends the
 //! requests that come before the first message:
 //!
-//! 1. [`Continuation::new`] compares the identities of the topics.
+//! 1. [`Continuation::new`] compares the identities and the partitions of the topics.
 //! 2. [`Continuation::find_starts`] compares each offset with its log.
-//! 3. After the start of the job, [`Continuation::confirm_topics`] shows that the job reads the topics of step 1.
 //!
 //! In another log, the total of the chain would be wrong forever. So each doubt is a refusal, which names its cure.
-//! The log can still change after step 2. The job has `auto.offset.reset=none`, so it then fails instead of repeating
-//! or skipping messages, and the next scan names the cure.
+//! The topics and logs can still change after these steps. The job knows the listed topics, and has
+//! `auto.offset.reset=none`. So it then fails instead of repeating or skipping messages, and the next scan names the cure.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -52,11 +51,19 @@ enum History {
 }
 
 impl<'a> Continuation<'a> {
-    /// Fails if one of the `topics` is another one than the `known` checkpoint has read.
+    /// Fails if one of the `topics` is another one than the `known` checkpoint has read, or lacks a partition of it.
     pub(super) fn new(known: &'a Checkpoint, topics: TopicDescriptions) -> Result<Self, Error> {
         let mut next = known.clone();
         for (topic, found) in &topics {
             next.set_identity(topic, fit_topic(known, topic, found.into())?);
+            let mut read = known_partitions(known, topic, found).into_iter();
+            if let Some(partition) = read.find(|it| found.partitions.binary_search(it).is_err()) {
+                let cause = format!(
+                    "the cluster does not list the partition; run again when all brokers have started, or if the \
+                     topic was created again, {READ_AGAIN}"
+                );
+                return Err(misfit_error(&partition, &cause));
+            }
         }
         Ok(Self {
             known,
@@ -116,29 +123,6 @@ impl<'a> Continuation<'a> {
             core.delivery.context.events.send(warning);
         }
         Ok(starts)
-    }
-
-    /// Fails if a topic was created again since its description. The running job notices any later change.
-    pub(super) fn confirm_topics(&self, core: &ConnectorCore) -> Result<(), Error> {
-        let delivery = &core.delivery;
-        let names = Vec::from_iter(self.topics.keys().cloned());
-        let found = delivery
-            .session
-            .partitions(&names, &delivery.shutdown_begun)?;
-        // If the job's own request has failed, this one gives it the stamps.
-        delivery.report_topics(&found, core.config().rebalance_backoff());
-        for topic in &names {
-            let Some(sighting) = found.get(topic).filter(|it| it.exists()) else {
-                return Err(Error::partial_metadata(&names));
-            };
-            let found = LogIdentity {
-                cluster_id: None,
-                topic_id: sighting.stamp().id().map(|it| it.to_string()),
-                created: sighting.stamp().time(),
-            };
-            fit_topic(&self.next, topic, found)?;
-        }
-        Ok(())
     }
 
     /// Returns where `partition` starts in its `log`, and adds a warning if that passes messages.
@@ -203,16 +187,6 @@ pub(super) fn known_partitions(
             numbers.map(|it| TopicPartition::new(topic, *it)).collect()
         }
         _ => Vec::new(),
-    }
-}
-
-/// Fails if the `known` checkpoint has a `partition` that the brokers omit. The job reports any other one at its end.
-pub(super) fn check_omitted(known: &Checkpoint, partition: &TopicPartition) -> Result<(), Error> {
-    match known.topic(partition.topic()) {
-        Some(entry) if entry.partitions.contains_key(&partition.partition()) => {
-            Err(omitted(partition))
-        }
-        _ => Ok(()),
     }
 }
 
@@ -288,15 +262,6 @@ fn diverged(partition: &TopicPartition, offset: i64, first: Option<i64>) -> Erro
         from.unwrap_or_default()
     );
     misfit_error(partition, &cause)
-}
-
-/// Returns the error for a partition of the checkpoint that the cluster has not listed in time.
-fn omitted(partition: &TopicPartition) -> Error {
-    let cause = "the cluster does not list the partition; run again when all brokers have started";
-    misfit_error(
-        partition,
-        &format!("{cause}, or if the topic was created again, {READ_AGAIN}"),
-    )
 }
 
 /// Puts the name of the topic into each call `(..)` of the `cause`.

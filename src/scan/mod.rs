@@ -24,8 +24,7 @@ mod start;
 mod topic_scan;
 mod unreachable;
 
-pub use listing::{LeftOut, Listing, list};
+pub use listing::{Listing, list};
 pub use opening::{Plan, Source, open};
 pub use start::Start;
 pub use topic_scan::TopicScan;
-pub use unreachable::omit_unreachable;

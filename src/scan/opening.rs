@@ -1,14 +1,16 @@
 //! Creates the streams of a run without a group, and moves them to their start.
 
-use crate::cluster::TopicPartition;
-use crate::consumer::{ConsumerConnector, Topics};
-use crate::error::Error;
+use crate::cluster::{TopicPartition, topic_names};
+use crate::consumer::{ConnectorCore, ConsumerConnector, Topics};
+use crate::error::{Error, IncompleteReason, StreamError, omitted_partition};
 use crate::job::WholeTopics;
 use crate::retries::Retries;
 use crate::scan::listing::list;
-use crate::scan::recent_end::{await_late_messages, confirm_topics};
+use crate::scan::recent_end::await_late_messages;
 use crate::scan::start::{Start, check_offset, find_starts};
+use crate::scan::unreachable::omit_unreachable;
 use crate::stream::MessageStream;
+use crate::topics::Sighting;
 
 /// What [`open`] reads.
 #[derive(Debug)]
@@ -21,8 +23,10 @@ pub struct Plan {
     pub streams: usize,
     /// Whether a limit can end the run early, so that it waits for no late message of its window.
     pub is_sample: bool,
-    /// Whether a start time fails in a log without timestamps. Otherwise the run warns, and can start days too early.
-    pub needs_timestamps: bool,
+    /// Whether the run fails unless it finds each exact start.
+    ///
+    /// Otherwise a job omits the partitions without a leader, and can start days too early in a log without timestamps.
+    pub needs_exact_starts: bool,
 }
 
 /// The partitions of a run.
@@ -32,81 +36,102 @@ pub enum Source {
     Partitions(Vec<TopicPartition>),
     /// The listed partitions of these topics, as a job. It lists them again at its end, and fails for a further one.
     WholeTopics(Topics, Vec<TopicPartition>),
-    /// A tail, which also gets the later partitions and topics.
-    Tail {
-        /// The names or the filter.
-        topics: Topics,
-        /// Whether the tail waits for a missing topic, and continues in a recreated one. Otherwise it fails there.
-        outlasts_topics: bool,
-    },
+    /// A tail, which also gets later partitions and topics, and continues in a topic that is created again.
+    Tail(Topics),
 }
 
 /// Creates the streams of a connector without a group. Its configuration has the end, if there is one.
+///
+/// Also returns an error for each partition that the run omits.
 pub fn open(
     connector: &ConsumerConnector,
     plan: &Plan,
     retries: &Retries<'_>,
-) -> Result<Vec<MessageStream>, Error> {
-    let since = match plan.start {
-        Start::Time(time) => Some(time),
-        Start::Reset | Start::Offset(_) | Start::Last(_) => None,
-    };
+) -> Result<(Vec<MessageStream>, Vec<StreamError>), Error> {
+    let mut omitted = Vec::new();
     let streams = match &plan.source {
         Source::Partitions(partitions) | Source::WholeTopics(_, partitions) => {
-            if let Start::Offset(offset) = plan.start {
-                check_offset(connector, partitions, offset)?;
-            }
-            let partitions = match since {
-                Some(since) => await_window(connector, plan, partitions, since, retries)?,
-                None => partitions.clone(),
-            };
-            retries
-                .run(|| connector.create_message_streams_for(partitions.clone(), plan.streams))?
+            open_partitions(connector, plan, partitions.clone(), &mut omitted, retries)?
         }
-        Source::Tail {
-            topics,
-            outlasts_topics,
-        } => retries.run(|| connector.create_tail(topics, plan.streams, *outlasts_topics))?,
+        Source::Tail(topics) => retries.run(|| connector.create_tail(topics, plan.streams))?,
     };
-    if let (Source::WholeTopics(topics, _), Some(job)) =
-        (&plan.source, connector.core.delivery.job())
-    {
-        let topics = topics.clone().with_streams(1)?;
-        job.require_second_list(WholeTopics { topics, since });
-    }
     // The job starts before the lookup, so that it notices a topic that is created again in between.
-    let find = || find_starts(connector, plan.start, plan.needs_timestamps);
+    let find = || find_starts(connector, plan.start, plan.needs_exact_starts);
     for (partition, offset) in retries.run(find)? {
         connector.seek(&partition, offset)?;
+    }
+    Ok((streams, omitted))
+}
+
+fn open_partitions(
+    connector: &ConsumerConnector,
+    plan: &Plan,
+    mut partitions: Vec<TopicPartition>,
+    omitted: &mut Vec<StreamError>,
+    retries: &Retries<'_>,
+) -> Result<Vec<MessageStream>, Error> {
+    let core = &connector.core;
+    let has_several = partitions.len() > 1;
+    let mut missing = Vec::new();
+    if matches!(plan.source, Source::Partitions(_)) && plan.start != Start::Reset {
+        missing = retries.run(|| take_missing(core, &mut partitions))?;
+    }
+    // With any other start, the job itself waits for the leaders.
+    let needs_leaders = matches!(plan.start, Start::Time(_) | Start::Last(_));
+    let may_omit = !plan.needs_exact_starts && core.config().stop_at_end();
+    if needs_leaders && may_omit && has_several && !partitions.is_empty() {
+        *omitted = omit_unreachable(connector, &mut partitions, retries)?;
+        omitted.extend(missing.drain(..).map(|it| {
+            let reason = format!("{it} does not exist");
+            omitted_partition(it, IncompleteReason::Stalled, reason)
+        }));
+    }
+    let whole = match &plan.source {
+        Source::WholeTopics(topics, _) if omitted.is_empty() => Some(topics),
+        _ => None,
+    };
+    let mut since = None;
+    match plan.start {
+        Start::Offset(offset) => check_offset(connector, &partitions, offset)?,
+        Start::Time(time) => since = Some(time),
+        Start::Reset | Start::Last(_) => {}
+    }
+    // A later message in each partition ends the wait early, but a partition that was added may still lack one.
+    while let Some(since) = since
+        && await_late_messages(core, &partitions, since, plan.is_sample)?
+        && let Some(topics) = whole
+    {
+        let listing = retries.run(|| list(connector, topics, &[], |_, _| Vec::new()))?;
+        let mut added = listing.partitions();
+        added.retain(|it| partitions.binary_search(it).is_err());
+        if added.is_empty() {
+            break;
+        }
+        partitions.extend(added);
+        partitions.sort();
+    }
+    // The creation of the streams has the best error for a partition that does not exist.
+    partitions.extend(missing);
+    let create = || connector.create_message_streams_for(partitions.clone(), plan.streams);
+    let streams = retries.run(create)?;
+    if let (Some(topics), Some(job)) = (whole, core.delivery.job()) {
+        let topics = topics.clone().with_streams(1)?;
+        job.require_second_list(WholeTopics { topics, since });
     }
     Ok(streams)
 }
 
-/// Waits for the late messages of a recent window. Returns the `listed` partitions and the added ones.
-fn await_window(
-    connector: &ConsumerConnector,
-    plan: &Plan,
-    listed: &[TopicPartition],
-    since: i64,
-    retries: &Retries<'_>,
+/// Removes the `partitions` that do not exist, because a lookup would take a mistyped number for a missing leader.
+fn take_missing(
+    core: &ConnectorCore,
+    partitions: &mut Vec<TopicPartition>,
 ) -> Result<Vec<TopicPartition>, Error> {
-    let core = &connector.core;
-    let mut partitions = listed.to_vec();
-    // A later message in each partition ends the wait early, but a partition that was added may still lack one.
-    while let Some(before) = await_late_messages(core, &partitions, since, plan.is_sample, retries)?
-    {
-        let count = partitions.len();
-        if let Source::WholeTopics(topics, _) = &plan.source {
-            let listing = retries.run(|| list(connector, topics, &[], |_, _| Vec::new()))?;
-            // Keep the partitions that this list lacks, so that the run fails for them.
-            partitions.extend(listing.partitions());
-            partitions.sort();
-            partitions.dedup();
-        }
-        confirm_topics(core, &before, retries)?;
-        if partitions.len() == count {
-            break;
-        }
-    }
-    Ok(partitions)
+    let (session, stop) = (&core.delivery.session, &core.delivery.shutdown_begun);
+    let found = session.partitions(&topic_names(&*partitions), stop)?;
+    core.note_listed(&found);
+    let is_missing = |partition: &mut TopicPartition| {
+        let topic = found.get(partition.topic());
+        topic.is_some_and(|it| *it == Sighting::Missing || it.lacks(partition.partition()))
+    };
+    Ok(partitions.extract_if(.., is_missing).collect())
 }

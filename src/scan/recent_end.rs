@@ -5,22 +5,18 @@
 //! follows it in the log. So no window would have it.
 //!
 //! A partition that has a message of 11:00 or later needs no wait, because the next window starts there.
-//!
-//! No job watches the topics during the wait, so we list them again after it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::cluster::{TopicPartition, topic_names};
+use crate::cluster::TopicPartition;
 use crate::consumer::ConnectorCore;
-use crate::error::{Error, IncompleteReason, omitted_partition};
+use crate::error::Error;
 use crate::job::JobSelection;
 use crate::net::{OffsetMap, TimeLookup};
 use crate::protocol::OffsetTime;
-use crate::retries::Retries;
-use crate::scan::unreachable::Existence;
+use crate::scan::unreachable::may_recover;
 use crate::sync;
-use crate::topics::{Sighting, Sightings, TopicStamp};
 
 /// How long we expect a message to take from its timestamp to the log.
 const MAX_DELAY: Duration = Duration::from_secs(60);
@@ -30,36 +26,34 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Waits until the end of the window is a minute old, or each partition has a later message. Fails at a shutdown.
 ///
-/// A run that `is_sample` or accepts losses only warns. After a real wait, returns the topics as they were before it.
+/// A run that `is_sample` or accepts losses only warns. Returns whether it has waited.
 pub(super) fn await_late_messages(
     core: &ConnectorCore,
     partitions: &[TopicPartition],
     since: i64,
     is_sample: bool,
-    retries: &Retries<'_>,
-) -> Result<Option<Sightings>, Error> {
+) -> Result<bool, Error> {
     let config = core.config();
     let Some(until) = config.stop_at_time() else {
-        return Ok(None);
+        return Ok(false);
     };
     let age = u64::try_from(sync::unix_millis().saturating_sub(until)).unwrap_or(0);
     let wait = MAX_DELAY.saturating_sub(Duration::from_millis(age));
     // The next scan of a chain reads the late messages.
     if wait.is_zero() || since >= until || core.continued.is_some() {
-        return Ok(None);
+        return Ok(false);
     }
     let deadline = sync::now() + wait;
     let open = without_later_message(core, partitions, until);
     let Some(first) = open.first() else {
-        return Ok(None);
+        return Ok(false);
     };
     let cause =
         format!("the time window ended less than a minute ago, and {first} has no later message");
     if is_sample || !config.fail_on_data_loss() {
         warn_once(&cause);
-        return Ok(None);
+        return Ok(false);
     }
-    let before = request_topics(core, &topic_names(partitions), retries)?;
     log::warn!(
         "{cause}; waiting up to {} s for messages that producers have stamped but not yet sent; to read only what has \
          arrived, omit the end time (kzc: replace --until-time by --exit-at-end)",
@@ -68,36 +62,7 @@ pub(super) fn await_late_messages(
     core.awaits_late_messages.store(true, Ordering::Relaxed);
     let result = poll_until(core, open, until, deadline);
     core.awaits_late_messages.store(false, Ordering::Relaxed);
-    result.map(|()| Some(before))
-}
-
-/// Fails if a topic was deleted since the response `before` a wait. The window of its successor would look complete.
-pub(super) fn confirm_topics(
-    core: &ConnectorCore,
-    before: &Sightings,
-    retries: &Retries<'_>,
-) -> Result<(), Error> {
-    let names = Vec::from_iter(before.keys().cloned());
-    for (topic, found) in request_topics(core, &names, retries)? {
-        let Some(known) = before.get(&topic).filter(|it| it.exists()) else {
-            continue;
-        };
-        if found == Sighting::Missing || TopicStamp::differ(known.stamp(), found.stamp()) {
-            let reason = String::from("the topic was deleted during the wait for late messages");
-            let first = TopicPartition::new(topic, 0);
-            return Err(omitted_partition(first, IncompleteReason::TopicDeleted, reason).into());
-        }
-    }
-    Ok(())
-}
-
-fn request_topics(
-    core: &ConnectorCore,
-    names: &[String],
-    retries: &Retries<'_>,
-) -> Result<Sightings, Error> {
-    let delivery = &core.delivery;
-    retries.run(|| delivery.session.partitions(names, &delivery.shutdown_begun))
+    result.map(|()| true)
 }
 
 /// Returns at the `deadline`, or once each `open` partition has a message from `until` on.
@@ -140,10 +105,7 @@ fn without_later_message(
         Err(error) => (Default::default(), vec![(partitions.to_vec(), error)]),
     };
     let at_end = found.into_iter().filter(|(_, it)| it.is_log_end);
-    let existence = Existence::of_failed(core, &failed);
-    let unknown = failed
-        .into_iter()
-        .filter(|(_, error)| existence.may_recover(error));
+    let unknown = failed.into_iter().filter(|it| may_recover(core, &it.1));
     at_end
         .map(|(partition, _)| partition)
         .chain(unknown.flat_map(|(partitions, _)| partitions))

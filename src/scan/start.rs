@@ -1,14 +1,12 @@
 //! Finds the offsets at which a run without a group starts.
 
 use std::collections::BTreeMap;
-use std::slice;
 
 use crate::cluster::TopicPartition;
 use crate::consumer::ConsumerConnector;
 use crate::error::Error;
 use crate::offsets::Offsets;
 use crate::protocol::OffsetTime;
-use crate::scan::unreachable::Existence;
 
 /// Where each partition of a run starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,27 +83,21 @@ pub(super) fn check_offset(
     offset: i64,
 ) -> Result<(), Error> {
     let refused = |reason| Err(Error::invalid_argument("--offset", reason));
-    // The creation of the streams has the better error for a partition that does not exist.
-    let existence = Existence::of(&connector.core, partitions.iter());
-    for partition in partitions.iter().filter(|it| !existence.is_missing(it)) {
-        let offset_at = |time| -> Result<i64, Error> {
-            let found = offsets_at(connector, slice::from_ref(partition), time)?;
-            Ok(found.first().map_or(offset, |(_, found)| *found))
-        };
-        let start = offset_at(OffsetTime::Earliest)?;
-        let end = offset_at(OffsetTime::Latest)?;
+    let starts = offsets_at(connector, partitions, OffsetTime::Earliest)?;
+    let ends = offsets_at(connector, partitions, OffsetTime::Latest)?;
+    for ((partition, start), (_, end)) in starts.into_iter().zip(ends) {
         if !(start..=end).contains(&offset) {
             return refused(format!(
                 "{offset} is outside the log of {partition}, which is {start} to {end}"
             ));
         }
-        if let Some(until) = connector.core.config().stop_at_time() {
-            let end = offset_at(OffsetTime::Timestamp(until))?;
-            if end < offset {
-                return refused(format!(
-                    "{offset} is after --until-time, which is offset {end} of {partition}"
-                ));
-            }
+    }
+    if let Some(until) = connector.core.config().stop_at_time() {
+        let ends = offsets_at(connector, partitions, OffsetTime::Timestamp(until))?;
+        if let Some((partition, end)) = ends.iter().find(|(_, end)| *end < offset) {
+            return refused(format!(
+                "{offset} is after --until-time, which is offset {end} of {partition}"
+            ));
         }
     }
     Ok(())

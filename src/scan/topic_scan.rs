@@ -9,10 +9,11 @@ use crate::cluster::TopicPartition;
 use crate::config::{AutoOffsetReset, ConsumerConfig, ConsumerConfigBuilder};
 use crate::consumer::{ConsumerConnector, StoreChoice, Topics};
 use crate::error::{Error, Truncated};
+use crate::job::LeftOut;
 use crate::offsets::{Checkpoint, MemoryOffsets};
 use crate::retries::Retries;
 use crate::scan::continuation::{self, Continuation};
-use crate::scan::listing::{LeftOut, list};
+use crate::scan::listing::list;
 use crate::scan::opening::{Plan, Source, open};
 use crate::scan::start::Start;
 use crate::stream::MessageStream;
@@ -185,8 +186,6 @@ impl TopicScan {
     /// [`Error::OpenTransaction`] if a transaction that hides messages before `until` stays open for `stop.wait.ms`.
     /// Without `until`, the stream delivers the readable messages first, and then waits.
     ///
-    /// [`Error::Stream`] if a topic is deleted during the wait for a recent [`until`](Self::until).
-    ///
     /// After any [wait for omitted partitions](ConsumerConnector::describe_topics), missing or denied topics fail at
     /// once, and retriable errors are retried for `stop.wait.ms`.
     pub fn open(&self, config: ConsumerConfigBuilder) -> Result<MessageStream, Error> {
@@ -223,14 +222,15 @@ impl TopicScan {
         let partitions = listing.partitions();
         let continuation = Continuation::new(known, listing.topics)?;
         self.check_left_out(listing.left_out, known)?;
-        if self.after.is_none() {
-            return self.start(&connector, partitions, since, &retries);
+        if self.after.is_some() {
+            store.fill(retries.run(|| continuation.find_starts(&connector.core, &partitions))?);
         }
-
-        store.fill(retries.run(|| continuation.find_starts(&connector.core, &partitions))?);
-        let mut stream = self.start(&connector, partitions, since, &retries)?;
-        retries.run(|| continuation.confirm_topics(&connector.core))?;
-        stream.set_continued(continuation.next);
+        let plan = self.plan(partitions, since);
+        let (mut streams, _) = open(&connector, &plan, &retries).map_err(with_method_name)?;
+        let mut stream = streams.pop().ok_or(Error::Closed)?;
+        if self.after.is_some() {
+            stream.set_continued(continuation.next);
+        }
         Ok(stream)
     }
 
@@ -245,10 +245,7 @@ impl TopicScan {
                 LeftOut::Denied(topic, _) if has_filter && known.topic(&topic).is_some() => {
                     return Err(continuation::denied(topic));
                 }
-                LeftOut::NoMatch(error)
-                | LeftOut::Missing(_, error)
-                | LeftOut::Denied(_, error) => return Err(error),
-                LeftOut::Omitted(partition) => continuation::check_omitted(known, &partition)?,
+                other => other.into_result()?,
             }
         }
         if !missing.is_empty() {
@@ -260,14 +257,7 @@ impl TopicScan {
         Ok(())
     }
 
-    /// Starts the job, and moves its `partitions` to `since`.
-    fn start(
-        &self,
-        connector: &ConsumerConnector,
-        partitions: Vec<TopicPartition>,
-        since: Option<i64>,
-        retries: &Retries<'_>,
-    ) -> Result<MessageStream, Error> {
+    fn plan(&self, partitions: Vec<TopicPartition>, since: Option<i64>) -> Plan {
         // The next scan of a chain reads a partition that this one has missed, from offset 0. That is no cure after a
         // first scan: the next one would ignore `since` there, and refuse a shortened log.
         let source = if self.is_first() {
@@ -275,15 +265,13 @@ impl TopicScan {
         } else {
             Source::Partitions(partitions)
         };
-        let plan = Plan {
+        Plan {
             source,
             start: since.map_or(Start::Reset, Start::Time),
             streams: 1,
             is_sample: false,
-            needs_timestamps: true,
-        };
-        let mut streams = open(connector, &plan, retries).map_err(with_method_name)?;
-        streams.pop().ok_or(Error::Closed)
+            needs_exact_starts: true,
+        }
     }
 
     /// Whether the scan continues no earlier one.

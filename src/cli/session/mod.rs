@@ -8,14 +8,12 @@
 //!
 //! - `lifecycle`: connects, starts one thread per stream, and shuts the connector down
 //! - `subscription`: creates the streams for the selected topics, partitions or ranges
-//! - `missing_topics`: reports all missing topics of a command line in one error
 //! - `limits`: the maximum number of messages, and the maximum time without one
 //! - `run_watcher`: reads the connector's events, and updates the progress bar
 //! - `wait_report`: explains why a run prints nothing
 
 mod lifecycle;
 pub(crate) mod limits;
-pub(crate) mod missing_topics;
 mod run_watcher;
 pub(crate) mod subscription;
 mod wait_report;

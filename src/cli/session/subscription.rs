@@ -17,7 +17,6 @@ use kafka_zk_consumer::{
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::ranges_file::RangesFile;
-use crate::cli::session::missing_topics::with_missing_topics;
 use crate::cli::settings::Settings;
 
 /// What a run reads.
@@ -52,12 +51,21 @@ impl Subscription {
     ) -> Result<Vec<MessageStream>, ExitError> {
         let config = &settings.config;
         let retries = ending.retries(self.retry_time(config), Some("stop.wait.ms"));
-        let scan = ScanStart {
-            subscription: self,
-            connector,
-            config,
-            retries,
-            report,
+        let open = |source, streams| {
+            let plan = Plan {
+                source,
+                start: self.start,
+                streams,
+                is_sample: self.has_limit,
+                needs_exact_starts: false,
+            };
+            let (streams, omitted) = scan::open(connector, &plan, &retries)?;
+            omitted.into_iter().for_each(report);
+            Ok(streams)
+        };
+        let open_topics = |topics| {
+            let (source, streams) = self.source_of(topics, connector, config, &retries, report)?;
+            open(source, streams)
         };
         let created = match &self.selection {
             Selection::Topics(names) if settings.has_group => {
@@ -68,13 +76,13 @@ impl Subscription {
             Selection::Filter(filter) if settings.has_group => {
                 connector.create_message_streams_by_filter(filter, self.streams)
             }
-            Selection::Topics(names) => scan.of_topics(names.into()),
-            Selection::Filter(filter) => scan.of_topics(filter.into()),
+            Selection::Topics(names) => open_topics(names.into()),
+            Selection::Filter(filter) => open_topics(filter.into()),
             Selection::Partition(names, number) => {
                 let partitions = names
                     .iter()
                     .map(|it| TopicPartition::new(it.as_str(), *number));
-                scan.of_partitions(partitions.collect(), None, 1)
+                open(Source::Partitions(partitions.collect()), 1)
             }
             Selection::Ranges(file) => {
                 let created =
@@ -82,7 +90,16 @@ impl Subscription {
                 return created.map_err(|error| file.locate(&error));
             }
         };
-        created.map_err(|error| with_missing_topics(&error, self.names(), config))
+        created.map_err(|error| {
+            // The error names only the first such topic, but a user wants to correct all names at once.
+            if let Error::UnknownTopic { .. } | Error::TopicDenied { .. } = error
+                && let Ok(absent) = for_kzc::absent_topics(connector, self.names())
+                && let Err(all) = ExitError::all(absent.into_iter().map(ExitError::from))
+            {
+                return all;
+            }
+            ExitError::library(&error)
+        })
     }
 
     /// Returns the topics of `--topic`.
@@ -102,92 +119,44 @@ impl Subscription {
             Start::Time(_) | Start::Reset => config.stop_wait(),
         }
     }
-}
 
-/// The start of a run without a group.
-struct ScanStart<'a> {
-    subscription: &'a Subscription,
-    connector: &'a ConsumerConnector,
-    config: &'a ConsumerConfig,
-    /// One limit for all requests before the first message.
-    retries: Retries<'a>,
-    report: &'a dyn Fn(StreamError),
-}
-
-impl ScanStart<'_> {
-    fn of_topics(&self, topics: Topics) -> Result<Vec<MessageStream>, Error> {
-        let Subscription { start, streams, .. } = *self.subscription;
-        let names = self.subscription.names();
-        let list = || {
-            self.retries
-                .run(|| scan::list(self.connector, &topics, &[], |_, _| Vec::new()))
-        };
-        if !self.config.stop_at_end() {
+    /// Returns what a run without a group reads of `topics`, and the number of its streams.
+    fn source_of(
+        &self,
+        topics: Topics,
+        connector: &ConsumerConnector,
+        config: &ConsumerConfig,
+        retries: &Retries<'_>,
+        report: &dyn Fn(StreamError),
+    ) -> Result<(Source, usize), Error> {
+        let list = || retries.run(|| scan::list(connector, &topics, &[], |_, _| Vec::new()));
+        if !config.stop_at_end() {
             // A tail adds an omitted partition later, but from its oldest message. So one with a start waits for it.
-            if start != Start::Reset {
-                list()?;
+            if self.start != Start::Reset {
+                let left_out = list()?.left_out;
+                // The last messages of a named topic must exist, so a missing one is probably misspelt.
+                if matches!(self.start, Start::Last(_)) && !self.names().is_empty() {
+                    left_out.into_iter().try_for_each(LeftOut::into_result)?;
+                }
             }
-            // The last messages of a named topic must exist, so a missing one is probably misspelt.
-            let outlasts_topics = names.is_empty() || !matches!(start, Start::Last(_));
-            return self.open(
-                Source::Tail {
-                    topics,
-                    outlasts_topics,
-                },
-                streams,
-            );
+            return Ok((Source::Tail(topics), self.streams));
         }
 
         let listing = list()?;
         let partitions = listing.partitions();
-        let mut is_whole = true;
+        let mut source = Source::WholeTopics(topics, partitions.clone());
         for left_out in listing.left_out {
             match left_out {
                 LeftOut::Denied(topic, error) if !partitions.is_empty() => {
                     // The error needs a partition. The ACL hides their number, but each topic has a partition 0.
                     let (first, kind) = (TopicPartition::new(topic, 0), IncompleteReason::Denied);
-                    (self.report)(for_kzc::omitted_partition(first, kind, error.chain()));
-                    is_whole = false;
+                    report(for_kzc::omitted_partition(first, kind, error.chain()));
+                    source = Source::Partitions(partitions.clone());
                 }
-                LeftOut::NoMatch(error)
-                | LeftOut::Missing(_, error)
-                | LeftOut::Denied(_, error) => return Err(error),
-                LeftOut::Omitted(_) => {}
+                other => other.into_result()?,
             }
         }
-        let streams = streams.saturating_mul(names.len().max(1));
-        self.of_partitions(partitions, is_whole.then_some(topics), streams)
-    }
-
-    /// Opens `partitions`, which are all of the `whole` topics if those are given.
-    fn of_partitions(
-        &self,
-        mut partitions: Vec<TopicPartition>,
-        mut whole: Option<Topics>,
-        streams: usize,
-    ) -> Result<Vec<MessageStream>, Error> {
-        // With any other start, the job itself waits for the leaders.
-        let needs_leaders = matches!(self.subscription.start, Start::Time(_) | Start::Last(_));
-        if needs_leaders && self.config.stop_at_end() {
-            for error in scan::omit_unreachable(self.connector, &mut partitions, &self.retries)? {
-                (self.report)(error);
-                whole = None;
-            }
-        }
-        match whole {
-            Some(topics) => self.open(Source::WholeTopics(topics, partitions), streams),
-            None => self.open(Source::Partitions(partitions), streams),
-        }
-    }
-
-    fn open(&self, source: Source, streams: usize) -> Result<Vec<MessageStream>, Error> {
-        let plan = Plan {
-            source,
-            start: self.subscription.start,
-            streams,
-            is_sample: self.subscription.has_limit,
-            needs_timestamps: false,
-        };
-        scan::open(self.connector, &plan, &self.retries)
+        let topic_count = self.names().len().max(1);
+        Ok((source, self.streams.saturating_mul(topic_count)))
     }
 }

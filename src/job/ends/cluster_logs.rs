@@ -45,6 +45,8 @@ pub(crate) struct ClusterLogs {
     pub(crate) window: WindowEnds,
     /// The start of the job. The ends of the logs must cover all earlier messages.
     pub(crate) began: Instant,
+    /// Whether a list accepts a topic that an ACL hides, beside others. A group's job reports that at its end.
+    pub(crate) accepts_denied: bool,
 }
 
 /// What a job reads.
@@ -65,6 +67,29 @@ pub struct TopicDescription {
     pub id: Option<u128>,
     /// When ZooKeeper created the topic, in milliseconds since 1970. `None` without ZooKeeper.
     pub created: Option<i64>,
+}
+
+/// Why a listing lacks a topic or a partition.
+#[derive(Debug)]
+pub enum LeftOut {
+    /// No topic passes the filter.
+    NoMatch(Error),
+    /// The topic of this name does not exist.
+    Missing(String, Error),
+    /// An ACL hides the topic of this name.
+    Denied(String, Error),
+    /// The brokers have omitted this partition for `stop.wait.ms`, and perhaps later ones.
+    Omitted(TopicPartition),
+}
+
+impl LeftOut {
+    /// Fails, except for an omitted partition. A job of the same connector reports that one at its end.
+    pub fn into_result(self) -> Result<(), Error> {
+        match self {
+            Self::NoMatch(error) | Self::Missing(_, error) | Self::Denied(_, error) => Err(error),
+            Self::Omitted(_) => Ok(()),
+        }
+    }
 }
 
 impl JobLogs for ClusterLogs {
@@ -291,7 +316,7 @@ impl ClusterLogs {
 
     /// Returns the selected partitions, as the cluster lists them now.
     ///
-    /// Fails if a topic does not exist, if all are hidden, or if none passes the filter. Otherwise a job with a
+    /// Fails if a topic is missing or denied, or if none passes the filter. Otherwise a job with a
     /// misspelt topic would end at once, without an error.
     pub(crate) fn list(&self, stop: &StopSignal) -> Result<Listing, Error> {
         let selection = match &self.selection {
@@ -301,14 +326,12 @@ impl ClusterLogs {
             }
         };
         let mut found = self.find_topics(selection, &[], stop)?;
-        let has_topic = found.values().any(Sighting::exists);
-        for (_, error) in self.explain_absent(selection, &found, stop)? {
-            match error {
-                Error::TopicDenied { topic, .. } if has_topic => {
-                    found.insert(topic, Sighting::Denied)
-                }
-                error => return Err(error),
-            };
+        let can_omit = self.accepts_denied && found.values().any(Sighting::exists);
+        for left_out in self.explain_absent(selection, &found, stop)? {
+            match left_out {
+                LeftOut::Denied(topic, _) if can_omit => _ = found.insert(topic, Sighting::Denied),
+                other => other.into_result()?,
+            }
         }
         Ok((partitions_of(&found), found))
     }
@@ -370,14 +393,6 @@ impl ClusterLogs {
         }
     }
 
-    /// Fails if an ACL hides one of the `listed` topics.
-    pub(crate) fn refuse_denied(&self, listed: &Sightings, stop: &StopSignal) -> Result<(), Error> {
-        let Some((topic, _)) = listed.iter().find(|(_, it)| **it == Sighting::Denied) else {
-            return Ok(());
-        };
-        Err(topic_denied(topic, &self.session.topics(stop)?))
-    }
-
     /// Requests the topics of `selection`, also the missing and denied ones. A filter tries the `further` names too.
     pub(crate) fn find_topics(
         &self,
@@ -396,7 +411,7 @@ impl ClusterLogs {
         self.session.partitions(&names, stop)
     }
 
-    /// Returns the error of each missing or denied topic in `found`, and one without a topic for an unmatched filter.
+    /// Returns the missing and denied topics of `found`, and then whether a filter has no topic.
     ///
     /// Fails for a topic whose partitions are unreadable.
     pub(crate) fn explain_absent(
@@ -404,7 +419,7 @@ impl ClusterLogs {
         selection: &TopicCount,
         found: &Sightings,
         stop: &StopSignal,
-    ) -> Result<Vec<(Option<String>, Error)>, Error> {
+    ) -> Result<Vec<LeftOut>, Error> {
         if let Some((topic, _)) = found
             .iter()
             .find(|(_, it)| it.exists() && it.partitions().is_empty())
@@ -420,36 +435,27 @@ impl ClusterLogs {
         if existing.is_empty() {
             self.metadata.report_if_empty(stop);
         }
-        let mut errors = Vec::new();
-        if let Some(regex) = unmatched {
-            let error = unknown_topic(regex, &existing);
-            errors.push((None, self.metadata.explain_if_starting(error)));
-        }
         // ZooKeeper lacks a topic that does not exist, while the brokers deny it.
         let mut denied = Vec::new();
         if self.has_zookeeper() && !absent.is_empty() {
             let names = Vec::from_iter(absent.iter().map(|(topic, _)| String::clone(topic)));
             denied = self.metadata.denied(&names, stop).unwrap_or_default();
         }
-        for (topic, sighting) in absent {
-            let error = if *sighting == Sighting::Denied || denied.contains(topic) {
-                topic_denied(topic, &existing)
-            } else if selection.regex().is_some() {
-                // The name is no typing error, so we need not search for a similar one.
-                unknown_topic(topic, &[])
-            } else {
-                self.metadata
-                    .explain_if_starting(unknown_topic(topic, &existing))
-            };
-            errors.push((Some(topic.clone()), error));
-        }
-        Ok(errors)
-    }
-}
-
-fn topic_denied(topic: &str, existing: &[String]) -> Error {
-    Error::TopicDenied {
-        topic: topic.to_owned(),
-        nearest: nearest_topic(topic, existing),
+        let unknown = |name, existing| {
+            let error = unknown_topic(name, existing);
+            self.metadata.explain_if_starting(error)
+        };
+        // The topic of a filter is no typing error, so we need not search for a similar one.
+        let similar = selection.regex().map_or(&*existing, |_| &[]);
+        let reasons = absent.into_iter().map(|(topic, sighting)| {
+            if *sighting == Sighting::Denied || denied.contains(topic) {
+                let (topic, nearest) = (topic.clone(), nearest_topic(topic, &existing));
+                return LeftOut::Denied(topic.clone(), Error::TopicDenied { topic, nearest });
+            }
+            LeftOut::Missing(topic.clone(), unknown(topic, similar))
+        });
+        // Callers fail for the first reason, and an ACL that hides all topics of a filter is the more exact one.
+        let no_match = unmatched.map(|regex| LeftOut::NoMatch(unknown(regex, &existing)));
+        Ok(reasons.chain(no_match).collect())
     }
 }

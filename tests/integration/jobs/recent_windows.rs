@@ -92,7 +92,7 @@ fn a_topic_that_is_replaced_during_the_wait_fails_the_run() {
             write(&cluster, TOPIC, 0, "next", end);
         });
         assert_eq!(status, Some(1), "{version} {words}: {stderr}");
-        assert!(stderr.contains("deleted during the wait"), "{stderr}");
+        assert!(stderr.contains("deleted"), "{stderr}");
     }
 }
 

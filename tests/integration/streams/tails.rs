@@ -71,16 +71,13 @@ fn tail(
         .set("metadata.max.age.ms", "200");
     let connector = ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap();
     let plan = Plan {
-        source: Source::Tail {
-            topics,
-            outlasts_topics: true,
-        },
+        source: Source::Tail(topics),
         start: Start::Reset,
         streams,
         is_sample: false,
-        needs_timestamps: false,
+        needs_exact_starts: false,
     };
     let retries = Retries::new(Duration::ZERO, None, |_| false);
-    let streams = scan::open(&connector, &plan, &retries).unwrap();
+    let (streams, _) = scan::open(&connector, &plan, &retries).unwrap();
     (connector, streams)
 }

@@ -19,11 +19,11 @@ use crate::cli::commands::admin::check::check;
 use crate::cli::commands::admin::reset_offsets::reset_offsets;
 use crate::cli::commands::admin::skipped_groups::{GroupAccess, SkippedGroups};
 use crate::cli::commands::admin::table::{print_lines, print_table};
+use crate::cli::commands::admin::topics::find_topics;
 use crate::cli::ending::Ending;
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::offsets_export::{format_csv, format_znodes};
 use crate::cli::printable::printable;
-use crate::cli::session::missing_topics::find_topics;
 use crate::cli::terminal::standard_output::write;
 
 const LIST: &str = "group members partitions unowned lag last_commit type";

@@ -11,7 +11,6 @@ use crate::cli::commands::admin::arguments::TopicsArguments;
 use crate::cli::commands::admin::table::{print_lines, print_table};
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
-use crate::cli::session::missing_topics::find_topics;
 
 pub(crate) fn topics(arguments: &TopicsArguments) -> Result<(), ExitError> {
     let config = arguments.cluster.settings()?.config;
@@ -25,6 +24,31 @@ pub(crate) fn topics(arguments: &TopicsArguments) -> Result<(), ExitError> {
         print(&logs, arguments)?;
     }
     ExitError::all(failures.into_iter().map(with_list_tip))
+}
+
+/// Returns the partitions of the topics that are neither missing nor denied, and the errors of the others.
+pub(super) fn find_topics(
+    admin: &GroupAdmin,
+    mut names: Vec<String>,
+) -> (BTreeMap<TopicPartition, PartitionLog>, Vec<Error>) {
+    let mut failures = Vec::new();
+    while !names.is_empty() {
+        let error = match admin.topics(&names) {
+            Ok(logs) => return (logs, failures),
+            Err(error) => error,
+        };
+        match &error {
+            Error::UnknownTopic { topic, .. } | Error::TopicDenied { topic, .. }
+                if names.contains(topic) =>
+            {
+                names.retain(|it| it != topic)
+            }
+            // Each further request could wait for the same timeout.
+            _ => names.clear(),
+        }
+        failures.push(error);
+    }
+    (BTreeMap::new(), failures)
 }
 
 /// Explains a list such as `a,b`, which `kafka-topics` accepts. No topic has a comma in its name.

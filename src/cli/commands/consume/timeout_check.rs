@@ -128,9 +128,8 @@ impl TimeoutCheck {
         for partition in self.connector.owned_partitions() {
             topics.remove(partition.topic());
         }
-        let errors = topics
-            .iter()
-            .filter_map(|it| for_kzc::require_topic(&self.connector, it).err());
+        let absent = for_kzc::absent_topics(&self.connector, &Vec::from_iter(topics));
+        let errors = absent.unwrap_or_else(|error| vec![error]).into_iter();
         errors.map(|it| ExitError::from(it).text().into()).collect()
     }
 }

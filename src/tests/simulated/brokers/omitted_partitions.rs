@@ -3,8 +3,9 @@
 use super::starting_clusters::{PHASE, SKIPPING_LIST, count, outcome, starting, without_zookeeper};
 use crate::admin::{GroupAdmin, ResetPlan, ResetTarget, TopicSelection};
 use crate::consumer::Topics;
+use crate::job::LeftOut;
 use crate::protocol::MetadataResponse;
-use crate::scan::{LeftOut, list};
+use crate::scan::list;
 use crate::tests::kit::old_logs::system_time;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
@@ -147,18 +148,10 @@ fn a_listing_names_what_it_leaves_out_after_one_wait() {
         let (listing, took) = timed(|| list(&connector, &topics, &[], known).unwrap());
         assert!((WAIT..WAIT + seconds(1)).contains(&took), "{took:?}");
         assert_eq!(listing.partitions(), [orders(0), orders(3)]);
-        let [
-            LeftOut::Missing(topic, _),
-            LeftOut::Omitted(skipped),
-            LeftOut::Omitted(last),
-        ] = &listing.left_out[..]
-        else {
+        let [LeftOut::Missing(topic, _), LeftOut::Omitted(first)] = &listing.left_out[..] else {
             panic!("{listing:?}");
         };
-        assert_eq!(
-            (topic.as_str(), skipped, last),
-            ("missing", &orders(1), &orders(5))
-        );
+        assert_eq!((topic.as_str(), first), ("missing", &orders(1)));
     });
 }
 

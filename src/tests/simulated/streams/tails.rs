@@ -197,19 +197,16 @@ fn tail_streams(
 ) -> (ConsumerConnector, Vec<MessageStream>) {
     let connector = ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap();
     let plan = Plan {
-        source: Source::Tail {
-            topics,
-            outlasts_topics: true,
-        },
+        source: Source::Tail(topics),
         start: Start::Reset,
         streams: 1,
         is_sample: false,
-        needs_timestamps: false,
+        needs_exact_starts: false,
     };
     let streams = open(
         &connector,
         &plan,
         &Retries::new(Duration::ZERO, None, |_| false),
     );
-    (connector, streams.unwrap())
+    (connector, streams.unwrap().0)
 }
