@@ -71,25 +71,13 @@ fn open_partitions(
     retries: &Retries<'_>,
 ) -> Result<Vec<MessageStream>, Error> {
     let core = &connector.core;
-    let has_several = partitions.len() > 1;
     let mut missing = Vec::new();
-    if matches!(plan.source, Source::Partitions(_)) && plan.start != Start::Reset {
-        missing = retries.run(|| take_missing(core, &mut partitions))?;
+    let mut whole = None;
+    match &plan.source {
+        Source::WholeTopics(topics, _) => whole = Some(topics),
+        _ if plan.start == Start::Reset => {}
+        _ => missing = retries.run(|| take_missing(core, &mut partitions))?,
     }
-    // With any other start, the job itself waits for the leaders.
-    let needs_leaders = matches!(plan.start, Start::Time(_) | Start::Last(_));
-    let may_omit = !plan.needs_exact_starts && core.config().stop_at_end();
-    if needs_leaders && may_omit && has_several && !partitions.is_empty() {
-        *omitted = omit_unreachable(connector, &mut partitions, retries)?;
-        omitted.extend(missing.drain(..).map(|it| {
-            let reason = format!("{it} does not exist");
-            omitted_partition(it, IncompleteReason::Stalled, reason)
-        }));
-    }
-    let whole = match &plan.source {
-        Source::WholeTopics(topics, _) if omitted.is_empty() => Some(topics),
-        _ => None,
-    };
     let mut since = None;
     match plan.start {
         Start::Offset(offset) => check_offset(connector, &partitions, offset)?,
@@ -110,11 +98,21 @@ fn open_partitions(
         partitions.extend(added);
         partitions.sort();
     }
+    // With any other start, the job itself waits for the leaders.
+    let needs_leaders = matches!(plan.start, Start::Time(_) | Start::Last(_));
+    let may_omit = !plan.needs_exact_starts && core.config().stop_at_end();
+    if needs_leaders && may_omit && !partitions.is_empty() && partitions.len() + missing.len() > 1 {
+        *omitted = omit_unreachable(connector, &mut partitions, retries)?;
+        omitted.extend(missing.drain(..).map(|it| {
+            let reason = format!("{it} does not exist");
+            omitted_partition(it, IncompleteReason::Stalled, reason)
+        }));
+    }
     // The creation of the streams has the best error for a partition that does not exist.
     partitions.extend(missing);
     let create = || connector.create_message_streams_for(partitions.clone(), plan.streams);
     let streams = retries.run(create)?;
-    if let (Some(topics), Some(job)) = (whole, core.delivery.job()) {
+    if let (Some(topics), Some(job), []) = (whole, core.delivery.job(), &omitted[..]) {
         let topics = topics.clone().with_streams(1)?;
         job.require_second_list(WholeTopics { topics, since });
     }

@@ -132,6 +132,23 @@ fn the_timeout_of_a_file_neither_skips_nor_ends_the_wait() {
     assert_eq!((status, &*stdout), (Some(0), "old\nlate\n"), "{stderr}");
 }
 
+#[test]
+fn a_leader_that_stops_during_the_wait_fails_only_its_partition() {
+    let builder = quick_cluster().version(BrokerVersion::V4_4).brokers(2);
+    let cluster = builder.topic(TOPIC, 2, 1).start().unwrap();
+    write(&cluster, TOPIC, 0, "old", PRESENT);
+    // With this later message, the run waits only for partition 0.
+    let later = Timestamp::now().as_millisecond() + 600_000;
+    write(&cluster, TOPIC, 1, "later", later);
+    let words = "--topic orders --property stop.wait.ms=3000";
+    let (status, stdout, stderr) = during_wait(&cluster, BrokerVersion::V4_4, words, |end| {
+        cluster.stop(1).unwrap();
+        write(&cluster, TOPIC, 0, "next", end);
+    });
+    assert_eq!((status, &*stdout), (Some(1), "old\n"), "{stderr}");
+    assert!(stderr.contains("orders/1 is incomplete"), "{stderr}");
+}
+
 /// Runs a window up to now, and calls `change` with its end once it waits. Uses ZooKeeper on Kafka 2.3.
 fn during_wait(
     cluster: &EmbeddedCluster,
