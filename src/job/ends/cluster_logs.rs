@@ -78,7 +78,7 @@ pub enum LeftOut {
     Missing(String, Error),
     /// An ACL hides the topic of this name.
     Denied(String, Error),
-    /// The brokers have omitted this partition for `stop.wait.ms`, and perhaps later ones.
+    /// The first partition of a topic that the brokers have omitted for `stop.wait.ms`.
     Omitted(TopicPartition),
 }
 
@@ -316,7 +316,7 @@ impl ClusterLogs {
 
     /// Returns the selected partitions, as the cluster lists them now.
     ///
-    /// Fails if a topic is missing or denied, or if none passes the filter. Otherwise a job with a
+    /// Fails for a missing topic, a denial that it cannot accept, and a filter without a match. Otherwise a job with a
     /// misspelt topic would end at once, without an error.
     pub(crate) fn list(&self, stop: &StopSignal) -> Result<Listing, Error> {
         let selection = match &self.selection {

@@ -92,7 +92,8 @@ fn a_topic_that_is_replaced_during_the_wait_fails_the_run() {
             write(&cluster, TOPIC, 0, "next", end);
         });
         assert_eq!(status, Some(1), "{version} {words}: {stderr}");
-        assert!(stderr.contains("deleted"), "{stderr}");
+        assert!(stderr.contains("the topic was deleted"), "{stderr}");
+        assert!(!stderr.contains("from the first message"), "{stderr}");
     }
 }
 
