@@ -2,7 +2,8 @@
 
 use crate::cluster::{TopicPartition, topic_names};
 use crate::consumer::{ConnectorCore, ConsumerConnector, Topics};
-use crate::error::{Error, IncompleteReason, StreamError, omitted_partition};
+use crate::error::IncompleteReason::{Denied, Stalled};
+use crate::error::{Error, StreamError, omitted_partition};
 use crate::job::WholeTopics;
 use crate::retries::Retries;
 use crate::scan::listing::list;
@@ -103,13 +104,10 @@ fn open_partitions(
     let may_omit = !plan.needs_exact_starts && core.config().stop_at_end();
     if needs_leaders && may_omit && !partitions.is_empty() && partitions.len() + missing.len() > 1 {
         *omitted = omit_unreachable(connector, &mut partitions, retries)?;
-        omitted.extend(missing.drain(..).map(|it| {
-            let reason = format!("{it} does not exist");
-            omitted_partition(it, IncompleteReason::Stalled, reason)
-        }));
+        omitted.extend(missing.drain(..).map(|(_, error)| error));
     }
     // The creation of the streams has the best error for a partition that does not exist.
-    partitions.extend(missing);
+    partitions.extend(missing.into_iter().map(|(it, _)| it));
     let create = || connector.create_message_streams_for(partitions.clone(), plan.streams);
     let streams = retries.run(create)?;
     if let (Some(topics), Some(job), []) = (whole, core.delivery.job(), &omitted[..]) {
@@ -119,17 +117,25 @@ fn open_partitions(
     Ok(streams)
 }
 
-/// Removes the `partitions` that do not exist, because a lookup would take a mistyped number for a missing leader.
+/// Removes the missing and denied `partitions`, because a lookup would take a mistyped number for a missing leader.
 fn take_missing(
     core: &ConnectorCore,
     partitions: &mut Vec<TopicPartition>,
-) -> Result<Vec<TopicPartition>, Error> {
+) -> Result<Vec<(TopicPartition, StreamError)>, Error> {
     let (session, stop) = (&core.delivery.session, &core.delivery.shutdown_begun);
     let found = session.partitions(&topic_names(&*partitions), stop)?;
     core.note_listed(&found);
-    let is_missing = |partition: &mut TopicPartition| {
-        let topic = found.get(partition.topic());
-        topic.is_some_and(|it| *it == Sighting::Missing || it.lacks(partition.partition()))
-    };
-    Ok(partitions.extract_if(.., is_missing).collect())
+    let mut missing = Vec::new();
+    partitions.retain(|it| {
+        let (topic, nearest) = (it.topic().to_owned(), None);
+        let (kind, reason) = match found.get(&topic) {
+            Some(Sighting::Denied) => (Denied, Error::TopicDenied { topic, nearest }.chain()),
+            Some(Sighting::Missing) => (Stalled, Error::UnknownTopic { topic, nearest }.chain()),
+            Some(list) if list.lacks(it.partition()) => (Stalled, format!("{it} does not exist")),
+            _ => return true,
+        };
+        missing.push((it.clone(), omitted_partition(it.clone(), kind, reason)));
+        false
+    });
+    Ok(missing)
 }

@@ -268,7 +268,11 @@ fn a_window_with_a_typo_fails_at_once() {
         ("--topic ordres", 1, "ordres"),
         ("--include ordres.*", 1, "ordres.*"),
         ("--topic orders --partition 7", 2, "orders/7"),
-        ("--topic orders --topic ordres --partition 1", 1, "ordres"),
+        (
+            "--topic orders --topic ordres --partition 1",
+            1,
+            "matches ordres",
+        ),
         ("--topic orders --topic small --partition 1", 1, "small/1"),
     ] {
         let (status, _, stderr) = run(&cluster, &format!("{selection} --from-time 1h {LONG_WAIT}"));
