@@ -63,16 +63,28 @@ fn a_failing_hook_does_not_keep_a_void_offset_stored() {
 
 #[test]
 fn a_shutdown_lowers_an_offset_that_is_still_void() {
-    simulate(|| {
-        let cluster = start(modern(), 1);
-        let config = manual(&cluster).offsets_channel_backoff(seconds(30));
-        let (connector, _stream) = at_offset_10(&cluster, config);
-        let refusal = refuse_commits();
-        truncate(&cluster, 6);
-        drop(refusal);
-        connector.shutdown();
-        assert_eq!(next_start(&connect(manual(&cluster)), 0), Some(6));
-    });
+    for commits_automatically in [false, true] {
+        println!("automatic commits: {commits_automatically}");
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            let config = config(&cluster).auto_commit_enable(commits_automatically);
+            // The thread of the automatic commits then waits for its next try, and makes none at the shutdown.
+            let config = config.offsets_channel_backoff(seconds(30));
+            let config = config.set("offsets.commit.max.retries", "0");
+            let (connector, mut stream) = at_offset_10(&cluster, config);
+            let refusal = refuse_commits();
+            truncate(&cluster, 6);
+            // The hook refuses a last commit that covers these messages.
+            connector.set_commit_hook(|_| Err("the disk is full".into()));
+            produce_numbers(&cluster, TOPIC, 1, 100..102);
+            take(&mut stream, 2);
+            consume(&mut stream);
+            assert_eq!(next_start(&connector, 0), Some(10));
+            drop(refusal);
+            connector.shutdown();
+            assert_eq!(next_start(&connect(manual(&cluster)), 0), Some(6));
+        });
+    }
 }
 
 #[test]
