@@ -64,6 +64,7 @@ pub fn open(
     Ok((streams, omitted))
 }
 
+/// Creates the streams, after any wait for a recent window. `omitted` gets an error for each partition that it omits.
 fn open_partitions(
     connector: &ConsumerConnector,
     plan: &Plan,

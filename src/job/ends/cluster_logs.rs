@@ -45,7 +45,7 @@ pub(crate) struct ClusterLogs {
     pub(crate) window: WindowEnds,
     /// The start of the job. The ends of the logs must cover all earlier messages.
     pub(crate) began: Instant,
-    /// Whether a list accepts a topic that an ACL hides, beside others. A group's job reports that at its end.
+    /// Whether a list succeeds if an ACL hides only some of its topics. A group's job reports them at its end.
     pub(crate) accepts_denied: bool,
 }
 
@@ -316,8 +316,8 @@ impl ClusterLogs {
 
     /// Returns the selected partitions, as the cluster lists them now.
     ///
-    /// Fails for a missing topic, a denial that it cannot accept, and a filter without a match. Otherwise a job with a
-    /// misspelt topic would end at once, without an error.
+    /// Fails for a missing topic, and for a filter without a match. Otherwise a job with a misspelt topic would end at
+    /// once, without an error. Also fails for a denied topic, except with `accepts_denied`.
     pub(crate) fn list(&self, stop: &StopSignal) -> Result<Listing, Error> {
         let selection = match &self.selection {
             JobSelection::Topics(selection) => selection,
@@ -411,7 +411,7 @@ impl ClusterLogs {
         self.session.partitions(&names, stop)
     }
 
-    /// Returns the missing and denied topics of `found`, and then whether a filter has no topic.
+    /// Returns a reason for each missing or denied topic in `found`. The last reason can be a filter without a match.
     ///
     /// Fails for a topic whose partitions are unreadable.
     pub(crate) fn explain_absent(

@@ -68,7 +68,7 @@ fn a_shutdown_lowers_an_offset_that_is_still_void() {
         simulate(move || {
             let cluster = start(modern(), 1);
             let config = config(&cluster).auto_commit_enable(commits_automatically);
-            // The thread of the automatic commits then waits for its next try, and makes none at the shutdown.
+            // The background commit fails once, and then pauses for 30 s, so only the shutdown can lower the offset.
             let config = config.offsets_channel_backoff(seconds(30));
             let config = config.set("offsets.commit.max.retries", "0");
             let (connector, mut stream) = at_offset_10(&cluster, config);
