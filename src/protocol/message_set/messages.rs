@@ -10,7 +10,6 @@ use crate::protocol::message_set::entry_cursor::EntryCursor;
 use crate::protocol::message_set::headers::Headers;
 use crate::protocol::message_set::raw_message::{RawMessage, Span, Visitor};
 use crate::protocol::message_set::timestamp::Timestamp;
-use crate::topics::LastMessage;
 
 /// A message and its offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,11 +30,6 @@ impl MessageAndOffset {
     /// The headers. Only message format 2 has any.
     pub fn headers(&self) -> Headers<'_> {
         Headers::new(&self.headers)
-    }
-
-    pub(crate) fn to_last_message(&self) -> LastMessage {
-        let content = [self.key.as_deref(), self.value.as_deref()];
-        LastMessage::new(self.offset, self.timestamp.map(|it| it.millis), content)
     }
 }
 

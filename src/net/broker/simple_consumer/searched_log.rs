@@ -171,7 +171,9 @@ impl SearchedLog {
                 continue;
             }
             if self.times.contains(&timestamp) {
-                self.matched = Some(message.to_last_message());
+                let time = message.timestamp.map(|it| it.millis);
+                let content = [message.key.as_deref(), message.value.as_deref()];
+                self.matched = Some(LastMessage::new(offset, time, content));
                 return self.on_match(offset, timestamp, messages);
             }
             self.pass(offset, timestamp);

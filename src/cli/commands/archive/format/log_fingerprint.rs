@@ -55,7 +55,7 @@ impl LogFingerprint {
 
     /// Checks a message before the end of the archive, from the last archived one on. No other one was there.
     pub(crate) fn check(&mut self, message: &Message) -> Result<(), Setback> {
-        self.fit(0, Found::Message(last_message(message)))?;
+        self.fit(0, Found::Message(message.into()))?;
         self.is_doubted = false;
         Ok(())
     }
@@ -85,11 +85,6 @@ impl LogFingerprint {
         }
         Ok(())
     }
-}
-
-pub(crate) fn last_message(message: &Message) -> LastMessage {
-    let time = message.timestamp().map(|it| it.millis);
-    LastMessage::new(message.offset(), time, [message.key(), message.value()])
 }
 
 /// Returns the error for a log that the archive cannot continue.
