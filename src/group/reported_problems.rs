@@ -47,7 +47,7 @@ impl ReportedProblems {
 /// Returns an event for each named topic that is `found` missing or denied, or one for a filter that lacks a match.
 ///
 /// `existing` requests the names of all topics, among which we search for the intended one.
-pub(super) fn absent_topics(
+pub(super) fn absence_events(
     wanted: &TopicCount,
     has_match: bool,
     found: &Sightings,

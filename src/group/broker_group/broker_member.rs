@@ -25,7 +25,7 @@ use crate::group::broker_group::membership::MemberStatus;
 use crate::group::broker_group::subscriptions::{Partitions, Subscriptions};
 use crate::group::delivery::{Delivery, ThreadPartition};
 use crate::group::job_release::{JobRebalanceTrigger, unfinished};
-use crate::group::reported_problems::{ReportedProblems, absent_topics, idle_threads};
+use crate::group::reported_problems::{ReportedProblems, absence_events, idle_threads};
 use crate::net::CallEnd;
 use crate::offsets::GroupSession;
 use crate::sync;
@@ -244,7 +244,7 @@ impl BrokerMember {
         let mut found = idle_threads(assignment, &self.id, &self.topic_count, exists);
         let has_match = self.topics.subscribed().topics().next().is_some();
         let all = || self.session.topics(&self.delivery.shutdown_begun);
-        found.extend(absent_topics(&self.topic_count, has_match, &unread, all));
+        found.extend(absence_events(&self.topic_count, has_match, &unread, all));
         self.problems.update(found, &self.delivery.context);
     }
 }

@@ -16,7 +16,7 @@ use crate::coordination::{
 };
 use crate::error::Error;
 use crate::events::Event;
-use crate::group::reported_problems::{ReportedProblems, absent_topics, idle_threads};
+use crate::group::reported_problems::{ReportedProblems, absence_events, idle_threads};
 use crate::thread::StopSignal;
 use crate::topics::{Sighting, Sightings, partition_lists};
 
@@ -91,7 +91,7 @@ impl GroupView {
         let mut problems = unusable_members(group, &members);
         let (wanted, has_match) = (&self.topic_count, !own_sightings.is_empty());
         let existing = || self.topics.topics();
-        problems.extend(absent_topics(wanted, has_match, &own_sightings, existing));
+        problems.extend(absence_events(wanted, has_match, &own_sightings, existing));
         self.record_unusable_topics(&sightings, &mut problems);
         if let Some(topic) = self.job_topic_without_partitions(&own_sightings) {
             self.problems.update(problems, &self.context);

@@ -16,7 +16,7 @@ use crate::cluster::TopicPartition;
 use crate::coordination::TopicCount;
 use crate::events::Event;
 use crate::group::delivery::Delivery;
-use crate::group::reported_problems::{ReportedProblems, absent_topics};
+use crate::group::reported_problems::{ReportedProblems, absence_events};
 use crate::net::ClusterView;
 use crate::offsets::{OwnedPartition, OwnedPartitions};
 use crate::queue::PartitionTopicInfo;
@@ -77,7 +77,7 @@ impl TailTopics {
         // The report of a named topic requests all topics, so we do not repeat it for each check.
         if absent != self.absent || followed.regex().is_some() {
             let all = || delivery.session.topics(&delivery.shutdown_begun);
-            let events = absent_topics(followed, absent.len() < found.len(), found, all);
+            let events = absence_events(followed, absent.len() < found.len(), found, all);
             self.problems.update(events, &delivery.context);
         }
         self.absent = absent;
