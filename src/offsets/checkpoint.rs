@@ -62,7 +62,8 @@ const ACCEPTED: &str = "accepted";
 /// have started.
 ///
 /// Old brokers hide a new topic before Kafka 2.8 without ZooKeeper, and a log that has grown back before Kafka 0.11. The
-/// scan then compares its last delivered message, and misses the change only if that offset has no other message.
+/// scan then compares its last delivered message, and misses the change only if that offset has no other message, or if
+/// the delivered one was compressed twice.
 ///
 /// # The stored form
 /// A checkpoint is one line of text for `Display` and `FromStr`, and that string for serde. Each later release reads

@@ -96,6 +96,20 @@ fn a_message_that_was_only_peeked_at_is_not_the_last() {
     assert!(reader.last_delivered().is_none());
 }
 
+#[test]
+fn a_checkpoint_needs_no_second_wrapper_in_memory() {
+    let set = [0..2, 2..4].map(|it| compressed(it).as_bytes().to_vec());
+    let used = |mut harness: StreamHarness| {
+        harness.fetch(set.concat(), 4);
+        assert_eq!(
+            [0; 3].map(|_| harness.next()),
+            [0, 1, 2].map(|it| Some(Ok(it)))
+        );
+        harness.info.queue().bytes()
+    };
+    assert_eq!(used(scan_up_to(7)), used(StreamHarness::new(0)));
+}
+
 fn scan_up_to(end: i64) -> StreamHarness {
     let mut harness = StreamHarness::with_end(0, Some(end), &[("consumer.timeout.ms", "1")]);
     harness.stream.set_continued(Checkpoint::default());
