@@ -118,7 +118,7 @@ fn open_partitions(
     Ok(streams)
 }
 
-/// Removes the missing and denied `partitions`, because a lookup would take a mistyped number for a missing leader.
+/// Removes the missing and denied `partitions`, and returns their errors. A lookup would report a missing leader.
 fn take_missing(
     core: &ConnectorCore,
     partitions: &mut Vec<TopicPartition>,
