@@ -62,8 +62,7 @@ const ACCEPTED: &str = "accepted";
 /// have started.
 ///
 /// Old brokers hide a new topic before Kafka 2.8 without ZooKeeper, and a log that has grown back before Kafka 0.11. The
-/// scan then compares its last delivered message, and misses the change only if that offset has no other message, or if
-/// the delivered one was compressed twice.
+/// scan then compares its last delivered message, unless that offset is gone, unreadable, or in a twice compressed set.
 ///
 /// # The stored form
 /// A checkpoint is one line of text for `Display` and `FromStr`, and that string for serde. Each later release reads
