@@ -69,6 +69,25 @@ fn join_fails_if_each_copy_has_its_own_group() {
 }
 
 #[test]
+fn join_fails_if_the_copies_only_lag_in_other_partitions() {
+    // Once both copies run, each prints half of the partitions up to 13 messages late.
+    let folder = tempfile::tempdir().unwrap();
+    let script = format!(
+        r#"cd '{}'; late=[012]; mkdir first 2>/dev/null || {{ late=[345]; touch second; }}
+        "$0" consume --topic "$TOPIC" --from-beginning | while read -r line; do
+            case $line in order-$late-*) ;; *) echo "$line"; continue ;; esac
+            held="$held $line" offset=${{line#order-?-}}
+            if [ ! -e second ] || [ $((1${{offset%%.*}} % 14)) = 0 ]; then printf '%s\n' $held; held=; fi
+        done"#,
+        folder.path().display()
+    );
+    let stdout = drill("join", &script, 3);
+    // The sharing ends when a copy catches up, or when it falls behind in all partitions.
+    let stories = ["both print its messages", "has no partition"];
+    assert!(stories.iter().any(|it| stdout.contains(it)), "{stdout}");
+}
+
+#[test]
 fn join_waits_for_the_session_of_a_copy_that_does_not_leave() {
     // The shell turns SIGTERM into SIGKILL. The session is longer than the limit without progress.
     let consume = format!("env --block-signal=TERM {CONSUME} --property session.timeout.ms=17000");

@@ -20,6 +20,9 @@ const BATCH: usize = 10;
 /// Batches in a backlog. Together they are several times as large as a pipe.
 const BACKLOG: usize = 5;
 
+/// How often the sharing of the partitions may begin. A correct member can interrupt it with a further rebalance.
+const SHARING_ATTEMPTS: usize = 3;
+
 /// Time for a commit that is due: four times `auto.commit.interval.ms`.
 const COMMIT_TIME: Duration = Duration::from_secs(2);
 
@@ -107,7 +110,7 @@ fn join(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
     run.start_copy()?;
     // The check needs new messages, so a slow program must first print the old ones.
     write_batches(run, ALL_PARTITIONS, 1, " after copy 2 had joined")?;
-    run.wait(run.patience, |run| run.history.unshared().is_none())?;
+    await_sharing(run)?;
     if let Some(story) = run.history.unshared() {
         return Err(DrillEnd::Failed(story));
     }
@@ -153,6 +156,26 @@ fn write_batches(
     for _ in 0..count {
         let end = run.write(BATCH)?;
         run.reach(partitions, end, context)?;
+    }
+    Ok(())
+}
+
+/// Waits until the copies have shared the partitions for a whole batch, or until that is unlikely to happen.
+///
+/// Two copies that read everything seem to share for a moment, if each is behind in other partitions.
+fn await_sharing(run: &mut DrillRun<'_>) -> Result<(), DrillEnd> {
+    let is_shared = |run: &DrillRun<'_>| run.history.unshared().is_none();
+    for _ in 0..SHARING_ATTEMPTS {
+        if !run.wait(run.patience, is_shared)? {
+            break;
+        }
+        let end = run.history.written() + BATCH;
+        run.wait(run.patience, |run| {
+            !is_shared(run) || run.history.stall(ALL_PARTITIONS, end).is_none()
+        })?;
+        if is_shared(run) {
+            break;
+        }
     }
     Ok(())
 }
