@@ -97,17 +97,17 @@ fn a_message_that_was_only_peeked_at_is_not_the_last() {
 }
 
 #[test]
-fn a_checkpoint_needs_no_second_wrapper_in_memory() {
-    let set = [0..2, 2..4].map(|it| compressed(it).as_bytes().to_vec());
-    let used = |mut harness: StreamHarness| {
-        harness.fetch(set.concat(), 4);
-        assert_eq!(
-            [0; 3].map(|_| harness.next()),
-            [0, 1, 2].map(|it| Some(Ok(it)))
-        );
-        harness.info.queue().bytes()
-    };
-    assert_eq!(used(scan_up_to(7)), used(StreamHarness::new(0)));
+fn the_last_message_stays_if_the_next_wrapper_does_not_unpack() {
+    let mut set = [0..2, 2..4].map(|it| batch(Some(Codec::Gzip), it).as_bytes().to_vec());
+    let damaged = &mut set[1];
+    // The magic number of gzip, with a checksum that covers the damage.
+    damaged[61] ^= 1;
+    let checksum = crc32c::crc32c(&damaged[21..]);
+    damaged[17..21].copy_from_slice(&checksum.to_be_bytes());
+    let mut harness = scan_up_to(7);
+    harness.fetch(set.concat(), 4);
+    assert_eq!(harness.drain(), [0, 1]);
+    assert_eq!(last_of(&mut harness).map(|it| it.offset), Some(1));
 }
 
 fn scan_up_to(end: i64) -> StreamHarness {
