@@ -229,7 +229,7 @@ pub fn replicas(shell: &ZooKeeperShell, topic: &str) -> io::Result<BTreeMap<i32,
 }
 
 /// Leaders by partition. Fails while one is missing or dead.
-fn leaders(shell: &ZooKeeperShell, topic: &str) -> io::Result<Vec<(i32, i32)>> {
+pub fn leaders(shell: &ZooKeeperShell, topic: &str) -> io::Result<Vec<(i32, i32)>> {
     let partitions = replicas(shell, topic)?.into_keys();
     partitions
         .map(|partition| {

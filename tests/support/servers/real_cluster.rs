@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::support::cluster::{read_topic, replicas, topic_path};
+use crate::support::cluster::{leaders, read_topic, replicas, topic_path};
 use crate::support::{
     Cluster, Kafka, KafkaVersion, Version, ZooKeeper, ZooKeeperVersion, wait_until,
 };
@@ -106,6 +106,16 @@ impl RealCluster {
             .create(&topic_path(topic), &assignment.to_string())
             .expect("write the assignment of a topic");
         self.wait_for_leaders(topic);
+        // A new controller may not know all brokers yet, and then elects a later replica.
+        // Move such a leader, because the tests send their requests to the first replica.
+        let replicas = replicas(&shell, topic).expect("the assignment of a topic");
+        for (partition, leader) in leaders(&shell, topic).expect("the leaders of a topic") {
+            let replicas = &replicas[&partition];
+            if leader != replicas[0] {
+                self.wait_for_isr(topic, partitions, replicas.len());
+                self.move_leader(topic, partition, replicas[0]);
+            }
+        }
     }
 
     /// Writes a request for one partition to `/admin` and waits until the controller has processed it.
