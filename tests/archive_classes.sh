@@ -9,6 +9,7 @@ source tests/steps.sh
 unset JAVA_TOOL_OPTIONS JDK_JAVA_OPTIONS _JAVA_OPTIONS
 
 components=$(realpath "${KZC_COMPONENTS:-target/real-components}")
+java=$components/old-java
 work=$(mktemp -d "$components/archiving.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 
@@ -16,7 +17,7 @@ main() {
     local jars
     for jars in "$components"/kafka-{0.8.2.2,0.9.0.1}; do
         # An archive fits only the JVM and the jars that made it.
-        if ! java -Xshare:on -XX:SharedArchiveFile="$jars/classes.jsa" -cp "$jars/*" -version &>/dev/null; then
+        if ! "$java" -Xshare:on -XX:SharedArchiveFile="$jars/classes.jsa" -cp "$jars/*" -version &>/dev/null; then
             rm -f "$jars/classes.jsa"
             [ -e "$work/classes" ] || record
             archive "$jars"
@@ -33,7 +34,7 @@ record() {
 }
 
 archive() {
-    if java -Xshare:dump -XX:SharedClassListFile="$work/classes" -XX:SharedArchiveFile="$work/classes.jsa" \
+    if "$java" -Xshare:dump -XX:SharedClassListFile="$work/classes" -XX:SharedArchiveFile="$work/classes.jsa" \
         -cp "$1/*" &>"$work/log"; then
         mv "$work/classes.jsa" "$1"
     else

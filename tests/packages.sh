@@ -11,6 +11,7 @@
 set -euo pipefail
 # Some systems give these folders only to root.
 with_sbin=$PATH:/usr/sbin:/sbin
+old_java=${BASH_SOURCE[0]%packages.sh}old_java.sh
 things=() packages=()
 
 main() {
@@ -61,6 +62,7 @@ all_features() {
 servers() {
     all_features
     program java default-jre-headless
+    "$old_java" >/dev/null || lacks "Java 17 to 22" default-jre-headless
     program mvn maven
     python3 -m pip --version &>/dev/null || lacks pip python3-pip
     program kcat
@@ -111,6 +113,10 @@ arm() {
 check_java() {
     [[ $(java --list-modules 2>&1) =~ jdk\.compiler@([0-9]+) && ${BASH_REMATCH[1]} -ge 17 ]] || {
         echo "$(type -P java) is older than Java 17 or has no compiler; put a newer JDK first on the PATH" >&2
+        exit 1
+    }
+    "$old_java" >/dev/null || {
+        echo "Kafka before 4.0 needs Java 17 to 22; install such a JDK in /usr/lib/jvm, or put it first on the PATH" >&2
         exit 1
     }
 }

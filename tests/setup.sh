@@ -22,6 +22,7 @@ main() {
     *) fail "usage: tests/setup.sh [--all-brokers]" ;;
     esac
     mkdir -p "$components"
+    ln -sf "$(tests/old_java.sh)" "$components/old-java"
     kdc
     postgresql
     pgbouncer

@@ -77,7 +77,7 @@ fn require(path: &str) {
 }
 
 fn jvm(class_path: &str, main_class: &str, tuning: &'static [&'static str]) -> Reader {
-    let mut java = Command::new("java");
+    let mut java = Command::new(Components::java(class_path));
     java.args([
         "-Xmx1g",
         "-XX:+UseParallelGC",
@@ -91,7 +91,7 @@ fn jvm(class_path: &str, main_class: &str, tuning: &'static [&'static str]) -> R
 /// Returns the class path of the compiled files.
 pub(crate) fn compile(jars: &str, files: &[&str]) -> String {
     // Debian's runtime has the module of the compiler, but not the program `javac`.
-    run(Command::new("java")
+    run(Command::new(Components::java(jars))
         .args(["-cp", jars, "com.sun.tools.javac.Main"])
         .args(["-proc:none", "-d", BUILDS])
         .args(files));

@@ -15,6 +15,18 @@ impl Components {
         format!("{}/*", folder.display())
     }
 
+    /// The Java that runs this class path: that of the `PATH` for Kafka 4, and otherwise that of `tests/old_java.sh`.
+    pub fn java(class_path: &str) -> PathBuf {
+        let is_kafka_4 = ["kafka-4.", "kafka-tools-4."]
+            .iter()
+            .any(|name| class_path.contains(&*root().join(name).to_string_lossy()));
+        if is_kafka_4 {
+            "java".into()
+        } else {
+            installed("old-java")
+        }
+    }
+
     /// The program of Prometheus that checks metrics.
     pub fn promtool() -> PathBuf {
         installed("promtool")

@@ -11,7 +11,7 @@ use std::{fs, io, panic, thread};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::{JAAS_FILE, KRB5_FILE, wait_until};
+use crate::support::{Components, JAAS_FILE, KRB5_FILE, wait_until};
 
 /// Starts a watchdog, then replaces itself with java, which keeps the process id.
 /// The watchdog reads a pipe from the owner. A line dismisses it; end of file means that the owner died, so it kills
@@ -170,7 +170,7 @@ impl JavaCommand {
         let mut child = Command::new("sh")
             .args(["-c", LAUNCHER, "launcher"])
             .arg(&self.input)
-            .arg("java")
+            .arg(Components::java(&self.class_path))
             .args(self.jvm_options(folder))
             .args(["-cp", &self.class_path, &self.main_class])
             .args(&self.arguments)
