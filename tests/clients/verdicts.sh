@@ -2,7 +2,7 @@
 # Prints the verdicts for the table in docs/drills.md. Run it in the top folder.
 #
 # It needs kzc, kcat, Go and the Python clients, and the jars of Kafka 0.8.2.2 in $OLD_JARS and of 4.4.0 in $NEW_JARS.
-# The table comes from Linux with two cores, OpenJDK 17, Python 3.11 and Go 1.26.
+# The table comes from Linux with two cores, OpenJDK 17, Python 3.11 and Go 1.27.
 # aiokafka passes, but commits in another task, so it can lose a message if a handler awaits.
 
 # This tool starts at the end without --from-beginning, and refuses that flag once the group has offsets.
