@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Checks the platforms of docs/reference/compatibility.md. Run it before a release, on x86-64 Linux.
-# It needs micromamba, which installs the compilers.
+# It needs rustup, which installs the oldest supported Rust, with the standard libraries of the other systems.
 #
-# - With the oldest supported Rust: kzc builds and starts, and all features compile, together and each alone.
+# - On this machine: kzc builds and starts, and all features compile, together and each alone.
 # - On emulated 64-bit ARM: kzc exchanges each codec and an archive with the x86 build, and uses TLS.
 # - Without the features that need a C compiler: the library compiles for macOS and Windows, and kzc for Apple's ARM.
 #
@@ -12,23 +12,22 @@ set -euo pipefail
 CDPATH="" cd "$(dirname "$0")/.."
 source tests/steps.sh
 
-folder=$PWD/target/platforms
+export CARGO_TARGET_DIR=$PWD/target/platforms
 oldest_rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-# A version whose standard libraries for all these systems can be installed.
-cross_rust=1.90
 linux_arm=aarch64-unknown-linux-gnu
 apple_arm=aarch64-apple-darwin
 library_systems=(x86_64-apple-darwin x86_64-pc-windows-msvc)
 
 main() {
     local feature names system systems=("$linux_arm" "$apple_arm" "${library_systems[@]}")
-    type -P micromamba >/dev/null || {
-        echo "missing: micromamba, which installs Rust $oldest_rust from conda-forge; put it on the PATH" >&2
+    type -P rustup >/dev/null || {
+        echo "missing: rustup, which installs Rust $oldest_rust for all systems; put it on the PATH" >&2
         exit 1
     }
     step tests/packages.sh features arm
 
-    step use_rust oldest "$oldest_rust"
+    step rustup toolchain install "$oldest_rust" --profile minimal --no-self-update "${systems[@]/#/--target=}"
+    export RUSTUP_TOOLCHAIN=$oldest_rust
     step cargo run --quiet --locked -- --version
     local x86_kzc=$CARGO_TARGET_DIR/debug/kzc
     step cargo check --quiet --locked --all-features --all-targets
@@ -38,7 +37,6 @@ main() {
         step cargo check --quiet --locked --no-default-features --features "$feature"
     done
 
-    step use_rust cross "$cross_rust" "${systems[@]/#/rust-std-}"
     export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc
     step cargo build --quiet --locked --target "$linux_arm"
     step tests/emulated_arm.sh "$CARGO_TARGET_DIR/$linux_arm/debug/kzc" "$x86_kzc"
@@ -48,15 +46,6 @@ main() {
         step cargo check --quiet --locked --lib --no-default-features --features async,embedded,signals --target "$system"
     done
     echo "=== $SECONDS s: all platforms passed"
-}
-
-# use_rust NAME VERSION [PACKAGE...]: installs that Rust with the packages of its version, and selects it.
-use_rust() {
-    local prefix=$folder/$1-$2 packages=(rust "${@:3}")
-    [ -x "$prefix/bin/cargo" ] ||
-        micromamba create --quiet --yes --prefix "$prefix" --channel conda-forge "${packages[@]/%/=$2}"
-    export PATH=$prefix/bin:$PATH CARGO_TARGET_DIR=$prefix-build
-    rustc --version
 }
 
 features() {

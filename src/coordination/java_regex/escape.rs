@@ -98,7 +98,7 @@ fn property(input: &mut Scanner, negated: bool) -> Result<Escape, String> {
     let name = if input.next_if('{') {
         let name = input.take_while(|c| c.is_ascii_alphanumeric());
         let is_closed = input.next_if('}');
-        Some(name).filter(|_| is_closed)
+        is_closed.then_some(name)
     } else {
         input
             .next_where(|c| c.is_ascii_alphabetic())

@@ -70,7 +70,7 @@ fn member_line(member: &DemoMember, rate: u64, cluster: &ClusterDescription) -> 
     let lag = lag.map_or(String::from("-"), |it| it.to_string());
     format!(
         "{:<9}  owns {:<7}  fetches from brokers {:<7}  {rate}/s, lag {lag}",
-        &member.name,
+        member.name,
         numbers(&owned),
         ranges(leaders)
     )

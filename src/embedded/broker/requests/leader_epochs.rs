@@ -56,7 +56,7 @@ fn end_offset(
         Some((entry.leader_epoch()?, entry.offset))
     });
     let mut found = None;
-    let mut end = Some(log.log_end()).filter(|_| wanted.leader_epoch <= partition.leader_epoch);
+    let mut end = (wanted.leader_epoch <= partition.leader_epoch).then_some(log.log_end());
     for (epoch, offset) in batches {
         if epoch > wanted.leader_epoch {
             end = Some(offset);

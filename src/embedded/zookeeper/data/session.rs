@@ -75,7 +75,7 @@ pub(crate) fn password_of(session: i64) -> [u8; 16] {
     const MASK: u64 = (1 << 48) - 1;
     let mut state = (session.cast_unsigned() ^ SHARED ^ MULTIPLIER) & MASK;
     let mut password = [0; 16];
-    for part in password.chunks_exact_mut(4) {
+    for part in password.as_chunks_mut::<4>().0 {
         state = state.wrapping_mul(MULTIPLIER).wrapping_add(0xb) & MASK;
         // Bits 16 to 47, the lowest byte first.
         part.copy_from_slice(&(state >> 16).to_le_bytes()[..4]);

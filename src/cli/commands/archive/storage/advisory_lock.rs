@@ -3,12 +3,9 @@
 //! The file has the number of receipts, and the offset of its writer. Other workers watch it for progress, and the
 //! number shows if the newest receipts are deleted.
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-
-use rustix::fs::{FlockOperation, flock};
-use rustix::io::Errno;
 
 use crate::cli::commands::archive::storage::disk::Disk;
 use crate::cli::commands::archive::storage::local_disk::LocalDisk;
@@ -27,10 +24,8 @@ impl AdvisoryLock {
         let mut options = File::options();
         let options = options.write(true).create(true).truncate(false);
         let file = options.open(folder.join("lock")).ok();
-        let locked = file
-            .as_ref()
-            .map(|it| flock(it, FlockOperation::NonBlockingLockExclusive));
-        let is_busy = locked == Some(Err(Errno::WOULDBLOCK));
+        let locked = file.as_ref().map(File::try_lock);
+        let is_busy = matches!(locked, Some(Err(TryLockError::WouldBlock)));
         Self { file, is_busy }
     }
 

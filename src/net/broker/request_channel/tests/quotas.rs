@@ -15,7 +15,7 @@ fn throttling(highest_fetch: i16, time: Duration) -> FakeBroker {
         .respond(move |_: ApiVersionsRequest| serving(&[(3, 0, 5), (1, 0, highest_fetch)]))
         .on::<MetadataRequest>(move |received, stream| {
             let response = MetadataResponse {
-                throttle_time: Some(time).filter(|_| received.before == 0),
+                throttle_time: (received.before == 0).then_some(time),
                 ..MetadataResponse::default()
             };
             received.send(stream, &response);
