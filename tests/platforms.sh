@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks the platforms of docs/reference/compatibility.md. Run it before a release, on x86-64 Linux.
-# It needs rustup, which installs the oldest supported Rust, with the standard libraries of the other systems.
+# It needs rustup, which installs the Rust of Cargo.toml, with the standard libraries of the other systems.
 #
 # - On this machine: kzc builds and starts, and all features compile, together and each alone.
 # - On emulated 64-bit ARM: kzc exchanges each codec and an archive with the x86 build, and uses TLS.
@@ -13,7 +13,7 @@ CDPATH="" cd "$(dirname "$0")/.."
 source tests/steps.sh
 
 export CARGO_TARGET_DIR=$PWD/target/platforms
-oldest_rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+rust_version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 linux_arm=aarch64-unknown-linux-gnu
 apple_arm=aarch64-apple-darwin
 library_systems=(x86_64-apple-darwin x86_64-pc-windows-msvc)
@@ -21,13 +21,13 @@ library_systems=(x86_64-apple-darwin x86_64-pc-windows-msvc)
 main() {
     local feature names system systems=("$linux_arm" "$apple_arm" "${library_systems[@]}")
     type -P rustup >/dev/null || {
-        echo "missing: rustup, which installs Rust $oldest_rust for all systems; put it on the PATH" >&2
+        echo "missing: rustup, which installs Rust $rust_version for all systems; put it on the PATH" >&2
         exit 1
     }
     step tests/packages.sh features arm
 
-    step rustup toolchain install "$oldest_rust" --profile minimal --no-self-update "${systems[@]/#/--target=}"
-    export RUSTUP_TOOLCHAIN=$oldest_rust
+    step rustup toolchain install "$rust_version" --profile minimal --no-self-update "${systems[@]/#/--target=}"
+    export RUSTUP_TOOLCHAIN=$rust_version
     step cargo run --quiet --locked -- --version
     local x86_kzc=$CARGO_TARGET_DIR/debug/kzc
     step cargo check --quiet --locked --all-features --all-targets
