@@ -11,7 +11,6 @@
 set -euo pipefail
 # Some systems give these folders only to root.
 with_sbin=$PATH:/usr/sbin:/sbin
-old_java=${BASH_SOURCE[0]%packages.sh}old_java.sh
 things=() packages=()
 
 main() {
@@ -62,7 +61,8 @@ all_features() {
 servers() {
     all_features
     program java default-jre-headless
-    "$old_java" >/dev/null || lacks "Java 17 to 22" default-jre-headless
+    # If the default package is installed and too new, `check_java` names the cure.
+    has_old_java || [ -e /usr/lib/jvm/default-java ] || lacks "Java 17 to 22" default-jre-headless
     program mvn maven
     python3 -m pip --version &>/dev/null || lacks pip python3-pip
     program kcat
@@ -115,10 +115,14 @@ check_java() {
         echo "$(type -P java) is older than Java 17 or has no compiler; put a newer JDK first on the PATH" >&2
         exit 1
     }
-    "$old_java" >/dev/null || {
+    has_old_java || {
         echo "Kafka before 4.0 needs Java 17 to 22; install such a JDK in /usr/lib/jvm, or put it first on the PATH" >&2
         exit 1
     }
+}
+
+has_old_java() {
+    "$(dirname "$0")/old_java.sh" >/dev/null
 }
 
 # program NAME [PACKAGE]

@@ -90,12 +90,15 @@ fn jvm(class_path: &str, main_class: &str, tuning: &'static [&'static str]) -> R
 
 /// Returns the class path of the compiled files.
 pub(crate) fn compile(jars: &str, files: &[&str]) -> String {
+    let java = Components::java(jars);
+    // Each Java has its own folder, because the older one cannot load the classes of the newer one.
+    let classes = format!("{BUILDS}/{}", java.file_name().unwrap().display());
     // Debian's runtime has the module of the compiler, but not the program `javac`.
-    run(Command::new(Components::java(jars))
+    run(Command::new(java)
         .args(["-cp", jars, "com.sun.tools.javac.Main"])
-        .args(["-proc:none", "-d", BUILDS])
+        .args(["-proc:none", "-d", &classes])
         .args(files));
-    format!("{BUILDS}:{jars}")
+    format!("{classes}:{jars}")
 }
 
 fn run(compiler: &mut Command) {

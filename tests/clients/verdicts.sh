@@ -7,7 +7,7 @@
 
 # This tool starts at the end without --from-beginning, and refuses that flag once the group has offsets.
 # So only the first copy gets it.
-CLASSPATH=${OLD_JARS:?} kzc drill -- sh -c 'java kafka.tools.ConsoleConsumer --zookeeper $ZOOKEEPER --topic $TOPIC --consumer.config $CONSUMER_PROPERTIES \
+JAVA=$(tests/old_java.sh) CLASSPATH=${OLD_JARS:?} kzc drill -- sh -c '$JAVA kafka.tools.ConsoleConsumer --zookeeper $ZOOKEEPER --topic $TOPIC --consumer.config $CONSUMER_PROPERTIES \
   $(mkdir $CONSUMER_PROPERTIES.first 2>/dev/null && echo --from-beginning)'
 CLASSPATH=${NEW_JARS:?} kzc drill --kafka-version 4.4 -- sh -c 'java org.apache.kafka.tools.consumer.ConsoleConsumer --bootstrap-server $BROKERS --topic $TOPIC --command-config $CONSUMER_PROPERTIES'
 kzc drill --kafka-version 4.4 -- sh -c 'kcat -u -F $CONSUMER_PROPERTIES -G $GROUP $TOPIC'
