@@ -10,7 +10,6 @@
     clippy::unwrap_used
 )]
 
-mod budgets;
 mod conventions;
 mod documents;
 mod import_graph;
