@@ -46,8 +46,8 @@ mod wire;
 pub(crate) use executor::Executor;
 pub(crate) use network::simulate;
 pub(crate) use primitives::{
-    AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Condvar, Mutex, MutexGuard, RawThread,
-    receive, receive_or_stop, run_in_threads,
+    AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Condvar, FairMutex, FairMutexGuard,
+    Mutex, MutexGuard, RawThread, receive, receive_or_stop, run_in_threads,
 };
 pub(crate) use scheduler::{
     alone, explore, interrupt_after, now, random, sleep, spawn, switch, thread_id, wait_for,
