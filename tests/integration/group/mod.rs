@@ -1,6 +1,7 @@
 //! How do members join, share partitions and leave?
 
 mod assignments;
+mod busy_commits;
 mod filters;
 mod handles;
 mod isolated_server;
