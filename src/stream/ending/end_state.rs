@@ -72,7 +72,8 @@ impl EndState {
 
     /// Records an error that the stream returns.
     pub(crate) fn on_error(&mut self, error: &StreamError, parts: &StreamParts) {
-        if is_failure(error, parts) && self.first_failure.is_none() {
+        if is_failure(error, parts.context.config.on_bad_message()) && self.first_failure.is_none()
+        {
             self.first_failure = Some(Box::new(error.clone()));
         }
     }
@@ -153,11 +154,11 @@ impl EndState {
 }
 
 /// Whether messages can be missing after `error`. A timeout loses nothing, and the application has chosen any skip.
-pub(crate) fn is_failure(error: &StreamError, parts: &StreamParts) -> bool {
+pub(crate) fn is_failure(error: &StreamError, on_bad_message: OnBadMessage) -> bool {
     match error {
         StreamError::Timeout => false,
         StreamError::Corrupt { .. } | StreamError::TooLarge { .. } => {
-            parts.context.config.on_bad_message() != OnBadMessage::Skip
+            on_bad_message != OnBadMessage::Skip
         }
         _ => true,
     }
