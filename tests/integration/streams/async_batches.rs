@@ -1,5 +1,7 @@
 //! What an async stream repeats, commits and counts of its batches.
 
+use std::sync::mpsc::{Sender, channel};
+
 use kafka_zk_consumer::{AsyncMessageStream, BatchLimits, Message, StreamError};
 
 use crate::kit::*;
@@ -30,6 +32,68 @@ async fn the_statistics_count_each_returned_message() {
     receive(&mut stream).await;
     assert_eq!(stream.connector().stats().messages, 6);
     stream.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_spawned_handler_that_owns_its_state_gets_all_batches() {
+    struct Database(Sender<usize>);
+
+    impl Database {
+        async fn store(&mut self, batch: &[Message]) -> Result<(), StreamError> {
+            tokio::task::yield_now().await;
+            self.0.send(batch.len()).unwrap();
+            Ok(())
+        }
+    }
+
+    let cluster = cluster_with_orders(1, 10);
+    let mut stream = join(settings(&cluster).stop_at_end(true)).await;
+    let (sender, sizes) = channel();
+    let mut database = Database(sender);
+    let task = tokio::spawn(async move {
+        let result = stream
+            .process_batches(exactly(4), async move |batch| database.store(batch).await)
+            .await;
+        stream.shutdown().await;
+        result
+    });
+    task.await.unwrap().unwrap();
+    assert_eq!(Vec::from_iter(sizes), [4, 4, 2]);
+    assert_eq!(stored(&cluster, 0), Some(10));
+}
+
+#[tokio::test]
+async fn a_failed_handler_ends_the_batches_before_its_own() {
+    let cluster = cluster_with_orders(1, 10);
+    let mut stream = join(settings(&cluster)).await;
+    let result = stream.process_batches(exactly(4), async |batch| match batch[0].offset() {
+        0 => Ok(()),
+        _ => Err(StreamError::Timeout),
+    });
+    std::assert_matches!(result.await, Err(StreamError::Timeout));
+    stream.shutdown().await;
+    assert_eq!(stored(&cluster, 0), Some(4));
+}
+
+#[tokio::test]
+async fn a_job_that_has_dropped_its_buffer_gets_that_reason() {
+    let cluster = cluster_with_orders(1, 10);
+    let mut stream = join(settings(&cluster).stop_at_end(true)).await;
+    let mut buffer = Vec::new();
+    let error = loop {
+        match stream.next().await.unwrap() {
+            Ok(message) => buffer.push(message),
+            Err(error) => break error.to_string(),
+        }
+        if buffer.len() == 5 {
+            buffer.clear();
+        }
+    };
+    assert!(
+        error.contains("counts only if the program reads on"),
+        "{error}"
+    );
+    assert!(error.contains("use process_batches"), "{error}");
 }
 
 async fn full_batch(stream: &mut AsyncMessageStream, messages: usize) -> Vec<Message> {

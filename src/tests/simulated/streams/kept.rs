@@ -70,14 +70,9 @@ fn a_time_limit_fails_a_job_that_keeps_messages() {
             text.starts_with("orders/0 was committed up to 0 of 10"),
             "{text}"
         );
-        let cures = [
-            "process_concurrently",
-            "process_batch",
-            "=ack",
-            "auto.commit.enable=false",
-            "=next",
-        ];
-        assert!(cures.map(|it| text.find(it).unwrap()).is_sorted(), "{text}");
+        assert!(text.contains("has kept these messages until"), "{text}");
+        let cures = ["process_batches", "process_concurrently", "consumed.on=ack"];
+        assert_eq!(cures.map(|it| text.matches(it).count()), [1; 3], "{text}");
         assert_eq!(stored(&cluster, 0), Some(0));
     });
 }
