@@ -171,7 +171,11 @@ fn check_death(version: BrokerVersion, victim: &'static str, spreads: bool) {
     }
     let (connector, (sender, losses)) = (connect(&cluster, victim), unbounded());
     connector.set_rebalance_listener(Losses(sender)).unwrap();
-    let stream = connector.create_message_stream("t").unwrap();
+    // The thread `job` commits only for a stream that has read everything, so the paused partition gets another one.
+    let count = if victim == "job" { 2 } else { 1 };
+    let streams = connector.create_message_streams([("t", count)]).unwrap();
+    let mut streams = streams.into_values().flatten();
+    let (stream, other) = (streams.next().unwrap(), streams.next());
     // Keeps a job from finishing.
     if victim.starts_with("job") {
         connector.pause(&[TopicPartition::new("t", 1)]).unwrap();
@@ -179,6 +183,13 @@ fn check_death(version: BrokerVersion, victim: &'static str, spreads: bool) {
 
     *FAULT.lock() = LogFault::InThread { victim, spreads };
     provoke_log_line(&cluster, &connector, victim);
+    let stream = match other {
+        Some(paused) => {
+            stream.for_each(drop);
+            paused
+        }
+        None => stream,
+    };
     let errors = Vec::from_iter(stream.filter_map(Result::err).take(4));
     connector.events().for_each(drop);
     *FAULT.lock() = LogFault::None;

@@ -110,10 +110,10 @@ fn the_commit_of_a_finished_partition_omits_the_others() {
     connector
         .commit_offsets_for((0..5).map(|it| (orders(it), 0)))
         .unwrap();
-    let mut stream = only_stream(&connector, TOPIC);
-    for finished in 1..=5 {
-        take(&mut stream, 2);
-        consume(&mut stream);
+    // A partition is committed when its stream has read everything.
+    let mut streams = streams(&connector, TOPIC, 5);
+    for (finished, stream) in (1..).zip(&mut streams) {
+        assert_eq!(stream.map(Result::unwrap).count(), 2);
         wait_until(LIMIT, "one more commit", || {
             connector.stats().kafka_commits >= 5 + finished
         });
