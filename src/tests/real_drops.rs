@@ -64,7 +64,7 @@ fn async_streams_get_the_same_hints() {
 
     type Worker = fn(&mut AsyncMessageStream);
     // Only the first stream has a partition.
-    let workers: [(&str, Level, Worker); 5] = [
+    let workers: [(&str, Level, Worker); 6] = [
         ("process_batch", Level::Info, |stream| {
             let handler = async |_: &[Message]| Ok::<_, Error>(());
             block_on(stream.process_batch(LIMIT, handler)).unwrap();
@@ -75,7 +75,11 @@ fn async_streams_get_the_same_hints() {
         ("timeout", Level::Info, |stream| {
             drop(block_on(stream.next()))
         }),
-        ("empty batch", Level::Info, |stream| {
+        ("process_batch without a message", Level::Info, |stream| {
+            let handler = async |_: &[Message]| Ok::<_, Error>(());
+            block_on(stream.process_batch(millis(1), handler)).unwrap();
+        }),
+        ("empty batch", Level::Warn, |stream| {
             drop(block_on(stream.next_batch(millis(1))))
         }),
         ("cancelled call", Level::Warn, |stream| {

@@ -185,6 +185,14 @@ pub(crate) fn streams_stop_at_the_end_alone_and_in_a_group(cluster: &mut impl Co
     }
 }
 
+pub(crate) fn failed_program_commits_no_buffered_value(cluster: &mut impl Coordinators) {
+    use super::failed_programs::{PARTITIONS, TOPIC, assert_all_repeat};
+
+    cluster.create(TOPIC, PARTITIONS);
+    (0..PARTITIONS).for_each(|partition| produce_first(cluster.servers(), TOPIC, partition));
+    assert_all_repeat(1, |group| broker_config(&cluster.servers(), group));
+}
+
 pub(crate) fn kzc_works_with_bootstrap_server(cluster: &mut impl Coordinators) {
     cluster.create("tool", 1);
     let run = |words: &str, input: &str| {

@@ -30,6 +30,7 @@ pub(crate) mod broker_groups;
 pub(crate) mod busy_logs;
 pub(crate) mod connector;
 pub(crate) mod consuming;
+pub(crate) mod failed_programs;
 pub(crate) mod killed_members;
 pub(crate) mod leader_change;
 pub(crate) mod leaving_zookeeper;
@@ -54,6 +55,7 @@ macro_rules! for_every_version {
             scenarios::busy_logs::no_fetch_fails_at_the_end_of_a_busy_log,
             scenarios::connector::shares_partitions_between_members_with_topics,
             scenarios::consuming::delivers_every_codec_once_and_in_order,
+            scenarios::failed_programs::failed_program_commits_no_buffered_value,
             scenarios::leader_change::follows_new_leaders_without_loss_or_rebalance,
             scenarios::positions::resets_missing_and_out_of_range_offsets,
             scenarios::resuming::next_member_continues_after_a_shutdown,
@@ -154,6 +156,7 @@ macro_rules! for_broker_groups {
             running_member_reads_a_recreated_topic_whole,
             rejects_commits_from_outside_a_live_group,
             streams_stop_at_the_end_alone_and_in_a_group,
+            failed_program_commits_no_buffered_value,
             kzc_works_with_bootstrap_server,
             survives_a_coordinator_restart_without_rebalance,
         }

@@ -36,8 +36,8 @@ fn member_lives_until_its_stream_is_dropped() {
     }
     assert_eq!(cluster.zookeeper().sessions().len(), sessions + 1);
     drop(stream);
-    // Dropping a stream does not consume its last message.
-    assert_eq!(stored(&cluster, 0), Some(9));
+    // The drop can be a failure, so its commit covers none of the messages.
+    assert_eq!(stored(&cluster, 0), Some(0));
     assert_eq!(cluster.zookeeper().sessions().len(), sessions);
 }
 

@@ -8,11 +8,31 @@ use crate::kit::{GROUP, Operator};
 const PAGE: &str = include_str!("../../../docs/troubleshooting.md");
 
 #[test]
-fn the_steps_save_and_skip_only_the_failing_message() {
-    let mut trial = Trial::new("failing_message", JOB);
-    trial.run(Disk::Free, false);
-    trial.set("max.poll.records=1");
-    let log = trial.run(Disk::Free, false);
+fn the_steps_skip_only_the_failing_message_of_a_batch() {
+    // The block takes the size of its batches from this key.
+    follow_steps(
+        "failing_message",
+        "max.poll.records=1",
+        "max.poll.records=50",
+    );
+}
+
+#[test]
+fn the_steps_skip_only_the_failing_message_of_a_loop() {
+    follow_steps("failing_loop", "consumed.on=next", "consumed.on=drop");
+}
+
+#[test]
+fn the_steps_skip_only_the_failing_message_of_a_pool() {
+    follow_steps("failing_pool", "", "");
+}
+
+/// Runs the block once with the `changed` line in its property file, and then with the `restored` one.
+fn follow_steps(block: &'static str, changed: &str, restored: &str) {
+    let mut trial = Trial::new(block, JOB);
+    let mut log = trial.run(Disk::Free, false);
+    trial.set(changed);
+    log += &trial.run(Disk::Free, false);
     assert!(
         log.contains(&format!("offset {REFUSED} of orders/0")),
         "{log}"
@@ -32,7 +52,7 @@ fn the_steps_save_and_skip_only_the_failing_message() {
     );
     operator.run(&format!("{reset} --execute"), "", 0);
 
-    trial.set("max.poll.records=50");
+    trial.set(restored);
     trial.run(Disk::Free, true);
     assert_eq!(trial.missing(), [REFUSED]);
     assert_eq!(trial.committed(), MESSAGES);

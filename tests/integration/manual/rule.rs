@@ -34,14 +34,22 @@ mod right_loop {
 fn two_starts(run: fn(MessageStream, Store) -> Outcome) -> Vec<String> {
     let cluster = quick_cluster().topic(TOPIC, 1, 1).start().unwrap();
     cluster.produce(TOPIC, 0, ["order"; 6]).unwrap();
-    let start = |is_job: bool, store: Store| {
+    let join = |is_job| {
         let connector = connect(steady_config(&cluster, GROUP).stop_at_end(is_job));
-        run(connector.create_message_stream(TOPIC).unwrap(), store)
+        let stream = connector.create_message_stream(TOPIC).unwrap();
+        (connector, stream)
     };
 
-    let error = start(false, Box::new(|_| Err("disk full".into()))).unwrap_err();
+    let (connector, stream) = join(false);
+    let store = move |_: &[i64]| {
+        // This call commits the same offsets as the periodic commit would.
+        connector.commit_offsets()?;
+        Err("disk full".into())
+    };
+    let error = run(stream, Box::new(store)).unwrap_err();
     let (sender, stored) = channel();
-    start(true, Box::new(move |rows| Ok(sender.send(rows.to_vec())?))).unwrap();
+    let store = move |rows: &[i64]| Ok(sender.send(rows.to_vec())?);
+    run(join(true).1, Box::new(store)).unwrap();
 
     let mut lines = vec![format!("start 1: {error}")];
     lines.extend(stored.iter().map(|it| format!("start 2: stored {it:?}")));

@@ -31,6 +31,8 @@ pub(super) enum Disk {
     Free,
     /// A file takes only 1 KiB.
     Full,
+    /// A file takes 3 KiB, and begins with empty lines. So a batch of 500 lines fits, and the next one does not.
+    FullAfterBatch,
 }
 
 pub(super) struct Trial {
@@ -107,6 +109,10 @@ impl Trial {
             Disk::Free => r#"exec "$0" "$@""#,
             // With the signal ignored, the write returns an error.
             Disk::Full => r#"trap '' XFSZ; ulimit -f 1; exec "$0" "$@""#,
+            // In orders.txt, only two bytes of the second batch fit. The output needs room for the test harness.
+            Disk::FullAfterBatch => {
+                r#"trap '' XFSZ; ulimit -f 3; printf '\n%.0s' {1..570} >orders.txt; printf '\n%.0s' {1..300}; exec "$0" "$@""#
+            }
         };
         let child = Command::new("bash")
             .args(["-c", script])

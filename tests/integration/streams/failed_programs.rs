@@ -67,7 +67,7 @@ fn a_job_that_ends_early_with_a_shutdown_advances() {
 
 #[cfg(feature = "async")]
 #[tokio::test]
-async fn an_async_job_that_returns_its_error_repeats_its_values() {
+async fn an_async_loop_that_returns_its_error_repeats_its_values() {
     use kafka_zk_consumer::{AsyncMessageStream, ConsumerConfig};
 
     async fn run(config: ConsumerConfig) -> Result<Vec<i64>, Error> {
@@ -79,10 +79,13 @@ async fn an_async_job_that_returns_its_error_repeats_its_values() {
         stream.shutdown().await;
         Ok(rows)
     }
-    let cluster = cluster_with_orders(1, 10);
-    let config = without_periodic_commits(&cluster).stop_at_end(true);
-    assert!(run(config.build().unwrap()).await.is_err());
-    assert_eq!(stored_offset(&cluster.shell(), GROUP, TOPIC, 0), Some(0));
+    for is_job in [false, true] {
+        println!("job: {is_job}");
+        let cluster = cluster_with_orders(1, 10);
+        let config = without_periodic_commits(&cluster).stop_at_end(is_job);
+        assert!(run(config.build().unwrap()).await.is_err());
+        assert_eq!(stored_offset(&cluster.shell(), GROUP, TOPIC, 0), Some(0));
+    }
 }
 
 fn without_periodic_commits(cluster: &EmbeddedCluster) -> ConsumerConfigBuilder {
