@@ -109,6 +109,7 @@ arm() {
     program qemu-aarch64 qemu-user
 }
 
+# The tests must pass on a Debian 12 with only Rust, whose newest Java is 17. So only the benchmark requires Java 25.
 # The default package of an older system would not help.
 check_java() {
     [[ $(java --list-modules 2>&1) =~ jdk\.compiler@([0-9]+) && ${BASH_REMATCH[1]} -ge 17 ]] || {

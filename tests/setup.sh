@@ -195,7 +195,7 @@ python_clients() {
     if [ ! -d "$target" ]; then
         work=$(mktemp -d "$components/unpacking.XXXXXX")
         quietly python3 -m pip install --only-binary :all: --target "$work" \
-            aiokafka==0.15.0 confluent-kafka==2.16.2 kafka-python==3.0.13
+            aiokafka==0.15.0 confluent-kafka==2.17.0 kafka-python==3.0.13
         mv "$work" "$target"
     fi
     echo "python-clients: $target"
