@@ -1,6 +1,6 @@
 //! Decompresses gzip payloads with libdeflate.
 //!
-//! Twice as fast as `flate2`, but it needs to know the size of the content, and ignores all members after the first one.
+//! Faster than `flate2`, but it needs to know the size of the content, and ignores all members after the first one.
 
 use std::cell::RefCell;
 
