@@ -203,10 +203,7 @@ impl FromStr for Endpoint {
         let invalid = || format!("`{text}` is not LISTENER://host:port");
         let (listener, address) = text.split_once("://").ok_or_else(invalid)?;
         let (host, port) = address.rsplit_once(':').ok_or_else(invalid)?;
-        let host = host
-            .strip_prefix('[')
-            .and_then(|inner| inner.strip_suffix(']'))
-            .unwrap_or(host);
+        let host = host.strip_circumfix('[', ']').unwrap_or(host);
         let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '%' | '.' | '_' | ':');
         if listener.is_empty() || !host.chars().all(legal) {
             return Err(invalid());

@@ -5,16 +5,13 @@ use std::ops::Range;
 
 use crate::cluster::TopicPartition;
 
-/// The partition, the offset out of range, and the log.
-pub(crate) struct NoOffsetText<'a>(
-    pub(crate) &'a TopicPartition,
-    pub(crate) Option<i64>,
-    pub(crate) Option<&'a Range<i64>>,
-);
-
-impl fmt::Display for NoOffsetText<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self(topic_partition, offset, log) = self;
+/// Describes a partition that has no `offset`, or one outside its `log`.
+pub(crate) fn no_offset_text(
+    topic_partition: &TopicPartition,
+    offset: Option<i64>,
+    log: Option<&Range<i64>>,
+) -> impl fmt::Display {
+    fmt::from_fn(move |f| {
         match offset {
             Some(offset) => write!(f, "offset {offset} of {topic_partition} is outside the log")?,
             None => write!(f, "no usable offset of {topic_partition} is stored")?,
@@ -23,5 +20,5 @@ impl fmt::Display for NoOffsetText<'_> {
             write!(f, "; the log goes from {} to {}", log.start, log.end)?;
         }
         f.write_str("; seek, or correct the stored offset")
-    }
+    })
 }

@@ -1,5 +1,6 @@
 //! Calls the application's function before each commit.
 
+use std::mem::DropGuard;
 use std::sync::Arc;
 
 use crate::error::Error;
@@ -37,19 +38,11 @@ impl CommitHook {
             return Ok(false);
         };
         *self.caller.lock() = Some(sync::thread_id());
-        let _call = RunningCall(self);
+        // A guard clears the caller even if the destructor of the hook panics.
+        let _call = DropGuard::new(&self.caller, |caller| *caller.lock() = None);
         let outcome = hook();
         // This can be the last reference, and its destructor must count as a part of the call.
         drop(hook);
         outcome.map(|()| true)
-    }
-}
-
-/// Clears the caller, even if the destructor of the hook panics.
-struct RunningCall<'a>(&'a CommitHook);
-
-impl Drop for RunningCall<'_> {
-    fn drop(&mut self) {
-        *self.0.caller.lock() = None;
     }
 }

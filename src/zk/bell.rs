@@ -1,9 +1,7 @@
 use async_channel::{Receiver, Sender, bounded};
 
-use crate::thread::Never;
-
 /// A signal that any thread sends once, for waiting tasks.
-pub(super) struct Bell(Sender<Never>, Receiver<Never>);
+pub(super) struct Bell(Sender<!>, Receiver<!>);
 
 impl Default for Bell {
     fn default() -> Self {

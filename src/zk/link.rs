@@ -5,7 +5,6 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use parking_lot::Mutex;
 
-use crate::thread::Never;
 use crate::zk::request::{Outcome, ZkRequest};
 
 const SMALLEST_WINDOW: usize = 16;
@@ -33,14 +32,14 @@ pub(super) struct Pipeline {
     pub(super) requests: Vec<(String, ZkRequest)>,
     outcomes: Outcomes,
     on_response: OnResponse,
-    _open: Sender<Never>,
+    _open: Sender<!>,
 }
 
 /// The caller's end of a [`Pipeline`].
 pub(super) struct PendingOutcomes {
     outcomes: Outcomes,
     /// Disconnects when no more responses can arrive.
-    pub(super) ended: Receiver<Never>,
+    pub(super) ended: Receiver<!>,
 }
 
 type OnResponse = Box<dyn Fn(&ZkRequest, &Outcome) + Send + Sync>;

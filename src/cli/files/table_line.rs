@@ -167,6 +167,5 @@ fn without_comment(line: &str, separator: char) -> &str {
 /// Removes blanks, and the quotes that the CSV reader keeps after a blank.
 fn unquote(cell: &str) -> &str {
     let cell = cell.trim();
-    let inner = cell.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
-    inner.map_or(cell, str::trim)
+    cell.strip_circumfix('"', '"').map_or(cell, str::trim)
 }

@@ -21,8 +21,8 @@ pub(crate) enum Deserializer {
 
 impl Deserializer {
     pub(super) fn of_class(class: &str) -> Result<Self, String> {
-        let name = class.trim().strip_prefix(PACKAGE);
-        Ok(match name.and_then(|it| it.strip_suffix("Deserializer")) {
+        let name = class.trim().strip_circumfix(PACKAGE, "Deserializer");
+        Ok(match name {
             Some("ByteArray") => Self::ByteArray,
             Some("String" | "UUID") => Self::String,
             Some("Short") => Self::Short,

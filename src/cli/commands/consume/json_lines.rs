@@ -1,5 +1,6 @@
 //! Formats messages as lines of JSON. The lines of [`ValueForm`] are a stored format.
 
+use core::fmt::NumBuffer;
 use std::sync::LazyLock;
 
 use base64::Engine;
@@ -138,8 +139,7 @@ fn is_text(bytes: &[u8]) -> bool {
 #[inline(always)]
 fn append_number(name: &str, number: i64, line: &mut Vec<u8>) {
     append_name(name, "\":", line);
-    // Writing to a `Vec` cannot fail.
-    let _ = serde_json::to_writer(line, &number);
+    line.extend_from_slice(number.format_into(&mut NumBuffer::new()).as_bytes());
 }
 
 #[inline(always)]
@@ -259,11 +259,7 @@ mod tests {
         values.append(&record, &mut line);
         let end = format!(",\"tombstone\":{}}}\n", value.is_none());
         let line = String::from_utf8(line).unwrap();
-        line.strip_prefix(START)
-            .unwrap()
-            .strip_suffix(&end)
-            .unwrap()
-            .to_owned()
+        line.strip_circumfix(START, &end).unwrap().to_owned()
     }
 
     #[test]

@@ -59,13 +59,8 @@ impl StoredLines {
         if self.head.is_empty() && self.remaining_lines == 0 {
             return Ok(None);
         }
-        let digits = self.head.strip_prefix(self.prefix.as_bytes());
-        let offset = digits.and_then(|it| {
-            str::from_utf8(it.strip_suffix(b",")?)
-                .ok()?
-                .parse::<i64>()
-                .ok()
-        });
+        let digits = self.head.strip_circumfix(self.prefix.as_bytes(), b",");
+        let offset = digits.and_then(|it| str::from_utf8(it).ok()?.parse::<i64>().ok());
         let offset = offset
             .filter(|it| self.allowed.contains(it))
             .ok_or_else(changed)?;
