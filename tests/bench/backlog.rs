@@ -1,7 +1,7 @@
 //! Speed, CPU time and memory of each reader while it catches up with a topic.
 //!
 //! Java's producer writes the topics, except on Kafka 0.8.2.2. The JVMs are warm and have a heap of 1 GiB; `peers.rs` has
-//! their settings, and those of librdkafka 2.14.1 and franz-go 1.22. The threads of the mode `pool` take 100 messages at a
+//! their settings, and those of librdkafka and franz-go. The threads of the mode `pool` take 100 messages at a
 //! time.
 //!
 //! Each reader joins a new group, verifies checksums and touches each value. The time to join does not count. Our memory
@@ -25,17 +25,41 @@ const PREFIX: &str = "backlog: ";
 const OVER_TLS: [&str; 2] = [SMALL.label, LARGE.label];
 
 /// The names of the [modes](crate::ours::Mode) of this crate.
-const OURS: [&str; 6] = ["loop", "async", "ack", "pool", "batch", "process"];
+const OURS: [&str; 10] = [
+    "loop",
+    "batches",
+    "async-batches",
+    "scan",
+    "kept",
+    "worker",
+    "ack",
+    "pool",
+    "async",
+    "process",
+];
 
-/// The heading, figure and decimals of each column in docs/reference/benchmarks.md.
-const COLUMNS: [(&str, &str, usize); 7] = [
+/// The heading, figure and decimals of each column of a table in docs/reference/benchmarks.md.
+type Columns = [(&'static str, &'static str, usize)];
+
+/// The speed of each program, as a multiple of that of the best peer.
+const SPEEDS: &Columns = &[
+    ("loop", "speed, loop / best peer", 1),
+    ("batches", "speed, batches / best peer", 1),
+    ("async batches", "speed, async-batches / best peer", 1),
+    ("scan", "speed, scan / best peer", 1),
+    ("kept", "speed, kept / best peer", 1),
+    ("worker", "speed, worker / best peer", 1),
+    ("ack", "speed, ack / best peer", 1),
+    ("pool", "speed, pool / best peer", 1),
+];
+
+const COSTS_OF_THE_LOOP: &Columns = &[
     ("million messages/s", "million messages/s, loop", 1),
-    ("speed / best peer", "speed, loop / best peer", 1),
     ("CPU time / best peer", "CPU, loop / best peer", 2),
     ("MiB", "MiB, loop", 0),
-    ("MiB of the leanest peer", "MiB, leanest peer", 0),
-    ("ack: speed / best peer", "speed, ack / best peer", 1),
-    ("pool: speed / best peer", "speed, pool / best peer", 1),
+    ("MiB of librdkafka", "MiB, librdkafka", 0),
+    ("of franz-go", "MiB, franz-go", 0),
+    ("of Java", "MiB, JVM", 0),
 ];
 
 pub(crate) fn name(topic: &Topic) -> String {
@@ -92,22 +116,28 @@ pub(crate) fn rows(report: &Report) -> impl Iterator<Item = (&str, &str)> {
     names.map(|name| (name.trim_start_matches(PREFIX), name))
 }
 
-/// The table of docs/reference/benchmarks.md. Empty if no backlog was measured.
-pub(crate) fn table(report: &Report) -> String {
+/// The tables of docs/reference/benchmarks.md. Blank if no backlog was measured.
+pub(crate) fn tables(report: &Report) -> String {
+    [SPEEDS, COSTS_OF_THE_LOOP]
+        .map(|it| table(it, report))
+        .join("\n")
+}
+
+fn table(columns: &Columns, report: &Report) -> String {
     let mut table = String::new();
     for (label, name) in rows(report) {
         if table.is_empty() {
-            let headings = COLUMNS.map(|(heading, ..)| heading).join(" | ");
+            let headings = Vec::from_iter(columns.iter().map(|(heading, ..)| *heading)).join(" | ");
             table = format!(
                 "| topic | {headings} |\n|---|{}\n",
-                "--:|".repeat(COLUMNS.len())
+                "--:|".repeat(columns.len())
             );
         }
-        let cells = COLUMNS.map(|(_, figure, decimals)| {
+        let cells = columns.iter().map(|&(_, figure, decimals)| {
             let median = report.median(name, figure);
             median.map_or_else(String::new, |it| format!("{it:.decimals$}"))
         });
-        table += &format!("| {label} | {} |\n", cells.join(" | "));
+        table += &format!("| {label} | {} |\n", Vec::from_iter(cells).join(" | "));
     }
     table
 }
@@ -161,9 +191,7 @@ fn add_round(name: &str, readings: &BTreeMap<&str, Reading>, report: &mut Report
             peer.speed / readings["JVM"].speed,
         );
         (best.speed, best.cpu) = (best.speed.max(peer.speed), best.cpu.min(peer.cpu));
-        best.mebibytes = best.mebibytes.min(peer.mebibytes);
     }
-    add("MiB, leanest peer", best.mebibytes);
     for mode in OURS {
         add(
             &format!("speed, {mode} / best peer"),
@@ -175,8 +203,6 @@ fn add_round(name: &str, readings: &BTreeMap<&str, Reading>, report: &mut Report
         );
     }
     add("CPU, ack / loop", readings["ack"].cpu / ours.cpu);
-    add(
-        "CPU, process / batch",
-        readings["process"].cpu / readings["batch"].cpu,
-    );
+    let (batches, process) = (readings["batches"], readings["process"]);
+    add("CPU, batches / process", batches.cpu / process.cpu);
 }

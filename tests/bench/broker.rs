@@ -16,6 +16,7 @@ pub(crate) struct Broker {
 
 impl Broker {
     pub(crate) fn start() -> Self {
+        peers::require_latest_java();
         let listeners = SecureListeners::new(&["SSL", "DISTANT"]);
         let tls = listeners.address("SSL").to_owned();
         // The relay cannot edit encrypted metadata, so a listener advertises it.

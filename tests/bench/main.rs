@@ -163,7 +163,7 @@ fn main() {
     }
     assert!(!report.is_empty(), "no benchmark has such a name");
     eprintln!("{:3} s: done", begin.elapsed().as_secs());
-    print!("{}\n{}", report.table(), backlog::table(report));
+    print!("{}\n{}", report.table(), backlog::tables(report));
     if let Some(path) = &arguments.chart {
         fs::write(path, chart::svg(report)).expect("write the chart");
     }

@@ -9,7 +9,7 @@ use clap::ValueEnum;
 use kafka_zk_consumer::configuration::ConsumedOn;
 use kafka_zk_consumer::{
     AsyncMessageStream, ConsumerConfig, ConsumerConnector, Message, MessageStream, StreamError,
-    TopicFilter,
+    TopicFilter, TopicScan,
 };
 use rustix::time::{ClockId, clock_gettime};
 
@@ -17,6 +17,12 @@ const WORKERS: usize = 4;
 
 /// Messages in a task of the pool. With one, the benchmark would measure the channel.
 const TASK: usize = 100;
+
+/// Messages in a batch, as in the guide.
+const BATCH: usize = 500;
+
+/// The messages that [`Mode::Kept`] keeps, and that the channel of [`Mode::Worker`] holds.
+const KEPT: usize = 1_000;
 
 static MESSAGES: AtomicU64 = AtomicU64::new(0);
 
@@ -29,35 +35,38 @@ pub(crate) enum Mode {
     Ack,
     /// A `for` loop that feeds a pool of threads, which acknowledge out of order.
     Pool,
+    /// `process_batches`.
+    Batches,
+    /// The same on tokio with one thread.
+    AsyncBatches,
+    /// A `for` loop over a `TopicScan`.
+    Scan,
+    /// A `for` loop that keeps its messages in a `Vec`, and clears that when it is full.
+    Kept,
+    /// A `for` loop that sends each message to another thread.
+    Worker,
     /// An async loop on tokio with one thread, with the default settings.
     Async,
-    /// A loop of `next_batch`.
-    Batch,
-    /// A loop of `process_batch`.
+    /// A loop of `process_batch`, with the limits of `Batches`.
     Process,
 }
 
 pub(crate) fn read(mode: Mode) {
     let line = io::stdin().lines().next().expect("a command").unwrap();
-    thread::spawn(report);
-    let stream = join(&line, mode);
-    if mode == Mode::Pool {
-        return feed_pool(stream);
+    let reporter = thread::spawn(report);
+    let mut stream = open(&line, mode);
+    match mode {
+        Mode::Loop | Mode::Ack | Mode::Scan => read_each(stream, mode == Mode::Ack),
+        Mode::Pool => feed_pool(stream),
+        Mode::Batches => stream.process_batches(BATCH, handle).unwrap(),
+        Mode::AsyncBatches => read_async_batches(stream.into()),
+        Mode::Kept => keep(stream),
+        Mode::Worker => feed_worker(stream),
+        Mode::Async => read_async(stream.into()),
+        Mode::Process => while stream.process_batch(BATCH, handle).unwrap().is_some() {},
     }
-    if mode == Mode::Async {
-        return read_async(stream.into());
-    }
-    if matches!(mode, Mode::Batch | Mode::Process) {
-        return read_batches(stream, mode);
-    }
-    for (count, message) in (1..).zip(stream) {
-        let message = message.unwrap();
-        touch(&message);
-        if mode == Mode::Ack {
-            message.ack();
-        }
-        MESSAGES.store(count, Ordering::Relaxed);
-    }
+    // A scan ends by itself, but the benchmark still requests its figures.
+    reporter.join().unwrap();
 }
 
 fn report() {
@@ -69,7 +78,7 @@ fn report() {
 }
 
 /// A topic that ends with `*` is a pattern.
-fn join(line: &str, mode: Mode) -> MessageStream {
+fn open(line: &str, mode: Mode) -> MessageStream {
     let (topic, settings) = line.split_once('\t').unwrap();
     let mut config = ConsumerConfig::builder();
     for (key, value) in settings.split('\t').map(|it| it.split_once('=').unwrap()) {
@@ -78,6 +87,9 @@ fn join(line: &str, mode: Mode) -> MessageStream {
     if matches!(mode, Mode::Ack | Mode::Pool) {
         config = config.consumed_on(ConsumedOn::Ack);
     }
+    if mode == Mode::Scan {
+        return TopicScan::new(topic).open(config).unwrap();
+    }
     let connector = ConsumerConnector::connect(config.build().unwrap()).unwrap();
     if topic.ends_with('*') {
         let filter = TopicFilter::whitelist(topic).unwrap();
@@ -85,6 +97,17 @@ fn join(line: &str, mode: Mode) -> MessageStream {
         streams.unwrap().remove(0)
     } else {
         connector.create_message_stream(topic).unwrap()
+    }
+}
+
+fn read_each(stream: MessageStream, acknowledges: bool) {
+    for (count, message) in (1..).zip(stream) {
+        let message = message.unwrap();
+        touch(&message);
+        if acknowledges {
+            message.ack();
+        }
+        MESSAGES.store(count, Ordering::Relaxed);
     }
 }
 
@@ -98,19 +121,38 @@ async fn read_async(mut stream: AsyncMessageStream) {
     }
 }
 
-fn read_batches(mut stream: MessageStream, mode: Mode) {
-    let wait = Duration::from_secs(1);
-    let handle = |batch: &[Message]| {
-        batch.iter().for_each(touch);
-        MESSAGES.fetch_add(batch.len() as u64, Ordering::Relaxed);
-        Ok::<_, StreamError>(())
-    };
-    if mode == Mode::Process {
-        while stream.process_batch(wait, handle).unwrap().is_some() {}
+#[tokio::main(flavor = "current_thread")]
+async fn read_async_batches(mut stream: AsyncMessageStream) {
+    let result = stream.process_batches(BATCH, async |batch| handle(batch));
+    result.await.unwrap();
+}
+
+fn handle(batch: &[Message]) -> Result<(), StreamError> {
+    batch.iter().for_each(touch);
+    MESSAGES.fetch_add(batch.len() as u64, Ordering::Relaxed);
+    Ok(())
+}
+
+fn keep(stream: MessageStream) {
+    let mut kept = Vec::new();
+    for (count, message) in (1..).zip(stream) {
+        touch(kept.push_mut(message.unwrap()));
+        if kept.len() == KEPT {
+            kept.clear();
+        }
+        MESSAGES.store(count, Ordering::Relaxed);
     }
-    while let Some(batch) = stream.next_batch(wait).unwrap() {
-        handle(&batch).unwrap();
-    }
+}
+
+fn feed_worker(stream: MessageStream) {
+    let (sender, messages) = crossbeam_channel::bounded(KEPT);
+    thread::spawn(move || {
+        for (count, message) in (1..).zip(messages) {
+            touch(&message);
+            MESSAGES.store(count, Ordering::Relaxed);
+        }
+    });
+    stream.for_each(|message| sender.send(message.unwrap()).unwrap());
 }
 
 fn feed_pool(stream: MessageStream) {

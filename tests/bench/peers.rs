@@ -10,6 +10,9 @@ use crate::support::{Components, KafkaVersion};
 /// The version of today's broker and Java client.
 pub(crate) const KAFKA: &str = "4.4.0";
 
+/// The oldest Java for that version. An older one would make the broker and the peer look slower than they are.
+const JAVA: u32 = 25;
+
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/bench/peers");
 const LIBRDKAFKA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/librdkafka");
 const FRANZ_GO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/franz-go");
@@ -20,6 +23,17 @@ pub(crate) static CLASS_PATH: LazyLock<String> = LazyLock::new(|| {
     let jars = Components::kafka(KAFKA);
     compile(&jars, &["Reader.java", "JavaReader.java", "Writer.java"])
 });
+
+/// Fails unless the Java of the `PATH`, which runs Kafka 4 and its client, is the one of the published figures or later.
+pub(crate) fn require_latest_java() {
+    let output = Command::new("java").arg("--version").output();
+    let text = String::from_utf8(output.expect("java on the PATH").stdout).unwrap();
+    let major = text.split([' ', '.', '-']).nth(1);
+    assert!(
+        major.is_some_and(|it| it.parse().is_ok_and(|it: u32| it >= JAVA)),
+        "the benchmark needs Java {JAVA} first on the PATH, but has found {text}"
+    );
+}
 
 pub(crate) fn java() -> Reader {
     let tuning = &[
@@ -44,7 +58,14 @@ pub(crate) fn librdkafka(in_batches: bool) -> Reader {
     require(LIBRDKAFKA);
     let program = format!("{BUILDS}/librdkafka");
     run(Command::new("cc")
-        .args(["-O2", "-pthread", "librdkafka.c", "-o", &program])
+        .args([
+            "-std=gnu23",
+            "-O2",
+            "-pthread",
+            "librdkafka.c",
+            "-o",
+            &program,
+        ])
         .arg(format!("-I{LIBRDKAFKA}/include"))
         .arg(format!("-L{LIBRDKAFKA}/lib"))
         .args([&format!("-Wl,-rpath,{LIBRDKAFKA}/lib"), "-lrdkafka"]));
@@ -67,7 +88,7 @@ pub(crate) fn franz() -> Reader {
 
 pub(crate) fn tunnel() -> Command {
     let program = format!("{BUILDS}/tunnel");
-    run(Command::new("cc").args(["-O2", "tunnel.c", "-o", &program]));
+    run(Command::new("cc").args(["-std=gnu23", "-O2", "tunnel.c", "-o", &program]));
     Command::new(program)
 }
 

@@ -35,7 +35,7 @@ pub(crate) enum Job {
     Ungrouped,
     /// A `TopicScan` that returns a checkpoint, and another one that continues there.
     Checkpoints,
-    /// A loop of `process_batch`.
+    /// `process_batches`.
     Process,
     /// `process_concurrently` with 16 threads, 200 threads, and 200 futures.
     Threads16,
@@ -136,11 +136,11 @@ fn scan_twice(config: &ConsumerConfigBuilder, topic: &str) -> usize {
 
 fn process_batches(mut stream: MessageStream) -> usize {
     let mut count = 0;
-    let mut handle = |batch: &[Message]| {
+    let handle = |batch: &[Message]| {
         count += batch.iter().map(touch).sum::<usize>();
         Ok::<_, StreamError>(())
     };
-    while stream.process_batch(WAIT, &mut handle).unwrap().is_some() {}
+    stream.process_batches(500, handle).unwrap();
     count
 }
 

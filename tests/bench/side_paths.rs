@@ -30,7 +30,7 @@ const COMPARISONS: [(&str, &str, &str, &str); 14] = [
     ("kept by a worker / consumed.on=next",    "plain",   "worker",      "worker-next"),
     ("no group / group",                       "plain",   "ungrouped",   "loop"),
     ("two scans with checkpoints / group",     "plain",   "checkpoints", "loop"),
-    ("process_batch / loop",                   "plain",   "process",     "loop"),
+    ("process_batches / loop",                 "plain",   "process",     "loop"),
     ("16 threads with empty handlers / loop",  "plain",   "threads16",   "loop"),
     ("200 threads with empty handlers / loop", "plain",   "threads200",  "loop"),
     ("200 futures with empty handlers / loop", "plain",   "futures",     "loop"),

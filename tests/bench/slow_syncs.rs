@@ -27,7 +27,7 @@ pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
     }
     let folder = TempDir::new().unwrap();
     fs::write(folder.path().join("slow.c"), LIBRARY).unwrap();
-    shell(&folder, "cc -shared -fPIC slow.c -o slow.so");
+    shell(&folder, "cc -std=gnu23 -shared -fPIC slow.c -o slow.so");
     // Returns the seconds and the peak KiB.
     let archive = |more: &str| {
         let topic = format!("--bootstrap-server {} --topic t", cluster.bootstrap()[0]);
