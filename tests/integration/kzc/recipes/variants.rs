@@ -97,7 +97,7 @@ fn the_ranges_of_all_attempts_replay_each_message_once() {
 fn an_archive_without_its_start_option_gets_added_topics() {
     // Only the first run has the option, and its filter does not match `orders` yet.
     let before = format!(
-        "sed 's/--topic orders/--whitelist copy {} 2020-10-26/' recipe | bash
+        "sed 's/--topic orders/--whitelist copy {} 2020-10-26Z/' recipe | bash
         sed -i \"s/--topic orders/--whitelist 'copy|orders'/\" recipe",
         quoted(ARCHIVE, "--from-time")
     );
