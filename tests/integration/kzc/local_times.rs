@@ -100,10 +100,34 @@ fn the_help_of_consume_shows_a_window_that_any_host_accepts() {
 }
 
 #[test]
-fn a_host_in_utc_or_an_unknown_zone_needs_no_zone() {
+fn a_host_in_utc_needs_no_zone() {
     let (cluster, _) = start();
-    for zone in ["UTC0", "", "No/Where"] {
-        run_in(zone, &cluster, &format!("{RESET} 2020-10-20T08:30"), 0);
+    // Without zone data, `Etc/UTC` is as unknown as the last name.
+    for zone in ["UTC0", "", "Etc/UTC", "No/Such/UTC"] {
+        for time in ["2020-10-20T08:30", "2020-10-20", "yesterday"] {
+            run_in(zone, &cluster, &format!("{RESET} {time}"), 0);
+        }
+    }
+}
+
+#[test]
+fn a_host_in_an_unknown_zone_needs_a_zone() {
+    let (cluster, _) = start();
+    for zone in ["CET-1CEST", "No/Where"] {
+        for (time, advice) in [
+            ("2020-10-20T08:30", "2020-10-20T08:30Z"),
+            ("2020-10-20", "2020-10-20T00:00:00Z"),
+        ] {
+            println!("{time} in {zone}");
+            let (_, stderr) = run_in(zone, &cluster, &format!("{RESET} {time}"), 2);
+            assert!(stderr.contains(advice), "{stderr}");
+            assert!(stderr.contains("by your offset"), "{stderr}");
+            assert!(!stderr.contains("+00:00"), "{stderr}");
+            run_in(zone, &cluster, &format!("{RESET} {advice}"), 0);
+        }
+        let (_, stderr) = run_in(zone, &cluster, &format!("{RESET} today"), 2);
+        assert!(stderr.contains("date -d 'today 00:00'"), "{stderr}");
+        run_in(zone, &cluster, &format!("{RESET} 6h"), 0);
     }
 }
 
