@@ -84,7 +84,16 @@ impl Properties {
         self.pipes
             .read(Path::new(path), read_bounded)
             .map(Zeroizing::new)
-            .map_err(|error| invalid(key, format!("cannot read `{path}`: {error}")))
+            .map_err(|error| {
+                // The options of a login module follow a blank, and one of them can be a password.
+                let mut later_words = path.split_whitespace().skip(1);
+                if key == keys::JAAS_FILE && later_words.any(|it| it.contains('=')) {
+                    let reason = "must be the path of a file, not JAAS text; \
+                                  for the text of a login module, set sasl.jaas.config";
+                    return invalid(key, reason);
+                }
+                invalid(key, format!("cannot read `{path}`: {error}"))
+            })
     }
 
     /// Returns the key among `keys` that is set. Fails if several are.

@@ -41,6 +41,8 @@ fn incomplete_settings_are_errors_with_a_cure() {
             "security.inter.broker.protocol=SSL => set security.protocol",
             "bootstrap.servers=SSL://h:1 => does not match security.protocol",
             "java.security.auth.login.config=@broker.jaas => add a section Client",
+            "java.security.auth.login.config=Client { Module required password=hunter2; }; => not JAAS text",
+            "java.security.auth.login.config=/no/env=a/jaas => cannot read `/no/env=a/jaas`",
             "zookeeper.ssl.truststore.location=x => zookeeper.ssl.client.enable to true",
             "zookeeper.ssl.client.enable=yes => neither",
             "zookeeper.sasl.clientconfig=Mine => a section Mine",
