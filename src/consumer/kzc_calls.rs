@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use crate::cluster::TopicPartition;
 use crate::consumer::connector::ConsumerConnector;
-use crate::coordination::TopicCount;
+use crate::coordination::{TopicCount, TopicFilter};
 use crate::error::{Error, StreamError};
 use crate::job::JobSelection;
 use crate::net::FoundOffset;
@@ -44,10 +44,26 @@ pub fn offsets_with_reach(
 
 /// Returns the error of each of these topics that is missing or denied. Waits for no omitted partition.
 pub fn absent_topics(connector: &ConsumerConnector, names: &[String]) -> Result<Vec<Error>, Error> {
-    let stop = &connector.core.delivery.stop_of_caller()?;
     let topics = TopicCount::fixed(names.iter().map(|it| (it.clone(), 1)))?;
+    absence_errors(connector, &topics)
+}
+
+/// Returns the errors for the `filter` of the streams if no topic has ever passed it. For `kzc consume --timeout-ms`.
+pub fn unmatched_filter(
+    connector: &ConsumerConnector,
+    filter: &TopicFilter,
+) -> Result<Vec<Error>, Error> {
+    let context = &connector.core.delivery.context;
+    if context.has_filter_matched.load(Ordering::Relaxed) {
+        return Ok(Vec::new());
+    }
+    absence_errors(connector, &TopicCount::by_filter(filter, 1)?)
+}
+
+fn absence_errors(connector: &ConsumerConnector, topics: &TopicCount) -> Result<Vec<Error>, Error> {
+    let stop = &connector.core.delivery.stop_of_caller()?;
     let logs = connector.core.logs(JobSelection::Topics(topics.clone()));
-    let left_out = logs.explain_absent(&topics, &logs.find_topics(&topics, &[], stop)?, stop)?;
+    let left_out = logs.explain_absent(topics, &logs.find_topics(topics, &[], stop)?, stop)?;
     let errors = left_out.into_iter().filter_map(|it| it.into_result().err());
     Ok(errors.collect())
 }

@@ -103,10 +103,18 @@ impl Subscription {
     }
 
     /// Returns the topics of `--topic`.
-    fn names(&self) -> &[String] {
+    pub(crate) fn names(&self) -> &[String] {
         match &self.selection {
             Selection::Topics(names) | Selection::Partition(names, _) => names,
             Selection::Filter(_) | Selection::Ranges(_) => &[],
+        }
+    }
+
+    /// Returns the filter of `--whitelist` or `--blacklist`.
+    pub(crate) fn filter(&self) -> Option<&TopicFilter> {
+        match &self.selection {
+            Selection::Filter(filter) => Some(filter),
+            Selection::Topics(_) | Selection::Partition(..) | Selection::Ranges(_) => None,
         }
     }
 

@@ -23,6 +23,53 @@ fn a_timeout_fails_for_a_missing_topic() {
 }
 
 #[test]
+fn a_timeout_fails_for_a_filter_that_has_never_matched() {
+    for version in [BrokerVersion::V0_8_2, BrokerVersion::V4_4] {
+        let (_cluster, kzc) = two_leaders(version);
+        for group in ["", "--group g"] {
+            let dump = format!("{DUMP} --quiet {group} --whitelist");
+            let (_, stderr) = kzc.run(&format!("{dump} ordres.*"), "", 1);
+            assert!(
+                stderr.contains("kzc: no topic matches ordres.*"),
+                "{stderr}"
+            );
+            let (stdout, _) = kzc.run(&format!("{dump} ord.*"), "", 0);
+            assert_eq!(stdout.lines().count(), 6);
+        }
+    }
+}
+
+#[test]
+fn a_timeout_succeeds_after_a_filter_has_lost_its_topics() {
+    let (cluster, kzc) = two_leaders(BrokerVersion::V0_8_2);
+    let words = format!(
+        "consume --from-beginning --timeout-ms 3000 --whitelist ord.* {}",
+        kzc.options
+    );
+    let mut running = Running::start(&Vec::from_iter(words.split(' ')));
+    let mut lines = running.lines();
+    lines.nth(5).unwrap().unwrap();
+    cluster.delete_topic(TOPIC).unwrap();
+    running.wait_for_error("no topic passes the filter");
+    assert_eq!((lines.count(), running.end()), (0, 0));
+}
+
+#[test]
+fn a_timeout_succeeds_if_others_own_all_of_a_filter() {
+    let (cluster, kzc) = two_leaders(BrokerVersion::V0_8_2);
+    cluster.create_topic("single", 1, 1).unwrap();
+    // The first id gets the only partition.
+    let member = "consume --group g --whitelist sin.* --property consumer.id";
+    let words = format!("{member}=a {}", kzc.options);
+    let mut owner = Running::start(&Vec::from_iter(words.split(' ')));
+    cluster.produce("single", 0, ["first"]).unwrap();
+    let mut lines = owner.lines();
+    lines.next().unwrap().unwrap();
+    let (stdout, _) = kzc.run(&format!("{member}=b --timeout-ms 500"), "", 0);
+    assert_eq!(stdout, "");
+}
+
+#[test]
 fn a_timeout_fails_beside_a_dead_leader() {
     let (cluster, kzc) = two_leaders(BrokerVersion::V0_8_2);
     cluster.stop(1).unwrap();
@@ -65,7 +112,7 @@ fn a_timeout_succeeds_on_a_healthy_topic() {
         (&*format!("{dump} --topic orders"), 6),
         (&format!("{dump} --topic orders --group g"), 6),
         (&format!("{dump} --topic empty"), 0),
-        (&format!("{dump} --whitelist none"), 0),
+        (&format!("{dump} --whitelist em.*"), 0),
         // No broker responds that fast.
         ("consume --topic orders --timeout-ms 0", 0),
         (

@@ -8,9 +8,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kafka_zk_consumer::ConsumerConnector;
 use kafka_zk_consumer::for_kzc;
 use kafka_zk_consumer::monitoring::{ConnectorState, IncompleteReason};
+use kafka_zk_consumer::{ConsumerConnector, TopicFilter};
 
 use crate::cli::commands::consume::incomplete_report::incomplete_lines;
 use crate::cli::commands::consume::transaction_check::{
@@ -18,6 +18,7 @@ use crate::cli::commands::consume::transaction_check::{
 };
 use crate::cli::exit_error::ExitError;
 use crate::cli::printable::printable;
+use crate::cli::session::subscription::Subscription;
 
 /// How much longer a run waits for unread partitions. A first fetch, an election or a rebalance usually ends by then.
 pub(super) const EXTRA_WAIT: Duration = Duration::from_secs(5);
@@ -30,6 +31,7 @@ pub(super) struct TimeoutCheck {
     connector: ConsumerConnector,
     /// The topics of `--topic`. Empty for a filter.
     named_topics: BTreeSet<String>,
+    filter: Option<TopicFilter>,
     transactions: TransactionCheck,
 }
 
@@ -64,12 +66,13 @@ impl Unread {
 impl TimeoutCheck {
     pub(super) fn new(
         connector: &ConsumerConnector,
-        named_topics: &[String],
+        subscription: &Subscription,
         moves_group: bool,
     ) -> Self {
         Self {
             connector: connector.clone(),
-            named_topics: named_topics.iter().cloned().collect(),
+            named_topics: subscription.names().iter().cloned().collect(),
+            filter: subscription.filter().cloned(),
             transactions: TransactionCheck::new(connector, moves_group),
         }
     }
@@ -121,15 +124,22 @@ impl TimeoutCheck {
         )
     }
 
-    /// Returns a line for each named topic that is missing or denied.
+    /// Returns a line for each named topic that is missing or denied, or for a filter that has never matched.
     pub(super) fn missing_topics(&self) -> Vec<String> {
-        // A topic without an owned partition needs a request, because other members may own all its partitions.
+        let absent = match &self.filter {
+            Some(filter) => for_kzc::unmatched_filter(&self.connector, filter),
+            None => for_kzc::absent_topics(&self.connector, &self.topics_without_partition()),
+        };
+        let errors = absent.unwrap_or_else(|error| vec![error]).into_iter();
+        errors.map(|it| ExitError::from(it).text().into()).collect()
+    }
+
+    /// Returns the named topics without an owned partition. They need a request, because other members may own them.
+    fn topics_without_partition(&self) -> Vec<String> {
         let mut topics = self.named_topics.clone();
         for partition in self.connector.owned_partitions() {
             topics.remove(partition.topic());
         }
-        let absent = for_kzc::absent_topics(&self.connector, &Vec::from_iter(topics));
-        let errors = absent.unwrap_or_else(|error| vec![error]).into_iter();
-        errors.map(|it| ExitError::from(it).text().into()).collect()
+        Vec::from_iter(topics)
     }
 }
