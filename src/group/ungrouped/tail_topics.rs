@@ -51,9 +51,11 @@ impl TailTopics {
     pub(super) fn is_check_due(&self, owned: &OwnedPartitions, view: &ClusterView) -> bool {
         let has_error =
             |it: &TopicPartition| view.topic(it.topic()).is_some_and(|it| it.error.is_some());
+        // A filter without a match has no absent name, and no partition.
+        let awaits_topic = !self.absent.is_empty() || owned.partitions.is_empty();
         self.patience
             .is_some_and(|it| sync::now() >= self.last_update + it)
-            && (!self.absent.is_empty() || owned.partitions.keys().any(has_error))
+            && (awaits_topic || owned.partitions.keys().any(has_error))
     }
 
     /// Reports absent topics, and drops deleted and replaced ones. Returns whether the fetchers must start again.

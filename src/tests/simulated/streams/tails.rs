@@ -164,6 +164,23 @@ fn a_deleted_topic_is_dropped_and_its_successor_is_reported() {
 }
 
 #[test]
+fn a_filter_without_a_topic_soon_finds_its_first_match() {
+    for version in [V0_8_2, V4_4] {
+        println!("{version}");
+        simulate(move || {
+            let cluster = SimulatedCluster::start(modern().version(version).topic("bills", 1, 1));
+            let (connector, mut stream) = tail(config(&cluster), filter());
+            sleep(NOTICE);
+            cluster.create_topic(TOPIC, 1, 1).unwrap();
+            cluster.produce(TOPIC, 0, ["first"]).unwrap();
+            sleep(seconds(5));
+            assert_eq!(connector.owned_partitions(), [orders(0)]);
+            assert_eq!(take(&mut stream, 1), ["first"]);
+        });
+    }
+}
+
+#[test]
 fn a_topic_that_only_looked_deleted_repeats_nothing() {
     simulate(|| {
         let cluster = start(modern(), 1);
