@@ -25,14 +25,22 @@ pub(super) struct OffsetChoice<'a> {
     pub(super) brokers_keep_old_offsets: bool,
 }
 
+/// The result of an [`OffsetChoice`].
+#[derive(Default)]
+pub(super) struct ChosenOffsets {
+    pub(super) changes: BTreeMap<TopicPartition, OffsetChange>,
+    /// See `ResetPlan::past_log_end`.
+    pub(super) past_log_end: Vec<TopicPartition>,
+}
+
 impl OffsetChoice<'_> {
     /// Returns the changes of the `selected` partitions, and adds the warnings about them to `notes`.
     pub(super) fn changes(
         &self,
         selected: &Topology,
         notes: &mut Vec<String>,
-    ) -> Result<BTreeMap<TopicPartition, OffsetChange>, Error> {
-        let mut changes = BTreeMap::new();
+    ) -> Result<ChosenOffsets, Error> {
+        let mut chosen = ChosenOffsets::default();
         for (name, log) in &selected.logs {
             let (start, end) = log.start.zip(log.end).ok_or_else(|| Error::NoLeader {
                 topic_partition: name.clone(),
@@ -55,6 +63,13 @@ impl OffsetChoice<'_> {
                     name.partition()
                 )));
             }
+            if self.copies_past_end(wanted, start..end) {
+                notes.push(format!(
+                    "{name}: skipped, because offset {wanted} is after the log end {end}"
+                ));
+                chosen.past_log_end.push(name.clone());
+                continue;
+            }
             let new = match self.target {
                 ResetTarget::Current => wanted,
                 _ => wanted.max(start).min(end),
@@ -68,9 +83,10 @@ impl OffsetChoice<'_> {
                 ));
             }
             let current = stored.and_then(GroupPartition::offset);
-            changes.insert(name.clone(), OffsetChange { current, new });
+            let change = OffsetChange { current, new };
+            chosen.changes.insert(name.clone(), change);
         }
-        Ok(changes)
+        Ok(chosen)
     }
 
     /// Resolves the target for the log `start..end`. Returns `None` if it refers to an offset that is not stored.
@@ -128,6 +144,17 @@ impl OffsetChoice<'_> {
             }
             _ => None,
         }
+    }
+
+    /// Returns whether `wanted` is the position of a group in messages that the `log` has lost.
+    ///
+    /// Newer messages may have replaced the lost ones, and the nearer end of the log would skip them.
+    fn copies_past_end(&self, wanted: i64, log: Range<i64>) -> bool {
+        let is_copy = matches!(
+            self.target,
+            ResetTarget::Stored(_) | ResetTarget::Offsets(_)
+        );
+        is_copy && wanted > log.end && !log.is_empty()
     }
 
     /// Returns whether `wanted` may derive from an offset of an earlier topic with the same name.

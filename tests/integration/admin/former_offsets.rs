@@ -105,6 +105,37 @@ fn copy_omits_a_recreated_topic_and_fails() {
 }
 
 #[test]
+fn a_copy_omits_offsets_after_the_log_end_and_fails() {
+    for (words, file) in [
+        ("--from-storage zookeeper --all-topics", ""),
+        (
+            "--from-file -",
+            "orders,0,10\norders,1,9\nbills,0,6\nempty,0,3",
+        ),
+    ] {
+        println!("{words}");
+        let moved = Moved::start();
+        moved.cluster.create_topic("empty", 1, 1).unwrap();
+        moved.store("orders", None, &[10, 9]);
+        moved.store("bills", None, &[6]);
+        moved.store("empty", None, &[3]);
+        let words = format!("groups reset-offsets g {words} --execute");
+        let (_, stderr) = moved.kzc.run(&words, file, 1);
+        assert!(
+            stderr.contains("--topic orders:0 --to-earliest"),
+            "{stderr}"
+        );
+        assert!(!stderr.contains("--to-latest"), "{stderr}");
+        let stored = ["bills 0 6", "empty 0 0", "orders 0 -", "orders 1 9"];
+        assert_eq!(moved.offsets(), stored);
+
+        // An offset that the user has chosen still moves to the end.
+        let reset = "reset-offsets g --topic orders:0 --to-offset 10";
+        assert_eq!(columns(&moved.kzc.groups(reset), &[3]), ["9"]);
+    }
+}
+
+#[test]
 fn doubtful_copies_are_refused() {
     let moved = Moved::start();
     moved.store("orders", None, &[4, 5]);

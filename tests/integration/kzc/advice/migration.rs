@@ -31,6 +31,25 @@ const ROWS: &[Row] = &[
         delivers: 10..40,
     },
     Row {
+        label: "a log has lost its end before the move to KRaft",
+        setups: &[Setup::Migrating],
+        cause: |scene| {
+            scene.lose_the_end();
+            scene.produce(0, 40..45);
+            let copy = between(PAGE, "the znodes can be outdated:\n\n   ```sh\n", "```");
+            scene.fail(&copy.replace("$ZOOKEEPER", "$ZK"))
+        },
+        advice: "reset the group with --topic orders:0 --to-earliest",
+        follow: |scene, text| {
+            let options = between(text, "reset the group with ", "\n");
+            scene.read(&format!(
+                "kzc groups reset-offsets readers --bootstrap-server $BROKERS {options} --execute >plan
+                kzc consume --bootstrap-server $BROKERS --group readers --topic orders --exit-at-end"
+            ))
+        },
+        delivers: 0..45,
+    },
+    Row {
         label: "a group uses ZooKeeper on the new cluster",
         setups: &[Setup::ZooKeeper],
         cause: |_| PAGE.into(),
