@@ -6,6 +6,7 @@
 
 use std::borrow::Cow;
 use std::fmt::Display;
+use std::ops::Range;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -22,6 +23,12 @@ const OMIT_JSON_HINT: &str = "to send the whole line as a value, omit --json";
 
 /// The most characters of a parser's error, which can quote a name of any length. The list of known fields fits.
 const MAX_CAUSE: usize = 300;
+
+/// The numbers with ten digits. As seconds they are in the years 2001 to 2286, and as milliseconds in early 1970.
+const SECONDS: Range<i64> = 1_000_000_000..10_000_000_000;
+
+const IN_SECONDS: &str = "`timestamp` has ten digits, like seconds since 1970, so retention would delete the message; \
+                          multiply it by 1000, because the field is in milliseconds";
 
 /// The fields of a line. An unknown or repeated field is an error, because its data would be lost.
 #[derive(Default, Deserialize)]
@@ -44,8 +51,8 @@ struct Line<'a> {
     _topic: IgnoredAny,
     #[serde(rename = "offset")]
     _offset: IgnoredAny,
-    #[serde(rename = "timestamp_type")]
-    _timestamp_type: IgnoredAny,
+    /// Marks the line as a copy of a message.
+    timestamp_type: Option<IgnoredAny>,
 }
 
 #[derive(Default, Deserialize)]
@@ -77,10 +84,11 @@ pub(super) fn parse_json(line: &[u8]) -> Result<ParsedMessage<'_>, String> {
         _ => return Err(String::from("`headers` is not an array")),
     };
     let is_archived = value_fields.tombstone.is_some();
+    let is_copy = line.timestamp_type.is_some();
     Ok(InputMessage {
         key: key.into_bytes(),
         headers,
-        timestamp: timestamp(&line.timestamp, is_archived)?,
+        timestamp: timestamp(&line.timestamp, is_archived, is_copy)?,
         value: value_fields.select(plain_value)?,
         partition: match line.partition {
             JsonField::Integer(number @ 0..) => number.try_into().ok(),
@@ -134,8 +142,14 @@ fn even_null<'de: 'a, 'a, D: Deserializer<'de>>(
 /// Restores the timestamp of an archived line exactly, even if it is null or negative.
 ///
 /// A short line gets the time of sending for null and for -1, which is Kafka's value for a missing timestamp.
-fn timestamp(field: &JsonField<'_>, is_archived: bool) -> Result<InputTimestamp, &'static str> {
+/// Only a copy can have a number that looks like seconds, because its message has had that timestamp.
+fn timestamp(
+    field: &JsonField<'_>,
+    is_archived: bool,
+    is_copy: bool,
+) -> Result<InputTimestamp, &'static str> {
     match *field {
+        JsonField::Integer(number) if SECONDS.contains(&number) && !is_copy => Err(IN_SECONDS),
         JsonField::Null if is_archived => Ok(InputTimestamp::Absent),
         JsonField::Integer(millis) if is_archived => Ok(InputTimestamp::Millis(millis)),
         JsonField::Missing | JsonField::Null | JsonField::Integer(-1) => Ok(InputTimestamp::Now),
@@ -422,6 +436,27 @@ mod tests {
     fn only_an_archived_timestamp_can_be_negative() {
         let message = parse_json(br#"{"timestamp":-2,"tombstone":true}"#).unwrap();
         assert_eq!(message.timestamp, InputTimestamp::Millis(-2));
+    }
+
+    #[test]
+    fn only_a_copy_can_have_a_timestamp_of_ten_digits() {
+        for (number, more, is_accepted) in [
+            (1_766_000_000, "", false),
+            (1_000_000_000, r#","tombstone":false"#, false),
+            (9_999_999_999, r#","timestamp_type":null"#, false),
+            (1_766_000_000, r#","timestamp_type":"CreateTime""#, true),
+            (999_999_999, "", true),
+            (10_000_000_000, "", true),
+        ] {
+            let line = format!(r#"{{"value":"a","timestamp":{number}{more}}}"#);
+            println!("{line}");
+            let result = parse_json(line.as_bytes()).map(|it| it.timestamp);
+            if is_accepted {
+                assert_eq!(result, Ok(InputTimestamp::Millis(number)));
+            } else {
+                assert!(result.unwrap_err().contains("multiply it by 1000"));
+            }
+        }
     }
 
     #[test]
