@@ -17,7 +17,7 @@ use std::ops::Range;
 use crate::cluster::{TopicPartition, topic_names};
 use crate::config::IsolationLevel::ReadUncommitted;
 use crate::consumer::ConnectorCore;
-use crate::error::{Error, ErrorCode, GRANT_TOPIC};
+use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::job::{JobSelection, TopicDescription};
 use crate::net::{
@@ -25,9 +25,8 @@ use crate::net::{
 };
 use crate::offsets::Checkpoint;
 use crate::protocol::{EpochOfPartition, OffsetForLeaderEpochRequest, Replica, Request};
+use crate::scan::refusal::{Refusal, refuse};
 use crate::topics::{Found, LogIdentity, Misfit, Position, fit};
-
-const READ_AGAIN: &str = "call forget(..) on the checkpoint to read it from its oldest message";
 
 type TopicDescriptions = BTreeMap<String, TopicDescription>;
 type Starts = BTreeMap<TopicPartition, Position>;
@@ -58,11 +57,7 @@ impl<'a> Continuation<'a> {
             next.set_identity(topic, fit_topic(known, topic, found.into())?);
             let mut read = known_partitions(known, topic, found).into_iter();
             if let Some(partition) = read.find(|it| found.partitions.binary_search(it).is_err()) {
-                let cause = format!(
-                    "the cluster does not list the partition; run again when all brokers have started, or if the \
-                     topic was created again, {READ_AGAIN}"
-                );
-                return Err(misfit_error(&partition, &cause));
+                return Err(refuse(&[Refusal::unlisted(&partition)]));
             }
         }
         Ok(Self {
@@ -90,10 +85,17 @@ impl<'a> Continuation<'a> {
         let ranges = leaders.ranges(all, ReadUncommitted)?;
 
         let (mut starts, mut warnings) = (Starts::new(), Vec::new());
+        let mut refusals = Vec::new();
         // The partitions whose logs have offsets before their starts. Only there can other messages show.
         let mut continued = Vec::new();
         for (partition, log) in ranges.into_complete()? {
-            let start = self.fit_offset(&partition, log.clone(), core, &mut warnings)?;
+            let start = match self.fit_offset(&partition, log.clone(), core, &mut warnings) {
+                Ok(start) => start,
+                Err(refusal) => {
+                    refusals.push(refusal);
+                    continue;
+                }
+            };
             if log.start < start.offset {
                 continued.push(partition.clone());
             }
@@ -107,7 +109,7 @@ impl<'a> Continuation<'a> {
         for (partition, start) in &mut starts {
             match histories.get(partition) {
                 Some(History::Diverged(from)) => {
-                    return Err(diverged(partition, start.offset, *from));
+                    refusals.push(Refusal::diverged(partition, start.offset, *from));
                 }
                 // With the epoch, the fetcher would report a truncation.
                 Some(History::Harmless) => start.leader_epoch = None,
@@ -115,8 +117,15 @@ impl<'a> Continuation<'a> {
             }
         }
         // The last message can need a slow read of an old file, so we fetch it only if other evidence is missing.
-        continued.retain(|it| !(histories.contains_key(it) && self.is_identified(it.topic())));
-        compare_last_messages(&leaders, &continued, &starts)?;
+        continued.retain(|it| match histories.get(it) {
+            Some(History::Diverged(_)) => false,
+            Some(History::Same | History::Harmless) => !self.is_identified(it.topic()),
+            None => true,
+        });
+        refusals.extend(compare_last_messages(&leaders, &continued, &starts)?);
+        if !refusals.is_empty() {
+            return Err(refuse(&refusals));
+        }
 
         // Only here, because a later partition can still refuse the scan, which then passes nothing.
         for warning in warnings {
@@ -132,7 +141,7 @@ impl<'a> Continuation<'a> {
         log: Range<i64>,
         core: &ConnectorCore,
         warnings: &mut Vec<Event>,
-    ) -> Result<Position, Error> {
+    ) -> Result<Position, Refusal> {
         let topic = match self.known.topic(partition.topic()) {
             Some(topic) if !topic.partitions.is_empty() => topic,
             // The topic is new to the checkpoint, so no earlier scan was due to read its deleted messages.
@@ -147,7 +156,7 @@ impl<'a> Continuation<'a> {
             Err(Misfit::Expired(start)) if allows_loss => start,
             // Without this way on, a quiet log that has lost its end would block all scans.
             Err(Misfit::PastEnd(end)) if allows_loss && topic.is_accepted => end,
-            Err(misfit) => return Err(refusal(partition, known.offset, misfit)),
+            Err(misfit) => return Err(Refusal::of(partition, known.offset, misfit)),
         };
         warnings.push(Event::OffsetReset {
             topic_partition: partition.clone(),
@@ -190,87 +199,38 @@ pub(super) fn known_partitions(
     }
 }
 
-/// Returns the error for a `topic` of the checkpoint that an ACL hides from a filter, because the total would lack it.
-pub(super) fn denied(topic: String) -> Error {
-    let cause = format!(
-        "the brokers deny access to the topic; {GRANT_TOPIC}, or to continue without it, call forget(..) on the \
-         checkpoint, after which its messages count again if it returns"
-    );
-    misfit_error(&TopicPartition::new(topic, 0), &cause)
-}
-
 /// Returns the identity of a topic for the next checkpoint. Fails if the `known` checkpoint has read another topic.
 fn fit_topic(known: &Checkpoint, topic: &str, found: LogIdentity) -> Result<LogIdentity, Error> {
     let known = known.topic(topic).map(|it| it.identity.clone());
     let known = known.unwrap_or_default();
     match fit(&known, Position::default(), Found::Identity(&found)) {
         Ok(()) => Ok(found.or(&known)),
-        Err(misfit) => Err(refusal(&TopicPartition::new(topic, 0), 0, misfit)),
+        Err(misfit) => Err(refuse(&[Refusal::of(
+            &TopicPartition::new(topic, 0),
+            0,
+            misfit,
+        )])),
     }
 }
 
-/// Fails if one of the `partitions` has another message at the very offset of its last delivered one.
+/// Returns a refusal for each of the `partitions` that has another message at the very offset of its last delivered one.
 fn compare_last_messages(
     leaders: &LeaderRequests<'_>,
     partitions: &[TopicPartition],
     starts: &Starts,
-) -> Result<(), Error> {
+) -> Result<Vec<Refusal>, Error> {
     let messages = leaders.send(partitions, |leader, led| {
         let last = |it: &TopicPartition| Some((it.clone(), starts.get(it)?.last?.offset));
         TimeLookup::new(leader, ReadUncommitted).messages_at(led.iter().filter_map(last))
     })?;
+    let mut refusals = Vec::new();
     for (partition, message) in messages.into_complete()? {
         let start = starts.get(&partition).copied().unwrap_or_default();
-        fit(&LogIdentity::default(), start, Found::Message(message))
-            .map_err(|it| refusal(&partition, start.offset, it))?;
+        if let Err(misfit) = fit(&LogIdentity::default(), start, Found::Message(message)) {
+            refusals.push(Refusal::of(&partition, start.offset, misfit));
+        }
     }
-    Ok(())
-}
-
-/// Returns the error for a partition at `offset`, with the calls that let the next scan continue.
-fn refusal(partition: &TopicPartition, offset: i64, misfit: Misfit) -> Error {
-    let cause = match misfit {
-        Misfit::OtherCluster(known, found) => format!(
-            "it belongs to cluster {known}, and this is cluster {found}; correct the address, or if the topic has \
-             moved, call accept(..) on the checkpoint for a copy with the same offsets, or forget(..) for a topic \
-             with only new messages"
-        ),
-        Misfit::OtherTopic | Misfit::OtherCreation => format!(
-            "the topic was deleted and created again; {READ_AGAIN}, or accept(..) if it has kept its messages and \
-             offsets, as after a copy of ZooKeeper"
-        ),
-        Misfit::Expired(start) => format!(
-            "the offsets {offset}..{start} have expired unread; to continue without their messages, run one scan \
-             with fail_on_data_loss(false)"
-        ),
-        Misfit::PastEnd(end) => format!(
-            "its offset {offset} is past the end of the log, {end}; after an election, run again; if the topic was \
-             created again, {READ_AGAIN}; if the log has lost its end, call accept(..) and run one scan with \
-             fail_on_data_loss(false), which skips the messages that have replaced the lost ones"
-        ),
-        Misfit::OtherMessage(_) => return diverged(partition, offset, None),
-    };
-    misfit_error(partition, &cause)
-}
-
-fn diverged(partition: &TopicPartition, offset: i64, first: Option<i64>) -> Error {
-    let from = first.map(|it| format!(" from offset {it} on"));
-    let cause = format!(
-        "the log has other messages{} than the last scan has read before offset {offset}, as after an unclean \
-         election; call accept(..) on the checkpoint to continue without them, or if the topic was created again, \
-         forget(..) to read it from its oldest message",
-        from.unwrap_or_default()
-    );
-    misfit_error(partition, &cause)
-}
-
-/// Puts the name of the topic into each call `(..)` of the `cause`.
-fn misfit_error(partition: &TopicPartition, cause: &str) -> Error {
-    let cause = cause.replace("(..)", &format!("({:?})", partition.topic()));
-    Error::invalid_argument(
-        "checkpoint",
-        format!("it does not fit {partition}: {cause}"),
-    )
+    Ok(refusals)
 }
 
 /// Requests where the epochs of the `led` partitions end in the logs of their `leader` (KIP-320).

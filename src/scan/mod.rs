@@ -13,6 +13,7 @@
 //! - `opening`: creates the streams
 //! - `start`: moves them to a time, an offset or the last messages
 //! - `continuation`: compares a checkpoint with the logs, and finds the starts of its scan
+//! - `refusal`: the error for a checkpoint that does not fit, with its cures
 //! - `unreachable`: finds the partitions whose start no leader can report
 //! - `recent_end`: waits for the last messages of a window that has just ended
 
@@ -20,6 +21,7 @@ mod continuation;
 mod listing;
 mod opening;
 mod recent_end;
+mod refusal;
 mod start;
 mod topic_scan;
 mod unreachable;

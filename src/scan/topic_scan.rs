@@ -15,6 +15,7 @@ use crate::retries::Retries;
 use crate::scan::continuation::{self, Continuation};
 use crate::scan::listing::list;
 use crate::scan::opening::{Plan, Source, open};
+use crate::scan::refusal::{Refusal, refuse};
 use crate::scan::start::Start;
 use crate::stream::MessageStream;
 use crate::sync;
@@ -243,7 +244,7 @@ impl TopicScan {
                 // The topic keeps its entry. A starting cluster can omit it, and its messages would then count twice.
                 LeftOut::Missing(topic, _) if has_filter => missing.push(topic),
                 LeftOut::Denied(topic, _) if has_filter && known.topic(&topic).is_some() => {
-                    return Err(continuation::denied(topic));
+                    return Err(refuse(&[Refusal::denied(topic)]));
                 }
                 other => other.into_result()?,
             }

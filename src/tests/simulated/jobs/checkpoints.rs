@@ -325,6 +325,62 @@ fn expired_offsets_are_refused_unless_the_loss_is_allowed() {
 }
 
 #[test]
+fn a_refusal_counts_the_expired_offsets_of_all_partitions() {
+    simulate(|| {
+        let cluster = start(modern(), 7);
+        let mut chain = Chain::on(&cluster);
+        chain.run(scan());
+        for (partition, count) in (0..).zip([1, 100, 0, 100, 100, 50, 50]) {
+            for _ in 0..count {
+                cluster.produce(TOPIC, partition, ["lost"]).unwrap();
+            }
+            let kept = cluster.produce(TOPIC, partition, ["kept"]).unwrap();
+            cluster.set_log_start(TOPIC, partition, kept).unwrap();
+        }
+        for part in [
+            "6 partitions, in which 401 offsets have expired",
+            "orders/0: the offsets 2..3 have expired unread, orders/1: the offsets 2..102",
+            "and 1 more; to continue without their messages",
+        ] {
+            assert_refused(chain.open(scan()), part);
+        }
+        assert_eq!(chain.run(scan().fail_on_data_loss(false)), ["kept"; 7]);
+    });
+}
+
+// The cure for the short log also accepts the other two changes.
+#[test]
+fn a_refusal_names_each_kind_of_misfit() {
+    for version in [V0_8_2, V4_4] {
+        println!("{version}");
+        simulate(move || {
+            let cluster = start(modern().version(version), 3);
+            for partition in [0, 1] {
+                cluster.produce(TOPIC, partition, ["lost"]).unwrap();
+            }
+            let mut chain = Chain::on(&cluster);
+            chain.run(scan());
+            for partition in [0, 1] {
+                cluster.truncate(TOPIC, partition, 2).unwrap();
+            }
+            for value in ["skipped", "new"] {
+                cluster.produce(TOPIC, 1, [value]).unwrap();
+                cluster.produce(TOPIC, 2, [value]).unwrap();
+            }
+            cluster.set_log_start(TOPIC, 2, 3).unwrap();
+            for part in [
+                "it does not fit 3 partitions",
+                "orders/0: its offset 3 is past the end",
+                "orders/1: the log has other messages",
+                "orders/2: the offsets 2..3 have expired",
+            ] {
+                assert_refused(chain.open(scan()), part);
+            }
+        });
+    }
+}
+
+#[test]
 fn retention_during_a_scan_is_passed_only_if_that_is_allowed() {
     // The log can even begin after the end of the scan, which is 30.
     for (version, log_start) in [(V0_8_2, 20), (V4_4, 20), (V4_4, 35)] {
