@@ -18,6 +18,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::cluster::{TopicId, TopicPartition};
+use crate::config::TextFile;
 use crate::coordination::check_topic;
 use crate::error::Error;
 use crate::quoting::percent_encode;
@@ -153,14 +154,15 @@ impl fmt::Display for Checkpoint {
 impl FromStr for Checkpoint {
     type Err = Error;
 
-    /// Reads the text of `Display`. Ignores white space around it, such as the end of a line.
+    /// Reads the text of `Display`. Ignores a byte order mark, and white space such as the end of a line.
     fn from_str(text: &str) -> Result<Self, Error> {
         let damaged = |cause: &str| {
             let reason =
                 format!("the text is damaged: {cause}; restore it with its result from a backup");
             Error::invalid_argument("checkpoint", reason)
         };
-        let text = text.trim();
+        let file = TextFile::decode(text.as_bytes());
+        let text = file.text().trim();
         let Some(after_name) = text.strip_prefix(NAME) else {
             return Err(damaged(&format!("it does not begin with `{NAME}`")));
         };
@@ -339,6 +341,13 @@ mod tests {
             assert_eq!(json, format!("\"{checkpoint}\""));
             assert_eq!(serde_json::from_str(&json).ok(), Some(checkpoint));
         }
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_ignored() {
+        let marked = format!("\u{feff}{}\r\n", signed(BODY));
+        let checkpoint: Checkpoint = marked.parse().unwrap();
+        assert_eq!(checkpoint.to_string(), signed(BODY));
     }
 
     #[test]
