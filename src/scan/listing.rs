@@ -3,7 +3,7 @@
 //! A starting cluster lists only the partitions of its running brokers. A list such as 0 and 2 reveals that. A list
 //! such as 0 and 1 looks whole, but a checkpoint or an archive may *know* partition 2. We wait for both kinds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use crate::cluster::TopicPartition;
 use crate::consumer::{ConsumerConnector, Topics};
@@ -56,6 +56,7 @@ pub fn list(
     core.note_listed(&found);
     let mut left_out = logs.explain_absent(&selection, &found, stop)?;
     if topics.is_filter() {
+        let read_before = HashSet::<_>::from_iter(read_before);
         // The filter has found such a topic just before its deletion.
         left_out.retain(|it| !matches!(it, LeftOut::Missing(it, _) if !read_before.contains(it)));
     }
