@@ -50,13 +50,12 @@ pub(super) fn judge_late_starts(
     let mut emptied: HashMap<OffsetTime, Vec<TopicPartition>> = HashMap::new();
     for (partition, time, result) in late {
         let retention = retentions.get(partition);
-        if retention.is_some_and(|it| covers(it, time)) {
+        if retention.is_some_and(|it| it.covers(time)) {
             verdicts.insert(partition.clone(), LateStart::OnlyQuiet);
         } else if result.is_empty && with_older_message.contains(&(partition.topic(), time)) {
             emptied.entry(time).or_default().push(partition.clone());
         } else {
-            let is_denied =
-                retention.and_then(|it| it.error) == Some(ErrorCode::TopicAuthorizationFailed);
+            let is_denied = retention == Some(&Retention::Denied);
             verdicts.insert(partition.clone(), LateStart::Loss { is_denied });
         }
     }
@@ -83,27 +82,54 @@ pub(super) fn judge_late_starts(
 fn find_retentions(
     leaders: &LeaderRequests<'_>,
     partitions: &[TopicPartition],
-) -> BTreeMap<TopicPartition, DescribedResource> {
+) -> BTreeMap<TopicPartition, Retention> {
     let results = leaders.send(partitions, |leader, led| {
         let topics = leader.topic_configs(topic_names(led), &[RETENTION_MS, RETENTION_BYTES])?;
-        let topics = HashMap::<_, _>::from_iter(topics.iter().map(|it| (it.name.as_str(), it)));
-        let of_topic = |it: &TopicPartition| Some((it.clone(), (*topics.get(it.topic())?).clone()));
+        let topics = HashMap::<_, _>::from_iter(
+            topics
+                .iter()
+                .filter_map(|it| Some((it.name.as_str(), Retention::of(it)?))),
+        );
+        let of_topic = |it: &TopicPartition| Some((it.clone(), *topics.get(it.topic())?));
         Ok(led.iter().filter_map(of_topic).collect())
     });
     results.map(|it| it.found).unwrap_or_default()
 }
 
-/// Whether the retention of a `topic` deletes only messages from before `time`.
-///
-/// A topic without a limit of time is no proof, because something else has then shortened its log. `local.retention.*`
-/// does not matter, because it only moves files to tiered storage.
-fn covers(topic: &DescribedResource, time: OffsetTime) -> bool {
-    let (OffsetTime::Timestamp(time), Some(kept @ 1..)) = (time, topic.number(RETENTION_MS)) else {
-        return false;
-    };
-    topic.error.is_none()
-        && topic.number(RETENTION_BYTES) == Some(-1)
-        && unix_millis().saturating_sub(kept) <= time
+/// What a leader reports of the retention of a topic.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Retention {
+    Limits {
+        millis: i64,
+        bytes: i64,
+    },
+    /// An ACL hides the limits.
+    Denied,
+}
+
+impl Retention {
+    /// Returns `None` after any other error, or if a limit is missing.
+    fn of(topic: &DescribedResource) -> Option<Self> {
+        match topic.error {
+            None => Some(Self::Limits {
+                millis: topic.number(RETENTION_MS)?,
+                bytes: topic.number(RETENTION_BYTES)?,
+            }),
+            Some(ErrorCode::TopicAuthorizationFailed) => Some(Self::Denied),
+            Some(_) => None,
+        }
+    }
+
+    /// Whether the retention deletes only messages from before `time`.
+    ///
+    /// A topic without a limit of time is no proof, because something else has then shortened its log.
+    /// `local.retention.*` does not matter, because it only moves files to tiered storage.
+    fn covers(self, time: OffsetTime) -> bool {
+        let (Self::Limits { millis, bytes }, OffsetTime::Timestamp(time)) = (self, time) else {
+            return false;
+        };
+        millis > 0 && bytes == -1 && unix_millis().saturating_sub(millis) <= time
+    }
 }
 
 /// Returns the topics in which one of `partitions` has a file from before `time`. A failed request shows none.
