@@ -5,7 +5,7 @@ use std::error::Error;
 use std::iter;
 
 use kafka_zk_consumer::StreamError;
-use kafka_zk_consumer::for_kzc::ArgumentFault;
+use kafka_zk_consumer::for_kzc::{ArgumentFault, MAY_BE_RECREATED};
 use kafka_zk_consumer::protocol::ErrorCode;
 
 use crate::cli::commit_record::OFFSETS_TOPIC;
@@ -74,6 +74,14 @@ impl ExitError {
     pub(crate) fn stream(error: &StreamError) -> Self {
         use StreamError::{Corrupt, NoOffset, TooLarge};
         Self::Runtime(match error {
+            Corrupt {
+                topic_partition,
+                offset,
+                reason,
+            } if reason.contains(MAY_BE_RECREATED) => format!(
+                "stopped before offset {offset} of {topic_partition}; the message is corrupt, {MAY_BE_RECREATED}; \
+                 to skip bad messages, pass --property on.bad.message=skip"
+            ),
             Corrupt {
                 topic_partition,
                 offset,

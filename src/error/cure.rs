@@ -19,6 +19,10 @@ pub(crate) const GRANT_TOPIC: &str = "grant READ on the topic to the user of thi
 pub(crate) const CURE_OMITTED: &str = "if they were starting, run again; \
      if a partition has never had a leader, start its broker, or exclude the topic";
 
+/// Follows the reason of a corrupt message that may be an intact one of a new topic.
+pub const MAY_BE_RECREATED: &str = "or the topic was created again, which brokers before Kafka 2.8 do not show; \
+     then read it from its oldest message";
+
 /// Ends each text that finds no broker in ZooKeeper.
 pub(crate) const AFTER_KRAFT: &str =
     "if the brokers have moved to KRaft, see docs/moving.md#after-the-move-to-kraft";

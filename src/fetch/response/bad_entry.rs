@@ -32,7 +32,8 @@ pub(super) fn record_if_misplaced(requested: &RequestedPartition, end: &SetEnd, 
         && last < expected
     {
         requested.info.with_state(|state| {
-            bad_messages::on_misplaced(state, requested.ticket, next, reason.to_string())
+            let reason = bad_messages::describe(state, reason);
+            bad_messages::on_misplaced(state, requested.ticket, next, reason)
         });
     }
 }

@@ -5,10 +5,23 @@
 use std::time::Instant;
 
 use crate::config::OnBadMessage;
+use crate::error::MAY_BE_RECREATED;
 use crate::events::Event;
 use crate::partition::state::PartitionState;
 use crate::partition::stop::StoppedAt;
 use crate::partition::ticket::Ticket;
+use crate::protocol::CorruptReason;
+
+/// Returns the text of a `reason` for the error of the partition.
+///
+/// The batches of a new topic end at other offsets than those of the deleted one, and so look misplaced. Without a
+/// stamp we cannot notice the new topic, and a skip would leave its first messages unread.
+pub(crate) fn describe(state: &PartitionState, reason: &CorruptReason) -> String {
+    if matches!(reason, CorruptReason::Offset { .. }) && !state.identity.stamp().is_known() {
+        return format!("{reason} ({MAY_BE_RECREATED})");
+    }
+    reason.to_string()
+}
 
 /// Records that a response ends at offset `next`, before an entry whose offset is too small.
 pub(crate) fn on_misplaced(state: &mut PartitionState, ticket: Ticket, next: i64, reason: String) {

@@ -108,6 +108,28 @@ fn skips_a_damaged_message_that_no_replica_replaces() {
     });
 }
 
+#[test]
+fn a_wrong_offset_without_a_topic_id_suggests_a_new_topic() {
+    simulate(|| {
+        let cluster = quick_cluster().version(crate::embedded::BrokerVersion::V2_3);
+        let cluster = SimulatedCluster::start(cluster.topic(TOPIC, 1, 1));
+        cluster.produce(TOPIC, 0, ["a", "b"]).unwrap();
+        let address = cluster.bootstrap()[0].to_string();
+        let config = ConsumerConfigBuilder::default().bootstrap_servers(address);
+        let config = config.group_id("unused").build().unwrap();
+        let connector = crate::ConsumerConnector::connect_without_group(config).unwrap();
+        let mut stream = only_stream(&connector, TOPIC);
+        take(&mut stream, 2);
+        // No time passes, so the reader never finds the topic missing.
+        cluster.delete_topic(TOPIC).unwrap();
+        cluster.create_topic(TOPIC, 1, 1).unwrap();
+        cluster.produce(TOPIC, 0, ["c", "d", "e", "f"]).unwrap();
+        let error = stream.next().unwrap().unwrap_err().to_string();
+        let (cause, _) = error.split_once("on.bad.message=skip").expect(&error);
+        assert!(cause.contains("the topic was created again"), "{error}");
+    });
+}
+
 fn settings(cluster: &EmbeddedCluster, group: &str, choice: OnBadMessage) -> ConsumerConfigBuilder {
     steady_config(cluster, group)
         .fetch_message_max_bytes(FETCH_SIZE)
