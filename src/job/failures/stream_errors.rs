@@ -9,7 +9,7 @@ use std::mem;
 use std::time::Instant;
 
 use crate::cluster::TopicPartition;
-use crate::error::{Shortfall, StreamError};
+use crate::error::{IncompleteReason, Shortfall, StreamError};
 use crate::job::completion::log_status::LogStatus;
 use crate::job::job_partition::JobPartition;
 use crate::job::job_state::{CompletionRule, JobPhase, JobState};
@@ -54,17 +54,34 @@ fn report_incomplete_partitions(
     stream: usize,
     cause: EndCause,
 ) -> Vec<StreamError> {
+    let committed = newly_committed(job);
     let mut errors = Vec::new();
     for name in job.incomplete_partitions(stream, cause) {
         let Some(partition) = job.partitions.get(&name).filter(|it| !it.is_reported) else {
             continue;
         };
-        let reason = explain(job, &name, partition, cause);
+        let mut reason = explain(job, &name, partition, cause);
+        // A stall looks as if a second run could replace this one, but that run continues after the commits.
+        if reason.kind() == IncompleteReason::Stalled && committed.iter().any(|it| *it != name) {
+            reason = Shortfall::BesideCommits(Box::new(reason));
+        }
         let error = partition.to_error(&name, &reason);
         job.with_partition(&name, |it| it.on_report(&error));
         errors.push(error);
     }
     errors
+}
+
+/// Returns the partitions in which the group has committed further messages since the start of the job.
+fn newly_committed(job: &JobState) -> Vec<TopicPartition> {
+    if !job.options.has_group {
+        return Vec::new();
+    }
+    let moved = job
+        .partitions
+        .iter()
+        .filter(|(_, it)| it.has_group_advanced());
+    moved.map(|(name, _)| name.clone()).collect()
 }
 
 /// Returns an error for each partition whose last commit stops at kept messages. The last stream checks all.

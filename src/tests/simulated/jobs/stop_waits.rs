@@ -39,6 +39,41 @@ fn the_partitions_of_a_dropped_stream_are_incomplete() {
 }
 
 #[test]
+fn a_dead_leader_names_the_commits_of_the_other_partitions() {
+    const NOTE: &str = "the group has committed messages of other partitions";
+    simulate(|| {
+        let cluster = SimulatedCluster::start(quick_cluster().brokers(2));
+        let replicas = [vec![0], vec![1]];
+        cluster.create_assigned_topic(TOPIC, &replicas).unwrap();
+        produce_numbers(&cluster, TOPIC, 2, 0..3);
+        cluster.stop(1).unwrap();
+        for (label, commits, offset, has_note) in [
+            ("manual commits", false, None, false),
+            ("automatic commits", true, Some(3), true),
+            ("nothing left to commit", true, Some(3), false),
+        ] {
+            println!("{label}");
+            let config = steady_config(&cluster, GROUP).auto_commit_enable(commits);
+            let (connector, stream) = worker(config.stop_at_end(true).stop_wait(seconds(10)));
+            let reader = Reader::read_to_the_end([stream]);
+            assert_eq!(incomplete(&reader), [(1, Stalled)]);
+            let error = reader.errors()[0].to_string();
+            assert_eq!(error.contains(NOTE), has_note, "{error}");
+            assert_eq!(stored(&cluster, 0), offset);
+            shut_down(&connector);
+        }
+
+        // Without a group, the next run reads all messages again.
+        let config = steady_config(&cluster, "unused").stop_at_end(true);
+        let connector = ConsumerConnector::connect_without_group(config.build().unwrap()).unwrap();
+        let reader = Reader::read_to_the_end([only_stream(&connector, TOPIC)]);
+        assert_eq!(incomplete(&reader), [(1, Stalled)]);
+        let error = reader.errors()[0].to_string();
+        assert!(!error.contains(NOTE), "{error}");
+    });
+}
+
+#[test]
 fn a_refused_last_commit_is_incomplete() {
     simulate(|| {
         let cluster = cluster_with_orders(1, 5);
@@ -269,7 +304,7 @@ fn the_error_names_a_leader_that_has_gone_silent() {
         connector.seek(&orders(2), 0).unwrap();
         let errors = Vec::from_iter(stream.filter_map(|it| Some(it.err()?.to_string())));
         assert!(
-            matches!(&errors[..], [it] if it.ends_with("does not respond")),
+            matches!(&errors[..], [it] if it.contains("does not respond; the group has committed")),
             "{errors:?}"
         );
     });
