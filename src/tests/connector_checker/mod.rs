@@ -36,7 +36,7 @@
 //! | obstacle | a run with `stop_after` ends on time, fails exactly if it has met an obstacle or cannot be continued, and begins where the last one ended |
 //! | dropped | of two workers with the same `stop_after`, one fails exactly if a message is dropped at each delivery |
 //! | kept | no commit passes a message that a `Vec`, a pool or a failed worker has kept, or a value that a panic or a failed job has discarded; a job that succeeds has committed all, and a right program succeeds and commits |
-//! | concurrent | `process_concurrently` keeps the order of each key, also in a second call; no commit passes an unfinished message; no handler starts after a failure, a seek or a release |
+//! | concurrent | `process_concurrently` keeps the order of each key, also in a second call; no commit passes an unfinished message; no handler starts after a seek or a release, and after a failure exactly those of the earlier messages of its partition |
 //! | alarm | no worker counts a possible skip, or warns that it has missed a new topic |
 //! | end | every stream and every shutdown ends |
 //!
