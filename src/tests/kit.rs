@@ -70,6 +70,9 @@ pub(crate) use crate::tests::simulator::{
 /// The pause between two messages of a [`BrokerGroup`]. Each message costs CPU time.
 const PAUSE: Duration = millis(150);
 
+/// The registration of a member that is not patient.
+pub(crate) const UNMARKED_REGISTRATION: &str = r#"{"subscription":{"bills":1},"pattern":"static"}"#;
+
 type Servers = SimulatedCluster;
 
 fn start_servers(builder: ClusterBuilder) -> Servers {
@@ -101,6 +104,14 @@ pub(crate) fn next_start(connector: &ConsumerConnector, partition: i32) -> Optio
             .number()
             .unwrap_or(0),
     )
+}
+
+/// Registers a member of the group `g` that is not patient, as one on the JVM. It reads another topic.
+pub(crate) fn add_unmarked_member(cluster: &SimulatedCluster) {
+    let path = id_path("jvm");
+    cluster
+        .sessions
+        .with(|it| it.occupy(&path, UNMARKED_REGISTRATION));
 }
 
 /// Makes the brokers refuse commits until the result is dropped.

@@ -17,6 +17,8 @@ pub(crate) struct StallTimer {
     /// Whether the timer also runs while the application pauses a partition or withholds an acknowledgement.
     counts_application_waits: bool,
     last_progress: Instant,
+    /// The end of the last time in which a rebalance has waited for a slow handler.
+    held_until: Instant,
 }
 
 impl StallTimer {
@@ -25,12 +27,23 @@ impl StallTimer {
             timeout,
             counts_application_waits,
             last_progress: now,
+            held_until: now,
         }
     }
 
     /// Returns when a stream times out that has had no message since `idle_since`.
     pub(crate) fn deadline(&self, idle_since: Instant) -> Instant {
-        idle_since.max(self.last_progress) + self.timeout
+        self.wait_start(idle_since.max(self.last_progress)) + self.timeout
+    }
+
+    /// Returns from when `stop.wait.ms` counts for a wait that has begun at `since`.
+    pub(crate) fn wait_start(&self, since: Instant) -> Instant {
+        since.max(self.held_until)
+    }
+
+    /// Keeps `stop.wait.ms` from running before `time`.
+    pub(crate) fn hold_until(&mut self, time: Instant) {
+        self.held_until = self.held_until.max(time);
     }
 
     /// Restarts the timer at `time`, unless it has a later start. A future time stops the timer until then.

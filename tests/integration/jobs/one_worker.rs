@@ -138,7 +138,7 @@ fn job_continues_after_its_brokers_restart() {
 #[test]
 fn partitions_of_an_ended_stream_move_to_one_that_reads() {
     let cluster = cluster_with_orders(2, 10);
-    let connector = connect(config(&cluster, "g"));
+    let connector = connect(config(&cluster, "g").drain_timeout(SHORT_DRAIN));
     let mut streams = streams(&connector, "orders", 2);
     assert_eq!(streams[0].by_ref().count(), 10);
     let first = streams[1].next().unwrap().unwrap();
@@ -157,7 +157,7 @@ fn partitions_of_an_ended_stream_move_to_one_that_reads() {
 #[test]
 fn deleted_topic_is_incomplete() {
     let cluster = cluster_with_orders(2, 10);
-    let connector = connect(config(&cluster, "g"));
+    let connector = connect(config(&cluster, "g").drain_timeout(SHORT_DRAIN));
     let mut stream = connector.create_message_stream("orders").unwrap();
     stream.next().unwrap().unwrap();
     cluster.delete_topic("orders").unwrap();

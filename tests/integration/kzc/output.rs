@@ -20,6 +20,21 @@ const COUNT: i64 = 500;
 const SEES_UNREAD_LINES: bool = cfg!(target_os = "linux");
 
 #[test]
+fn a_join_waits_half_of_the_timeout_for_a_blocked_pipe() {
+    let cluster = cluster(1);
+    fill(&cluster);
+    let more = "--topic orders --group g --timeout-ms 3000 --property consumer.id=z --property rebalance.backoff.ms=200";
+    let mut blocked = Running::on(&cluster, "consume", &Vec::from_iter(more.split(' ')));
+    let mut lines = blocked.lines();
+    // The batches double, and the batch from this offset on blocks in its write.
+    lines.nth(254).unwrap().unwrap();
+    // Sorted before the first member, so it gets the partition.
+    let second = "consume --topic orders --group g --max-messages 1 --property consumer.id=a";
+    Operator::of(&cluster).run(second, "", 0);
+    blocked.wait_for_error("a wait of 1.5s");
+}
+
+#[test]
 fn a_closed_pipe_after_a_rebalance_keeps_the_group() {
     let cluster = cluster(1);
     fill(&cluster);

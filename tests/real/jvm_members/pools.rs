@@ -86,6 +86,46 @@ fn concurrent_handlers_share_a_group_without_a_repeat() {
     assert!(repeats.is_empty(), "{repeats:?}");
 }
 
+#[test]
+fn a_jvm_member_ends_the_long_wait_and_gets_its_partition() {
+    let group = PoolGroup::start();
+    // Without a timeout, the wait would be longer than all attempts of the JVM member.
+    let config = || group.config().consumer_timeout(None);
+    let connector = connect(config());
+    let mut stream = only_stream(&connector, TOPIC);
+    let (release, released) = unbounded::<()>();
+    let (has_begun, begun) = unbounded();
+    let results = Arc::new(Mutex::new(Vec::new()));
+    let of_handlers = Arc::clone(&results);
+    let call = thread::spawn(move || {
+        stream.process_concurrently(4, |message| -> Result<(), StreamError> {
+            if (message.partition(), message.offset()) == (0, 0) {
+                has_begun.send(()).unwrap();
+                released.recv().unwrap_err();
+            }
+            of_handlers.lock().unwrap().push(value(message));
+            Ok(())
+        })
+    });
+    begun.recv_timeout(LIMIT).unwrap();
+
+    // A patient member starts the long wait, and reports it after 10 s.
+    let patient = connect(config().consumer_id("c"));
+    let joining = patient.clone();
+    let join = thread::spawn(move || only_stream(&joining, TOPIC));
+    wait_for_text(&patient, "pool_b-0 has not released its partition");
+    assert!(!events(&connector).contains(&Event::DrainTimedOut));
+
+    let original = group.add_jvm_member();
+    assert!(original.lines().contains(&numbered(0, 0)));
+    let _unread = join.join().unwrap();
+    patient.shutdown();
+    drop(release);
+    connector.shutdown();
+    call.join().unwrap().unwrap();
+    group.finish(original, &results.lock().unwrap());
+}
+
 /// A group whose topic gets messages all the time. Our member is `b`, and the JVM member is `a`.
 struct PoolGroup {
     flow: NumberedProducer,

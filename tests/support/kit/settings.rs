@@ -18,6 +18,9 @@ pub(crate) const STEADY: Duration = Duration::from_secs(30);
 /// A ZooKeeper session timeout that a test can wait for. Its lease outlasts a stall of 3 s.
 pub(crate) const SHORT_SESSION: Duration = Duration::from_secs(8);
 
+/// `drain.timeout.ms` of a member that leaves a stream after a read. Its rebalances would otherwise wait 45 s.
+pub(crate) const SHORT_DRAIN: Duration = Duration::from_millis(200);
+
 /// No test reaches the auto-commit interval of one minute.
 pub(crate) fn zookeeper_config(zookeeper: &str, group: &str) -> ConsumerConfigBuilder {
     init_logger();

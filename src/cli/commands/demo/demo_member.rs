@@ -122,6 +122,8 @@ pub(super) fn config(name: &str, zookeeper: &str) -> ConsumerConfigBuilder {
         .auto_offset_reset(AutoOffsetReset::Smallest)
         .auto_commit_interval(Duration::from_secs(1))
         .rebalance_backoff(Duration::from_millis(250))
+        // The demo stops streams on purpose, and a rebalance would wait 45 s for their messages.
+        .drain_timeout(Duration::from_millis(250))
 }
 
 /// Records the next messages in the ledger. Returns `false` after the shutdown.

@@ -1,0 +1,63 @@
+//! Keeps a batch job from giving up while another member is in its long wait for a slow handler.
+//!
+//! That member delivers nothing and releases nothing for up to 45 s, while a job fails after `stop.wait.ms` without
+//! progress. This concerns a worker that waits for one of its partitions, and also a worker that has finished its own
+//! and waits for the group's commits. Neither can see the wait itself, only that a partition is *unsettled*: its owner
+//! node does not yet name the thread to which it is assigned.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use crate::cluster::TopicPartition;
+use crate::coordination::{ConsumerThreadId, GroupRegistry};
+use crate::group::long_wait::PATIENT_JOIN;
+use crate::job::Job;
+use crate::sync;
+
+/// Pause between two reads of the owner nodes. Most rebalances end before the first one.
+const READ_PAUSE: Duration = Duration::from_secs(1);
+
+/// The partitions of one assignment of the group that may not have reached their threads.
+pub(super) struct UnsettledPartitions {
+    assigned: BTreeMap<TopicPartition, ConsumerThreadId>,
+    unsettled: Vec<TopicPartition>,
+    next_read: Instant,
+    /// When any long wait is over. A conflict that lasts longer has another cause, and must fail the job.
+    end: Instant,
+}
+
+impl UnsettledPartitions {
+    pub(super) fn new(assigned: BTreeMap<TopicPartition, ConsumerThreadId>, now: Instant) -> Self {
+        Self {
+            unsettled: assigned.keys().cloned().collect(),
+            assigned,
+            next_read: now + READ_PAUSE,
+            end: now + PATIENT_JOIN,
+        }
+    }
+
+    pub(super) fn is_of(&self, assigned: &BTreeMap<TopicPartition, ConsumerThreadId>) -> bool {
+        self.assigned == *assigned
+    }
+
+    /// Reads the owner nodes if that is due, and holds the timer of the `job` while any partition is unsettled.
+    pub(super) fn check(&mut self, group: &GroupRegistry, job: &Job) {
+        let now = sync::now();
+        let is_due = !self.unsettled.is_empty() && (self.next_read..self.end).contains(&now);
+        if !is_due || !job.may_wait_for_others() {
+            return;
+        }
+        self.next_read = now + READ_PAUSE;
+        let Ok(threads) = group.owners.threads_of(&self.unsettled) else {
+            return;
+        };
+        let mut threads = threads.into_iter();
+        self.unsettled.retain(|partition| {
+            let assigned = self.assigned.get(partition).map(ConsumerThreadId::as_str);
+            threads.next().flatten().as_deref() != assigned
+        });
+        if !self.unsettled.is_empty() {
+            job.hold_timer_until(self.next_read);
+        }
+    }
+}
