@@ -15,6 +15,7 @@ use crate::tests::connector_checker::servers::Servers;
 use crate::tests::connector_checker::topics::number;
 use crate::tests::connector_checker::worker::Worker;
 use crate::tests::group_checker::MEMBERS;
+use crate::tests::kit::UNMARKED_REGISTRATION;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulator::{
     FOREVER, NetworkFault, Route, StartPhase, network, now, simulate_seed, sleep, wait_for,
@@ -73,6 +74,10 @@ impl Cluster {
         };
         for name in history.names() {
             cluster.create(name, history.partitions_of(name), history.messages);
+        }
+        if history.has_unmarked_member {
+            let path = "/consumers/group/ids/group_jvm";
+            cluster.in_zookeeper(|server| server.occupy(path, UNMARKED_REGISTRATION));
         }
         cluster
     }

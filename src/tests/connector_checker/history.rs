@@ -39,6 +39,8 @@ pub(super) struct History {
     /// `fail.on.data.loss`.
     pub(super) fails_on_loss: bool,
     pub(super) is_round_robin: bool,
+    /// Whether the group has a member that is not patient, so that no rebalance waits long. It reads another topic.
+    pub(super) has_unmarked_member: bool,
     /// Whether the application accepts empty batches. Each counts as a message in [`Step::Consume`].
     pub(super) polls: bool,
     pub(super) layout: Layout,
@@ -205,6 +207,7 @@ impl History {
             commit_interval: 60_000,
             fails_on_loss: false,
             is_round_robin: false,
+            has_unmarked_member: false,
             polls: false,
             layout: Layout::NEAR,
             load: None,
@@ -469,6 +472,7 @@ impl History {
             commit_interval: pick(random, &[300, 60_000]),
             fails_on_loss: random.is_one_in(2),
             is_round_robin: random.is_one_in(4),
+            has_unmarked_member: false,
             polls: random.is_one_in(6),
             layout,
             load: None,
@@ -513,6 +517,9 @@ impl History {
             history.bad_part = Some(pick(random, &faults));
         }
         history.commit_retries = pick(random, &[0, 1, 5]);
+        // The round-robin rule of 0.8.2 rejects a member with another subscription.
+        history.has_unmarked_member =
+            history.has_zookeeper && !history.is_round_robin && random.is_one_in(2);
         history
     }
 

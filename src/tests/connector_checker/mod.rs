@@ -36,7 +36,7 @@
 //! | obstacle | a run with `stop_after` ends on time, fails exactly if it has met an obstacle or cannot be continued, and begins where the last one ended |
 //! | dropped | of two workers with the same `stop_after`, one fails exactly if a message is dropped at each delivery |
 //! | kept | no commit passes a message that a `Vec`, a pool or a failed worker has kept, or a value that a panic or a failed job has discarded; a job that succeeds has committed all, and a right program succeeds and commits |
-//! | concurrent | `process_concurrently` keeps the order of each key, also in a second call; no commit passes an unfinished message; no handler starts after a seek or a release, and after a failure exactly those of the earlier messages of its partition |
+//! | concurrent | `process_concurrently` keeps the order of each key, also in a second call; no commit passes an unfinished message; no handler starts after a seek or a release, and after a failure exactly those of the earlier messages of its partition; a rebalance waits for a slow handler as long as its group allows, and a handler of a moved partition stops no other |
 //! | alarm | no worker counts a possible skip, or warns that it has missed a new topic |
 //! | end | every stream and every shutdown ends |
 //!
@@ -54,6 +54,7 @@
 //! The whole `ConsumerConnector` is real, with all its threads, TLS and logins. So is the embedded cluster, which
 //! emulates Kafka 2.3 with ZooKeeper and 4.4 without.
 //! The application, the sockets and the supervisor of a ZooKeeper session are models.
+//! Some groups in ZooKeeper also have the registration of a member that is not patient, which prevents the long wait.
 //! Only `old_logs`, `hidden_messages` and `chains` have transactions. `auto.offset.reset` is not set, and usually
 //! `isolation.level` neither.
 //! With ZooKeeper, no topic is replaced faster than `History::replacement_time`, or `limit` and `success` would fail.

@@ -12,6 +12,7 @@ use crate::coordination::TopicFilter;
 use crate::error::Error;
 use crate::events::Event;
 use crate::group::ConnectorState;
+use crate::group::LONG_WAIT;
 use crate::offsets::Offsets;
 use crate::stream::{BatchLimits, Message, MessageStream};
 use crate::tests::connector_checker::buffering::BufferingStream;
@@ -303,17 +304,23 @@ impl Worker {
             .map_or(Duration::ZERO, |it| it.handler_time(bytes));
         let time = std::mem::take(&mut state.work).max(least);
         state.credit = state.credit.saturating_sub(1);
-        state.was_slow |= time
-            >= self
-                .connector()
-                .core
-                .delivery
-                .context
-                .config
-                .rebalance_drain_timeout();
+        state.was_slow |= time >= self.rebalance_wait();
         drop(state);
         let ledger = Arc::clone(&self.ledger);
         self.wait(time, move |_| ledger.lock().calm_since.is_some());
+    }
+
+    /// Returns how long a rebalance waits for a message.
+    fn rebalance_wait(&self) -> Duration {
+        if self.history.has_zookeeper && !self.history.has_unmarked_member {
+            return LONG_WAIT;
+        }
+        self.connector()
+            .core
+            .delivery
+            .context
+            .config
+            .rebalance_drain_timeout()
     }
 
     /// Commits through `stream`, or else through the connector.
