@@ -106,7 +106,7 @@ pub(crate) fn next_start(connector: &ConsumerConnector, partition: i32) -> Optio
     )
 }
 
-/// Registers a member of the group `g` that is not patient, as one on the JVM. It reads another topic.
+/// Registers a member of the group `g` that is not patient, like a JVM consumer. It reads another topic.
 pub(crate) fn add_unmarked_member(cluster: &SimulatedCluster) {
     let path = id_path("jvm");
     cluster
