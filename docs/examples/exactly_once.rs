@@ -274,7 +274,7 @@ fn wait_or_fail(error: &postgres::Error) -> Result<(), String> {
 /// Runs in its own thread, because a call to a frozen server never returns.
 fn exit_without_progress(progress: &Receiver<()>) {
     loop {
-        match progress.recv_timeout(Duration::from_secs(180)) {
+        match progress.recv_timeout(Duration::from_mins(3)) {
             Ok(()) => {}
             Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => break,

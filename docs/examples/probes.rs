@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 mod env;
 
 /// Must exceed the wait of `process_batch` plus your slowest batch, with its retries.
-const LIVE_LIMIT: Duration = Duration::from_secs(60);
+const LIVE_LIMIT: Duration = Duration::from_mins(1);
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 

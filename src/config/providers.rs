@@ -101,7 +101,7 @@ impl ConfigProvider {
         };
         let class = take("class");
         let found = SOURCES.iter().find(|(_, usual, known)| match &class {
-            Some(class) => class.strip_prefix(PACKAGE).unwrap_or(class) == *known,
+            Some(class) => class.trim_prefix(PACKAGE) == *known,
             None => name == *usual,
         });
         let Some(&(source, ..)) = found else {

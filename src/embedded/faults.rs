@@ -236,7 +236,7 @@ mod tests {
     #[test]
     fn a_stop_ends_a_delay_early() {
         let faults = BrokerFaults::default();
-        faults.set_connections(Some(ConnectionFault::Delay(Duration::from_secs(3600))));
+        faults.set_connections(Some(ConnectionFault::Delay(Duration::from_hours(1))));
         let stopper = Stopper::new();
         stopper.stop();
         assert!(!faults.wait_to_respond(&stopper.signal()));

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 /// The longest timeout, about ten years. `Duration::MAX` would overflow an `Instant`.
-const LONGEST: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+const LONGEST: Duration = Duration::from_hours(3650 * 24);
 
 /// The time at which a batch fails, unless a leader acknowledges a part of it.
 #[derive(Debug)]

@@ -19,7 +19,7 @@ use crate::scan::unreachable::may_recover;
 use crate::sync;
 
 /// How long we expect a message to take from its timestamp to the log.
-const MAX_DELAY: Duration = Duration::from_secs(60);
+const MAX_DELAY: Duration = Duration::from_mins(1);
 
 /// The pause between two searches for later messages.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -11,7 +11,7 @@ use crate::security::login::Mechanism;
 use crate::sync;
 
 const SHORTEST: Duration = Duration::from_secs(1);
-const LONGEST: Duration = Duration::from_secs(60);
+const LONGEST: Duration = Duration::from_mins(1);
 
 /// A failed handshake or login, with its cause and cure.
 #[derive(Clone)]

@@ -147,7 +147,7 @@ impl FromIterator<(String, Secret)> for Properties {
 
 /// Returns the path in a value of Java's system property, which can be a `file:` URL and can start with `=`.
 fn jaas_path(value: &str) -> String {
-    let value = value.strip_prefix('=').unwrap_or(value);
+    let value = value.trim_prefix('=');
     let url = value.split_once(':');
     let Some((_, path)) = url.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("file")) else {
         return value.to_owned();

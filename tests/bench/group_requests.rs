@@ -18,7 +18,7 @@ use crate::report::Report;
 use crate::support::{Cluster, JavaCommand, KafkaVersion, RealCluster, ZooKeeper};
 
 const TOPIC: &str = "requests";
-const LIMIT: Duration = Duration::from_secs(600);
+const LIMIT: Duration = Duration::from_mins(10);
 /// A group has settled after this many seconds without a write. The original retries after two.
 const QUIET_SECONDS: u32 = 5;
 

@@ -20,7 +20,7 @@ use uuid::Uuid;
 const POLL: Duration = Duration::from_millis(5);
 
 /// The longest wait for messages.
-const LIMIT: Duration = Duration::from_secs(300);
+const LIMIT: Duration = Duration::from_mins(5);
 
 pub(crate) struct Reader {
     pub(crate) name: &'static str,

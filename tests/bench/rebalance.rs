@@ -14,7 +14,7 @@ use crate::support::{
 };
 
 const TOPIC: &str = "rebalance";
-const LIMIT: Duration = Duration::from_secs(120);
+const LIMIT: Duration = Duration::from_mins(2);
 
 pub(crate) fn run(cluster: &RealCluster, arguments: &Arguments, report: &mut Report) {
     let partitions = arguments.scaled(1_000);

@@ -27,7 +27,7 @@ pub(crate) fn run(node: &KRaftNode, arguments: &Arguments, report: &mut Report) 
     topic::create(&broker, &topic.name(), topic.partitions);
     // With a rate, each partition gets the same number of messages.
     let writer = topic.writer(&broker, messages, i32::MAX, i32::MAX);
-    writer.run(TempDir::new().unwrap().path(), Duration::from_secs(300));
+    writer.run(TempDir::new().unwrap().path(), Duration::from_mins(5));
     let mut readers = [
         Reader::ours("loop"),
         peers::java(),

@@ -92,7 +92,7 @@ impl Topic {
             self.fill_seconds,
             0,
         );
-        let (folder, limit) = (TempDir::new().unwrap(), Duration::from_secs(300));
+        let (folder, limit) = (TempDir::new().unwrap(), Duration::from_mins(5));
         let count = writer.full_speed().heap("512m").run(folder.path(), limit);
         sync();
         count.trim().parse().expect("a number of messages")

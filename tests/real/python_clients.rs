@@ -84,7 +84,7 @@ fn drill(name: &str, arguments: &[&str], passes: bool) -> String {
         .args(["drill", name, "--kafka-version", "4.4", "--", "python3"])
         .args(arguments)
         .env("PYTHONPATH", Components::python_clients())
-        .timeout(Duration::from_secs(300))
+        .timeout(Duration::from_mins(5))
         .assert()
         .code(if passes { 0 } else { 3 });
     String::from_utf8_lossy(&ended.get_output().stdout).into_owned()

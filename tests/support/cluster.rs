@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::support::{BrokerConnection, ZooKeeperShell, wait_for, wait_until};
 
-const ELECTION_LIMIT: Duration = Duration::from_secs(180);
+const ELECTION_LIMIT: Duration = Duration::from_mins(3);
 
 /// A Kafka version that can be started as a cluster.
 pub trait Version: Copy + fmt::Debug {

@@ -11,7 +11,7 @@ use crate::runtime::{now, sleep};
 pub const POLL: Duration = Duration::from_millis(10);
 
 /// Longest wait for anything that a test expects, on a busy machine.
-pub const LIMIT: Duration = Duration::from_secs(120);
+pub const LIMIT: Duration = Duration::from_mins(2);
 
 /// A thread that wakes this late shows that the machine has stalled.
 const STALL: Duration = Duration::from_secs(1);

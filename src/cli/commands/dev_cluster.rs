@@ -49,7 +49,7 @@ pub(crate) fn dev_cluster(
          \x20 kzc produce {produce} {topic}\n\
          \x20 kzc consume {consume} {topic} --from-beginning"
     ));
-    while ending.pause(Duration::from_secs(3600)) {}
+    while ending.pause(Duration::from_hours(1)) {}
     Ok(())
 }
 

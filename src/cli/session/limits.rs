@@ -158,7 +158,7 @@ mod tests {
         // Without `fill`, the result would depend on the speed of the fetcher.
         let limits = BatchLimits {
             fill: true,
-            ..batch_limits(3, Duration::from_secs(120))
+            ..batch_limits(3, Duration::from_mins(2))
         };
         assert_eq!(stream.next_batch(limits).unwrap().unwrap().len(), 2);
     }
@@ -177,6 +177,6 @@ mod tests {
         idle.while_busy(|| assert!(!idle.has_expired()));
         assert!(idle.has_expired());
         assert!(!IdleTimeout::new(None).has_expired());
-        assert!(!IdleTimeout::new(Some(Duration::from_secs(3600))).has_expired());
+        assert!(!IdleTimeout::new(Some(Duration::from_hours(1))).has_expired());
     }
 }

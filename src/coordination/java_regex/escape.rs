@@ -160,7 +160,7 @@ fn category(name: &str) -> Result<&str, String> {
         "Nd", "Nl", "No", "P", "Pc", "Pd", "Pe", "Pf", "Pi", "Po", "Ps", "S", "Sc", "Sk", "Sm",
         "So", "Z", "Zl", "Zp", "Zs",
     ];
-    let short = name.strip_prefix("Is").unwrap_or(name);
+    let short = name.trim_prefix("Is");
     if CATEGORIES.contains(&short) {
         Ok(short)
     } else {

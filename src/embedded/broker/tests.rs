@@ -346,7 +346,7 @@ fn an_unreplicated_commit_is_not_visible() {
 
 #[test]
 fn a_loading_coordinator_returns_an_error() {
-    let builder = EmbeddedCluster::builder().offsets_load_time(Duration::from_secs(3600));
+    let builder = EmbeddedCluster::builder().offsets_load_time(Duration::from_hours(1));
     let cluster = with_offsets_topic(builder);
     Client::of(&cluster, 0).replay("k082-offset-fetch-v1-loading");
 }

@@ -16,7 +16,7 @@ fn start() -> EmbeddedZooKeeper {
     EmbeddedZooKeeper::start(EmbeddedZooKeeperOptions {
         tick: Duration::from_millis(50),
         min_session_timeout: Some(Duration::from_millis(200)),
-        max_session_timeout: Some(Duration::from_secs(60)),
+        max_session_timeout: Some(Duration::from_mins(1)),
         ..EmbeddedZooKeeperOptions::default()
     })
     .unwrap()

@@ -38,7 +38,7 @@ const MIN_LAG_INTERVAL: Duration = Duration::from_secs(5);
 /// The time without requests after a rejected login or TLS handshake.
 ///
 /// More attempts could lock the account, and each lengthens the pause that the fetchers must await before a login.
-const BACKOFF_AFTER_REJECTION: Duration = Duration::from_secs(300);
+const BACKOFF_AFTER_REJECTION: Duration = Duration::from_mins(5);
 
 /// Starts the searches of one assignment, and owns their thread, `leader-search`.
 ///

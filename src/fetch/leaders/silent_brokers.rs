@@ -24,7 +24,7 @@ const _: () = assert!(FIRST_BYTE_TIMEOUT.as_millis() < TOLERANCE.as_millis());
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a silence or a quota must have been over before the next one is reported.
-const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+const REPORT_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Watches the fetchers for silent brokers.
 ///

@@ -50,10 +50,10 @@ const LONG_BACKLOG: Duration = Duration::from_secs(1);
 const MAX_FETCH_DELAY: Duration = Duration::from_millis(500);
 
 /// The longest time between an ending and the next attempt.
-const MAX_PAUSE: Duration = Duration::from_secs(600);
+const MAX_PAUSE: Duration = Duration::from_mins(10);
 
 /// The shortest time between a throttled response and the next attempt.
-const THROTTLE_PAUSE: Duration = Duration::from_secs(60);
+const THROTTLE_PAUSE: Duration = Duration::from_mins(1);
 
 /// During a long backlog, several fetchers must have this gain to be worth their connections.
 const MIN_USEFUL_GAIN: f64 = 1.1;
@@ -266,8 +266,8 @@ impl ScalingRule {
             }
             ScalingEnd::CaughtUp => Duration::ZERO,
             ScalingEnd::NoGain => self.doubled_pause(Duration::from_secs(10)),
-            ScalingEnd::Lost => self.doubled_pause(Duration::from_secs(60)),
-            ScalingEnd::NoConnection => self.doubled_pause(Duration::from_secs(300)),
+            ScalingEnd::Lost => self.doubled_pause(Duration::from_mins(1)),
+            ScalingEnd::NoConnection => self.doubled_pause(Duration::from_mins(5)),
         };
         self.next_attempt = now + self.pause;
     }

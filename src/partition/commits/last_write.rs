@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use crate::cluster::LogOrigin;
 
 /// Limits the interval. A program with manual commits can set one that is longer than the retention of its offsets.
-const LONGEST_INTERVAL: Duration = Duration::from_secs(60);
+const LONGEST_INTERVAL: Duration = Duration::from_mins(1);
 
 /// An offset, and the origin that Kafka stores with it.
 type OffsetRecord = (i64, LogOrigin);

@@ -23,7 +23,7 @@ use crate::security::{Login, Security};
 use crate::support::{CLIENT_SECRET, LIMIT, OAUTH_PACKAGE, Relay, TokenEndpoint, security_fixture};
 
 const JAAS: &str = "sasl.jaas.config";
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 
 #[test]
 fn connections_share_one_token_of_the_endpoint() {

@@ -114,7 +114,7 @@ impl ElectionWorld {
             .group_coordination(GroupCoordination::ZooKeeper)
             .offsets_storage(OffsetsStorage::ZooKeeper)
             .auto_commit_enable(history.commits_automatically)
-            .consumer_timeout(Some(Duration::from_secs(60)));
+            .consumer_timeout(Some(Duration::from_mins(1)));
         let connector = connect(config.clone().consumer_id("a"));
         let mut world = Self {
             stream: connector.create_message_stream(TOPIC).unwrap(),

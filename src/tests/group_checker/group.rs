@@ -20,7 +20,7 @@ pub(super) fn run(history: &History, seed: u64) -> Result<Ledger, String> {
     let history = history.clone();
     let body = move || {
         // Puts deadlines from the real clock into the past, or a seed would not repeat its order.
-        sleep(Duration::from_secs(3600));
+        sleep(Duration::from_hours(1));
         let mut group = Group::new(history.clone());
         history.steps.iter().for_each(|step| group.apply(*step));
         group.finish()

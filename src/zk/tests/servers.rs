@@ -51,7 +51,7 @@ fn start_embedded() -> crate::embedded::EmbeddedZooKeeper {
     let options = crate::embedded::EmbeddedZooKeeperOptions {
         tick: Duration::from_millis(500),
         min_session_timeout: Some(Duration::from_secs(1)),
-        max_session_timeout: Some(Duration::from_secs(60)),
+        max_session_timeout: Some(Duration::from_mins(1)),
         ..Default::default()
     };
     crate::embedded::EmbeddedZooKeeper::start(options).unwrap()

@@ -663,7 +663,7 @@ fn partly_failed_shift_prints_the_remaining_offsets() {
     let wrote = format!("{written}: wrote orders/0\n");
     assert!(stderr.contains(&wrote), "{stderr}");
     let (_, rest) = stderr.split_once(&cure).expect(&stderr);
-    let file = rest.strip_suffix(&wrote).unwrap_or(rest);
+    let file = rest.trim_suffix(&wrote);
     assert_eq!([kzc.offsets(failed), kzc.offsets(written)], [["4"], ["6"]]);
     kzc.import(failed, file);
     assert_eq!(kzc.offsets("a b"), ["6", "6"]);

@@ -160,7 +160,7 @@ fn slow_metadata_does_not_delay_known_leaders() {
         .start()
         .unwrap();
     produce_numbers(&cluster, "orders", 2, 0..10);
-    let connector = connect(steady_config(&cluster, "g").socket_timeout(Duration::from_secs(600)));
+    let connector = connect(steady_config(&cluster, "g").socket_timeout(Duration::from_mins(10)));
     let reading = Reader::start(streams(&connector, "orders", 1));
     reading.until_numbers(2, 10);
     // With this many silent brokers, a metadata request soon reaches one of them.

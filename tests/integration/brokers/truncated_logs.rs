@@ -122,7 +122,7 @@ fn commits_no_offset_after_the_end_of_a_truncated_log() {
 fn commits_immediately_after_a_truncation() {
     // After a crash, the next owner would start at 100 and skip the new messages before it.
     let cluster = cluster();
-    let settings = steady_config(&cluster, "g").auto_commit_interval(Duration::from_secs(3600));
+    let settings = steady_config(&cluster, "g").auto_commit_interval(Duration::from_hours(1));
     let connector = connect(settings.auto_commit_enable(true));
     let mut stream = only_stream(&connector, "orders");
     take(&mut stream, 100);

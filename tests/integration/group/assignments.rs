@@ -165,7 +165,7 @@ fn wait_for_assignment(cluster: &EmbeddedCluster, group: &str, expected: &[(&str
     while all_owners(cluster, group) != expected {
         let now = all_owners(cluster, group);
         assert!(
-            begun.elapsed() < Duration::from_secs(60),
+            begun.elapsed() < Duration::from_mins(1),
             "{now:?}, expected {expected:?}"
         );
         std::thread::sleep(Duration::from_millis(5));

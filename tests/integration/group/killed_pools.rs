@@ -131,7 +131,7 @@ impl PoolProcess {
 fn member_with_a_thread_pool(zookeeper: &str) {
     let config = zookeeper_config(zookeeper, "g")
         .consumer_id("pool")
-        .zookeeper_session_timeout(Duration::from_secs(60))
+        .zookeeper_session_timeout(Duration::from_mins(1))
         .auto_commit_interval(Duration::from_millis(2))
         .consumed_on(ConsumedOn::Ack)
         .ack_max_pending(100)

@@ -177,7 +177,7 @@ impl Consumer {
     #[track_caller]
     fn wait_for(&mut self, count: usize, text: &str) {
         while self.log.iter().filter(|line| line.contains(text)).count() < count {
-            match self.lines.recv_timeout(Duration::from_secs(60)) {
+            match self.lines.recv_timeout(Duration::from_mins(1)) {
                 Ok(line) => self.log.push(line),
                 Err(error) => panic!("{error} before {count} x `{text}`: {:#?}", self.log),
             }

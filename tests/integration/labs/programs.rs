@@ -24,7 +24,7 @@ fn run_drill(drill: &str, program: &[impl AsRef<OsStr>]) -> (Option<i32>, String
     let output = kzc_command()
         .args(["drill", drill, "--"])
         .args(program)
-        .timeout(Duration::from_secs(180))
+        .timeout(Duration::from_mins(3))
         .output()
         .unwrap();
     let report = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();

@@ -17,7 +17,7 @@ fn stores_first_positions_immediately() {
     let settings = steady_config(&cluster, "g")
         .auto_offset_reset(AutoOffsetReset::Largest)
         .auto_commit_enable(true)
-        .auto_commit_interval(Duration::from_secs(3600));
+        .auto_commit_interval(Duration::from_hours(1));
     let connector = connect(settings);
     let _streams = streams(&connector, "orders", 1);
     wait_until(LIMIT, "both stored positions", || {

@@ -17,7 +17,7 @@ use crate::support::{BrokerConnection, LIMIT, wait_for};
 /// Messages of a batch. A fetch returns about two batches, so a blocked worker has not fetched the rest of its log.
 const BATCH: usize = 8;
 
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const DAY: Duration = Duration::from_hours(24);
 
 pub(super) struct Topics {
     /// `None` if the offsets are in ZooKeeper.

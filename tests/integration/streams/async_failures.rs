@@ -85,7 +85,7 @@ fn run_failing_main(name: &str, ending: Ending) {
 async fn failing_main(zookeeper: &str, ending: Ending) -> Result<(), Box<dyn std::error::Error>> {
     let config = zookeeper_config(zookeeper, GROUP)
         .consumer_id("a")
-        .zookeeper_session_timeout(Duration::from_secs(60))
+        .zookeeper_session_timeout(Duration::from_mins(1))
         .consumed_on(ConsumedOn::Ack);
     let mut stream = join(config).await;
     receive(&mut stream).await.ack();

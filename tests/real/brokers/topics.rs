@@ -38,5 +38,5 @@ pub(crate) fn recreates_none_of_many_deleted_topics(version: KafkaVersion) {
 
 pub(crate) fn no_fetch_fails_in_a_minute_at_the_end_of_a_busy_log(version: KafkaVersion) {
     // The race is rare: without the fix it caused three failures in 75 s.
-    read_busy_log(version, Duration::from_secs(60));
+    read_busy_log(version, Duration::from_mins(1));
 }

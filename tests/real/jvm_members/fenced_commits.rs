@@ -35,7 +35,7 @@ fn stale_commit_of_kafka_overwrites_the_offset() {
     let properties = properties(GROUP, &[("consumer.id", "a")]);
     let topic = ["--topic", TOPIC];
     let mut original = theirs(&cluster, cluster.version(), topic, &properties);
-    original.wait_for_lines(10, Duration::from_secs(60));
+    original.wait_for_lines(10, Duration::from_mins(1));
     let stored = || stored_offset(&shell, GROUP, TOPIC, 0);
     wait_until(LIMIT, "its commit", || stored() == Some(10));
     take_over(&shell);

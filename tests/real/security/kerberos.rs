@@ -86,7 +86,7 @@ mod on_2_8_2 {
             realm.member_log().contains("Ticket expired")
         });
         cluster.zookeeper().restart();
-        thread::sleep(Duration::from_secs(60));
+        thread::sleep(Duration::from_mins(1));
         realm.kdc.restart();
         produce(&cluster, TOPIC, 2, 10, 15);
         member.wait_for(30);

@@ -15,7 +15,7 @@ use crate::support::*;
 
 const JAAS: &str = "sasl.jaas.config";
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 
 mod on_2_3_1 {
     use super::*;

@@ -301,7 +301,7 @@ fn try_join(config: ConsumerConfigBuilder) -> Result<(), Error> {
 
 fn member(zookeeper: &str) -> ConsumerConfigBuilder {
     zookeeper_config(zookeeper, GROUP)
-        .zookeeper_session_timeout(Duration::from_secs(60))
+        .zookeeper_session_timeout(Duration::from_mins(1))
         .zookeeper_connection_timeout(LIMIT)
 }
 

@@ -16,7 +16,7 @@ pub(crate) fn quick_cluster() -> ClusterBuilder {
     EmbeddedCluster::builder().zookeeper(EmbeddedZooKeeperOptions {
         tick: Duration::from_millis(500),
         min_session_timeout: Some(Duration::from_secs(1)),
-        max_session_timeout: Some(Duration::from_secs(60)),
+        max_session_timeout: Some(Duration::from_mins(1)),
         ..EmbeddedZooKeeperOptions::default()
     })
 }

@@ -9,7 +9,7 @@ use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector};
 use super::*;
 
 /// Longer than any test.
-pub(crate) const LONG: Duration = Duration::from_secs(3600);
+pub(crate) const LONG: Duration = Duration::from_hours(1);
 
 /// These versions differ in the requests to coordinators or in the errors while loading.
 pub(crate) const VERSIONS: [BrokerVersion; 4] = [

@@ -23,7 +23,7 @@ impl Pair {
         let join = |zookeeper, id| {
             // Without commits by timer, the heartbeat is the only request that needs the leader.
             let config =
-                member_config(zookeeper, id, session).auto_commit_interval(Duration::from_secs(60));
+                member_config(zookeeper, id, session).auto_commit_interval(Duration::from_mins(1));
             Member::join(config, &journal)
         };
         let [a, b] = [join(at[0], "a"), join(at[1], "b")];

@@ -15,7 +15,7 @@ use crate::support::{KRaftNode, LIMIT, RecordBatch, Transaction, wait_until};
 /// The error code UNSTABLE_OFFSET_COMMIT.
 pub(crate) const UNSTABLE: i16 = 88;
 
-pub(crate) const WEEK: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+pub(crate) const WEEK: Duration = Duration::from_hours(7 * 24);
 
 /// A topic and the number of a partition.
 pub(crate) type Place<'a> = (&'a str, i32);

@@ -11,7 +11,7 @@ use crate::support::{
     JavaCommand, JavaProcess, KafkaVersion, ZooKeeperShell, free_port, wait_until,
 };
 
-const START_LIMIT: Duration = Duration::from_secs(180);
+const START_LIMIT: Duration = Duration::from_mins(3);
 const STOP_LIMIT: Duration = Duration::from_secs(90);
 
 /// A broker on a loopback port. ZooKeeper detects its death one second after the session timeout at most.

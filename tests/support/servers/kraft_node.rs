@@ -11,7 +11,7 @@ use crate::support::{
     Components, JavaCommand, JavaProcess, SecureListeners, free_port, wait_until,
 };
 
-const START_LIMIT: Duration = Duration::from_secs(180);
+const START_LIMIT: Duration = Duration::from_mins(3);
 
 /// Settings that move closed segments to `FolderStorage` without delay.
 const TIERED: &str = "remote.log.storage.system.enable=true\n\

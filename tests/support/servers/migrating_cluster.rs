@@ -14,7 +14,7 @@ use crate::support::{
 
 const VERSION: KafkaVersion = KafkaVersion::V3_9_2;
 const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
-const START_LIMIT: Duration = Duration::from_secs(300);
+const START_LIMIT: Duration = Duration::from_mins(5);
 
 /// ZooKeeper, one broker, and from the migration on a controller.
 pub struct MigratingCluster {

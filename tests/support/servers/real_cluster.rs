@@ -10,7 +10,7 @@ use crate::support::{
 };
 
 /// Longest wait for the controller to process a node in `/admin`.
-const ADMIN_LIMIT: Duration = Duration::from_secs(60);
+const ADMIN_LIMIT: Duration = Duration::from_mins(1);
 
 /// Brokers with the ids 0, 1, and so on, and the ZooKeeper version released with them.
 pub struct RealCluster {

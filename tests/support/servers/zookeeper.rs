@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::support::{Components, JavaCommand, JavaProcess, KafkaVersion, free_port, wait_until};
 
-const START_LIMIT: Duration = Duration::from_secs(180);
+const START_LIMIT: Duration = Duration::from_mins(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ZooKeeperVersion {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::support::{JavaCommand, KafkaVersion};
 
-const LIMIT: Duration = Duration::from_secs(180);
+const LIMIT: Duration = Duration::from_mins(3);
 
 /// Runs `kafka.tools.ConsoleProducer`.
 pub struct ConsoleProducer;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::support::{Components, JavaCommand};
 
-const LIMIT: Duration = Duration::from_secs(180);
+const LIMIT: Duration = Duration::from_mins(3);
 
 /// Runs `ConsumerGroupCommand`.
 pub struct ConsumerGroupCommand;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::support::{JavaCommand, KafkaVersion};
 
-const LIMIT: Duration = Duration::from_secs(180);
+const LIMIT: Duration = Duration::from_mins(3);
 
 /// One line of output.
 #[derive(Clone, Debug, PartialEq, Eq)]

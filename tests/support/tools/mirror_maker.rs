@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use crate::support::{JavaCommand, JavaProcess, KafkaVersion};
 
-const STOP_LIMIT: Duration = Duration::from_secs(60);
+const STOP_LIMIT: Duration = Duration::from_mins(1);
 
 /// A `kafka.tools.MirrorMaker` process that copies topics under the same names.
 ///

@@ -12,7 +12,7 @@ use crate::cli::commands::consume::output_pipe::OutputPipe;
 use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 /// How long lines may stay in the pipe without a warning.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_mins(1);
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 

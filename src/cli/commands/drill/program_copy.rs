@@ -188,7 +188,7 @@ mod tests {
         command.args(["-c", script]);
         let mut copy = ProgramCopy::start(command).unwrap();
         let mut offsets = Vec::new();
-        let deadline = Instant::now() + Duration::from_secs(120);
+        let deadline = Instant::now() + Duration::from_mins(2);
         while !copy.is_drained() {
             assert!(Instant::now() < deadline);
             if !copy.read(|id| offsets.push(id.offset)) {

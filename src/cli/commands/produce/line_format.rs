@@ -132,7 +132,7 @@ impl TextFormat {
             .position(|part| part == bytes);
         match position.and_then(|position| rest.split_at_checked(position)) {
             Some((field, after)) => {
-                *rest = after.strip_prefix(bytes).unwrap_or(after);
+                *rest = after.trim_prefix(bytes);
                 Ok(Some(field))
             }
             None if self.ignores_errors => Ok(None),

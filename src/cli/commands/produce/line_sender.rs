@@ -14,7 +14,7 @@ use crate::cli::terminal::message_progress::MessageProgress;
 pub(crate) const CLIENT_ID: &str = "kzc-produce";
 
 /// How long a batch is retried without any acknowledgement. Far longer than the session of a killed broker.
-pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
+pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_mins(2);
 
 pub(super) struct LineSender<'a> {
     pub(super) batches: BatchSender,

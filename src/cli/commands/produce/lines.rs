@@ -176,7 +176,7 @@ impl LineReader {
             if line == UTF8_BOM {
                 return Ok(());
             }
-            line = line.strip_prefix(UTF8_BOM).unwrap_or(line);
+            line = line.trim_prefix(UTF8_BOM);
         }
         if line.starts_with(UTF8_BOM) && !self.has_warned_of_bom {
             self.has_warned_of_bom = true;
@@ -186,8 +186,8 @@ impl LineReader {
                 self.number
             );
         }
-        let line = line.strip_suffix(b"\n").unwrap_or(line);
-        match self.format.parse(line.strip_suffix(b"\r").unwrap_or(line)) {
+        let line = line.trim_suffix(b"\n");
+        match self.format.parse(line.trim_suffix(b"\r")) {
             Ok(Some(message)) => {
                 if let Err(reason) = batch.check_partition(&message) {
                     return Err(self.failed(&reason));
@@ -270,7 +270,7 @@ impl LineBuffer {
             .all(|byte| *byte >= b' ' || matches!(byte, b'\t' | b'\r'));
         let has_line_feed = first.len() < self.bytes.len();
         let splits_at_cr = is_text && !has_line_feed && first.contains(&b'\r');
-        let has_inner_return = first.strip_suffix(b"\r").unwrap_or(first).contains(&b'\r');
+        let has_inner_return = first.trim_suffix(b"\r").contains(&b'\r');
         if is_text && has_inner_return {
             if splits_at_cr {
                 log::warn!("the input has no line feed, so each carriage return ends a message");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::cluster::TopicPartition;
 
 /// `offsets.retention.minutes`
-const RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+const RETENTION: Duration = Duration::from_hours(7 * 24);
 
 /// The simulated time that has passed for a group and for each of its offsets.
 #[derive(Debug, Default)]

@@ -17,11 +17,10 @@ use crate::protocol::group::{
 use crate::sync;
 
 /// The accepted session timeouts. Unlike Kafka, whose minimum of 6 s would slow tests down.
-const SESSION_TIMEOUTS: RangeInclusive<Duration> =
-    Duration::from_secs(1)..=Duration::from_secs(1800);
+const SESSION_TIMEOUTS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_mins(30);
 
 /// Longest wait for other members. The client then sends its request again.
-const LONGEST_WAIT: Duration = Duration::from_secs(3600);
+const LONGEST_WAIT: Duration = Duration::from_hours(1);
 
 impl RequestHandler {
     pub(crate) fn join_group(

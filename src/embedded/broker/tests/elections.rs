@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn a_partition_created_on_a_dead_broker_gets_a_leader() {
-    let builder = EmbeddedCluster::builder().broker_session_timeout(Duration::from_secs(3600));
+    let builder = EmbeddedCluster::builder().broker_session_timeout(Duration::from_hours(1));
     let cluster = builder.brokers(2).topic("grown", 1, 1).start().unwrap();
     cluster.kill(1).unwrap();
     cluster.create_topic("new", 2, 1).unwrap();

@@ -16,7 +16,7 @@ use crate::protocol::MetadataResponse;
 use crate::topics::TopicStamp;
 
 /// The longest doubt, from the first response after an outage. A broker can need 7 s to list 1,000 partitions.
-const START_TIME: Duration = Duration::from_secs(60);
+const START_TIME: Duration = Duration::from_mins(1);
 
 /// The brokers and topics that one cluster has shown.
 #[derive(Default)]

@@ -4,7 +4,7 @@ use crate::stream::in_flight::drain::Drain;
 
 use super::*;
 
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// Stops the delivery as a rebalance does.
 fn stop_delivery(info: &Arc<PartitionTopicInfo>) {

@@ -14,7 +14,7 @@ const SILENT: i32 = 1;
 const GROUPS: usize = 400;
 
 /// Five minutes, or ten times `socket.timeout.ms`.
-const LIMIT: std::time::Duration = std::time::Duration::from_secs(300);
+const LIMIT: std::time::Duration = std::time::Duration::from_mins(5);
 
 #[test]
 fn a_silent_leader_delays_only_the_first_plans() {

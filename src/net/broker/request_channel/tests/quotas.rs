@@ -3,7 +3,7 @@
 use super::*;
 use crate::support::wait_until;
 
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// A broker of 2.8, and one of 1.1.
 const MUTING: i16 = 12;

@@ -42,7 +42,7 @@ fn a_stop_ends_the_wait_for_a_token() {
 }
 
 fn with_tokens(tokens: Receiver<&'static str>) -> SimpleConsumerOptions {
-    let expiry = SystemTime::now() + Duration::from_secs(3600);
+    let expiry = SystemTime::now() + Duration::from_hours(1);
     let config = ConsumerConfig::builder()
         .zookeeper_connect("unused")
         .group_id("g")
