@@ -96,6 +96,8 @@ impl<'a> Retries<'a> {
 
 #[cfg(all(test, feature = "embedded"))]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::tests::kit::{seconds, simulate, sleep, timed};
     use crate::tests::logged_warnings::warnings_of;
@@ -126,7 +128,7 @@ mod tests {
                 let mut results = [fail(), Ok(())].into_iter();
                 retries.run(|| slow(results.next().unwrap())).unwrap();
                 let (result, took) = timed(|| retries.run(fail));
-                assert!(matches!(result, Err(Error::SessionExpired)));
+                assert_matches!(result, Err(Error::SessionExpired));
                 assert!(
                     took.abs_diff(LIMIT - seconds(4) - PAUSE) < PAUSE / 2,
                     "{took:?}"

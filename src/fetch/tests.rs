@@ -1,5 +1,6 @@
 //! Tests fetchers against scripted brokers.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, HashMap};
 use std::io::Write;
 use std::sync::Arc;
@@ -123,14 +124,14 @@ fn a_reset_keeps_queued_messages() {
     let script = vec![Ok(messages(7..9)), Err(ErrorCode::OffsetOutOfRange)];
     let harness = FetchHarness::start(&[Some(7)], [(0, script)]);
     let event = harness.await_event(|event| matches!(event, Event::OffsetReset { .. }));
-    assert!(matches!(
+    assert_matches!(
         event,
         Event::OffsetReset {
             from: 9,
             to: 500,
             ..
         }
-    ));
+    );
     assert_eq!(
         harness.infos[0].consumed(),
         Some(7),
@@ -184,10 +185,7 @@ fn an_offset_at_either_end_of_the_log_is_not_missing() {
         let scripts = [(0, vec![Err(ErrorCode::OffsetOutOfRange)])];
         let harness =
             FetchHarness::start_with(&[Some(offset)], scripts, &[("auto.offset.reset", "none")]);
-        assert!(
-            matches!(harness.take(0), QueueEntry::Messages(_)),
-            "{label}"
-        );
+        assert_matches!(harness.take(0), QueueEntry::Messages(_), "{label}");
     }
 }
 
@@ -311,7 +309,7 @@ fn fetches_broken_framing_again_before_reporting_it() {
     assert!(harness.await_failure(0).contains("claims a size of 3"));
     let (offset, error) = harness.next_bad_message(0);
     assert_eq!(offset, 5);
-    assert!(matches!(error, StreamError::Corrupt { .. }));
+    assert_matches!(error, StreamError::Corrupt { .. });
     assert_eq!(harness.next_chunk(1), 0);
 }
 
@@ -378,7 +376,7 @@ fn a_batch_beyond_the_log_end_does_not_move_the_position() {
     );
     let (offset, error) = harness.next_bad_message(0);
     assert_eq!(offset, 5);
-    assert!(matches!(error, StreamError::Corrupt { .. }));
+    assert_matches!(error, StreamError::Corrupt { .. });
     assert_eq!(
         harness.requested(0),
         [5, 5],

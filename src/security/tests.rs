@@ -3,6 +3,7 @@
 #[cfg(unix)]
 mod pipes;
 
+use std::assert_matches;
 use std::fs;
 
 use proptest::prelude::*;
@@ -157,10 +158,7 @@ fn risky_and_ignored_settings_cause_one_warning() {
         let text = format!("zookeeper.connect=h|{base}|{more}");
         let properties = Properties::select(&pairs(&text).collect()).unwrap();
         let warnings = load(&text).unwrap().warnings(&properties, true);
-        assert!(
-            matches!(&warnings[..], [warning] if warning.contains(expected)),
-            "{warnings:?}"
-        );
+        assert_matches!(&warnings[..], [warning] if warning.contains(expected));
     }
 }
 

@@ -1,5 +1,6 @@
 //! The application's logger panics in a thread of a member, as `println!` does on a closed pipe.
 
+use std::assert_matches;
 use std::thread;
 use std::time::Duration;
 
@@ -64,7 +65,7 @@ fn no_commit_follows_an_unlogged_failure_of_on_revoke() {
             cluster.add_partitions("t", 3).unwrap();
             let rest = Vec::from_iter(stream);
             *FAULT.lock() = LogFault::None;
-            assert!(matches!(rest[..], [Err(StreamError::ThreadFailed { .. })]));
+            assert_matches!(rest[..], [Err(StreamError::ThreadFailed { .. })]);
             let partitions = connector.stats().partitions;
             let committed = Vec::from_iter(partitions.iter().map(|it| it.committed));
             assert_eq!(committed, [Some(0); 2]);

@@ -1,5 +1,6 @@
 //! The hints after drops that the simulator cannot run: in a panic, after a signal, and of async streams.
 
+use std::assert_matches;
 use std::thread;
 
 use log::{Level, LevelFilter, Log, Metadata, Record};
@@ -20,7 +21,7 @@ fn a_commit_after_a_panic_gets_no_hint() {
             panic!("the work has failed");
         });
         worker.join().unwrap_err();
-        assert!(matches!(connector.commit_offsets(), Err(Error::Closed)));
+        assert_matches!(connector.commit_offsets(), Err(Error::Closed));
         assert_eq!(LOG.take_level("last stream"), None);
     });
 }
@@ -34,7 +35,7 @@ fn a_late_commit_returns_closed_if_the_logger_panics() {
         |_| panic!("stderr is closed"),
         || connector.commit_offsets(),
     );
-    assert!(matches!(result, Err(Error::Closed)));
+    assert_matches!(result, Err(Error::Closed));
 }
 
 #[test]
@@ -45,7 +46,7 @@ fn a_commit_after_a_signal_gets_no_hint() {
         connector.shutdown_on_signals().unwrap();
         signal_hook::low_level::raise(signal_hook::consts::SIGTERM).unwrap();
         stream.for_each(drop);
-        assert!(matches!(connector.commit_offsets(), Err(Error::Closed)));
+        assert_matches!(connector.commit_offsets(), Err(Error::Closed));
         assert_eq!(LOG.take_level("last stream"), None);
     });
 }
@@ -100,7 +101,7 @@ fn async_streams_get_the_same_hints() {
         wait_until(LIMIT, "the shutdown", || {
             connector.state() == ConnectorState::ShutDown
         });
-        assert!(matches!(connector.commit_offsets(), Err(Error::Closed)));
+        assert_matches!(connector.commit_offsets(), Err(Error::Closed));
         assert_eq!(LOG.take_level("last stream"), Some(Level::Warn));
     });
 }

@@ -1,5 +1,6 @@
 //! Groups on embedded brokers with TLS and logins.
 
+use std::assert_matches;
 use std::fs;
 use std::time::Duration;
 
@@ -121,7 +122,7 @@ fn an_unreachable_server_does_not_hide_a_wrong_password() {
         .bootstrap_servers(format!("{},127.0.0.1:1", cluster.bootstrap()[0]))
         .set("sasl.password", "wrong");
     let error = ConsumerConnector::connect(config.build().unwrap()).unwrap_err();
-    assert!(matches!(error, Error::Authentication { .. }), "{error:?}");
+    assert_matches!(error, Error::Authentication { .. });
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The script of the migration guide moves a topic and its groups to another cluster.
 
+use std::assert_matches;
 use std::path::Path;
 use std::{env, fs, iter, thread};
 
@@ -46,10 +47,7 @@ fn a_gap_is_translated_and_an_unnamed_group_reported() {
     Operator::of(&old).import("forgotten", "orders,0,1\n");
     let log = move_topic(&old, &new.address(0).to_string()).unwrap();
     let warnings = Vec::from_iter(log.lines().filter(|it| it.contains("is not named")));
-    assert!(
-        matches!(warnings[..], [it] if it.contains("forgotten")),
-        "{log}"
-    );
+    assert_matches!(warnings[..], [it] if it.contains("forgotten"), "{log}");
     let rest = rest_of_groups(&new.address(0).to_string());
     assert_eq!(rest, [vec![2, 8, 9], vec![8, 9]]);
 }

@@ -13,6 +13,8 @@ use crate::support::*;
 const PARTITIONS: i32 = 40;
 
 mod on_2_8_2 {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -63,7 +65,7 @@ mod on_2_8_2 {
             match outcome {
                 Ok(count) => assert_eq!(count, all),
                 // The broker has listed no topic yet.
-                Err(error) => assert!(matches!(error, Error::UnknownTopic { .. }), "{error}"),
+                Err(error) => assert_matches!(error, Error::UnknownTopic { .. }),
             }
         }
     }

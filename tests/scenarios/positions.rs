@@ -1,5 +1,6 @@
 //! Start positions, resets and commits.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use kafka_zk_consumer::configuration::{AutoOffsetReset, ConsumedOn};
@@ -220,10 +221,7 @@ pub(crate) fn commits_by_timer_and_by_call(version: impl Version) {
     assert_eq!(stored_offset(&shell, "by-hand"), Some(5));
     let refused = [(orders(0), 4), (TopicPartition::new("elsewhere", 7), 77)];
     let refused = second.commit_offsets_for(refused).unwrap_err();
-    assert!(
-        matches!(&refused, Error::CommitFailed { failed, .. } if failed.len() == 2),
-        "{refused}"
-    );
+    assert_matches!(&refused, Error::CommitFailed { failed, .. } if failed.len() == 2);
     assert_eq!(stored_offset(&shell, "by-hand"), Some(5));
     second.seek(&orders(0), 2).unwrap();
     let given = [(orders(0), 2)];
@@ -232,11 +230,8 @@ pub(crate) fn commits_by_timer_and_by_call(version: impl Version) {
     assert!(refused.to_string().contains("-1 of orders/0"), "{refused}");
     shut_down(&second);
     assert_eq!(stored_offset(&shell, "by-hand"), Some(2));
-    assert!(matches!(second.commit_offsets(), Err(Error::Closed)));
-    assert!(matches!(
-        second.commit_offsets_for(given),
-        Err(Error::Closed)
-    ));
+    assert_matches!(second.commit_offsets(), Err(Error::Closed));
+    assert_matches!(second.commit_offsets_for(given), Err(Error::Closed));
 
     let third = connect(by_hand);
     let reader = Reader::start([only_stream(&third, "orders")]);

@@ -1,5 +1,7 @@
 //! Sends messages with a `TopicProducer`, and reads them again.
 
+use std::assert_matches;
+
 use kafka_zk_consumer::configuration::ConsumedOn;
 use kafka_zk_consumer::net::{
     OutgoingMessage, Partitioner, SyncProducer, SyncProducerOptions, TopicProducer,
@@ -34,10 +36,7 @@ pub(crate) fn send_and_read(config: ConsumerConfigBuilder, broker: &str) {
         .send(large.iter().map(|it| message("0", it)))
         .unwrap();
     let result = producer.send([message("1", "plain"), message("1", &"x".repeat(1_200_000))]);
-    assert!(
-        matches!(result, Err(Error::MessageRejected { index: 1, .. })),
-        "{result:?}"
-    );
+    assert_matches!(result, Err(Error::MessageRejected { index: 1, .. }));
 
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4] {
         by_bootstrap.set_compression(Some(codec));

@@ -1,5 +1,6 @@
 //! Nodes held by other sessions, and nodes deleted by other processes.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::monitoring::{ConnectorState, Event};
@@ -24,11 +25,8 @@ pub(crate) fn rejects_an_id_in_use_after_a_bounded_wait(version: impl Version) {
     let connector = ConsumerConnector::connect(config).unwrap();
     let begun = Instant::now();
     let refused = connector.create_message_streams([(TOPIC, 1)]).unwrap_err();
-    assert!(
-        matches!(&refused, Error::MemberIdTaken { path, session }
-            if *path == id_path("a") && *session == other.session_id()),
-        "{refused}"
-    );
+    assert_matches!(&refused, Error::MemberIdTaken { path, session }
+            if *path == id_path("a") && *session == other.session_id());
     let took = begun.elapsed();
     let least = session + Duration::from_secs(3);
     assert!(took >= least && took < 5 * least, "{took:?}");
@@ -141,10 +139,7 @@ pub(crate) fn failed_start_reports_its_cause_and_cleans_up(version: impl Version
         .unwrap();
     let connector = ConsumerConnector::connect(config).unwrap();
     let refused = connector.create_message_streams([(TOPIC, 1)]).unwrap_err();
-    assert!(
-        matches!(&refused, Error::RebalanceFailed { attempts, .. } if *attempts >= 3),
-        "{refused}"
-    );
+    assert_matches!(&refused, Error::RebalanceFailed { attempts, .. } if *attempts >= 3);
     assert!(
         refused.chain().contains(&owner_path(2)),
         "{}",

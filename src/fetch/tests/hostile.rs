@@ -1,5 +1,7 @@
 //! Tests fetchers against brokers that send invalid responses.
 
+use std::assert_matches;
+
 use super::*;
 use crate::fetch::tests::sessions::serving;
 use crate::protocol::{AbortedTransaction, ApiVersionsRequest};
@@ -245,7 +247,7 @@ fn a_cut_entry_within_the_fetch_size_is_corrupt() {
         one(&request.partitions[0], up_to(1), MessageSet::from(set))
     });
     let error = harness.next_error(0);
-    assert!(matches!(error, StreamError::Corrupt { .. }), "{error}");
+    assert_matches!(error, StreamError::Corrupt { .. });
 }
 
 #[test]

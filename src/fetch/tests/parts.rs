@@ -1,5 +1,6 @@
 //! Tests large message sets, which a fetcher queues in parts.
 
+use std::assert_matches;
 use std::io;
 use std::io::Read;
 use std::ops::Range;
@@ -172,7 +173,7 @@ fn a_misplaced_entry_is_reported_before_a_large_set() {
     });
     fetcher.receive(&response(&set(1..300, ENTRY), false)[..]);
     let taken = fetcher.info.queue().take(Some(Instant::now()));
-    assert!(matches!(taken, Ok(Some(QueueEntry::Halt(_)))));
+    assert_matches!(taken, Ok(Some(QueueEntry::Halt(_))));
 }
 
 /// Requests 8 MiB of one partition with `read_committed`.

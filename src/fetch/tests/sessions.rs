@@ -1,5 +1,6 @@
 //! Tests fetch sessions and response limits, which later brokers support.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use super::*;
@@ -281,7 +282,7 @@ fn reports_the_begin_and_end_of_missing_versions_once() {
         }
     }
     let (found, failed): (Vec<_>, Vec<_>) = events.iter().partition(is_found);
-    assert!(matches!(found.len(), 1 | 2), "{events:?}");
+    assert_matches!(found.len(), 1 | 2, "{events:?}");
     match &failed[..] {
         [Event::FetchFailed { reason, .. }] => assert!(reason.ends_with(text), "{reason}"),
         other => panic!("{other:?}"),

@@ -1,5 +1,7 @@
 //! Tests brokers that receive a request and do not respond.
 
+use std::assert_matches;
+
 use super::*;
 
 #[test]
@@ -35,8 +37,9 @@ fn waits_for_a_silent_broker_that_is_still_the_leader() {
         let (silent, others): (Vec<Event>, Vec<Event>) =
             events.partition(|event| matches!(event, Event::BrokerSilent { .. }));
         assert_eq!(silent.len(), 1, "one report of one silence");
-        assert!(
-            matches!(others.as_slice(), [Event::FetchingFrom { .. }]),
+        assert_matches!(
+            others.as_slice(),
+            [Event::FetchingFrom { .. }],
             "{others:?}"
         );
         assert_eq!(harness.requested(0)[0], 0);

@@ -1,5 +1,7 @@
 //! Tests the size of fetches and their buffers, one request at a time.
 
+use std::assert_matches;
+
 use super::*;
 use crate::fetch::Fetcher;
 use crate::net::LeaderConnection;
@@ -99,7 +101,7 @@ fn a_large_fetch_does_not_change_the_largest_message() {
         match fetcher.info.queue().take(Some(now())) {
             Ok(Some(QueueEntry::Messages(_))) if is_delivered => {}
             Ok(Some(QueueEntry::Halt(halt))) if !is_delivered => {
-                assert!(matches!(*halt.error, StreamError::TooLarge { .. }));
+                assert_matches!(*halt.error, StreamError::TooLarge { .. });
             }
             _ => panic!("wrong entry in version {version}"),
         }
@@ -202,7 +204,7 @@ impl ManualFetcher {
             let mut response = self.consumer.begin_fetch(&mut session, request)?;
             Fetcher::receive(&mut *response, handler)
         });
-        assert!(matches!(sent, Ok(_) | Err(Error::Closed)), "{sent:?}");
+        assert_matches!(sent, Ok(_) | Err(Error::Closed));
         size
     }
 

@@ -1,5 +1,7 @@
 //! A rebalance and a shutdown release partitions in the same way.
 
+use std::assert_matches;
+
 use crate::events::Event;
 use crate::group::tests::harness::{DeliveryHarness, STORED, orders};
 
@@ -25,8 +27,5 @@ fn shutdown_after_the_lease_reports_the_missing_commit() {
     group.shut_down();
     assert_eq!(*group.servers.committed.lock(), []);
     let events = group.events();
-    assert!(
-        matches!(&events[..], [Event::CommitFailed { partitions, .. }] if *partitions == [orders(0)]),
-        "{events:?}"
-    );
+    assert_matches!(&events[..], [Event::CommitFailed { partitions, .. }] if *partitions == [orders(0)]);
 }

@@ -1,5 +1,6 @@
 //! Offsets in ZooKeeper while other clients write them, or the topic changes.
 
+use std::assert_matches;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -144,10 +145,7 @@ fn a_fenced_member_deletes_no_offset_of_the_next_owner() {
             it.recreate_topic();
             it.put("1");
         });
-        assert!(
-            matches!(outcome, Err(Error::OffsetFenced { .. })),
-            "{outcome:?}"
-        );
+        assert_matches!(outcome, Err(Error::OffsetFenced { .. }));
         store.commit(0, 1).unwrap();
         assert_eq!(store.in_zookeeper(), Some(1));
         assert_eq!(store.context.stats.zookeeper_commits.get(), 0);

@@ -1,5 +1,7 @@
 //! What a store learns of the brokers in ZooKeeper.
 
+use std::assert_matches;
+
 use crate::net::BrokerDirectory;
 use crate::offsets::tests::store::*;
 use crate::zk::tests::in_memory::{Fault, Target};
@@ -26,10 +28,7 @@ fn an_unusable_registration_is_reported_once() {
             store.directory.brokers(&store.call.stop).unwrap();
         }
         let events = store.reported();
-        assert!(
-            matches!(&events[..], [Event::UnusableZnode { path, .. }] if path == node),
-            "{events:?}"
-        );
+        assert_matches!(&events[..], [Event::UnusableZnode { path, .. }] if path == node);
         assert_eq!(store.context.stats.unusable_znodes.get(), 1);
     });
 }

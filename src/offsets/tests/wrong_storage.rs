@@ -1,5 +1,7 @@
 //! Offsets in the store that the member does not use.
 
+use std::assert_matches;
+
 use crate::cluster::{OFFSETS_TOPIC, TopicPartition};
 use crate::config::OffsetsStorage;
 use crate::offsets::tests::store::*;
@@ -118,7 +120,7 @@ fn a_shutdown_during_the_search_starts_no_partition() {
     simulate(|| {
         let store = Store::new(&[]);
         store.stopper.stop();
-        assert!(matches!(store.fetch(0), Err(Error::Closed)));
+        assert_matches!(store.fetch(0), Err(Error::Closed));
     });
 }
 

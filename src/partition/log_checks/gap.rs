@@ -340,6 +340,8 @@ impl EmptyStreak {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::EmptyResponse::{BeforeData, Complete, Crowded};
     use super::*;
 
@@ -456,7 +458,7 @@ mod tests {
         steps(&mut gap, AT_4, Complete, 2);
         gap.on_finding(AT_4, Finding::Gap { end: 7 });
         let found = steps(&mut gap, AT_4, Complete, 9);
-        assert!(matches!(found[..], [(1, GapStep::Report(_))]), "{found:?}");
+        assert_matches!(found[..], [(1, GapStep::Report(_))]);
         assert!(gap.is_truncated(10));
         gap.set_readable(Some(10));
         assert_eq!(steps(&mut gap, AT_4, Complete, 2), [(2, PROVE)]);

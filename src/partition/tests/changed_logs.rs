@@ -1,5 +1,7 @@
 //! Positions in a log that gets another leader, loses messages, or is created again.
 
+use std::assert_matches;
+
 use crate::cluster::TopicId;
 use crate::error::Shortfall;
 
@@ -52,7 +54,7 @@ fn a_late_or_equal_topic_id_repeats_nothing() {
 fn a_job_wakes_its_stream_and_stops_at_a_recreated_topic() {
     let mut state = in_topic_1(Some(5)).with_limit(Some(10));
     assert!(!state.on_topic_id(state.ticket(), TopicId::new(2)));
-    assert!(matches!(state.take_notice(), Some(Notice::Reposition(5))));
+    assert_matches!(state.take_notice(), Some(Notice::Reposition(5)));
     assert_eq!((state.next(), state.begin_commit()), (Next::Wait, None));
 }
 
@@ -61,7 +63,7 @@ fn messages_after_an_unnoticed_election_wait_for_a_check() {
     let mut state = PartitionState::new(Some(5));
     assert!(state.on_messages(state.ticket().at(5), &batch(5, 3), 9));
     assert!(!state.on_messages(state.ticket().at(9), &batch(9, 4), 12));
-    assert!(matches!(state.next(), Next::Verify(it) if it.ticket.offset == 9));
+    assert_matches!(state.next(), Next::Verify(it) if it.ticket.offset == 9);
     assert!(state.on_truncation(state.ticket().at(9), 7));
     assert_eq!(jumps(&mut state), [(9, 7, JumpCause::Truncated)]);
 }

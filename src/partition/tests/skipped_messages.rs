@@ -1,5 +1,7 @@
 //! Positions after the skip of a bad message.
 
+use std::assert_matches;
+
 use super::*;
 
 const DAMAGED: &[u8] = &[0xff; 40];
@@ -29,10 +31,7 @@ fn a_skip_applies_to_no_message_after_a_seek_or_a_reset() {
         change(&mut state);
         let ticket = fetch(&mut state);
         let start = state.pass_damage(ticket, DAMAGED, Some(20));
-        assert!(
-            matches!(start, UsablePart::At(it, 0) if it == ticket),
-            "{start:?}"
-        );
+        assert_matches!(start, UsablePart::At(it, 0) if it == ticket);
     }
 }
 
@@ -40,7 +39,7 @@ fn a_skip_applies_to_no_message_after_a_seek_or_a_reset() {
 fn the_stream_passes_a_skipped_entry_at_the_end_of_the_log() {
     let mut state = after_skip();
     assert_eq!(next_after_damage(&mut state, 7), 7);
-    assert!(matches!(state.take_notice(), Some(Notice::Reposition(7))));
+    assert_matches!(state.take_notice(), Some(Notice::Reposition(7)));
 }
 
 #[test]

@@ -4,6 +4,8 @@ mod fast_paths;
 mod harness;
 mod later_formats;
 
+use std::assert_matches;
+
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, Strategy, any};
@@ -65,11 +67,9 @@ fn outline_ends_before_last_batch_with_damaged_length() {
     last[25] ^= 16;
     let ends_before = outline(&last);
     assert_eq!(ends_before.last_offset, Some(3));
-    assert!(
-        matches!(
-            ends_before.end,
-            SetEnd::Corrupt(CorruptReason::Checksum { .. })
-        ),
+    assert_matches!(
+        ends_before.end,
+        SetEnd::Corrupt(CorruptReason::Checksum { .. }),
         "{ends_before:?}"
     );
     // The stream finds other damage when it reads the messages.
@@ -112,9 +112,7 @@ fn wrong_checksum_affects_one_message() {
     let set = damaged(&set, size * 2 - 1);
     assert_eq!(outcomes(&set), [Ok(0), Err((1, Some(2))), Ok(2)]);
     let error = first_error(&set);
-    assert!(
-        matches!(error.reason(), CorruptReason::Checksum { stored, computed } if stored != computed)
-    );
+    assert_matches!(error.reason(), CorruptReason::Checksum { stored, computed } if stored != computed);
     let text = error.to_string();
     assert!(
         text.starts_with("message at offset 1 is corrupt: its checksum is 0x"),
@@ -174,7 +172,7 @@ fn invalid_size_in_wrapper_skips_only_the_wrapper() {
         let set = joined(&[&wrapper_of(Codec::Gzip, 1, inner), &plain(2..3)]);
         assert_eq!(outcomes(&set), [Ok(0), Err((1, Some(2))), Ok(2)]);
         let reason = first_error(&set).reason().clone();
-        assert!(matches!(reason, CorruptReason::CutTail { .. }), "{reason}");
+        assert_matches!(reason, CorruptReason::CutTail { .. });
     }
     let mut inner = plain(0..2).as_bytes().to_vec();
     inner[8..12].copy_from_slice(&(-1i32).to_be_bytes());
@@ -349,7 +347,7 @@ fn open_reuses_the_buffer() {
     assert_eq!(buffer, plain(0..3).as_bytes());
     let mut messages = 0;
     while let Some(entry) = inner.next(&buffer) {
-        assert!(matches!(entry.unwrap(), Entry::Message(_)));
+        assert_matches!(entry.unwrap(), Entry::Message(_));
         messages += 1;
     }
     assert_eq!(messages, 3);

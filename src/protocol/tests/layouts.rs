@@ -1,5 +1,6 @@
 //! Layouts and versions that the recorded frames do not show.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::cluster::TopicPartition;
@@ -201,7 +202,7 @@ fn rejects_unsupported_versions() {
     let error = request_frame(&request, version, 1, None, Vec::new()).unwrap_err();
     assert_eq!(error, EncodeError::Version { api, version });
     let error = FetchResponse::decode(version, &mut Reader::new(&[])).unwrap_err();
-    assert!(matches!(error, DecodeError::Version { .. }), "{error}");
+    assert_matches!(error, DecodeError::Version { .. });
     assert_eq!(error.to_string(), "version 14 of Fetch is not supported");
 }
 

@@ -1,5 +1,6 @@
 //! Tests of encryptions, chains and trust, with the stores in `tests/fixtures/security/stores`.
 
+use std::assert_matches;
 use std::fs;
 
 use rustls::SignatureScheme::{ECDSA_NISTP256_SHA256, RSA_PSS_SHA256};
@@ -34,7 +35,7 @@ fn each_encryption_opens_only_with_its_password() {
         assert_eq!(names(&chain), ["client", "middle", "ca"], "{name}");
         assert_eq!(store(name).is_unverified, name.ends_with("-mac.p12"));
         let wrong = open(&bytes(name), "changeIt");
-        assert!(matches!(wrong, Err(StoreError::Password)), "{name}");
+        assert_matches!(wrong, Err(StoreError::Password), "{name}");
     }
 }
 
@@ -99,10 +100,7 @@ fn the_mac_detects_a_modified_certificate() {
     let mut modified = bytes("clear.p12");
     let name = modified.windows(6).position(|it| it == b"middle").unwrap();
     modified[name] = b'f';
-    assert!(matches!(
-        open(&modified, PASSWORD),
-        Err(StoreError::Password)
-    ));
+    assert_matches!(open(&modified, PASSWORD), Err(StoreError::Password));
     // As in Java.
     assert!(StoreFormat::read(&modified, None).is_ok());
 }

@@ -3,6 +3,7 @@
 pub(crate) mod samples;
 mod schedule;
 
+use std::assert_matches;
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -54,9 +55,7 @@ fn keys_override_the_options_of_the_jaas_login() {
         ("sasl.oauthbearer.scope", "new"),
     ]);
     let failure = token(&security(config)).unwrap_err();
-    assert!(
-        matches!(&failure, TokenFailure::Permanent(it) if it.contains("401 (invalid_client); check"))
-    );
+    assert_matches!(&failure, TokenFailure::Permanent(it) if it.contains("401 (invalid_client); check"));
     let request = &endpoint.requests()[0];
     assert!(request.contains(&STANDARD.encode("a%3Ab:c%2Bd")) && request.ends_with("scope=new"));
 }
@@ -176,10 +175,7 @@ fn the_endpoint_needs_its_own_ca_and_its_name() {
         ),
     ] {
         let failure = token(&security(config)).unwrap_err();
-        assert!(
-            matches!(&failure, TokenFailure::Permanent(it) if it.contains(expected)),
-            "{failure:?}"
-        );
+        assert_matches!(&failure, TokenFailure::Permanent(it) if it.contains(expected));
     }
     assert!(endpoint.requests().is_empty() && other.requests().is_empty());
 }
@@ -235,7 +231,7 @@ fn a_refused_connection_or_failed_callback_is_not_busy() {
         );
     for config in [refused, base().oauth_token(|| Err("status 503".into()))] {
         let failure = token(&security(config)).unwrap_err();
-        assert!(matches!(failure, TokenFailure::Temporary(_)), "{failure:?}");
+        assert_matches!(failure, TokenFailure::Temporary(_));
     }
 }
 
@@ -269,7 +265,7 @@ fn a_silent_endpoint_fails_at_the_read_timeout() {
         )
         .set("sasl.login.read.timeout.ms", "10");
     let failure = token(&security(config)).unwrap_err();
-    assert!(matches!(failure, TokenFailure::Temporary(it) if it.contains("read.timeout.ms")));
+    assert_matches!(failure, TokenFailure::Temporary(it) if it.contains("read.timeout.ms"));
 }
 
 #[test]

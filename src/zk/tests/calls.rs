@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -91,10 +92,10 @@ fn each_failure_has_its_own_error(server: Box<dyn TestZooKeeper>) {
     let bad_version = |error| matches!(error, ZkError::BadVersion { path } if path == "/a");
     assert!(bad_version(client.set("/a", b"", Some(7)).unwrap_err()));
     let not_empty = client.delete("/a").unwrap_err();
-    assert!(matches!(not_empty, ZkError::NotEmpty { path } if path == "/a"));
+    assert_matches!(not_empty, ZkError::NotEmpty { path } if path == "/a");
     for path in ["", "a", "/a/", "//a", "/a/../b", "/a\u{0}"] {
         let error = client.get(path).unwrap_err();
-        assert!(matches!(error, ZkError::Other { .. }), "{path}: {error:?}");
+        assert_matches!(error, ZkError::Other { .. }, "{path}: {error:?}");
     }
     let below_ephemeral = client.create("/e/f", b"", Persistent).unwrap_err();
     let error = Error::from(below_ephemeral).chain();
@@ -114,11 +115,8 @@ fn missing_parents_are_created_but_not_the_chroot(server: Box<dyn TestZooKeeper>
         security: Default::default(),
     };
     let error = ZkClient::connect(config(&connect_string)).err().unwrap();
-    assert!(
-        matches!(&error, Error::MissingChroot { chroot, hosts }
-            if chroot == "/kafka/eu" && *hosts == server.connect_string()),
-        "{error:?}"
-    );
+    assert_matches!(&error, Error::MissingChroot { chroot, hosts }
+            if chroot == "/kafka/eu" && *hosts == server.connect_string());
     let other = ZooKeeperShell::connect(&server.connect_string());
     assert!(!other.exists("/kafka"));
 
@@ -142,7 +140,7 @@ fn missing_parents_are_created_but_not_the_chroot(server: Box<dyn TestZooKeeper>
     let error = client
         .create_with_parents("/a/b/c", b"x", Persistent)
         .unwrap_err();
-    assert!(matches!(error, ZkError::NoNode { path } if path == "/a"));
+    assert_matches!(error, ZkError::NoNode { path } if path == "/a");
     assert!(!other.exists("/kafka/eu"));
 }
 
@@ -164,7 +162,7 @@ fn pipeline_results_are_in_request_order(server: Box<dyn TestZooKeeper>) {
         &[node("/a"), node("/old"), node("/x/y"), node("/b")],
         Persistent,
     );
-    assert!(matches!(
+    assert_matches!(
         created.as_slice(),
         [
             Ok(CreateOutcome::Created),
@@ -172,7 +170,7 @@ fn pipeline_results_are_in_request_order(server: Box<dyn TestZooKeeper>) {
             Err(ZkError::NoNode { .. }),
             Ok(CreateOutcome::Created)
         ]
-    ));
+    );
     let paths = ["/b", "/x", "/a"].map(String::from);
     let got: Vec<_> = client
         .get_all(&paths)
@@ -191,7 +189,7 @@ fn pipeline_results_are_in_request_order(server: Box<dyn TestZooKeeper>) {
         set("/a", Some(9)),
         set("/b", Some(0)),
     ]);
-    assert!(matches!(
+    assert_matches!(
         set.as_slice(),
         [
             Ok(1),
@@ -199,16 +197,13 @@ fn pipeline_results_are_in_request_order(server: Box<dyn TestZooKeeper>) {
             Err(ZkError::BadVersion { .. }),
             Ok(1)
         ]
-    ));
+    );
     let listed = client.children_all(&["/x", "/a"].map(String::from));
-    assert!(matches!(listed.as_slice(), [Ok(None), Ok(Some(names))] if names.is_empty()));
+    assert_matches!(listed.as_slice(), [Ok(None), Ok(Some(names))] if names.is_empty());
     let gone = client.delete_if(&["/a", "/x", "/old", "/a"].map(String::from), |it| {
         it.version == 1
     });
-    assert!(matches!(
-        gone.as_slice(),
-        [Ok(true), Ok(false), Ok(false), Ok(false)]
-    ));
+    assert_matches!(gone.as_slice(), [Ok(true), Ok(false), Ok(false), Ok(false)]);
     assert!(client.get_all(&[]).is_empty());
 }
 
@@ -257,9 +252,9 @@ fn delete_together_deletes_all_nodes_or_none(server: Box<dyn TestZooKeeper>) {
         client.delete_together(nodes.collect())
     };
     let refused = delete(&["/a/f", "/a/b", "/ab"]).unwrap_err();
-    assert!(matches!(refused, ZkError::NotEmpty { path } if path == "/a/b"));
+    assert_matches!(refused, ZkError::NotEmpty { path } if path == "/a/b");
     let refused = delete(&["/a/f", "/x"]).unwrap_err();
-    assert!(matches!(refused, ZkError::NoNode { path } if path == "/x"));
+    assert_matches!(refused, ZkError::NoNode { path } if path == "/x");
     assert_eq!(client.tree("/a").unwrap(), tree);
     client
         .delete_together(tree.into_iter().rev().collect())
@@ -308,7 +303,7 @@ fn a_call_without_server_ends_at_its_deadline(mut server: Box<dyn TestZooKeeper>
     await_session(&events, SessionEvent::Disconnected);
     let begun = Instant::now();
     let read = within_limit(&client, |client| client.get("/a")).unwrap_err();
-    assert!(matches!(read, ZkError::Timeout { path } if path == "/a"));
+    assert_matches!(read, ZkError::Timeout { path } if path == "/a");
     let elapsed = begun.elapsed();
     assert!(
         elapsed >= Duration::from_secs(2) && elapsed < Duration::from_secs(4),
@@ -320,10 +315,7 @@ fn a_call_without_server_ends_at_its_deadline(mut server: Box<dyn TestZooKeeper>
     // The request may or may not be sent, but no response can arrive.
     let write = within_limit(&client, |client| client.set("/", b"", None)).unwrap_err();
     server.resume();
-    assert!(
-        matches!(&write, ZkError::Timeout { path } | ZkError::ConnectionLost { path } if path == "/"),
-        "{write:?}"
-    );
+    assert_matches!(&write, ZkError::Timeout { path } | ZkError::ConnectionLost { path } if path == "/");
 }
 
 fn a_call_within_the_lease_ends_with_the_lease(mut server: Box<dyn TestZooKeeper>) {
@@ -338,7 +330,7 @@ fn a_call_within_the_lease_ends_with_the_lease(mut server: Box<dyn TestZooKeeper
     let within = client.within_lease();
     server.pause();
     let read = within_limit(&within, |within| within.get("/a")).unwrap_err();
-    assert!(matches!(read, ZkError::Timeout { path } if path == "/a"));
+    assert_matches!(read, ZkError::Timeout { path } if path == "/a");
     let late = Instant::now().checked_duration_since(client.lease_ends());
     assert!(
         late.is_some_and(|late| late < Duration::from_secs(5)),
@@ -364,7 +356,7 @@ fn a_call_ends_at_the_timeout_of_its_handle(mut server: Box<dyn TestZooKeeper>) 
     let read = client.with_timeout(Duration::from_millis(100)).get("/a");
     let elapsed = begun.elapsed();
     server.resume();
-    assert!(matches!(read, Err(ZkError::Timeout { .. })), "{read:?}");
+    assert_matches!(read, Err(ZkError::Timeout { .. }));
     assert!(elapsed < client.session_timeout() / 2, "{elapsed:?}");
 }
 
@@ -394,7 +386,7 @@ fn start_limit_ends_calls_at_the_given_time(mut server: Box<dyn TestZooKeeper>) 
     server.pause();
     let time = Instant::now() + Duration::from_millis(300);
     client.start_limit(time);
-    assert!(matches!(client.get("/a"), Err(ZkError::Cancelled)));
+    assert_matches!(client.get("/a"), Err(ZkError::Cancelled));
     let now = Instant::now();
     server.resume();
     assert!(now >= time && now < time + SOON);
@@ -406,7 +398,7 @@ fn progress_postpones_a_cancel(mut server: Box<dyn TestZooKeeper>) {
     client.with_progress().get("/a").unwrap();
     server.pause();
     client.start_limit(begun);
-    assert!(matches!(client.get("/a"), Err(ZkError::Cancelled)));
+    assert_matches!(client.get("/a"), Err(ZkError::Cancelled));
     let took = begun.elapsed();
     server.resume();
     assert!(took >= SHUTDOWN_GRACE && took < SOON, "{took:?}");
@@ -427,11 +419,11 @@ fn cancelled_at_once(client: &ZkClient) {
         let cancelled = Instant::now();
         client.cancel();
         let (result, ended) = call.join().unwrap();
-        assert!(matches!(result, Err(ZkError::Cancelled)), "{result:?}");
+        assert_matches!(result, Err(ZkError::Cancelled));
         assert!(ended - cancelled < SOON);
     });
     let begun = Instant::now();
-    assert!(matches!(client.get("/a"), Err(ZkError::Cancelled)));
+    assert_matches!(client.get("/a"), Err(ZkError::Cancelled));
     assert!(begun.elapsed() < SOON);
 }
 
@@ -461,7 +453,7 @@ fn hosts_that_cannot_be_reached_are_named_in_time() {
         };
         let error = ZkClient::connect(config).err().unwrap();
         let elapsed = begun.elapsed();
-        assert!(matches!(error, Error::ZooKeeper { .. }), "{error:?}");
+        assert_matches!(error, Error::ZooKeeper { .. });
         let text = error.chain();
         let is_named = hosts.split(',').all(|host| text.contains(host));
         assert!(is_named && text.contains(reason), "{text}");

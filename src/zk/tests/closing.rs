@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::fs;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -35,7 +36,7 @@ fn close_deletes_ephemeral_nodes_at_once(server: Box<dyn TestZooKeeper>) {
         events.iter().count() <= 2,
         "only the event of / and the end"
     );
-    assert!(matches!(client.get("/"), Err(ZkError::Cancelled)));
+    assert_matches!(client.get("/"), Err(ZkError::Cancelled));
     assert!(!client.is_connected());
 }
 

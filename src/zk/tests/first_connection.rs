@@ -1,5 +1,6 @@
 //! Faults before the first session, and during the check of its chroot.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use crate::error::Error;
@@ -75,6 +76,6 @@ fn a_missing_chroot_leaves_no_session() {
     let mut config = servers.config();
     config.connect += "/missing";
     let error = ZkClient::connect(config).err().unwrap();
-    assert!(matches!(error, Error::MissingChroot { .. }), "{error}");
+    assert_matches!(error, Error::MissingChroot { .. });
     servers.await_no_session();
 }

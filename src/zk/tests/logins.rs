@@ -1,5 +1,6 @@
 //! Each connection logs in, and only a rejection counts as a wrong password.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -114,10 +115,7 @@ fn rejected_reconnects_back_off_and_keep_the_session() {
     await_session(&events, Disconnected);
     for _ in 0..2 {
         let event = events.recv_timeout(LIMIT).unwrap();
-        assert!(
-            matches!(event, ZkEvent::Session(LoginFailed { .. })),
-            "{event:?}"
-        );
+        assert_matches!(event, ZkEvent::Session(LoginFailed { .. }));
     }
     assert_eq!(
         events.recv_timeout(LIMIT),

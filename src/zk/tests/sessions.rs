@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
@@ -93,10 +94,8 @@ fn a_hanging_server_ends_the_session(mut server: Box<dyn TestZooKeeper>) {
     match events.recv_timeout(LIMIT) {
         Ok(ZkEvent::Session(SessionEvent::Expired)) => {
             let next = events.recv_timeout(LIMIT).unwrap();
-            assert!(
-                matches!(next, ZkEvent::Session(SessionEvent::Established { session: next })
-                if next != session && client.session_id() == Some(next))
-            );
+            assert_matches!(next, ZkEvent::Session(SessionEvent::Established { session: next })
+                if next != session && client.session_id() == Some(next));
             assert_eq!(client.get("/mine").unwrap(), None);
         }
         Ok(ZkEvent::Session(SessionEvent::Reconnected)) => {
@@ -124,7 +123,7 @@ fn a_new_session_follows_one_closed_by_another_client(server: Box<dyn TestZooKee
         assert_eq!(client.session_id(), Some(next));
         // A commit from the old session must not succeed in the new one.
         let bound = client.in_session(session).create("/late", b"", Persistent);
-        assert!(matches!(bound, Err(ZkError::SessionExpired)), "{bound:?}");
+        assert_matches!(bound, Err(ZkError::SessionExpired));
         assert!(!other.exists("/late"));
         session = next;
     }
@@ -199,10 +198,7 @@ fn a_write_does_not_move_to_the_next_session(server: Box<dyn TestZooKeeper>) {
         assert!(begun.recv_timeout(Duration::from_millis(100)).is_err());
         relay.mend();
         let written = write.join().unwrap();
-        assert!(
-            matches!(written, Err(ZkError::SessionExpired)),
-            "{written:?}"
-        );
+        assert_matches!(written, Err(ZkError::SessionExpired));
         assert!(read.join().unwrap().unwrap().unwrap().data.is_empty());
     });
     await_new_session(&events);

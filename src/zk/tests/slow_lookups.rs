@@ -1,5 +1,6 @@
 //! Lookups of a server's name that take longer than an attempt to connect.
 
+use std::assert_matches;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::thread;
@@ -41,14 +42,14 @@ fn a_late_result_serves_one_attempt_at_its_own_host() {
     let hosts = [held_name(), held_name()];
     for (name, _) in &hosts {
         let result = resolve(name, Duration::ZERO);
-        assert!(matches!(result, Err(OpenError::LateLookup)));
+        assert_matches!(result, Err(OpenError::LateLookup));
     }
     for ((name, started), port) in hosts.iter().zip(10..) {
         let lookup = started.recv_timeout(LIMIT).unwrap();
         lookup.send(local(port)).unwrap();
         assert_eq!(resolve(name, LIMIT).ok(), local(port).ok());
         let result = resolve(name, Duration::ZERO);
-        assert!(matches!(result, Err(OpenError::LateLookup)));
+        assert_matches!(result, Err(OpenError::LateLookup));
     }
 }
 

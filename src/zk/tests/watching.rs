@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -260,10 +261,7 @@ fn more_than_128_kib_of_watches_survive_a_restart(mut server: Box<dyn TestZooKee
     let mut missing: HashSet<_> = paths.iter().collect();
     while !missing.is_empty() {
         let event = events.recv_timeout(LIMIT).unwrap();
-        assert!(
-            matches!(&event, ZkEvent::DataChanged(path) if missing.remove(path)),
-            "{event:?}"
-        );
+        assert_matches!(&event, ZkEvent::DataChanged(path) if missing.remove(path));
     }
     client
         .create(&format!("{}/child", paths[0]), b"", Persistent)

@@ -1,5 +1,7 @@
 //! Describing, resetting and deleting groups.
 
+use std::assert_matches;
+
 use kafka_zk_consumer::admin::{GroupAdmin, ResetTarget};
 use kafka_zk_consumer::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
 use kafka_zk_consumer::protocol::ErrorCode;
@@ -406,10 +408,10 @@ fn other_resets_create_no_group() {
     let admin = GroupAdmin::connect(&steady_config(&cluster, "g").build().unwrap()).unwrap();
     let topics = [TOPIC.parse().unwrap()];
     let plan = admin.plan_reset("new", &topics, &ResetTarget::Latest, false);
-    assert!(matches!(plan, Err(Error::UnknownGroup { .. })));
+    assert_matches!(plan, Err(Error::UnknownGroup { .. }));
     let targets = [(String::from("new"), ResetTarget::Latest)];
     let plan = admin.plan_resets(&targets, &topics, false).next();
-    assert!(matches!(plan, Some(Err(Error::UnknownGroup { .. }))));
+    assert_matches!(plan, Some(Err(Error::UnknownGroup { .. })));
     assert_eq!(kzc.groups("list --names"), "");
 }
 
@@ -509,10 +511,7 @@ fn member_that_joins_after_the_plan_stops_all_changes() {
     let _stream = connector
         .create_message_stream(kafka_zk_consumer::TopicFilter::whitelist("ord.*").unwrap())
         .unwrap();
-    assert!(matches!(
-        admin.reset(&plan),
-        Err(Error::GroupRunning { .. })
-    ));
+    assert_matches!(admin.reset(&plan), Err(Error::GroupRunning { .. }));
     kzc.reports("delete a g --execute", 1, "g_web");
     assert_eq!(kzc.offsets("a g"), ["9", "9"]);
 }

@@ -1,5 +1,7 @@
 //! `ClusterLeaders` and its producers.
 
+use std::assert_matches;
+
 use kafka_zk_consumer::Error;
 use kafka_zk_consumer::admin::ClusterLeaders;
 use kafka_zk_consumer::net::SyncProducerOptions;
@@ -15,5 +17,5 @@ fn a_producer_accepts_no_broker_of_another_cluster() {
     assert_eq!(metadata.topics[0].partitions.len(), 1);
     let [own, other] = [&own, &other].map(|it| leaders.producer(it.bootstrap().remove(0)).unwrap());
     own.message_format().unwrap();
-    assert!(matches!(other.message_format(), Err(Error::Broker { .. })));
+    assert_matches!(other.message_format(), Err(Error::Broker { .. }));
 }

@@ -6,6 +6,8 @@ mod offset_expiry;
 mod rebalances;
 mod transactions;
 
+use std::assert_matches;
+
 use kafka_zk_consumer::embedded::{BrokerVersion, ClusterBuilder, EmbeddedCluster};
 use kafka_zk_consumer::{ConsumerConnector, Error};
 
@@ -50,7 +52,7 @@ fn rejects_brokers_before_2_4() {
         let cluster = version.start(1);
         let config = broker_config(&cluster.servers(), GROUP).build().unwrap();
         let error = ConsumerConnector::connect(config).unwrap_err();
-        assert!(matches!(error, Error::UnsupportedVersion { .. }), "{error}");
+        assert_matches!(error, Error::UnsupportedVersion { .. });
         let cure = "use zookeeper.connect (--zookeeper)";
         assert!(error.to_string().starts_with(cure), "{error}");
     }

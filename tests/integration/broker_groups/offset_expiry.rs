@@ -1,5 +1,6 @@
 //! The expiry of offsets on the embedded cluster.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::*;
@@ -27,7 +28,7 @@ fn expiry_without_a_coordinator_fails_and_can_be_retried() {
     let cluster = with_empty_group(kafka_4());
     cluster.stop(0).unwrap();
     let error = cluster.age_offsets(WEEK).unwrap_err();
-    assert!(matches!(error, Error::Partition { .. }), "{error}");
+    assert_matches!(error, Error::Partition { .. });
     cluster.restart(0).unwrap();
     cluster.age_offsets(Duration::ZERO).unwrap();
     assert_eq!(cluster.stable_offset(GROUP, PLACE), (-1, 0));

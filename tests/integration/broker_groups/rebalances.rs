@@ -1,5 +1,6 @@
 //! The steps of a rebalance.
 
+use std::assert_matches;
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
@@ -83,10 +84,7 @@ fn stop_at_end_reports_a_deleted_topic() {
     take(&mut stream, 1);
     cluster.delete(TOPIC);
     let errors = Reader::read_to_the_end([stream]).errors();
-    assert!(
-        matches!(errors[..], [StreamError::Incomplete { .. }]),
-        "{errors:?}"
-    );
+    assert_matches!(errors[..], [StreamError::Incomplete { .. }]);
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Transactions on the embedded cluster, also during its faults.
 
+use std::assert_matches;
+
 use kafka_zk_consumer::TopicPartition;
 use kafka_zk_consumer::embedded::TransactionId;
 use kafka_zk_consumer::protocol::{IsolationLevel, MessageFormat, MessageSetBuilder, RequiredAcks};
@@ -72,7 +74,7 @@ fn end_without_a_leader_fails_and_can_be_retried() {
     let id = open(&cluster);
     cluster.stop(0).unwrap();
     let error = cluster.abort_transaction(id).unwrap_err();
-    assert!(matches!(error, Error::Partition { .. }), "{error}");
+    assert_matches!(error, Error::Partition { .. });
     cluster.restart(0).unwrap();
     cluster.abort(id);
     cluster.abort(id);

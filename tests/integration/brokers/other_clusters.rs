@@ -1,5 +1,6 @@
 //! Addresses that pass to another cluster, wiped clusters, and mirrored offsets.
 
+use std::assert_matches;
 use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -47,7 +48,7 @@ fn expect_only_checks(foreign: &EmbeddedCluster, count: usize) {
     let mut seen = 0;
     wait_until(LIMIT, "requests to the other cluster", || {
         for (api, _) in foreign.take_requests() {
-            assert!(matches!(api, Api::ApiVersions | Api::Metadata), "{api:?}");
+            assert_matches!(api, Api::ApiVersions | Api::Metadata);
             seen += usize::from(api == Api::Metadata);
         }
         seen >= count

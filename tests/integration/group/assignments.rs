@@ -1,5 +1,6 @@
 //! Round-robin assignment.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -112,7 +113,7 @@ fn different_subscriptions_fail_only_the_new_member() {
     produce_numbers(&cluster, "orders", 2, 10..20);
     reading.until_numbers(2, 20);
     b.shutdown();
-    assert!(matches!(joining.join().unwrap(), Err(Error::Closed)));
+    assert_matches!(joining.join().unwrap(), Err(Error::Closed));
     wait_until(LIMIT, "member a to consume again", || {
         matches!(a.state(), ConnectorState::Consuming { partitions: 2, .. })
     });

@@ -1,5 +1,7 @@
 //! Lifetime of a member: clones, streams, drops and panics.
 
+use std::assert_matches;
+
 use kafka_zk_consumer::embedded::EmbeddedCluster;
 use kafka_zk_consumer::monitoring::{ConnectorState, Event, IncompleteReason};
 use kafka_zk_consumer::{
@@ -50,7 +52,7 @@ fn dropping_the_last_handle_closes_the_session() {
     let none = connector.create_message_streams([("orders", 0); 0]);
     assert!(none.unwrap().is_empty());
     drop(connector);
-    assert!(matches!(clone.state(), ConnectorState::Consuming { .. }));
+    assert_matches!(clone.state(), ConnectorState::Consuming { .. });
     drop(clone);
     assert_eq!(cluster.zookeeper().sessions().len(), sessions);
 }
@@ -61,10 +63,7 @@ fn dropping_the_last_stream_shuts_the_member_down() {
     let connector = connect(steady_config(&cluster, "g"));
     let mut streams = streams(&connector, "orders", 2);
     streams.pop();
-    assert!(matches!(
-        connector.state(),
-        ConnectorState::Consuming { .. }
-    ));
+    assert_matches!(connector.state(), ConnectorState::Consuming { .. });
     streams.pop();
     assert_eq!(connector.state(), ConnectorState::ShutDown);
 }

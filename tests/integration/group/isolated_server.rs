@@ -1,5 +1,6 @@
 //! A member whose ZooKeeper server is cut off from its ensemble.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
@@ -28,7 +29,7 @@ fn isolated_member_stops_before_takeover() {
 fn isolated_member_continues_at_another_server() {
     let (cluster, group) = start();
     let before = group.a.connector.state();
-    assert!(matches!(before, ConnectorState::Consuming { .. }));
+    assert_matches!(before, ConnectorState::Consuming { .. });
     let since = Instant::now();
     isolate_a(&cluster);
     let is_back = |event: &Event| *event == Event::ZooKeeperReconnected;

@@ -1,6 +1,7 @@
 //! A shutdown takes less than five seconds, ends the streams and leaves no thread.
 //! Each test runs in a separate process, whose threads it counts on Linux.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
@@ -55,7 +56,7 @@ fn during_the_first_rebalance() {
                 });
                 assert_quick(&connector);
                 let started = starting.join().unwrap();
-                assert!(matches!(started, Err(Error::Closed)), "{started:?}");
+                assert_matches!(started, Err(Error::Closed));
             });
             let is_registered = cluster.shell().exists(&id_path("a"));
             assert_eq!(is_registered, taken == id_path("a"));
@@ -210,7 +211,7 @@ fn assert_quick(connector: &ConsumerConnector) {
         wait_until(LIMIT, "the end of all threads", || threads().is_empty());
     }
     assert_eq!(connector.state(), ConnectorState::ShutDown);
-    assert!(matches!(connector.commit_offsets(), Err(Error::Closed)));
+    assert_matches!(connector.commit_offsets(), Err(Error::Closed));
     shut_down(connector);
 }
 

@@ -1,5 +1,6 @@
 //! `shutdown_on_signals`. Each program runs in its own process, and sends the signals to itself.
 
+use std::assert_matches;
 use std::os::unix::process::ExitStatusExt;
 use std::process::Output;
 use std::sync::{Arc, Barrier, Mutex};
@@ -141,7 +142,7 @@ fn a_call_after_the_signal_closes_its_connector_at_once() {
         assert_ne!(second.state(), ConnectorState::ShutDown);
         second.shutdown_on_signals().unwrap();
         let joined = second.create_message_stream(TOPIC);
-        assert!(matches!(joined, Err(Error::Closed)), "{joined:?}");
+        assert_matches!(joined, Err(Error::Closed));
     });
     assert_eq!(run.output.status.code(), Some(0));
 }
@@ -154,7 +155,7 @@ fn a_loop_that_retries_after_the_signal_gets_one_warning() {
         wait_for_shutdown(&first);
         for _ in 0..3 {
             let joined = connect_with_signals(config.clone()).create_message_stream(TOPIC);
-            assert!(matches!(joined, Err(Error::Closed)), "{joined:?}");
+            assert_matches!(joined, Err(Error::Closed));
         }
     });
     assert_eq!(run.output.status.code(), Some(0));

@@ -1,5 +1,7 @@
 //! Jobs without automatic commits.
 
+use std::assert_matches;
+
 use kafka_zk_consumer::Error;
 
 use super::*;
@@ -58,9 +60,7 @@ fn a_commit_fails_once_for_a_partition_that_has_moved() {
                 panic!("the commit has succeeded");
             };
             assert_eq!(committed, [(orders(1 - moved.partition()), 5)]);
-            assert!(
-                matches!(&failed[..], [(partition, Error::PartitionLost { .. })] if *partition == moved)
-            );
+            assert_matches!(&failed[..], [(partition, Error::PartitionLost { .. })] if *partition == moved);
             assert_eq!(commit().unwrap(), committed);
         });
     }

@@ -1,5 +1,7 @@
 //! A job with one worker.
 
+use std::assert_matches;
+
 use kafka_zk_consumer::configuration::AutoOffsetReset;
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::{
@@ -73,7 +75,7 @@ fn unknown_topic_fails_with_a_suggestion() {
         ),
     ] {
         let error = error.expect("the topic is unknown");
-        assert!(matches!(error, Error::UnknownTopic { .. }));
+        assert_matches!(error, Error::UnknownTopic { .. });
         assert_eq!(error.to_string(), text);
     }
     // The member has not joined, so the corrected call works.

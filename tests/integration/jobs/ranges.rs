@@ -1,5 +1,6 @@
 //! Exact ranges, and the ranges that were read.
 
+use std::assert_matches;
 use std::ops::Range;
 use std::sync::mpsc;
 
@@ -81,10 +82,7 @@ fn rejects_bad_ranges_before_reading() {
         let error = connector
             .create_message_streams_for_ranges(of_orders(ranges), 1)
             .unwrap_err();
-        assert!(
-            matches!(error, Error::InvalidArgument { name: "ranges", .. }),
-            "{error}"
-        );
+        assert_matches!(error, Error::InvalidArgument { name: "ranges", .. });
         assert!(error.to_string().contains(part), "{error}");
     }
     assert_eq!(connector.stats().fetch_requests, 0);

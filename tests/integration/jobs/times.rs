@@ -1,5 +1,6 @@
 //! Jobs that end at a time.
 
+use std::assert_matches;
 use std::thread;
 
 use kafka_zk_consumer::Error;
@@ -171,10 +172,7 @@ fn a_window_waits_for_its_open_transaction() {
     let error = connector
         .create_message_streams_for([orders(0)], 1)
         .unwrap_err();
-    assert!(
-        matches!(error, Error::OpenTransaction { offset: 1, .. }),
-        "{error}"
-    );
+    assert_matches!(error, Error::OpenTransaction { offset: 1, .. });
 
     log.servers.take_requests();
     thread::scope(|scope| {
@@ -319,10 +317,7 @@ impl TimedLog {
     fn assert_reset(&self, time: i64, offset: i64, text: &str) {
         let (found, notes) = self.reset(time);
         assert_eq!(found, offset);
-        assert!(
-            matches!(&notes[..], [note] if note.starts_with(text)),
-            "{notes:?}"
-        );
+        assert_matches!(&notes[..], [note] if note.starts_with(text));
     }
 
     /// Returns the offset and the notes of a reset to `time`.

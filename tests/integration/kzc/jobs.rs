@@ -1,5 +1,6 @@
 //! Batch jobs of `kzc consume`: time windows, ranges, and the exit status.
 
+use std::assert_matches;
 use std::fs;
 
 use kafka_zk_consumer::embedded::{AccessRight, Api, BrokerVersion, EmbeddedCluster};
@@ -555,18 +556,12 @@ fn warns_once_of_the_messages_that_a_first_run_passes_over() {
         lines.map(str::to_owned).collect::<Vec<_>>()
     };
     let first = warnings(run());
-    assert!(
-        matches!(&first[..], [it] if it.contains("passes over 12 messages")),
-        "{first:?}"
-    );
+    assert_matches!(&first[..], [it] if it.contains("passes over 12 messages"));
     assert_eq!(warnings(run()), [""; 0]);
     cluster.create_topic("bills", 1, 1).unwrap();
     cluster.produce("bills", 0, ["a", "b"]).unwrap();
     let later = warnings(run());
-    assert!(
-        matches!(&later[..], [it] if it.contains("over 2 messages")),
-        "{later:?}"
-    );
+    assert_matches!(&later[..], [it] if it.contains("over 2 messages"));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Offsets stored in Kafka.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread;
 
@@ -114,7 +115,7 @@ fn permanent_coordinator_error_fails_the_start() {
         let error = connector
             .create_message_streams([("orders", 1)])
             .unwrap_err();
-        assert!(matches!(error, Error::Coordinator { .. }), "{error}");
+        assert_matches!(error, Error::Coordinator { .. });
         assert!(!error.is_retriable());
     }
 }

@@ -1,5 +1,6 @@
 //! Offsets stored in ZooKeeper.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use kafka_zk_consumer::Error;
@@ -72,10 +73,7 @@ fn previous_owner_cannot_overwrite_a_newer_offset() {
     let Error::CommitFailed { failed, .. } = &refused else {
         panic!("{refused}");
     };
-    assert!(
-        matches!(failed[0].1, Error::OffsetFenced { .. }),
-        "{refused}"
-    );
+    assert_matches!(failed[0].1, Error::OffsetFenced { .. }, "{refused}");
     assert!(refused.to_string().contains("g_other-0"), "{refused}");
     assert_eq!(stored(&cluster, 0), Some(50));
 

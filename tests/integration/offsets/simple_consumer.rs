@@ -1,5 +1,6 @@
 //! Commits without retries, and commits with a `SimpleConsumer`.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use kafka_zk_consumer::configuration::OffsetsStorage;
@@ -96,7 +97,7 @@ fn sends_a_commit_without_retries_once() {
     }
     for left in [1, 0] {
         let error = connector.commit_offsets().unwrap_err();
-        assert!(matches!(error, Error::CommitFailed { .. }), "{error}");
+        assert_matches!(error, Error::CommitFailed { .. });
         assert_eq!(cluster.responses_to_spoil(0).unwrap(), left);
     }
     assert!(!connector.commit_offsets().unwrap().is_empty());

@@ -1,5 +1,6 @@
 //! What an async stream repeats, commits and counts of its batches.
 
+use std::assert_matches;
 use std::sync::mpsc::{Sender, channel};
 
 use kafka_zk_consumer::{AsyncMessageStream, BatchLimits, Message, StreamError};
@@ -70,7 +71,7 @@ async fn a_failed_handler_ends_the_batches_before_its_own() {
         0 => Ok(()),
         _ => Err(StreamError::Timeout),
     });
-    std::assert_matches!(result.await, Err(StreamError::Timeout));
+    assert_matches!(result.await, Err(StreamError::Timeout));
     stream.shutdown().await;
     assert_eq!(stored(&cluster, 0), Some(4));
 }

@@ -1,5 +1,6 @@
 //! Async streams on several runtimes, while nothing fails.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::pin::pin;
 use std::time::Duration;
@@ -273,7 +274,7 @@ async fn a_cancelled_or_failed_join_leaves_no_member() {
     let error = AsyncMessageStream::connect(job, "missing")
         .await
         .unwrap_err();
-    assert!(matches!(error, Error::UnknownTopic { .. }), "{error}");
+    assert_matches!(error, Error::UnknownTopic { .. });
 
     // The other member keeps the partition until its message is consumed, so the join cannot end.
     produce_numbers(&cluster, TOPIC, 1, 0..1);

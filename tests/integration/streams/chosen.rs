@@ -1,5 +1,6 @@
 //! Partitions that are consumed without joining the group.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use kafka_zk_consumer::Error;
@@ -89,7 +90,7 @@ fn rejects_an_unknown_partition_and_allows_a_retry() {
         .remove(0);
     assert_eq!(value(&next(&mut stream).unwrap()), numbered(1, 0));
     let again = connector.create_message_streams_for([orders(0)], 1);
-    assert!(matches!(again, Err(Error::MessageStreamsExist)));
+    assert_matches!(again, Err(Error::MessageStreamsExist));
     let joined = connector.create_message_streams([("orders", 1)]);
-    assert!(matches!(joined, Err(Error::MessageStreamsExist)));
+    assert_matches!(joined, Err(Error::MessageStreamsExist));
 }

@@ -1,5 +1,6 @@
 //! Pauses, seeks, starts by time, and missing offsets.
 
+use std::assert_matches;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kafka_zk_consumer::configuration::AutoOffsetReset;
@@ -165,7 +166,7 @@ fn start_by_time_includes_all_messages_of_that_time() {
     assert!(error.to_string().contains("-1 ms for orders/0"), "{error}");
     let nowhere = [(orders(9), OffsetTime::Latest)];
     let error = connector.offsets_for_times(nowhere).unwrap_err();
-    assert!(matches!(error, Error::NoLeader { .. }), "{error}");
+    assert_matches!(error, Error::NoLeader { .. });
 }
 
 #[test]
@@ -185,7 +186,7 @@ fn start_by_time_finds_a_moved_leader() {
     }
     connector.shutdown();
     let closed = connector.offsets_for_times(end);
-    assert!(matches!(closed, Err(Error::Closed)));
+    assert_matches!(closed, Err(Error::Closed));
 }
 
 fn now() -> i64 {

@@ -1,5 +1,6 @@
 //! `kzc produce`, `TopicProducer`, and clients that detect the version of a broker.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -62,10 +63,7 @@ fn send_without_zookeeper(version: &'static str) {
     let mut messages = vec![OutgoingMessage::new(Some(b"key"), None); 20];
     messages[13] = OutgoingMessage::new(None, None);
     let result = producer.unwrap().send(messages);
-    assert!(
-        matches!(result, Err(Error::MessageRejected { index: 13, .. })),
-        "{result:?}"
-    );
+    assert_matches!(result, Err(Error::MessageRejected { index: 13, .. }));
 }
 
 mod on_1_1_1 {

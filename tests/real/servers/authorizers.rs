@@ -1,5 +1,7 @@
 //! Real brokers with an authorizer, and embedded brokers that deny as they do.
 
+use std::assert_matches;
+
 use kafka_zk_consumer::configuration::OffsetsStorage;
 use kafka_zk_consumer::embedded::{AccessRight, BrokerVersion};
 use kafka_zk_consumer::net::{ProtocolVersion, SimpleConsumer, SimpleConsumerOptions};
@@ -57,12 +59,9 @@ fn a_hidden_topic_is_denied_with_the_address_of_kafka_2_3() {
     // The second round would find a topic that the first has created.
     for _ in 0..2 {
         let errors = ["hidden", "missing"].map(|it| connector.describe_topics(it).unwrap_err());
-        assert!(
-            matches!(
-                errors,
-                [Error::TopicDenied { .. }, Error::UnknownTopic { .. }]
-            ),
-            "{errors:?}"
+        assert_matches!(
+            errors,
+            [Error::TopicDenied { .. }, Error::UnknownTopic { .. }]
         );
     }
 }

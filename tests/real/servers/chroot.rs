@@ -1,5 +1,7 @@
 //! A cluster whose nodes are below a chroot.
 
+use std::assert_matches;
+
 use kafka_zk_consumer::{ConsumerConnector, Error};
 
 use crate::kit::*;
@@ -38,11 +40,8 @@ fn uses_a_chroot_but_does_not_create_it() {
     let missing = format!("{}/kafka/none", zookeeper.connect_string());
     let missing = zookeeper_config(&missing, "g").build().unwrap();
     let error = ConsumerConnector::connect(missing).unwrap_err();
-    assert!(
-        matches!(&error, Error::MissingChroot { chroot, hosts }
-            if chroot == "/kafka/none" && *hosts == zookeeper.connect_string()),
-        "{error:?}"
-    );
+    assert_matches!(&error, Error::MissingChroot { chroot, hosts }
+            if chroot == "/kafka/none" && *hosts == zookeeper.connect_string());
     assert_eq!(root.children("/kafka").unwrap(), ["one"]);
 
     let (connector, reader) = join_reading(

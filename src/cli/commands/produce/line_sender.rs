@@ -100,6 +100,8 @@ fn not_appended(count: usize, reason: &str) -> ExitError {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -109,7 +111,7 @@ mod tests {
             (2, "2 messages not appended: timeout"),
         ] {
             let error = not_appended(count, "timeout");
-            assert!(matches!(error, ExitError::Runtime(text) if text == expected));
+            assert_matches!(error, ExitError::Runtime(text) if text == expected);
         }
     }
 }

@@ -294,6 +294,7 @@ impl LineBuffer {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::atomic::{AtomicBool, Ordering};
     use std::sync::mpsc::sync_channel;
     use std::{io, thread};
@@ -340,7 +341,7 @@ mod tests {
             for piece in 1..=input.len() {
                 let mut lines = lines_of(input.as_bytes(), piece, None);
                 assert_eq!(values(&mut lines), expected, "{input:?}");
-                assert!(matches!(lines.take_end(), Some(Ok(()))));
+                assert_matches!(lines.take_end(), Some(Ok(())));
             }
         }
     }
@@ -355,7 +356,7 @@ mod tests {
             drop(sender);
             assert_eq!(values(&mut lines).len(), 2);
             assert_eq!(lines.stopped_at(), Some((3, true)));
-            assert!(matches!(lines.take_end(), Some(Ok(()))));
+            assert_matches!(lines.take_end(), Some(Ok(())));
         }
     }
 

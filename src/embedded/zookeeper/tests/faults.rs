@@ -1,5 +1,6 @@
 //! Tests of the faults that the server can cause.
 
+use std::assert_matches;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 use std::{fs, io};
@@ -163,7 +164,7 @@ fn invalid_options_are_reported_by_name() {
         ..Default::default()
     };
     let error = EmbeddedZooKeeper::start(options).unwrap_err();
-    assert!(matches!(error, Error::InvalidArgument { .. }));
+    assert_matches!(error, Error::InvalidArgument { .. });
     assert!(error.to_string().contains("100s"), "{error}");
 }
 

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::thread;
 
 use crossbeam_channel::unbounded;
@@ -80,7 +81,7 @@ fn a_slow_call_delays_no_other_and_ends_at_its_stop() {
         is_received.recv_timeout(LONG).unwrap();
         request(&pool, broker, &options).unwrap();
         stopper.stop();
-        assert!(matches!(slow.join().unwrap(), Err(Error::Closed)));
+        assert_matches!(slow.join().unwrap(), Err(Error::Closed));
     });
     request(&pool, broker, &options).unwrap();
 }

@@ -2,6 +2,7 @@
 
 mod harness;
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -152,7 +153,7 @@ fn session_error_after_full_request_is_returned() {
     harness.add_responses([refusal(ErrorCode::FetchSessionIdNotFound)]);
     let error = harness.fetch(&[(0, 10)]).unwrap_err();
     let code = ErrorCode::FetchSessionIdNotFound;
-    assert!(matches!(error, Error::Refused { code: it, .. } if it == code));
+    assert_matches!(error, Error::Refused { code: it, .. } if it == code);
     assert!(error.to_string().contains("refused Fetch"), "{error}");
     assert_eq!(harness.take_requests().len(), 1);
     harness.fetch(&[(0, 10)]).unwrap();

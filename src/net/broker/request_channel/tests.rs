@@ -4,6 +4,7 @@ mod addresses;
 mod harness;
 mod quotas;
 
+use std::assert_matches;
 use std::io::{Read, Write};
 
 use super::*;
@@ -101,7 +102,7 @@ fn reconnects_after_failed_api_versions() {
         .start();
     let consumer = consumer_of(&broker, ProtocolVersion::V0_10, LONG);
     let error = send_all(&consumer).unwrap_err();
-    assert!(matches!(error, Error::Refused { .. }), "{error}");
+    assert_matches!(error, Error::Refused { .. });
     send_all(&consumer).unwrap();
     assert_eq!(broker.connections(), 2);
 }
@@ -139,7 +140,7 @@ fn a_probe_without_a_response_decides_nothing() {
             .start();
         let consumer = consumer_of(&broker, ProtocolVersion::Probe, SHORT);
         let error = consumer.fetch(&FetchRequest::default()).unwrap_err();
-        assert!(matches!(error, Error::Broker { .. }), "{error:?}");
+        assert_matches!(error, Error::Broker { .. });
         assert!(!error.chain().contains("TLS"), "{}", error.chain());
         consumer.fetch(&FetchRequest::default()).unwrap();
         assert_eq!(requests(&broker).last(), Some(&(1, 11)));
@@ -229,7 +230,7 @@ fn close_ends_a_probe() {
         }
         consumer.close();
         let error = fetching.join().unwrap().unwrap_err();
-        assert!(matches!(error, Error::Closed), "{error:?}");
+        assert_matches!(error, Error::Closed);
     });
 }
 

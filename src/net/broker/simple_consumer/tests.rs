@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::io::{ErrorKind, Write};
 use std::sync::Arc;
 use std::time::Instant;
@@ -374,13 +375,13 @@ fn does_not_connect_for_unencodable_request() {
     let broker = FakeBroker::responding(echo);
     let consumer = consumer_of(broker.address(), LONG);
     let error = consumer.topic_metadata(&[&"x".repeat(40_000)]).unwrap_err();
-    assert!(matches!(
+    assert_matches!(
         error,
         Error::Request {
             api: "Metadata",
             ..
         }
-    ));
+    );
     assert_eq!(broker.connections(), 0);
 }
 
@@ -394,7 +395,7 @@ fn requests_fail_after_close() {
     consumer.close();
     for _ in 0..2 {
         let error = consumer.topic_metadata(&["a"]).unwrap_err();
-        assert!(matches!(error, Error::Closed), "{error:?}");
+        assert_matches!(error, Error::Closed);
     }
     assert_eq!(broker.connections(), 1);
 }
@@ -419,7 +420,7 @@ fn time_to_end(
     let began = Instant::now();
     end(&consumer);
     let (error, ended) = is_done.recv_timeout(LONG).unwrap();
-    assert!(matches!(error, Error::Closed), "{error:?}");
+    assert_matches!(error, Error::Closed);
     requesting.join().unwrap();
     ended.saturating_duration_since(began)
 }
@@ -516,17 +517,17 @@ fn missing_offset_is_an_error_with_the_partition() {
             .earliest_or_latest_offset(&partition(number), OffsetTime::Latest)
             .unwrap_err()
     };
-    assert!(matches!(
+    assert_matches!(
         error(1),
         Error::Partition {
             code: ErrorCode::UnknownTopicOrPartition,
             ..
         }
-    ));
+    );
     // Partition 4 has the offset -1.
     for number in [2, 3, 4] {
         let error = error(number);
-        assert!(matches!(error, Error::Incomplete { .. }), "{error:?}");
+        assert_matches!(error, Error::Incomplete { .. });
         assert!(error.to_string().contains(&format!("topic/{number}")));
     }
     assert_eq!(
@@ -682,7 +683,7 @@ fn rejects_max_wait_above_socket_timeout() {
         .begin_fetch(&mut FetchSession::new(), &request)
         .err()
         .unwrap();
-    assert!(matches!(error, Error::InvalidArgument { .. }), "{error:?}");
+    assert_matches!(error, Error::InvalidArgument { .. });
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod sessions;
 mod sockets;
 mod tokens;
 
+use std::assert_matches;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -209,7 +210,7 @@ fn cancelling_ends_a_handshake_and_a_login_within_100_ms() {
             reached.recv_timeout(LIMIT).unwrap();
             let cancelled = Instant::now();
             canceller.cancel();
-            assert!(matches!(call.join().unwrap(), Err(crate::Error::Closed)));
+            assert_matches!(call.join().unwrap(), Err(crate::Error::Closed));
             cancelled.elapsed() < Duration::from_millis(100)
         });
     }

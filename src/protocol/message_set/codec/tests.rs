@@ -1,5 +1,7 @@
 //! Unusual payloads. Kafka 4.4.0 accepts each one that these tests read.
 
+use std::assert_matches;
+
 use super::*;
 
 const CONTENT: &[u8] = b"one, two";
@@ -18,10 +20,7 @@ fn assert_read(codec: Codec, parts: &[&[u8]]) {
 #[track_caller]
 fn assert_rejected(codec: Codec, parts: &[&[u8]]) {
     let result = codec.decompress(&parts.concat(), 100, &mut Vec::new());
-    assert!(
-        matches!(result, Err(CorruptReason::Decompression { .. })),
-        "{result:?}"
-    );
+    assert_matches!(result, Err(CorruptReason::Decompression { .. }));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Builds, reads and damages message sets of formats 1 and 2.
 
+use std::assert_matches;
+
 use proptest::collection::vec;
 use proptest::prelude::{Just, Strategy, any};
 use proptest::{option, prop_assert, prop_assert_eq, prop_oneof, proptest};
@@ -149,7 +151,7 @@ fn rejects_cut_wrapper_of_format_1() {
     let set = joined(&[&with_checksum(bytes), &plain(13..14)]);
     assert_eq!(outcomes(&set), [Err((12, Some(13))), Ok(13)]);
     let reason = first_error(&set).reason().clone();
-    assert!(matches!(reason, CorruptReason::CutTail { .. }), "{reason}");
+    assert_matches!(reason, CorruptReason::CutTail { .. });
 }
 
 #[test]

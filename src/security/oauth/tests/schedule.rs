@@ -1,5 +1,6 @@
 //! The life of tokens, on a simulated clock.
 
+use std::assert_matches;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
@@ -11,55 +12,55 @@ use crate::security::oauth::{OauthToken, TokenFailure};
 #[test]
 fn a_token_is_replaced_after_80_percent_of_its_life() {
     let mut schedule = holding(Some(100));
-    assert!(matches!(login(&mut schedule, 79), Use(_)));
-    assert!(matches!(login(&mut schedule, 80), Request));
-    assert!(matches!(login(&mut schedule, 80), Wait));
+    assert_matches!(login(&mut schedule, 79), Use(_));
+    assert_matches!(login(&mut schedule, 80), Request);
+    assert_matches!(login(&mut schedule, 80), Wait);
 }
 
 #[test]
 fn a_short_token_is_replaced_two_seconds_before_its_end() {
     let mut schedule = holding(Some(5));
-    assert!(matches!(login(&mut schedule, 2), Use(_)));
-    assert!(matches!(login(&mut schedule, 3), Request));
+    assert_matches!(login(&mut schedule, 2), Use(_));
+    assert_matches!(login(&mut schedule, 3), Request);
 }
 
 #[test]
 fn the_old_token_serves_while_a_request_hangs() {
     let mut schedule = holding(Some(100));
-    assert!(matches!(login(&mut schedule, 80), Request));
-    assert!(matches!(login(&mut schedule, 81), Use(_)));
-    assert!(matches!(login(&mut schedule, 100), Wait));
+    assert_matches!(login(&mut schedule, 80), Request);
+    assert_matches!(login(&mut schedule, 81), Use(_));
+    assert_matches!(login(&mut schedule, 100), Wait);
 }
 
 #[test]
 fn the_old_token_serves_after_failures_until_it_expires() {
     let mut schedule = holding(Some(100));
     for (time, pause) in [(80, 2), (82, 4), (86, 8), (94, 8)] {
-        assert!(matches!(login(&mut schedule, time), Request));
+        assert_matches!(login(&mut schedule, time), Request);
         fail(&mut schedule, Temporary(String::new()), time);
         let step = login(&mut schedule, (time + pause - 1).min(99));
-        assert!(matches!(step, Use(_)));
+        assert_matches!(step, Use(_));
     }
-    assert!(matches!(login(&mut schedule, 100), Fail(_)));
-    assert!(matches!(login(&mut schedule, 102), Request));
+    assert_matches!(login(&mut schedule, 100), Fail(_));
+    assert_matches!(login(&mut schedule, 102), Request);
 }
 
 #[test]
 fn an_expired_or_undated_token_serves_only_waiting_logins() {
     for life in [Some(0), None] {
         let mut schedule = holding(life);
-        assert!(matches!(schedule.next(&(at(0)..=at(30)), at(1)), Use(_)));
-        assert!(matches!(login(&mut schedule, 1), Request));
+        assert_matches!(schedule.next(&(at(0)..=at(30)), at(1)), Use(_));
+        assert_matches!(login(&mut schedule, 1), Request);
     }
 }
 
 #[test]
 fn a_login_that_wakes_after_the_pause_sees_its_failure() {
     let mut schedule = TokenSchedule::default();
-    assert!(matches!(login(&mut schedule, 0), Request));
+    assert_matches!(login(&mut schedule, 0), Request);
     fail(&mut schedule, Permanent(String::new()), 1);
-    assert!(matches!(schedule.next(&(at(0)..=at(30)), at(9)), Fail(_)));
-    assert!(matches!(login(&mut schedule, 9), Request));
+    assert_matches!(schedule.next(&(at(0)..=at(30)), at(9)), Fail(_));
+    assert_matches!(login(&mut schedule, 9), Request);
 }
 
 #[test]
@@ -95,7 +96,7 @@ fn only_a_token_restarts_the_wait_for_a_busy_endpoint() {
     let mut schedule = TokenSchedule::default();
     for start in [0, 100] {
         for (time, waits) in [(0, true), (2, true), (6, true), (8, false), (16, false)] {
-            assert!(matches!(login(&mut schedule, start + time), Request));
+            assert_matches!(login(&mut schedule, start + time), Request);
             fail(&mut schedule, Busy(String::new()), start + time);
             let step = login(&mut schedule, start + time);
             assert_eq!(matches!(step, Wait), waits, "at {start} + {time} s");
@@ -108,9 +109,9 @@ fn only_a_token_restarts_the_wait_for_a_busy_endpoint() {
 #[test]
 fn a_login_with_a_valid_token_ignores_a_busy_endpoint() {
     let mut schedule = holding(Some(100));
-    assert!(matches!(login(&mut schedule, 80), Request));
+    assert_matches!(login(&mut schedule, 80), Request);
     fail(&mut schedule, Busy(String::new()), 80);
-    assert!(matches!(login(&mut schedule, 80), Use(_)));
+    assert_matches!(login(&mut schedule, 80), Use(_));
 }
 
 fn at(seconds: u64) -> Instant {

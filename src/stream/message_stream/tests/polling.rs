@@ -1,5 +1,6 @@
 //! Tests of the polls of an async task.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Poll, Wake, Waker};
 
@@ -220,10 +221,7 @@ fn a_timer_wakes_a_blocked_task_for_its_error() {
             assert_eq!(task.poll(), Poll::Pending);
             sleep(task.stream.due().unwrap() - now());
         }
-        assert!(matches!(
-            task.poll(),
-            Poll::Ready(Err(StreamError::Blocked { .. }))
-        ));
+        assert_matches!(task.poll(), Poll::Ready(Err(StreamError::Blocked { .. })));
     });
 }
 

@@ -1,5 +1,6 @@
 //! Resets and deletions that meet a member, a fault, or the offsets of another client.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use super::harness::{admin_of, import, reset};
@@ -64,7 +65,7 @@ fn a_rejected_znode_fails_only_its_partition() {
             panic!("the reset has not reported its partitions");
         };
         assert_eq!(committed, [(orders(1), 1)]);
-        assert!(matches!(&failed[..], [(it, Error::NoAuth { .. })] if *it == orders(0)));
+        assert_matches!(&failed[..], [(it, Error::NoAuth { .. })] if *it == orders(0));
         assert_eq!([0, 1].map(|it| stored(&cluster, it)), [Some(2), Some(1)]);
         deny(&cluster, None);
         admin.reset(&plan).unwrap();
@@ -180,7 +181,7 @@ fn an_owner_without_a_member_stops_the_deletion_of_a_topic() {
         let checked = admin.check_delete(&admin.describe(GROUP).unwrap(), Some(TOPIC));
         let deleted = admin.delete(GROUP, Some(TOPIC));
         for result in [checked, deleted, reset(&admin, GROUP, &ResetTarget::Latest)] {
-            assert!(matches!(result, Err(Error::GroupRunning { .. })));
+            assert_matches!(result, Err(Error::GroupRunning { .. }));
         }
         assert_eq!(stored(&cluster, 0), Some(2));
         sessions.with(|it| it.end_session(session.unwrap()));

@@ -1,5 +1,6 @@
 //! After a failure, a description reports what is unknown, and no group counts as missing.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -31,7 +32,7 @@ fn describing_all_groups_omits_only_a_deleted_one() {
         let lags = Vec::from_iter(groups.iter().map(|it| (it.name.as_str(), it.lag())));
         assert_eq!(lags, [("a", Some(1)), ("c", Some(0))]);
         cluster.sessions.with(|it| it.denied = Some("/consumers/c"));
-        assert!(matches!(admin.describe_all(&[]), Err(Error::NoAuth { .. })));
+        assert_matches!(admin.describe_all(&[]), Err(Error::NoAuth { .. }));
     });
 }
 
@@ -43,8 +44,8 @@ fn groups_of_the_brokers_are_unknown_without_metadata() {
         import(&admin, GROUP, &[0], 1);
         cluster.disturb(0, ConnectionFault::Refuse).unwrap();
         let described = admin.describe_each(&[GROUP.into()]);
-        assert!(matches!(described, Err(Error::Metadata { .. })));
-        assert!(matches!(admin.groups(), Err(Error::Metadata { .. })));
+        assert_matches!(described, Err(Error::Metadata { .. }));
+        assert_matches!(admin.groups(), Err(Error::Metadata { .. }));
         scope(|scope| {
             scope.spawn(|| {
                 sleep(seconds(2));
@@ -94,7 +95,7 @@ fn a_failed_leader_affects_only_the_groups_that_read_it() {
         let found = Vec::from_iter(groups.iter().map(|it| (it.lag(), it.notes().len())));
         assert_eq!(found, [(Some(1), 0), (None, 1)]);
         let result = reset(&admin, GROUP, &ResetTarget::Latest);
-        assert!(matches!(result, Err(Error::Broker { .. })), "{result:?}");
+        assert_matches!(result, Err(Error::Broker { .. }));
         assert_eq!([0, 1].map(|it| stored(&cluster, it)), [Some(1); 2]);
     });
 }
@@ -157,6 +158,6 @@ fn a_member_with_an_invalid_filter_may_read_any_topic() {
         let notes = admin.describe(GROUP).unwrap().notes();
         assert!(notes.concat().starts_with("ids/g_a: "), "{notes:?}");
         let result = reset(&admin, GROUP, &ResetTarget::Latest);
-        assert!(matches!(result, Err(Error::GroupRunning { .. })));
+        assert_matches!(result, Err(Error::GroupRunning { .. }));
     });
 }

@@ -1,5 +1,7 @@
 //! Denied, missing and unreachable groups, seen from outside.
 
+use std::assert_matches;
+
 use crate::Error;
 use crate::admin::{GroupAdmin, GroupMonitor, ResetTarget};
 use crate::cluster::OFFSETS_TOPIC;
@@ -17,10 +19,7 @@ fn an_unlisted_group_is_denied_or_missing() {
             text.contains("deny access to group hidden") && text.contains("grant DELETE"),
             "{text}"
         );
-        assert!(matches!(
-            admin.describe("gone"),
-            Err(Error::UnknownGroup { .. })
-        ));
+        assert_matches!(admin.describe("gone"), Err(Error::UnknownGroup { .. }));
         admin.topics(&[OFFSETS_TOPIC.into()]).unwrap_err();
     });
 }
@@ -32,10 +31,10 @@ fn offsets_of_a_hidden_topic_do_not_count_as_deleted() {
         let admin = admin(&cluster);
         create(&admin, GROUP);
         cluster.set_denied(DescribeTopic, TOPIC, true);
-        assert!(matches!(
+        assert_matches!(
             admin.delete(GROUP, Some(TOPIC)),
             Err(Error::TopicDenied { .. })
-        ));
+        );
     });
 }
 
@@ -76,20 +75,14 @@ fn groups_of_an_unreachable_broker_share_one_wait() {
         cluster.disturb(1, ConnectionFault::Refuse).unwrap();
         let (listed, failures) = admin.reachable_groups().unwrap();
         assert_eq!(listed.concat(), "bdfhj");
-        assert!(
-            matches!(failures[..], [Error::Broker { .. }]),
-            "{failures:?}"
-        );
+        assert_matches!(failures[..], [Error::Broker { .. }]);
         let (results, took) = timed(|| admin.describe_each(&names).unwrap());
         assert_eq!(
             Vec::from_iter(results.into_iter().flatten().map(|it| it.name)),
             listed
         );
         assert!(took < seconds(10), "{took:?}");
-        assert!(matches!(
-            admin.describe("l"),
-            Err(Error::UnknownGroup { .. })
-        ));
+        assert_matches!(admin.describe("l"), Err(Error::UnknownGroup { .. }));
     });
 }
 

@@ -1,5 +1,6 @@
 //! The round trips and requests of calls for many groups.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::Error;
@@ -72,7 +73,7 @@ fn plans_of_many_groups_share_their_round_trips() {
             assert_eq!(plans.len(), 50);
             for (number, plan) in plans.into_iter().enumerate() {
                 if number == 7 {
-                    assert!(matches!(plan, Err(Error::UnknownGroup { .. })), "{plan:?}");
+                    assert_matches!(plan, Err(Error::UnknownGroup { .. }));
                 } else {
                     assert_eq!(plan.unwrap().changes[&orders(0)].new, offset_of(number));
                 }

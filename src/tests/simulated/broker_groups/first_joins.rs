@@ -1,5 +1,7 @@
 //! How long a first join waits for its coordinator.
 
+use std::assert_matches;
+
 use crate::embedded::ResponseFault;
 use crate::protocol::ErrorCode;
 use crate::runtime::spawn;
@@ -110,7 +112,7 @@ fn a_shutdown_ends_the_wait_for_the_coordinator() {
         let (result, took) = timed(|| connector.create_message_stream(TOPIC));
         signal.join().unwrap();
         assert!((RETRIES..RETRIES + seconds(1)).contains(&took), "{took:?}");
-        assert!(matches!(result, Err(Error::Closed)), "{result:?}");
+        assert_matches!(result, Err(Error::Closed));
     });
 }
 
@@ -145,6 +147,6 @@ fn read_all(connector: &ConsumerConnector) -> usize {
 
 fn time_to_fail(connector: &ConsumerConnector) -> Duration {
     let (error, took) = timed(|| connector.create_message_stream(TOPIC).unwrap_err());
-    assert!(matches!(error, Error::RebalanceFailed { .. }), "{error:?}");
+    assert_matches!(error, Error::RebalanceFailed { .. });
     took
 }

@@ -1,5 +1,7 @@
 //! Members that get no partition of a topic that they name, or that their filter should select.
 
+use std::assert_matches;
+
 use crate::TopicFilter;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
@@ -42,18 +44,15 @@ fn a_spare_follower_is_idle_only_while_its_topic_exists() {
             warnings(&spare)
         };
         let found = next_warnings();
-        assert!(matches!(found[..], [Event::IdleThread { .. }]), "{found:?}");
+        assert_matches!(found[..], [Event::IdleThread { .. }]);
 
         cluster.delete_topic(TOPIC).unwrap();
         let found = next_warnings();
-        assert!(
-            matches!(found[..], [Event::NoPartitions { .. }]),
-            "{found:?}"
-        );
+        assert_matches!(found[..], [Event::NoPartitions { .. }]);
 
         cluster.create_topic(TOPIC, 1, 1).unwrap();
         let found = next_warnings();
-        assert!(matches!(found[..], [Event::IdleThread { .. }]), "{found:?}");
+        assert_matches!(found[..], [Event::IdleThread { .. }]);
         assert_eq!(spare.stats().rebalances, 3);
     });
 }

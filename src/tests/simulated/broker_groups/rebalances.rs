@@ -1,5 +1,7 @@
 //! Rebalances that wait for a member or a timer.
 
+use std::assert_matches;
+
 use crate::embedded::Api;
 use crate::monitoring::Event;
 use crate::tests::kit::one_coordinator::*;
@@ -74,7 +76,7 @@ fn join_waits_for_slow_members_until_the_shutdown() {
         wait_for_requests(&cluster, "b", Api::JoinGroup, 3);
         let ((), took) = timed(|| waiting.shutdown());
         assert!(took <= millis(100), "{took:?}");
-        assert!(matches!(joining.join().unwrap(), Some(Error::Closed)));
+        assert_matches!(joining.join().unwrap(), Some(Error::Closed));
         drop(release);
         group.wait_for_owners(&[&slow]);
         group.finish([slow]).assert_without_repeats();

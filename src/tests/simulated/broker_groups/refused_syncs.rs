@@ -1,5 +1,7 @@
 //! A coordinator that accepts each JoinGroup, and refuses the SyncGroup as if another rebalance had begun.
 
+use std::assert_matches;
+
 use crate::Error;
 use crate::embedded::ResponseFault;
 use crate::protocol::ErrorCode;
@@ -120,7 +122,7 @@ fn a_shutdown_during_the_refusals_returns_closed() {
         sleep(STOP_WAIT / 2);
         connector.shutdown();
         let result = worker.join().unwrap();
-        assert!(matches!(result, Err(Error::Closed)), "{result:?}");
+        assert_matches!(result, Err(Error::Closed));
     });
 }
 

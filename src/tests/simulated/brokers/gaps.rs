@@ -1,5 +1,7 @@
 //! Empty responses before the end of a log: gaps, tiered storage and high watermarks that lag.
 
+use std::assert_matches;
+
 use crate::embedded::{Api, BrokerVersion, EmbeddedCluster, ResponseFault};
 use crate::monitoring::Event;
 use crate::protocol::ErrorCode;
@@ -80,10 +82,7 @@ fn job_without_evidence_is_incomplete_and_keeps_its_offset() {
             let connector = connect(settings.stop_wait(seconds(3)));
             let errors = Reader::read_to_the_end(streams(&connector, "orders", 1)).errors();
             let texts: Vec<String> = errors.iter().map(ToString::to_string).collect();
-            assert!(
-                matches!(&texts[..], [text] if text.contains("tiered storage")),
-                "{texts:?}"
-            );
+            assert_matches!(&texts[..], [text] if text.contains("tiered storage"));
             connector.shutdown();
             assert_eq!(
                 coordinated_offsets(&cluster.servers(), "g", "orders", 1),

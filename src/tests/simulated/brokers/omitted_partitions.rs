@@ -1,5 +1,7 @@
 //! Jobs, lookups and resets that begin while the brokers omit partitions. Broker 0 lists the partitions 0 and 3.
 
+use std::assert_matches;
+
 use super::starting_clusters::{PHASE, SKIPPING_LIST, count, outcome, starting, without_zookeeper};
 use crate::admin::{GroupAdmin, ResetPlan, ResetTarget, TopicSelection};
 use crate::consumer::Topics;
@@ -129,10 +131,7 @@ fn a_shutdown_or_a_time_limit_fails_the_wait() {
                 end(&connector);
                 [start, lookup].map(|it| it.join().unwrap())
             });
-            assert!(
-                matches!(errors, [Error::Closed, Error::Closed]),
-                "{errors:?}"
-            );
+            assert_matches!(errors, [Error::Closed, Error::Closed]);
             assert!(took < seconds(2), "{took:?}");
         });
     }

@@ -1,5 +1,6 @@
 //! Consumers that exceed the quota of a broker.
 
+use std::assert_matches;
 use std::num::NonZeroU32;
 
 use crate::embedded::BrokerVersion;
@@ -41,10 +42,7 @@ fn quota_is_reported_once_and_not_as_a_failure() {
                 )
             })
             .collect();
-        assert!(
-            matches!(reports[..], [Event::Throttled { .. }]),
-            "{reports:?}"
-        );
+        assert_matches!(reports[..], [Event::Throttled { .. }]);
     });
 }
 

@@ -1,5 +1,7 @@
 //! Topics that are replaced in an instant, by a log that has the member's position.
 
+use std::assert_matches;
+
 use crate::config::{AutoOffsetReset, OffsetsStorage};
 use crate::coordination::TopicFilter;
 use crate::embedded::ResponseFault;
@@ -368,10 +370,7 @@ fn slowly(stream: &mut MessageStream) -> impl Iterator<Item = Message> {
 #[track_caller]
 fn assert_ends_at_new_topic(stream: &mut MessageStream) {
     let error = next(stream).unwrap_err();
-    assert!(
-        matches!(error, crate::StreamError::TopicRecreated { .. }),
-        "{error}"
-    );
+    assert_matches!(error, crate::StreamError::TopicRecreated { .. });
 }
 
 fn recreate(cluster: &EmbeddedCluster) {

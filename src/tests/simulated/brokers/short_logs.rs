@@ -1,5 +1,7 @@
 //! Brokers that return with a shorter log, with and without an election.
 
+use std::assert_matches;
+
 use crate::configuration::AutoOffsetReset;
 use crate::error::StreamError;
 use crate::tests::kit::*;
@@ -29,7 +31,7 @@ fn a_short_log_without_an_election_stops_with_none() {
             let (cluster, _connector, mut stream) = at_offset_10(version, AutoOffsetReset::None);
             replace_end(&cluster, EmbeddedCluster::lose_end);
             let error = next(&mut stream).unwrap_err();
-            assert!(matches!(error, StreamError::NoOffset { .. }), "{error}");
+            assert_matches!(error, StreamError::NoOffset { .. });
         });
     }
 }

@@ -1,5 +1,7 @@
 //! Clusters whose first broker lists no topic, or only some partitions, after a power cut.
 
+use std::assert_matches;
+
 use crate::configuration::AutoOffsetReset;
 use crate::embedded::AccessRight;
 use crate::monitoring::IncompleteReason;
@@ -171,7 +173,7 @@ fn only_a_cluster_without_topics_may_be_starting() {
                     TopicScan::new("ordres")
                 };
                 let (error, took) = timed(|| scan.open(without_zookeeper(&cluster)).unwrap_err());
-                assert!(matches!(error, Error::UnknownTopic { .. }), "{error}");
+                assert_matches!(error, Error::UnknownTopic { .. });
                 assert!(took < seconds(1), "{took:?}");
             });
         });
@@ -283,7 +285,7 @@ fn the_first_lookup_after_an_outage_reports_a_deletion() {
         cluster.delete_topic(TOPIC).unwrap();
         cluster.finish_start();
         let error = connector.describe_topics(TOPIC).unwrap_err();
-        assert!(matches!(error, Error::UnknownTopic { .. }), "{error}");
+        assert_matches!(error, Error::UnknownTopic { .. });
     });
 }
 

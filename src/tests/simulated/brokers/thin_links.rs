@@ -1,5 +1,7 @@
 //! Responses that need longer than the timeouts.
 
+use std::assert_matches;
+
 use crate::StreamError;
 use crate::tests::kit::*;
 use crate::tests::simulator::{SharedLink, spawn};
@@ -50,7 +52,7 @@ fn a_job_fails_if_its_batch_never_arrives_completely() {
             }
         });
         let (last, took) = timed(|| streams.unwrap().remove(0).last());
-        assert!(matches!(last, Some(Err(StreamError::Incomplete { .. }))));
+        assert_matches!(last, Some(Err(StreamError::Incomplete { .. })));
         assert!(took <= seconds(30), "{took:?}");
         cutter.join().unwrap();
     });

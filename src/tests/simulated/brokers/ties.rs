@@ -1,5 +1,7 @@
 //! Two registered brokers that name different leaders, because one misses the requests of the controller.
 
+use std::assert_matches;
+
 use super::starting_clusters::{count, without_zookeeper};
 use crate::admin::{GroupAdmin, ResetTarget};
 use crate::config::{GroupCoordination, OffsetsStorage};
@@ -250,10 +252,7 @@ fn a_scan_without_zookeeper_reads_the_rest_and_fails() {
                 let mut scan = TopicScan::new([TOPIC, "other"]).open(config).unwrap();
                 assert_eq!(take(&mut scan, 1), ["other"]);
                 let errors = Vec::from_iter(scan.map(|it| it.unwrap_err().to_string()));
-                assert!(
-                    matches!(&errors[..], [it] if it.contains("no leader of orders/0")),
-                    "{errors:?}"
-                );
+                assert_matches!(&errors[..], [it] if it.contains("no leader of orders/0"));
             }
         });
     });

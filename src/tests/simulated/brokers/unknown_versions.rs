@@ -1,5 +1,7 @@
 //! Coordinators whose version no registration shows.
 
+use std::assert_matches;
+
 use crate::admin::{GroupAdmin, ResetTarget};
 use crate::cluster::OFFSETS_TOPIC;
 use crate::configuration::OffsetsStorage;
@@ -40,7 +42,7 @@ fn a_group_admin_works_after_an_upgrade_of_its_brokers() {
                 .group_id(GROUP);
             let admin = GroupAdmin::connect(&config.build().unwrap()).unwrap();
             let error = admin.describe(GROUP).unwrap_err();
-            assert!(matches!(error, Error::UnsupportedVersion { .. }), "{error}");
+            assert_matches!(error, Error::UnsupportedVersion { .. });
 
             cluster.stop(0).unwrap();
             cluster.restart_as(0, V4_4).unwrap();

@@ -1,5 +1,7 @@
 //! The shutdown after the death of a thread. A real panic would fail a simulation; `tests::panicking_logger` has those.
 
+use std::assert_matches;
+
 use crate::monitoring::ConnectorState;
 use crate::sync::random;
 use crate::tests::kit::*;
@@ -56,7 +58,7 @@ fn chosen_partitions_get_no_commit_after_a_death() {
         kill_thread(&connector);
         for stream in &mut streams {
             let rest = Vec::from_iter(stream);
-            assert!(matches!(rest[..], [Err(StreamError::ThreadFailed { .. })]));
+            assert_matches!(rest[..], [Err(StreamError::ThreadFailed { .. })]);
         }
         assert_eq!(first_offset(&cluster), 0);
     });

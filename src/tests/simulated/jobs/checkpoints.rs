@@ -1,5 +1,7 @@
 //! Scans that continue a checkpoint: what they deliver, when they have the next one, and what they refuse.
 
+use std::assert_matches;
+
 use crate::config::OnBadMessage;
 use crate::configuration::IsolationLevel;
 use crate::embedded::AccessRight;
@@ -269,10 +271,7 @@ fn a_bad_message_leaves_a_checkpoint_only_if_it_is_skipped() {
 
         chain.config = chain.config.on_bad_message(OnBadMessage::Skip);
         let mut stream = chain.open(scan()).unwrap();
-        assert!(matches!(
-            stream.next(),
-            Some(Err(StreamError::Corrupt { .. }))
-        ));
+        assert_matches!(stream.next(), Some(Err(StreamError::Corrupt { .. })));
         assert_eq!(stream.by_ref().flatten().count(), 1);
         chain.checkpoint = stream.checkpoint().unwrap();
         assert_eq!(chain.run(scan()), NOTHING);

@@ -1,5 +1,7 @@
 //! The log of a job whose application ignores its errors.
 
+use std::assert_matches;
+
 use crate::support::observe_log;
 use crate::tests::kit::*;
 
@@ -46,10 +48,7 @@ fn the_error_omits_partitions_that_were_only_shut_down() {
         connector.shutdown();
         let (_, errors) = read_to_the_end(stream);
         let beginning = "a stream has ended with 1 incomplete partition: orders/1 ";
-        assert!(
-            matches!(&errors[..], [it] if it.starts_with(beginning)),
-            "{errors:?}"
-        );
+        assert_matches!(&errors[..], [it] if it.starts_with(beginning));
     });
 }
 

@@ -1,5 +1,7 @@
 //! Jobs that reach `stop.wait.ms`, or must not reach it.
 
+use std::assert_matches;
+
 use crate::configuration::ConsumedOn;
 use crate::configuration::IsolationLevel::{ReadCommitted, ReadUncommitted};
 use crate::embedded::{BrokerVersion, EmbeddedCluster};
@@ -303,9 +305,6 @@ fn the_error_names_a_leader_that_has_gone_silent() {
         network(|it| it.disturb(route, silence, FOREVER));
         connector.seek(&orders(2), 0).unwrap();
         let errors = Vec::from_iter(stream.filter_map(|it| Some(it.err()?.to_string())));
-        assert!(
-            matches!(&errors[..], [it] if it.contains("does not respond; the group has committed")),
-            "{errors:?}"
-        );
+        assert_matches!(&errors[..], [it] if it.contains("does not respond; the group has committed"));
     });
 }

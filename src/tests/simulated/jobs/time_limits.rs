@@ -1,5 +1,7 @@
 //! Jobs and services that reach the limit of `stop_after`.
 
+use std::assert_matches;
+
 use crate::configuration::ConsumedOn;
 use crate::embedded::AccessRight::ReadTopic;
 use crate::monitoring::ConnectorState;
@@ -373,7 +375,7 @@ fn a_limit_during_the_join_fails_it_after_the_shutdown() {
         let warnings = warnings_of(|| {
             connector.stop_after(seconds(1)).unwrap();
             let joined = connector.create_message_stream(TOPIC);
-            assert!(matches!(joined, Err(Error::Closed)), "{joined:?}");
+            assert_matches!(joined, Err(Error::Closed));
             assert_eq!(connector.state(), ConnectorState::ShutDown);
         });
         assert!(warnings.contains("time limit of 1s, before"), "{warnings}");

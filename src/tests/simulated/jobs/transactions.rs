@@ -1,5 +1,7 @@
 //! A job ends at an open transaction, and fails only if that hangs.
 
+use std::assert_matches;
+
 use crate::config::IsolationLevel;
 use crate::embedded::{ResponseFault, TransactionId};
 use crate::error::{Error, ErrorCode};
@@ -163,10 +165,7 @@ fn a_hanging_transaction_delays_no_other_partition() {
             reading < seconds(1) && waiting > WAIT / 2,
             "{reading:?} {waiting:?}"
         );
-        assert!(
-            matches!(&errors[..], [it] if it.to_string().starts_with("orders/0")),
-            "{errors:?}"
-        );
+        assert_matches!(&errors[..], [it] if it.to_string().starts_with("orders/0"));
 
         cluster.produce(TOPIC, 1, ["2"]).unwrap();
         assert_eq!(run(job(&cluster)), (1, true));
@@ -208,10 +207,7 @@ fn a_range_waits_for_the_transaction_that_hides_it() {
         };
         assert_eq!([0..2, 4..4].map(|it| read(it).unwrap()), [2, 0]);
         let error = read(0..4).unwrap_err();
-        assert!(
-            matches!(error, Error::OpenTransaction { offset: 2, .. }),
-            "{error}"
-        );
+        assert_matches!(error, Error::OpenTransaction { offset: 2, .. });
         let (error, took) = timed(|| read(0..5).unwrap_err().to_string());
         assert!(error.contains("has 0..4") && took < seconds(1), "{error}");
 
@@ -262,7 +258,7 @@ fn a_shutdown_ends_the_wait_for_a_transaction() {
                 connector.shutdown();
                 reader.join().unwrap()
             });
-            assert!(matches!(result, Err(Error::Closed)), "{result:?}");
+            assert_matches!(result, Err(Error::Closed));
             assert!(took < seconds(1), "{took:?}");
         });
     }

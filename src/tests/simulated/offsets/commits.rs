@@ -1,5 +1,6 @@
 //! Commits and lookups of offsets while a server does not respond.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::cluster::OFFSETS_TOPIC;
@@ -52,10 +53,7 @@ fn shutdown_ends_the_search_for_a_coordinator() {
             });
             connector.shutdown();
             let ended = commit.join().unwrap().unwrap_err();
-            assert!(
-                matches!(ended, Error::Closed | Error::Coordinator { .. }),
-                "{ended}"
-            );
+            assert_matches!(ended, Error::Closed | Error::Coordinator { .. });
         });
     });
 }
@@ -164,7 +162,7 @@ fn a_commit_at_shutdown_succeeds_only_for_a_stored_position() {
             let result = stream.commit();
             let stored = read_some_of(&connect(in_kafka(&cluster)), 1);
             if loses_response {
-                assert!(matches!(result, Err(Error::Closed)), "{result:?}");
+                assert_matches!(result, Err(Error::Closed));
                 assert_eq!(stored, 10);
             } else {
                 assert_eq!((result.unwrap(), stored), (vec![], 5));

@@ -1,5 +1,7 @@
 //! Partitions without a stored offset.
 
+use std::assert_matches;
+
 use crate::configuration::{AutoOffsetReset, GroupCoordination, OffsetsStorage, Topics};
 use crate::embedded::{AccessRight, ResponseFault};
 use crate::error::ErrorCode;
@@ -294,8 +296,9 @@ fn a_hidden_topic_continues_at_its_stored_offset() {
             let (member, mut stream) = join(in_kafka(&cluster));
             sleep(seconds(10));
             let warnings = warnings(&member);
-            assert!(
-                matches!(warnings[..], [Event::TopicDenied { .. }]),
+            assert_matches!(
+                warnings[..],
+                [Event::TopicDenied { .. }],
                 "{version}: {warnings:?}"
             );
             cluster.set_denied(AccessRight::DescribeTopic, TOPIC, false);

@@ -1,5 +1,7 @@
 //! Members that have begun their group, and lose its offsets.
 
+use std::assert_matches;
+
 use crate::configuration::AutoOffsetReset;
 use crate::events::POSSIBLE_LOSS;
 use crate::support::observe_log;
@@ -77,10 +79,7 @@ fn a_strict_job_reports_a_possible_loss_and_succeeds() {
         });
         assert_eq!(stream.map(Result::unwrap).count(), 0);
         let losses = Vec::from_iter(losses.try_iter());
-        assert!(
-            matches!(&losses[..], [it] if it.contains("passes over 1 messages")),
-            "{losses:?}"
-        );
+        assert_matches!(&losses[..], [it] if it.contains("passes over 1 messages"));
     });
 }
 

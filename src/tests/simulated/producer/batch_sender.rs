@@ -1,5 +1,6 @@
 //! The retries and the progress that `kzc produce` relies on.
 
+use std::assert_matches;
 use std::num::NonZeroU32;
 
 use crate::for_kzc::*;
@@ -16,7 +17,7 @@ fn counts_only_acknowledged_messages_and_limits_retries() {
         sender.retries = Some(2);
         let mut progress = Progress::default();
         let result = sender.send(&mut batch, &mut progress);
-        assert!(matches!(result, Err(BatchError::Failed(_))), "{result:?}");
+        assert_matches!(result, Err(BatchError::Failed(_)));
         assert_eq!((progress.acknowledged, batch.len()), (3, 2));
         assert_eq!(requests(&cluster, Api::Produce), 3);
     });
@@ -34,7 +35,7 @@ fn an_interrupt_during_a_quota_leaves_the_batch_unsent() {
         };
         sender.send(&mut batch(2), &mut progress).unwrap();
         let result = sender.send(&mut second, &mut progress);
-        assert!(matches!(result, Err(BatchError::Interrupted)), "{result:?}");
+        assert_matches!(result, Err(BatchError::Interrupted));
         assert_eq!((progress.acknowledged, second.len()), (2, 3));
         assert_eq!(requests(&cluster, Api::Produce), 1);
     });

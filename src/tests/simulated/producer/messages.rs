@@ -1,5 +1,7 @@
 //! The content of the topic, and messages that it cannot store.
 
+use std::assert_matches;
+
 use crate::embedded::AccessRight;
 use crate::protocol::Codec;
 use crate::runtime::spawn;
@@ -49,7 +51,7 @@ fn a_wrong_password_is_a_final_error() {
             cluster.cut_connections(0).unwrap();
             assert!(!connected.send(numbered(0..1)).unwrap_err().is_retriable());
             let error = try_producer(config).unwrap_err();
-            assert!(matches!(error, Error::Authentication { .. }), "{error}");
+            assert_matches!(error, Error::Authentication { .. });
         });
     }
 }

@@ -1,5 +1,7 @@
 //! The guide's program for results, while their topic has no leader.
 
+use std::assert_matches;
+
 use crate::Message;
 use crate::runtime::spawn;
 use crate::tests::simulated::producer::harness::*;
@@ -17,10 +19,7 @@ fn a_job_fails_after_a_minute_and_the_next_sends_all() {
     simulate(|| {
         let cluster = without_leader();
         let (result, took) = timed(|| run_job(config(&cluster)));
-        assert!(
-            matches!(result, Err(Error::SendFailed { .. })),
-            "{result:?}"
-        );
+        assert_matches!(result, Err(Error::SendFailed { .. }));
         assert!((seconds(60)..seconds(65)).contains(&took), "{took:?}");
 
         cluster.restart(1).unwrap();
@@ -52,10 +51,7 @@ fn a_shutdown_ends_a_service_at_the_timeout_of_the_send() {
         sleep(seconds(1));
         connector.shutdown();
         let (result, took) = service.join().unwrap();
-        assert!(
-            matches!(result, Err(Error::SendFailed { .. })),
-            "{result:?}"
-        );
+        assert_matches!(result, Err(Error::SendFailed { .. }));
         assert!((seconds(60)..seconds(65)).contains(&took), "{took:?}");
 
         cluster.restart(1).unwrap();

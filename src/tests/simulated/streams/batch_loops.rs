@@ -1,5 +1,7 @@
 //! `process_batches` reads until the stream ends.
 
+use std::assert_matches;
+
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
 use crate::{BatchLimits, Error, StreamError};
@@ -65,7 +67,7 @@ fn a_failed_handler_ends_the_call_before_its_batch() {
             0 => Ok(()),
             _ => Err(StreamError::Timeout),
         });
-        std::assert_matches!(result, Err(StreamError::Timeout));
+        assert_matches!(result, Err(StreamError::Timeout));
         drop(stream);
         assert_eq!(stored(&cluster, 0), Some(8));
     });

@@ -1,5 +1,7 @@
 //! Streams of chosen partitions.
 
+use std::assert_matches;
+
 use crate::tests::kit::*;
 
 #[test]
@@ -48,7 +50,7 @@ fn ranges_are_checked_although_a_leader_stays_away() {
             if let Ok(streams) = streams {
                 let reader = Reader::read_to_the_end(streams);
                 assert_eq!(reader.all_values(), values(0, 0..2));
-                assert!(matches!(job_cluster::incomplete(&reader)[..], [(1, _)]));
+                assert_matches!(job_cluster::incomplete(&reader)[..], [(1, _)]);
             }
         });
     }

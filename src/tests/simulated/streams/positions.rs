@@ -1,5 +1,6 @@
 //! Partitions that must stay silent until a seek or a resume.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::StreamError;
@@ -106,6 +107,6 @@ fn reports_a_missing_offset_again_after_a_pause() {
         assert_silent(&mut stream);
         connector.resume(&[orders(0)]).unwrap();
         let error = next(&mut stream).unwrap_err();
-        assert!(matches!(error, StreamError::NoOffset { offset: None, .. }));
+        assert_matches!(error, StreamError::NoOffset { offset: None, .. });
     });
 }

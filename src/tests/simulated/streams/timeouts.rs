@@ -1,5 +1,7 @@
 //! Streams that wait for `consumer.timeout.ms`.
 
+use std::assert_matches;
+
 use crate::StreamError;
 use crate::tests::kit::*;
 
@@ -20,8 +22,9 @@ fn a_silent_broker_causes_timeouts_until_it_heals() {
             let end = now() + seconds(60);
             while now() < end {
                 let (result, took) = timed(|| stream.next());
-                assert!(
-                    matches!(result, Some(Err(StreamError::Timeout))),
+                assert_matches!(
+                    result,
+                    Some(Err(StreamError::Timeout)),
                     "{version:?}: {result:?}"
                 );
                 let on_time = TIMEOUT..TIMEOUT + millis(100);

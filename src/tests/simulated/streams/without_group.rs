@@ -1,5 +1,7 @@
 //! Streams outside a group, whose topics get partitions or are created again.
 
+use std::assert_matches;
+
 use crate::config::{AutoOffsetReset, ConsumedOn, GroupCoordination, OffsetsStorage};
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
@@ -153,7 +155,7 @@ fn a_missing_topic_fails_the_call_which_can_be_repeated() {
         let connector = without_group(reader(&cluster));
         let create = || connector.create_message_stream([TOPIC, "bills"]);
         let error = create().unwrap_err();
-        assert!(matches!(error, Error::UnknownTopic { .. }), "{error}");
+        assert_matches!(error, Error::UnknownTopic { .. });
         cluster.create_topic("bills", 1, 1).unwrap();
         assert_eq!(take(&mut create().unwrap(), 2), ["0", "1"]);
     });

@@ -1,5 +1,7 @@
 //! The request after a response with a throttle time.
 
+use std::assert_matches;
+
 use super::*;
 use crate::support::wait_until;
 
@@ -77,7 +79,7 @@ fn cancelling_ends_the_wait() {
         let sending = spawn(move || channel.send(&FetchRequest::default(), 4));
         wait_until(LONG, "the wait", || silence.elapsed().is_zero());
         canceller.cancel();
-        assert!(matches!(sending.join().unwrap(), Err(Error::Closed)));
+        assert_matches!(sending.join().unwrap(), Err(Error::Closed));
         assert_eq!(requests(&broker), [API_VERSIONS, (3, 4)]);
     });
 }

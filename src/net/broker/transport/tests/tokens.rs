@@ -1,5 +1,6 @@
 //! Logins with OAuth tokens, whose source runs on a real thread.
 
+use std::assert_matches;
 use std::time::{Duration, Instant, SystemTime};
 
 use crossbeam_channel::{Receiver, bounded, unbounded};
@@ -37,7 +38,7 @@ fn a_stop_ends_the_wait_for_a_token() {
     let canceller = Canceller::with_reason(move || reached.is_full());
     let began = Instant::now();
     let error = log_in(&with_tokens(tokens), vec![Meet(sender), Receive], canceller).unwrap_err();
-    assert!(matches!(error, Error::Closed), "{error:?}");
+    assert_matches!(error, Error::Closed);
     assert!(began.elapsed() < LIMIT / 2);
 }
 

@@ -1,5 +1,7 @@
 //! Tests when a state node decides a leader, and how often it is read.
 
+use std::assert_matches;
+
 use super::*;
 use Confirmation::{IfDoubtful, IfReachable, Required};
 
@@ -72,7 +74,7 @@ fn a_tie_is_an_error_if_zookeeper_fails() {
     let directory = Directory::of(vec![first.as_broker(1), second.as_broker(2)]);
     directory.is_lost.store(true, Ordering::SeqCst);
     let result = metadata_of(&directory).all_topics(Required, &never().signal());
-    assert!(matches!(result, Err(Error::SessionExpired)), "{result:?}");
+    assert_matches!(result, Err(Error::SessionExpired));
 }
 
 /// Refreshes one cache for each row. The responses list this many `brokers`.
