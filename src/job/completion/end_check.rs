@@ -43,6 +43,11 @@ pub(crate) fn check_idle_stream(
     if streams.on_idle(stream, has_progress, waits_for, now) {
         wake_watcher();
     }
+    // A running handler of `process_concurrently` is progress, as that of `process_batch` is. But it is no new wait,
+    // because the watcher wakes the waiting streams after each pass, and the two would wake each other without a pause.
+    if queue.is_some_and(|it| it.in_flight().has_handler(&[])) {
+        streams.restart_idle_time(stream, now);
+    }
 
     let deadline = job.state.deadline(stream, now);
     if now >= deadline {

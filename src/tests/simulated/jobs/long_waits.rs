@@ -76,6 +76,26 @@ fn a_manual_commit_waits_for_the_end_of_the_long_wait() {
 }
 
 #[test]
+fn a_handler_that_outlasts_the_wait_causes_no_busy_loop() {
+    // The simulator fails a busy loop. The worker has no partition left, and waits for the commit of the other member.
+    simulate(|| {
+        let cluster = cluster(1);
+        let (_connector, mut stream) = join(worker(&cluster, "b").drain_timeout(seconds(1)));
+        let slow = spawn(move || {
+            stream.process_concurrently(3, |_| {
+                sleep(WORK);
+                Ok::<_, StreamError>(())
+            })
+        });
+        sleep(seconds(1));
+        let (_successor, stream) = join(worker(&cluster, "a"));
+        sleep(STOP_WAIT / 2);
+        assert_succeeds(&Reader::start([stream]));
+        assert_eq!(slow.join().unwrap(), Ok(()));
+    });
+}
+
+#[test]
 fn a_partition_that_stays_unsettled_still_fails_the_job() {
     simulate(|| {
         let cluster = cluster(2);
