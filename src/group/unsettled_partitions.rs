@@ -5,7 +5,7 @@
 //! and waits for the group's commits. Neither can see the wait itself, only that a partition is *unsettled*: its owner
 //! node does not yet name the thread to which it is assigned.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
@@ -22,14 +22,25 @@ pub(super) struct UnsettledPartitions {
     assigned: BTreeMap<TopicPartition, ConsumerThreadId>,
     unsettled: Vec<TopicPartition>,
     next_read: Instant,
-    /// When any long wait is over. A conflict that lasts longer has another cause, and must fail the job.
+    /// The time by which each long wait has ended. A conflict that lasts longer has another cause, and must fail the job.
     end: Instant,
 }
 
 impl UnsettledPartitions {
-    pub(super) fn new(assigned: BTreeMap<TopicPartition, ConsumerThreadId>, now: Instant) -> Self {
+    /// Begins with all partitions of this assignment and of the `previous` one.
+    ///
+    /// A partition that has no thread in the new one, as after its topic is finished, is settled once its node is gone.
+    pub(super) fn new(
+        assigned: BTreeMap<TopicPartition, ConsumerThreadId>,
+        previous: Option<Self>,
+        now: Instant,
+    ) -> Self {
+        let mut unsettled = BTreeSet::from_iter(assigned.keys().cloned());
+        if let Some(previous) = previous {
+            unsettled.extend(previous.assigned.into_keys().chain(previous.unsettled));
+        }
         Self {
-            unsettled: assigned.keys().cloned().collect(),
+            unsettled: Vec::from_iter(unsettled),
             assigned,
             next_read: now + READ_PAUSE,
             end: now + PATIENT_JOIN,

@@ -51,6 +51,27 @@ fn workers_that_wait_for_the_owner_outlast_the_long_wait() {
 }
 
 #[test]
+fn a_worker_outlasts_a_long_wait_after_a_finished_topic() {
+    simulate(|| {
+        let cluster = cluster(2);
+        cluster.create_topic("bills", 2, 1).unwrap();
+        let [[bills_of_a, slow], [bills_of_b, waiting]] = ["a", "b"].map(|name| {
+            let streams =
+                connect(worker(&cluster, name)).create_message_streams([("bills", 1), (TOPIC, 1)]);
+            let mut streams = streams.unwrap();
+            ["bills", TOPIC].map(|it| streams.remove(it).unwrap().remove(0))
+        });
+        sleep(seconds(3));
+        let slow = process_slowly(slow);
+        let waiting = Reader::start([waiting]);
+        // Both workers give up the finished topic. That starts a long wait, although no other partition moves.
+        assert_succeeds(&Reader::start([bills_of_a, bills_of_b]));
+        assert_succeeds(&waiting);
+        slow.join().unwrap();
+    });
+}
+
+#[test]
 fn a_manual_commit_waits_for_the_end_of_the_long_wait() {
     simulate(|| {
         let cluster = cluster(3);
