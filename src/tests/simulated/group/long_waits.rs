@@ -196,6 +196,26 @@ fn the_warning_of_a_slow_join_blames_no_crash() {
     );
 }
 
+#[test]
+fn a_running_member_waits_for_the_owner_in_silence() {
+    simulate(|| {
+        let cluster = cluster();
+        cluster.add_partitions(TOPIC, 3).unwrap();
+        let (waiting, _stream) = join(member(&cluster, "a"));
+        cluster.produce(TOPIC, 2, ["0"]).unwrap();
+        let owner = Owner::start(member(&cluster, "b"), Program::Batch, seconds(30));
+        // With five partitions, `a` gets the one in which `b` is working.
+        cluster.add_partitions(TOPIC, 5).unwrap();
+        sleep(seconds(20));
+        assert_eq!(waiting.owned_partitions(), []);
+        sleep(seconds(20));
+        assert_eq!(waiting.owned_partitions().len(), 3);
+        let is_failure = |it: &Event| matches!(it, Event::RebalanceFailed { .. });
+        assert!(!warnings(&waiting).iter().any(is_failure));
+        owner.finish();
+    });
+}
+
 /// Starts a cluster whose only partition has one message.
 fn cluster() -> SimulatedCluster {
     let cluster = SimulatedCluster::start(modern().version(BrokerVersion::V2_3).topic(TOPIC, 1, 1));
