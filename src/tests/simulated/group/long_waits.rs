@@ -34,6 +34,17 @@ fn a_rebalance_waits_long_for_each_kind_of_program() {
 }
 
 #[test]
+fn a_seek_does_not_shorten_the_wait_for_a_running_loop() {
+    simulate(|| {
+        let cluster = cluster();
+        let owner = Owner::start(member(&cluster, "b"), Program::Loop, seconds(30));
+        owner.connector.seek(&orders(0), 1).unwrap();
+        assert_joined_after(timed(|| join(member(&cluster, "a"))).1, seconds(30));
+        owner.finish();
+    });
+}
+
+#[test]
 fn keys_of_the_owner_shorten_the_long_wait() {
     for (key, value, expected) in [
         ("drain.timeout.ms", "2000", USUAL),
