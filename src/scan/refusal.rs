@@ -1,7 +1,8 @@
 //! Builds the error for a checkpoint that does not fit its logs.
 //!
 //! A cure such as `fail_on_data_loss(false)` or `accept` applies to many partitions at once. So the error counts all
-//! partitions, and names each kind of misfit. Otherwise an operator would accept a larger loss than the one it names.
+//! partitions with expired or replaced messages, and names each kind of misfit. Otherwise an operator would accept a
+//! larger loss than the one it names.
 
 use std::collections::BTreeMap;
 use std::fmt;
