@@ -5,7 +5,7 @@ use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 
 use super::running::Running;
 use crate::kit::*;
-use crate::support::Cluster;
+use crate::support::{Cluster, LIMIT, wait_until};
 
 const DUMP: &str = "consume --from-beginning --timeout-ms 500";
 
@@ -37,6 +37,26 @@ fn a_timeout_fails_for_a_filter_that_has_never_matched() {
             assert_eq!(stdout.lines().count(), 6);
         }
     }
+}
+
+#[test]
+fn a_start_without_brokers_is_no_match_of_a_filter() {
+    let (cluster, kzc) = two_leaders(BrokerVersion::V0_8_2);
+    (0..2).for_each(|it| cluster.stop(it).unwrap());
+    let words = format!(
+        "consume --group g --timeout-ms 5000 --whitelist ordres.* {}",
+        kzc.options
+    );
+    let mut running = Running::start(&Vec::from_iter(words.split(' ')));
+    let shell = cluster.shell();
+    wait_until(LIMIT, "the registration", || {
+        shell
+            .children("/consumers/g/ids")
+            .is_ok_and(|it| !it.is_empty())
+    });
+    (0..2).for_each(|it| cluster.restart(it).unwrap());
+    running.wait_for_error("no topic matches ordres.*");
+    assert_eq!(running.end(), 1);
 }
 
 #[test]
