@@ -181,6 +181,19 @@ fn a_filter_without_a_topic_soon_finds_its_first_match() {
 }
 
 #[test]
+fn a_group_without_a_topic_soon_finds_its_first_match() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(modern().topic("bills", 1, 1));
+        let connector = connect(config(&cluster));
+        let _stream = connector.create_message_stream(filter()).unwrap();
+        sleep(NOTICE);
+        cluster.create_topic(TOPIC, 1, 1).unwrap();
+        sleep(seconds(10));
+        assert_eq!(connector.owned_partitions(), [orders(0)]);
+    });
+}
+
+#[test]
 fn a_topic_that_only_looked_deleted_repeats_nothing() {
     simulate(|| {
         let cluster = start(modern(), 1);
