@@ -142,7 +142,7 @@ fn resets_of_several_groups_read_a_state_node_once() {
         let cluster = healthy(BrokerVersion::V0_8_2);
         let requests_of_plans = || {
             let before = cluster.sessions.with(|it| it.requests);
-            assert_eq!(planned_imports(&cluster, &[TOPIC; 10]), [Some(2); 10]);
+            assert_eq!(planned_imports(&cluster, 2, &[TOPIC; 10]), [Some(2); 10]);
             cluster.sessions.with(|it| it.requests) - before
         };
         let usual = requests_of_plans();
@@ -162,7 +162,7 @@ fn the_plan_of_one_group_proves_no_leader_of_another() {
         cluster.create_assigned_topic("other", &[vec![0]]).unwrap();
         cause_tie(&cluster);
         cluster.disturb(1, ConnectionFault::Refuse).unwrap();
-        let planned = planned_imports(&cluster, &["other", TOPIC, TOPIC, "other"]);
+        let planned = planned_imports(&cluster, 4, &["other", TOPIC, TOPIC, "other"]);
         assert_eq!(planned, [Some(0), None, None, Some(0)]);
     });
 }
@@ -322,11 +322,11 @@ fn planned_offset(cluster: &SimulatedCluster, target: &ResetTarget) -> Result<i6
     Ok(plan.changes[&orders(0)].new)
 }
 
-/// Plans offset 4 in partition 0 of each topic, each for another group. A failed plan yields `None`.
-fn planned_imports(cluster: &SimulatedCluster, topics: &[&str]) -> Vec<Option<i64>> {
+/// Plans `offset` in partition 0 of each topic, each for another group. A failed plan yields `None`.
+fn planned_imports(cluster: &SimulatedCluster, offset: i64, topics: &[&str]) -> Vec<Option<i64>> {
     let mut targets = Vec::new();
     for (number, topic) in topics.iter().enumerate() {
-        let offsets = [(TopicPartition::new(*topic, 0), 4)];
+        let offsets = [(TopicPartition::new(*topic, 0), offset)];
         targets.push((format!("g{number}"), ResetTarget::Offsets(offsets.into())));
     }
     let admin = GroupAdmin::connect(&config(cluster).build().unwrap()).unwrap();
