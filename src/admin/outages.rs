@@ -6,26 +6,42 @@
 //! The first group always gets its retries. So a caller with one group is not affected, and a caller that repeats its
 //! calls notices when the broker responds again.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::io;
 use std::time::{Duration, Instant};
 
 use crate::cluster::BrokerAddress;
-use crate::error::Error;
+use crate::error::{Error, ErrorCode};
 use crate::quoting::encode_name;
 
 /// How long an outage affects other groups.
 const MEMORY: Duration = Duration::from_secs(30);
 
-/// The recent outages, by the address of their broker, or by the error code of a search for the coordinator.
+/// The recent outages.
 #[derive(Default)]
-pub(super) struct Outages(BTreeMap<String, Outage>);
+pub(super) struct Outages(HashMap<Cause, Outage>);
+
+/// The part of a failure that other groups can meet too.
+#[derive(PartialEq, Eq, Hash)]
+enum Cause {
+    Broker(BrokerAddress),
+    /// The search for a coordinator has failed, with this code if a broker has sent one.
+    Coordinator(Option<ErrorCode>),
+}
 
 struct Outage {
     /// The group that has used up its retries.
     group: String,
-    is_silent: bool,
+    /// `None` after a quick failure.
+    silence: Option<Silence>,
     expiry: Instant,
+}
+
+/// The fields of an [`Error::Broker`] that has taken seconds. Other groups get the same ones.
+#[derive(Clone, Copy)]
+struct Silence {
+    doing: &'static str,
+    kind: io::ErrorKind,
 }
 
 impl Outages {
@@ -44,7 +60,7 @@ impl Outages {
         }
         let outage = Outage {
             group: group.to_owned(),
-            is_silent: is_silence(error),
+            silence: silence(error),
             expiry,
         };
         self.0.insert(cause, outage);
@@ -52,11 +68,13 @@ impl Outages {
 
     /// Ends the outage of a broker that has responded.
     pub(super) fn end(&mut self, address: &BrokerAddress) {
-        self.0.remove(&address.to_string());
+        self.0.remove(&Cause::Broker(address.clone()));
     }
 
     pub(super) fn has_silent_broker(&self, now: Instant) -> bool {
-        self.0.values().any(|it| it.is_silent && now < it.expiry)
+        self.0
+            .values()
+            .any(|it| it.silence.is_some() && now < it.expiry)
     }
 
     /// Returns whether the retries of another group have just ended with the same failure.
@@ -64,29 +82,28 @@ impl Outages {
         cause(error).is_some_and(|it| self.of_other_group(group, &it, now).is_some())
     }
 
-    /// Fails if another group has just waited in vain for the broker at `address`.
+    /// Repeats the failure of another group that has just waited in vain for the broker at `address`.
     pub(super) fn check(
         &self,
         group: &str,
         address: &BrokerAddress,
         now: Instant,
     ) -> Result<(), Error> {
-        match self.of_other_group(group, &address.to_string(), now) {
-            Some(outage) if outage.is_silent => {
-                let first = encode_name(&outage.group);
-                let reason =
-                    format!("not tried again, because it has not responded for group {first}");
-                Err(Error::Broker {
-                    address: address.clone(),
-                    doing: "connecting",
-                    source: io::Error::new(io::ErrorKind::TimedOut, reason),
-                })
-            }
-            _ => Ok(()),
+        if let Some(outage) = self.of_other_group(group, &Cause::Broker(address.clone()), now)
+            && let Some(Silence { doing, kind }) = outage.silence
+        {
+            let first = encode_name(&outage.group);
+            let reason = format!("not tried again, because it has not responded for group {first}");
+            return Err(Error::Broker {
+                address: address.clone(),
+                doing,
+                source: io::Error::new(kind, reason),
+            });
         }
+        Ok(())
     }
 
-    fn of_other_group(&self, group: &str, cause: &str, now: Instant) -> Option<&Outage> {
+    fn of_other_group(&self, group: &str, cause: &Cause, now: Instant) -> Option<&Outage> {
         let outage = self.0.get(cause)?;
         (outage.group != group && now < outage.expiry).then_some(outage)
     }
@@ -94,14 +111,25 @@ impl Outages {
 
 /// Returns whether a broker has failed in a way that takes seconds each time.
 pub(super) fn is_silence(error: &Error) -> bool {
-    use io::ErrorKind::{HostUnreachable, TimedOut};
-    matches!(error, Error::Broker { source, .. } if matches!(source.kind(), TimedOut | HostUnreachable))
+    silence(error).is_some()
 }
 
-fn cause(error: &Error) -> Option<String> {
+fn silence(error: &Error) -> Option<Silence> {
+    let Error::Broker { doing, source, .. } = error else {
+        return None;
+    };
+    let kind = source.kind();
+    let is_slow = matches!(
+        kind,
+        io::ErrorKind::TimedOut | io::ErrorKind::HostUnreachable
+    );
+    is_slow.then_some(Silence { doing, kind })
+}
+
+fn cause(error: &Error) -> Option<Cause> {
     match error {
-        Error::Broker { address, .. } => Some(address.to_string()),
-        Error::Coordinator { code, .. } => Some(format!("{code:?}")),
+        Error::Broker { address, .. } => Some(Cause::Broker(address.clone())),
+        Error::Coordinator { code, .. } => Some(Cause::Coordinator(*code)),
         _ => None,
     }
 }
