@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use crate::cluster::TopicPartition;
 use crate::consumer::connector::ConsumerConnector;
@@ -12,6 +13,7 @@ use crate::job::JobSelection;
 use crate::net::FoundOffset;
 use crate::partition::{awaited_transaction, unread_part};
 use crate::protocol::OffsetTime;
+use crate::thread::run_until;
 
 /// Leaves a stored offset as it is even if its log has lost its end. For runs of `kzc` that must not move a group.
 pub fn keep_void_offsets(connector: &ConsumerConnector) {
@@ -82,6 +84,41 @@ pub fn suspect_transactions(
         .core
         .logs(selection)
         .suspect_transactions(hidden, stored, &stop))
+}
+
+/// The first offset of each open transaction, and whether it seems to hang.
+type OpenTransactions = BTreeMap<TopicPartition, (i64, bool)>;
+
+/// Returns the transactions that hide offsets before `high_watermarks`. For `kzc consume --timeout-ms`.
+///
+/// `stored` has the positions before this run. Returns `None` at `deadline`, because the requests to a silent leader
+/// would take a minute with their retries.
+pub fn open_transactions(
+    connector: &ConsumerConnector,
+    high_watermarks: &BTreeMap<TopicPartition, i64>,
+    stored: &BTreeMap<TopicPartition, i64>,
+    deadline: Instant,
+) -> Result<Option<OpenTransactions>, Error> {
+    let selection = JobSelection::Partitions(high_watermarks.keys().cloned().collect());
+    let logs = connector.core.logs(selection);
+    let shutdown = connector.core.delivery.stop_of_caller()?;
+    run_until(deadline, shutdown, |stop| {
+        let mut hidden = BTreeMap::new();
+        for (partition, log) in logs.ranges(stop)?.into_complete()? {
+            // The high watermark is older than this response, so a growing log cannot look like a transaction.
+            if let Some(&end) = high_watermarks.get(&partition)
+                && log.end < end
+            {
+                hidden.insert(partition, log.end..end);
+            }
+        }
+        let suspects = logs.suspect_transactions(hidden.clone(), stored, stop);
+        let open = hidden.into_iter().map(|(partition, offsets)| {
+            let seems_to_hang = suspects.contains_key(&partition);
+            (partition, (offsets.start, seems_to_hang))
+        });
+        Ok(open.collect())
+    })
 }
 
 /// Returns the first offset of each open transaction that a job waits for. For `kzc consume --timeout-ms`.

@@ -5,12 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use crossbeam_channel::bounded;
 use kafka_zk_consumer::for_kzc;
-use kafka_zk_consumer::{ConsumerConnector, Error, TopicPartition};
+use kafka_zk_consumer::{ConsumerConnector, TopicPartition};
 use parking_lot::Mutex;
 
 use crate::cli::exit_error::ExitError;
@@ -101,7 +99,7 @@ impl TransactionCheck {
         if known_for == positions {
             return Ok(known);
         }
-        let found = self.request_within(unread, limit)?;
+        let found = self.request_within(&unread, limit)?;
         *self.known.lock() = (positions, found.clone());
         Ok(found)
     }
@@ -115,58 +113,35 @@ impl TransactionCheck {
             .collect()
     }
 
-    /// Sends the requests from another thread, because those to a silent leader take a minute with their retries.
-    ///
-    /// After `limit`, that thread continues until the requests fail or the connector is shut down.
     fn request_within(
         &self,
-        unread: UnreadOffsets,
+        unread: &UnreadOffsets,
         limit: Duration,
     ) -> Result<Vec<HidingTransaction>, ExitError> {
-        let connector = self.connector.clone();
-        let stored = self.stored.clone();
-        let (sender, receiver) = bounded(1);
-        thread::Builder::new()
-            .name(String::from("transactions"))
-            .spawn(move || drop(sender.send(request(&connector, &stored, &unread))))
-            .map_err(|error| ExitError::runtime(CHECKING, &error))?;
-        match receiver.recv_timeout(limit) {
-            Ok(found) => found.map_err(|error| ExitError::runtime(CHECKING, &error)),
-            Err(_) => Err(ExitError::Runtime(format!(
+        let ends = BTreeMap::from_iter(unread.iter().map(|(name, it)| (name.clone(), it.end)));
+        let deadline = Instant::now() + limit;
+        let open = for_kzc::open_transactions(&self.connector, &ends, &self.stored, deadline);
+        let Some(open) = open.map_err(|error| ExitError::runtime(CHECKING, &error))? else {
+            return Err(ExitError::Runtime(format!(
                 "{CHECKING}: a broker has not responded within {} s",
                 limit.as_secs()
-            ))),
-        }
-    }
-}
-
-fn request(
-    connector: &ConsumerConnector,
-    stored: &BTreeMap<TopicPartition, i64>,
-    unread: &UnreadOffsets,
-) -> Result<Vec<HidingTransaction>, Error> {
-    let mut found = Vec::new();
-    for (partition, log) in connector.log_ranges(unread.keys().cloned())? {
-        // The high watermark is older than this response, so a growing log cannot look like a transaction.
-        if let Some(unread) = unread.get(&partition).filter(|it| log.end < it.end) {
+            )));
+        };
+        let mut found = Vec::new();
+        for (partition, unread) in unread {
+            let Some(&(offset, seems_to_hang)) = open.get(partition) else {
+                continue;
+            };
+            if seems_to_hang {
+                log::info!("the transaction at offset {offset} of {partition} seems to hang");
+            }
             found.push(HidingTransaction {
-                partition,
-                offset: log.end,
-                hidden: unread.start.max(log.end)..unread.end,
-                seems_to_hang: false,
+                partition: partition.clone(),
+                offset,
+                hidden: unread.start.max(offset)..unread.end,
+                seems_to_hang,
             });
         }
+        Ok(found)
     }
-    let hidden = found
-        .iter()
-        .map(|it| (it.partition.clone(), it.offset..it.hidden.end));
-    let suspects = for_kzc::suspect_transactions(connector, hidden.collect(), stored)?;
-    for transaction in &mut found {
-        transaction.seems_to_hang = suspects.contains_key(&transaction.partition);
-        if transaction.seems_to_hang {
-            let (offset, partition) = (transaction.offset, &transaction.partition);
-            log::info!("the transaction at offset {offset} of {partition} seems to hang");
-        }
-    }
-    Ok(found)
 }
