@@ -1,5 +1,7 @@
 //! Writes names and paths into recommended commands, tables and notes, and counts into log lines.
 
+use std::fmt::Display;
+
 /// Quotes `text` as a single word of a shell, which runs nothing when it is pasted.
 ///
 /// The result has no control characters or backticks, so a log prints it unchanged, and backticks can enclose it.
@@ -66,8 +68,9 @@ pub fn percent_encode(text: &str, is_selected: fn(char) -> bool) -> String {
 }
 
 /// Writes a number with its noun, such as "1 record" or "2 records".
-pub(crate) fn counted(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+pub fn counted<N: Display + From<u8> + PartialEq>(count: N, noun: &str) -> String {
+    let plural = if count == N::from(1) { "" } else { "s" };
+    format!("{count} {noun}{plural}")
 }
 
 /// Returns `value` as one line of JSON. The fields of a struct keep their order, while `json!` sorts them.

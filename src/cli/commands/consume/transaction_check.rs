@@ -7,12 +7,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::for_kzc;
+use kafka_zk_consumer::for_kzc::{self, counted};
 use kafka_zk_consumer::{ConsumerConnector, TopicPartition};
 use parking_lot::Mutex;
 
 use crate::cli::exit_error::ExitError;
-use crate::cli::printable::counted;
 use crate::cli::terminal::warning_kind::{WarningKind, warning};
 
 const CHECKING: &str = "checking for open transactions";

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::path::Path;
 
+use kafka_zk_consumer::for_kzc::counted;
+
 use crate::cli::commands::archive::checks::stray_files::refuse_stray_files;
 use crate::cli::commands::archive::format::receipt::{Receipt, ReceiptFile};
 use crate::cli::commands::archive::reading::reader::{StoredLines, receipts};
@@ -12,7 +14,6 @@ use crate::cli::commands::archive::storage::chain::Chain;
 use crate::cli::commands::archive::storage::disk::{failed, if_found};
 use crate::cli::commands::archive::storage::folder::{chains, require_topics};
 use crate::cli::commands::archive::storage::local_disk::LocalDisk;
-use crate::cli::printable::counted;
 use crate::cli::terminal::warning_kind::{LISTED_MISSING_OUTPUTS, WarningKind, warning};
 
 /// The files of a receipt that are open together. A run limits the total size of the further ones.
