@@ -23,6 +23,10 @@ pub(crate) const CURE_OMITTED: &str = "if they were starting, run again; \
 pub const MAY_BE_RECREATED: &str = "or the topic was created again, which brokers before Kafka 2.8 do not show; \
      then read it from its oldest message";
 
+/// The effect and the cure of a transaction that seems to hang.
+pub const HIDES_MESSAGES: &str = "hides all later messages; \
+     if kafka-transactions.sh find-hanging lists it, abort it with that tool";
+
 /// Ends each text that finds no broker in ZooKeeper.
 pub(crate) const AFTER_KRAFT: &str =
     "if the brokers have moved to KRaft, see docs/moving.md#after-the-move-to-kraft";

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use kafka_zk_consumer::for_kzc::{self, counted};
+use kafka_zk_consumer::for_kzc::{self, HIDES_MESSAGES, counted};
 use kafka_zk_consumer::{ConsumerConnector, TopicPartition};
 use parking_lot::Mutex;
 
@@ -48,10 +48,7 @@ impl HidingTransaction {
 
 /// Returns the error of a run that has timed out at the transaction at `offset`.
 pub(super) fn still_open(partition: &TopicPartition, offset: i64) -> String {
-    format!(
-        "{partition}: the transaction at offset {offset} is still open, and hides all later messages; \
-         if kafka-transactions.sh find-hanging lists it, abort it with that tool"
-    )
+    format!("{partition}: the transaction at offset {offset} is still open, and {HIDES_MESSAGES}")
 }
 
 /// Finds the transactions that hide messages from a connector.

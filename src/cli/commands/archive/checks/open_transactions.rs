@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::time::Instant;
 
 use kafka_zk_consumer::TopicPartition;
+use kafka_zk_consumer::for_kzc::HIDES_MESSAGES;
 
 use crate::cli::commands::archive::backlog::Backlog;
 use crate::cli::commands::archive::source::Source;
@@ -59,9 +60,8 @@ impl OpenTransactions {
         }
         let to_error = |(partition, offset)| {
             format!(
-                "{partition}: the transaction at offset {offset} is still open after stop.wait.ms, and hides all later \
-                 messages; if kafka-transactions.sh find-hanging lists it, abort it with that tool; otherwise raise \
-                 stop.wait.ms"
+                "{partition}: the transaction at offset {offset} is still open after stop.wait.ms, and \
+                 {HIDES_MESSAGES}; otherwise raise stop.wait.ms"
             )
         };
         Some(suspects.into_iter().map(to_error).collect())
