@@ -71,6 +71,8 @@ impl ArrivingResponse for OpenFetch<'_> {
         Ok(is_part)
     }
 
+    // Refinements and helpers.
+
     fn absence(&self) -> Absence {
         if !self.decoder.has_partition && !self.body.throttle_time().is_zero() {
             Absence::Throttled

@@ -47,36 +47,20 @@ pub(super) struct RequestStream {
     pub(super) has_unread_body: bool,
 }
 
+/// Returns the frame of `request`, in the memory of `buffer`.
+pub(super) fn encode<Q: Request>(
+    request: &Q,
+    version: i16,
+    client_id: &str,
+    buffer: Vec<u8>,
+) -> Result<Vec<u8>, Error> {
+    request_frame(request, version, 0, Some(client_id), buffer).map_err(|source| Error::Request {
+        api: Q::API,
+        source: Box::new(source),
+    })
+}
+
 impl RequestStream {
-    pub(super) fn new(address: BrokerAddress, transport: Transport, handshake: Duration) -> Self {
-        Self {
-            address,
-            reader: BufReader::with_capacity(READ_BUFFER_BYTES, transport),
-            correlation_id: -1,
-            sent: sync::now(),
-            distance: Distance {
-                handshake,
-                response: Duration::MAX,
-            },
-            has_responded: false,
-            is_admitted: false,
-            has_unread_body: false,
-        }
-    }
-
-    pub(super) fn transport(&mut self) -> &mut Transport {
-        self.reader.get_mut()
-    }
-
-    pub(super) fn socket(&mut self) -> &mut DeadlineSocket {
-        self.transport().socket()
-    }
-
-    /// Whether the broker has closed the connection, or sent unexpected bytes. Does not block.
-    pub(super) fn is_stale(&mut self) -> bool {
-        !self.reader.buffer().is_empty() || self.transport().is_stale()
-    }
-
     /// Sends a frame from [`encode`] with the next correlation id.
     pub(super) fn send(&mut self, frame: &mut [u8]) -> Result<(), Error> {
         if self.has_unread_body {
@@ -91,46 +75,6 @@ impl RequestStream {
         self.transport()
             .write_all(frame)
             .map_err(|source| self.lost("sending", source))
-    }
-
-    /// Sends all `frames` without waiting for a response. Call `expect_next` before each response after the first.
-    pub(super) fn send_all(&mut self, frames: &mut [Vec<u8>]) -> Result<(), Error> {
-        let first = self.next_id();
-        frames.iter_mut().try_for_each(|frame| self.send(frame))?;
-        self.correlation_id = first;
-        Ok(())
-    }
-
-    /// Expects the response to the next frame of [`send_all`](Self::send_all).
-    pub(super) fn expect_next(&mut self) {
-        self.correlation_id = self.next_id();
-    }
-
-    fn next_id(&self) -> i32 {
-        self.correlation_id.checked_add(1).unwrap_or(0)
-    }
-
-    /// Returns whether the response begins by `time`. The stream stays usable if it does not.
-    pub(super) fn responds_by(&mut self, time: Instant) -> Result<bool, Error> {
-        self.socket().interim = Some(time);
-        let first_byte = self.reader.fill_buf().map(|_| true);
-        self.socket().interim = None;
-        match first_byte {
-            Err(error) if error.kind() == ErrorKind::TimedOut && time <= sync::now() => Ok(false),
-            result => result.map_err(|source| self.lost(RECEIVING, source)),
-        }
-    }
-
-    /// Reads the response to the last request with `decode`, while it arrives.
-    pub(super) fn receive<Q: Request, T>(
-        &mut self,
-        max_bytes: usize,
-        decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
-    ) -> Result<T, Error> {
-        let mut body = self.begin_response::<Q>(max_bytes)?;
-        let response = self.read::<Q, _>(&mut body, decode)?;
-        self.end_response::<Q>(&mut body);
-        Ok(response)
     }
 
     /// Waits for the response to the last request. Returns its body, for [`read`](Self::read).
@@ -178,6 +122,77 @@ impl RequestStream {
         self.is_admitted |= Q::KEY != ApiVersionsRequest::KEY;
     }
 
+    pub(super) fn new(address: BrokerAddress, transport: Transport, handshake: Duration) -> Self {
+        Self {
+            address,
+            reader: BufReader::with_capacity(READ_BUFFER_BYTES, transport),
+            correlation_id: -1,
+            sent: sync::now(),
+            distance: Distance {
+                handshake,
+                response: Duration::MAX,
+            },
+            has_responded: false,
+            is_admitted: false,
+            has_unread_body: false,
+        }
+    }
+
+    // Refinements and helpers.
+
+    pub(super) fn transport(&mut self) -> &mut Transport {
+        self.reader.get_mut()
+    }
+
+    pub(super) fn socket(&mut self) -> &mut DeadlineSocket {
+        self.transport().socket()
+    }
+
+    /// Whether the broker has closed the connection, or sent unexpected bytes. Does not block.
+    pub(super) fn is_stale(&mut self) -> bool {
+        !self.reader.buffer().is_empty() || self.transport().is_stale()
+    }
+
+    /// Sends all `frames` without waiting for a response. Call `expect_next` before each response after the first.
+    pub(super) fn send_all(&mut self, frames: &mut [Vec<u8>]) -> Result<(), Error> {
+        let first = self.next_id();
+        frames.iter_mut().try_for_each(|frame| self.send(frame))?;
+        self.correlation_id = first;
+        Ok(())
+    }
+
+    /// Expects the response to the next frame of [`send_all`](Self::send_all).
+    pub(super) fn expect_next(&mut self) {
+        self.correlation_id = self.next_id();
+    }
+
+    fn next_id(&self) -> i32 {
+        self.correlation_id.checked_add(1).unwrap_or(0)
+    }
+
+    /// Returns whether the response begins by `time`. The stream stays usable if it does not.
+    pub(super) fn responds_by(&mut self, time: Instant) -> Result<bool, Error> {
+        self.socket().interim = Some(time);
+        let first_byte = self.reader.fill_buf().map(|_| true);
+        self.socket().interim = None;
+        match first_byte {
+            Err(error) if error.kind() == ErrorKind::TimedOut && time <= sync::now() => Ok(false),
+            result => result.map_err(|source| self.lost(RECEIVING, source)),
+        }
+    }
+
+    /// Reads the response to the last request with `decode`, while it arrives.
+    pub(super) fn receive<Q: Request, T>(
+        &mut self,
+        max_bytes: usize,
+        decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
+    ) -> Result<T, Error> {
+        let mut body = self.begin_response::<Q>(max_bytes)?;
+        let response = self.read::<Q, _>(&mut body, decode)?;
+        self.end_response::<Q>(&mut body);
+        Ok(response)
+    }
+
     fn failed(&self, api: &'static str, error: ReceiveError) -> Error {
         let (address, reason) = (self.address.clone(), REQUIRES_TLS.into());
         match error {
@@ -202,17 +217,4 @@ impl RequestStream {
             source,
         }
     }
-}
-
-/// Returns the frame of `request`, in the memory of `buffer`.
-pub(super) fn encode<Q: Request>(
-    request: &Q,
-    version: i16,
-    client_id: &str,
-    buffer: Vec<u8>,
-) -> Result<Vec<u8>, Error> {
-    request_frame(request, version, 0, Some(client_id), buffer).map_err(|source| Error::Request {
-        api: Q::API,
-        source: Box::new(source),
-    })
 }

@@ -1,4 +1,7 @@
 //! The requests that a fetcher sends to its broker.
+//!
+//! `SimpleConsumer::fetch` returns only a whole response, which can have many megabytes, and the streams would wait for
+//! its end. So a fetcher calls `begin_fetch`, which returns after the header, and reads the rest from an [`OpenFetch`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -70,6 +73,46 @@ pub(crate) trait LeaderConnection: Send + Sync {
     fn may_have_tiered_storage(&self) -> bool;
 }
 
+/// Returns the version for the next request of a session.
+fn fetch_version(channel: &mut RequestChannel, session: &FetchSession) -> Result<i16, Error> {
+    if session.allows_ids() {
+        match channel.common_version::<FetchRequest>(FETCH_BY_ID..=HIGHEST_FETCH) {
+            Err(Error::UnsupportedVersion { .. }) => {}
+            result => return result,
+        }
+    }
+    channel.common_version::<FetchRequest>(session.versions())
+}
+
+/// Sends one request of a session, and reads the header of its response.
+fn fetch_once(
+    channel: &mut RequestChannel,
+    version: i16,
+    session: &mut FetchSession,
+    wanted: &FetchRequest,
+) -> Result<(Reader<'static>, FetchDecoder), Error> {
+    let sizes = session.sizes_with(&wanted.partitions);
+    let max_response_bytes = largest_response(version, wanted, sizes);
+    let request = session.request(version, wanted);
+    if let FetchMetadata::Incremental { session_id, epoch } = request.metadata {
+        log::trace!(
+            "fetch session {session_id}, epoch {epoch}: {} changed and {}",
+            request.partitions.len(),
+            counted(request.forgotten.len(), "forgotten partition")
+        );
+    }
+    let mut body = channel.begin_response(request, version, max_response_bytes)?;
+    let decoder = channel.read::<FetchRequest, _>(&mut body, |body| {
+        request.begin_response(version, largest_set(sizes), body)
+    })?;
+    session.handle_response(&decoder.header);
+    if let Some(code) = decoder.header.error {
+        channel.end_response::<FetchRequest>(&mut body);
+        return Err(channel.dialer.refused(FetchRequest::API, code));
+    }
+    Ok((body, decoder))
+}
+
 impl LeaderConnection for SimpleConsumer {
     fn begin_fetch<'a>(
         &'a self,
@@ -104,6 +147,8 @@ impl LeaderConnection for SimpleConsumer {
             next_part: None,
         }))
     }
+
+    // Refinements and helpers.
 
     fn fetch_alone(&self, request: &FetchRequest) -> Result<FetchResponse, Error> {
         self.fetch_in(request, fetch_session::FROM_LEADERS)
@@ -157,44 +202,4 @@ impl LeaderConnection for SimpleConsumer {
     fn may_have_tiered_storage(&self) -> bool {
         self.channel.lock().may_have_tiered_storage()
     }
-}
-
-/// Returns the version for the next request of a session.
-fn fetch_version(channel: &mut RequestChannel, session: &FetchSession) -> Result<i16, Error> {
-    if session.allows_ids() {
-        match channel.common_version::<FetchRequest>(FETCH_BY_ID..=HIGHEST_FETCH) {
-            Err(Error::UnsupportedVersion { .. }) => {}
-            result => return result,
-        }
-    }
-    channel.common_version::<FetchRequest>(session.versions())
-}
-
-/// Sends one request of a session, and reads the header of its response.
-fn fetch_once(
-    channel: &mut RequestChannel,
-    version: i16,
-    session: &mut FetchSession,
-    wanted: &FetchRequest,
-) -> Result<(Reader<'static>, FetchDecoder), Error> {
-    let sizes = session.sizes_with(&wanted.partitions);
-    let max_response_bytes = largest_response(version, wanted, sizes);
-    let request = session.request(version, wanted);
-    if let FetchMetadata::Incremental { session_id, epoch } = request.metadata {
-        log::trace!(
-            "fetch session {session_id}, epoch {epoch}: {} changed and {}",
-            request.partitions.len(),
-            counted(request.forgotten.len(), "forgotten partition")
-        );
-    }
-    let mut body = channel.begin_response(request, version, max_response_bytes)?;
-    let decoder = channel.read::<FetchRequest, _>(&mut body, |body| {
-        request.begin_response(version, largest_set(sizes), body)
-    })?;
-    session.handle_response(&decoder.header);
-    if let Some(code) = decoder.header.error {
-        channel.end_response::<FetchRequest>(&mut body);
-        return Err(channel.dialer.refused(FetchRequest::API, code));
-    }
-    Ok((body, decoder))
 }
