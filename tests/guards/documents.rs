@@ -128,6 +128,10 @@ fn tour_and_design_name_only_what_exists() {
         violations.extend(missing.map(|name| format!("{page}: {name} does not exist")));
     }
     assert_none(&violations, "correct the name on that page");
+    assert_none(
+        &refinements_on_the_path(&sources),
+        "move the function above that heading, or correct the tour",
+    );
 }
 
 #[test]
@@ -205,6 +209,7 @@ fn missing_names<'a>(line: &'a str, sources: &[Source]) -> Vec<&'a str> {
     for (at, name) in parts.iter().enumerate().skip(1).step_by(2) {
         let file = match parts[at..] {
             [_, " in ", file, ..] => file.strip_prefix("src/"),
+            [_, after, ..] => linked_source(after),
             _ => None,
         };
         let is_candidate = |it: &&Source| file.is_none_or(|file| it.path.starts_with(file));
@@ -214,6 +219,37 @@ fn missing_names<'a>(line: &'a str, sources: &[Source]) -> Vec<&'a str> {
         }
     }
     missing
+}
+
+/// Returns the file in `src` to which a name links. `after` is the text after its closing backtick.
+fn linked_source(after: &str) -> Option<&str> {
+    after.strip_prefix("](../src/")?.split(')').next()
+}
+
+/// Returns the functions in the tour's lists of calls that are not declared above the refinements of their files.
+fn refinements_on_the_path(sources: &[Source]) -> Vec<String> {
+    const HEADING: &str = "// Refinements and helpers.";
+    let tour = fs::read_to_string(root().join("docs/tour.md")).unwrap();
+    let (_, rest) = tour.split_once("\n## From the socket to `next`\n").unwrap();
+    let (section, _) = rest.split_once("\n## ").unwrap();
+    let calls = section
+        .lines()
+        .filter(|it| it.trim_start().starts_with("- "));
+    let links = Vec::from_iter(calls.flat_map(|it| it.split("[`").skip(1)));
+    assert!(!links.is_empty(), "the tour lists no calls");
+    let mut violations = Vec::new();
+    for link in links {
+        let (name, after) = link.split_once('`').unwrap();
+        let file = linked_source(after).expect(link);
+        let source = sources.iter().find(|it| it.path == *file).expect(file);
+        let (classic, _) = source.code.split_once(HEADING).unwrap_or_default();
+        let classic = Source::new(&source.path, classic.to_owned());
+        let function = name.rsplit("::").next().unwrap();
+        if !classic.declared(&["fn "]).contains(&function) {
+            violations.push(format!("src/{file} lacks {name} above `{HEADING}`"));
+        }
+    }
+    violations
 }
 
 /// Checks a path, `Type::member`, an identifier or a key. Accepts other text, such as commands and Java's names.
