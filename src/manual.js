@@ -12,7 +12,7 @@
     }
     const path = resolve(file);
     // The pages of `reference` are modules beside the others.
-    const module = path.match(/^docs\/(?:reference\/)?([a-z_/]+)\.(md|rs|sh|yml)$/);
+    const module = path.match(/^docs\/(?:reference\/)?([a-z_/]+)\.(md|py|rs|sh|yml)$/);
     if (module) {
       link.setAttribute("href", `../${module[1]}/index.html${anchor}`);
     } else {

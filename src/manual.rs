@@ -36,6 +36,7 @@ page!(archive, "archive.md");
 page!(benchmarks, "reference/benchmarks.md", "reference/speed.svg");
 page!(compatibility, "reference/compatibility.md");
 page!(configuration, "reference/configuration.md");
+page!(copying, "copying.md");
 page!(design, "design.md");
 page!(drills, "drills.md");
 page!(guarantees, "guarantees.md");
@@ -43,13 +44,14 @@ page!(guide, "guide.md");
 page!(jobs, "jobs.md");
 page!(kzc, "kzc.md", "top.svg");
 page!(labs, "labs.md");
+page!(leaving_zookeeper, "leaving_zookeeper.md");
 page!(losses, "reference/losses.md");
 page!(migration, "migration.md");
-page!(moving, "moving.md");
+page!(production, "production.md");
 page!(security, "reference/security.md");
 page!(tour, "tour.md", "threads.svg", "demo.svg");
 page!(troubleshooting, "troubleshooting.md");
-page!(watching, "watching.md");
+page!(upgrading, "upgrading.md");
 
 /// Programs to [copy](guide#examples), rules for alerts, and scripts that export a day and move a topic.
 pub mod examples {
@@ -57,6 +59,7 @@ pub mod examples {
     example!(batch_job);
     example!(classic);
     example!(classic_group);
+    example!(drill_consumer, ".py", "python");
     example!(env);
     example!(exactly_once);
     example!(export_orders, ".sh", "sh");

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Copies a topic to another cluster, and translates the offsets of its stopped groups. See docs/moving.md.
+# Copies a topic to another cluster, and translates the offsets of its stopped groups. See docs/copying.md.
 #
 # The copy omits aborted messages, and fails at an open transaction. If the groups use ZooKeeper on the new
 # cluster with `offsets.storage=kafka`, add that to `NEW.properties`.

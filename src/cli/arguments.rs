@@ -61,8 +61,10 @@ const BEGIN: &str = "";
 
 const EXIT_STATUS: &str = "\
 Exit status:
-  0    ended by a limit, the end, a timeout, a signal or a closed pipe
-  1    failed, a timeout left messages, or a signal cut a job or the input short
+  0    ended by a limit, the end, a timeout or a signal; in a run without
+       commits, also by a closed pipe
+  1    failed, a timeout left messages, a signal cut a job or the input short,
+       or a pipe was closed before the last commit of a group
   2    unusable command line or configuration
   3    `groups check`, `archive --verify` or `drill` found problems
   129  ended immediately by SIGHUP
@@ -200,12 +202,14 @@ mod tests {
             include_str!("../../docs/reference/compatibility.md"),
             include_str!("../../docs/reference/configuration.md"),
             include_str!("../../docs/reference/losses.md"),
+            include_str!("../../docs/copying.md"),
             include_str!("../../docs/drills.md"),
             include_str!("../../docs/guarantees.md"),
             include_str!("../../docs/jobs.md"),
             include_str!("../../docs/kzc.md"),
             include_str!("../../docs/migration.md"),
-            include_str!("../../docs/moving.md"),
+            include_str!("../../docs/leaving_zookeeper.md"),
+            include_str!("../../docs/production.md"),
             include_str!("../../docs/reference/security.md"),
             include_str!("../../docs/troubleshooting.md"),
         ] {

@@ -29,7 +29,7 @@ pub const HIDES_MESSAGES: &str = "hides all later messages; \
 
 /// Ends each text that finds no broker in ZooKeeper.
 pub(crate) const AFTER_KRAFT: &str =
-    "if the brokers have moved to KRaft, see docs/moving.md#after-the-move-to-kraft";
+    "if the brokers have moved to KRaft, see docs/leaving_zookeeper.md#after-the-move-to-kraft";
 
 /// The cause and the cure if brokers are registered, but none has a usable address.
 pub(crate) const NO_LISTENER: &str =

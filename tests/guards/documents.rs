@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
 
 use crate::source_tree::{Source, files, root, sources, without_visibility};
 use crate::violations::assert_none;
@@ -63,30 +62,8 @@ fn short_loop_of_the_readme_is_a_part_of_its_program() {
 }
 
 #[test]
-fn map_of_the_readme_links_each_name_to_its_file() {
-    let sources = sources();
-    let readme = fs::read_to_string(root().join("README.md")).unwrap();
-    let (_, rest) = readme.split_once("\n## How it works\n").unwrap();
-    let (section, _) = rest.split_once("\n## ").unwrap();
-    let links = Vec::from_iter(section.split("[`").skip(1));
-    assert!(!links.is_empty(), "the README has no map of the parts");
-    let mut violations = Vec::new();
-    for link in links {
-        let (name, rest) = link.split_once("`](").unwrap();
-        let (file, _) = rest.split_once(')').unwrap();
-        let source = sources
-            .iter()
-            .find(|it| Path::new("src").join(&it.path) == Path::new(file));
-        if !source.is_some_and(|it| declares(it, name)) {
-            violations.push(format!("README.md: {file} does not declare {name}"));
-        }
-    }
-    assert_none(&violations, "correct the name or its link");
-}
-
-#[test]
-fn smaller_build_of_the_readme_handles_signals() {
-    let page = fs::read_to_string(root().join("README.md")).unwrap();
+fn smaller_build_of_the_guide_handles_signals() {
+    let page = fs::read_to_string(root().join("docs/guide.md")).unwrap();
     let (_, section) = page.split_once("For a smaller build").unwrap();
     let manifest = section.split("```").nth(1).unwrap();
     assert!(
@@ -116,12 +93,7 @@ fn first_loop_of_the_guide_handles_signals() {
 fn tour_and_design_name_only_what_exists() {
     let sources = sources();
     let mut violations = Vec::new();
-    for page in [
-        "docs/tour.md",
-        "docs/watching.md",
-        "docs/design.md",
-        "src/sync.rs",
-    ] {
+    for page in ["docs/tour.md", "docs/design.md", "src/sync.rs"] {
         let text = fs::read_to_string(root().join(page)).unwrap();
         let prose = text.split("```").step_by(2).flat_map(str::lines);
         let missing = prose.flat_map(|line| missing_names(line, &sources));
@@ -135,10 +107,33 @@ fn tour_and_design_name_only_what_exists() {
 }
 
 #[test]
+fn experiments_of_the_labs_name_only_what_exists() {
+    let sources = sources();
+    let page = fs::read_to_string(root().join("docs/labs.md")).unwrap();
+    // The exercises name the parts of the reader's own program.
+    let (_, experiments) = page.split_once("\n## Experiments\n").unwrap();
+    let prose = experiments.split("```").step_by(2).flat_map(str::lines);
+    let missing = Vec::from_iter(prose.flat_map(|line| missing_names(line, &sources)));
+    assert_eq!(missing, [""; 0], "correct these names in docs/labs.md");
+}
+
+#[test]
+fn production_page_names_exactly_the_metrics() {
+    let stored = fs::read_to_string(root().join("tests/stored_formats/metrics.txt")).unwrap();
+    let names = stored.lines().filter_map(|it| it.split_once(':'));
+    let metrics = BTreeSet::from_iter(names.map(|it| it.0.trim_start_matches("kzc_")));
+    let page = fs::read_to_string(root().join("docs/production.md")).unwrap();
+    let (_, section) = page.split_once("\n## Metrics\n").unwrap();
+    let rows = section.lines().filter(|it| it.starts_with('|'));
+    let named = BTreeSet::from_iter(rows.flat_map(|it| it.split('`').skip(1).step_by(2)));
+    assert_eq!(named, metrics, "correct the tables of docs/production.md");
+}
+
+#[test]
 fn rustdoc_gets_each_page_picture_and_example() {
     let manual = fs::read_to_string(root().join("src/manual.rs")).unwrap();
     let mut violations = Vec::new();
-    for file in ["md", "rs", "sh", "yml"]
+    for file in ["md", "py", "rs", "sh", "yml"]
         .iter()
         .flat_map(|it| files("docs", it))
     {
@@ -270,14 +265,6 @@ fn exists<'a>(name: &str, mut sources: impl Iterator<Item = &'a Source>) -> bool
         sources.any(|it| it.code.contains(&format!("\"{name}\"")))
     } else {
         true
-    }
-}
-
-/// Whether the file declares a struct, or a `Type::member`.
-fn declares(source: &Source, name: &str) -> bool {
-    match name.split_once("::") {
-        Some((owner, member)) => has_member(source, owner, member),
-        None => source.declared(&["struct "]).contains(&name),
     }
 }
 

@@ -1,4 +1,4 @@
-//! A real migration to KRaft, with the two plans of docs/moving.md.
+//! A real migration to KRaft, with the two plans of docs/leaving_zookeeper.md.
 
 use std::io;
 use std::ops::Range;

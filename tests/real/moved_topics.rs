@@ -1,4 +1,4 @@
-//! The script of the migration guide moves a topic and its groups to another cluster.
+//! The script of docs/copying.md moves a topic and its groups to another cluster.
 
 use std::assert_matches;
 use std::path::Path;

@@ -36,8 +36,7 @@ fn clients_with_defaults_get_the_verdicts_of_the_table() {
 #[test]
 #[ignore = "for tests/run.sh --all-brokers"]
 fn the_consumer_of_the_manual_passes_all_drills() {
-    let rest = PAGE.split_once("```python\n").unwrap().1;
-    let code = rest.split_once("```").unwrap().0;
+    let code = include_str!("../../docs/examples/drill_consumer.py");
     for name in DRILLS {
         let report = drill(name, &["-c", code], true);
         assert!(!report.contains("note: "), "{report}");

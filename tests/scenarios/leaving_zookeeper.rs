@@ -1,4 +1,4 @@
-//! The plan "From ZooKeeper to brokers" of docs/moving.md.
+//! The plan "From ZooKeeper to brokers" of docs/leaving_zookeeper.md.
 
 use std::thread;
 

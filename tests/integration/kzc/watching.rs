@@ -1,4 +1,4 @@
-//! Runs the experiments of `docs/watching.md`, with the commands and the log lines of that page.
+//! Runs the experiments of `docs/labs.md`, with the commands and the log lines of that page.
 
 mod terminals;
 

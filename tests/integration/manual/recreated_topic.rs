@@ -1,4 +1,4 @@
-//! The plan "Kafka to ZooKeeper" of `moving.md`, for a topic that was created again.
+//! The plan "Kafka to ZooKeeper" of `leaving_zookeeper.md`, for a topic that was created again.
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 

@@ -1,4 +1,4 @@
-//! The wrong loop and the right loop of the guide, with the output that it states for each.
+//! The wrong loop of the guide and its cure, with the output that it states for each.
 
 use std::error::Error;
 use std::sync::mpsc::channel;
@@ -21,12 +21,33 @@ mod wrong_loop {
     }
 }
 
-mod right_loop {
-    include!("blocks/right_loop.rs");
+mod right_batches {
+    include!("blocks/right_batches.rs");
 
     #[test]
-    fn repeats_the_kept_messages_of_a_failed_store() {
+    fn repeats_the_batch_of_a_failed_store() {
         assert_eq!(super::two_starts(run), super::stated_output(1));
+    }
+}
+
+#[test]
+fn only_a_commit_lets_runs_of_one_message_advance() {
+    assert!(PAGE.contains("so a program with `take(1)` would never advance"));
+    for (commits, expected) in [(true, [0, 1]), (false, [0, 0])] {
+        let cluster = quick_cluster().topic(TOPIC, 1, 1).start().unwrap();
+        cluster.produce(TOPIC, 0, ["order"; 2]).unwrap();
+        let offsets = [(); 2].map(|()| {
+            let connector = connect(steady_config(&cluster, GROUP));
+            let mut stream = connector.create_message_stream(TOPIC).unwrap();
+            let offset = stream.next().unwrap().unwrap().offset();
+            if commits {
+                stream.commit().unwrap();
+            } else {
+                connector.shutdown();
+            }
+            offset
+        });
+        assert_eq!(offsets, expected, "with a commit: {commits}");
     }
 }
 

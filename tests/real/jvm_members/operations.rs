@@ -326,7 +326,7 @@ impl Comparison {
         assert_eq!(stored_offset(&self.shell, "shared", TOPIC, 0), Some(40));
     }
 
-    /// Runs "Offsets of a stopped group" of docs/moving.md.
+    /// Runs "Offsets of a stopped group" of docs/leaving_zookeeper.md.
     fn move_offsets_and_back(&self) {
         self.cluster.create_topic("moved", 2, 1);
         self.kzc.import("moved", "moved,0,0\nmoved,1,0");

@@ -5,7 +5,7 @@ use super::{Row, between, check};
 use crate::kit::*;
 
 const ALERTS: &str = include_str!("../../../../docs/examples/alerts.yml");
-const MOVING: &str = include_str!("../../../../docs/moving.md");
+const LEAVING: &str = include_str!("../../../../docs/leaving_zookeeper.md");
 
 const ROWS: &[Row] = &[
     Row {
@@ -29,9 +29,9 @@ const ROWS: &[Row] = &[
         label: "the brokers have moved to KRaft",
         setups: &[Setup::Migrating],
         cause: |_| summary("gets no metadata"),
-        advice: "after a move to KRaft, follow docs/moving.md#after-the-move-to-kraft",
+        advice: "after a move to KRaft, follow docs/leaving_zookeeper.md#after-the-move-to-kraft",
         follow: |scene, _| {
-            let section = between(MOVING, "## After the move to KRaft", "\n## ");
+            let section = between(LEAVING, "## After the move to KRaft", "\n## ");
             let copy = between(section, "```sh", "```");
             scene.run(&copy.replace("$ZOOKEEPER", "$ZK"));
             scene.read(

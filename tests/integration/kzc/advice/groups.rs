@@ -20,7 +20,7 @@ const ROWS: &[Row] = &[
         label: "move the group of an ignored bootstrap.servers",
         setups: &[Setup::Migrating],
         cause: add_bootstrap_servers,
-        advice: "or move the group as docs/moving.md#from-zookeeper-to-brokers shows",
+        advice: "or move the group as docs/leaving_zookeeper.md#from-zookeeper-to-brokers shows",
         follow: |scene, _| {
             scene.read(
                 "printf '%s\\n' offsets.storage=kafka dual.commit.enabled=true >>consumer.properties

@@ -1,4 +1,4 @@
-//! The steps of `docs/moving.md` that have no block of their own.
+//! The steps of `docs/leaving_zookeeper.md` and `docs/copying.md` that have no block of their own.
 
 use kafka_zk_consumer::embedded::BrokerVersion::V2_3;
 
@@ -6,7 +6,7 @@ use super::scene::Setup;
 use super::{Row, between, check};
 use crate::kit::*;
 
-const PAGE: &str = include_str!("../../../../docs/moving.md");
+const PAGE: &str = include_str!("../../../../docs/leaving_zookeeper.md");
 const MOVE_TOPIC: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/examples/move_topic.sh");
 
 const ROWS: &[Row] = &[
@@ -52,7 +52,7 @@ const ROWS: &[Row] = &[
     Row {
         label: "a group uses ZooKeeper on the new cluster",
         setups: &[Setup::ZooKeeper],
-        cause: |_| PAGE.into(),
+        cause: |_| include_str!("../../../../docs/copying.md").into(),
         advice: "write its `zookeeper.connect` in the second `echo` below,",
         follow: |scene, _| {
             let builder = quick_cluster().version(V2_3).topic(TOPIC, 1, 1);

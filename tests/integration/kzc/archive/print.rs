@@ -15,8 +15,8 @@ fn the_recipe_of_the_manual_restores_all_or_fails() {
     let archive = Archive::new(V2_3, 2, 5);
     archive.succeed(&["--max-file-bytes", "400"]);
     archive.cluster.create_topic("restored", 2, 1).unwrap();
-    let page = include_str!("../../../../docs/archive.md");
-    let section = page.split_once("### Restoring a topic").unwrap().1;
+    let page = include_str!("../../../../docs/copying.md");
+    let section = page.split_once("## From an archive").unwrap().1;
     let script = section
         .split("```")
         .nth(1)

@@ -11,14 +11,17 @@ use crate::support::assert_none;
 use old_topic::{ALICE, ALL, DAY, FROM_DAY};
 use recipe::{Recipe, blocks, check};
 
-const PAGES: [&str; 9] = [
+const PAGES: [&str; 12] = [
     README,
     GUARANTEES,
     KZC,
     JOBS,
     ARCHIVE,
     MIGRATION,
-    MOVING,
+    LEAVING,
+    COPYING,
+    PRODUCTION,
+    COMPATIBILITY,
     TOUR,
     TROUBLESHOOTING,
 ];
@@ -28,7 +31,10 @@ const KZC: &str = "docs/kzc.md";
 const JOBS: &str = "docs/jobs.md";
 const ARCHIVE: &str = "docs/archive.md";
 const MIGRATION: &str = "docs/migration.md";
-const MOVING: &str = "docs/moving.md";
+const LEAVING: &str = "docs/leaving_zookeeper.md";
+const COPYING: &str = "docs/copying.md";
+const PRODUCTION: &str = "docs/production.md";
+const COMPATIBILITY: &str = "docs/reference/compatibility.md";
 const TOUR: &str = "docs/tour.md";
 const TROUBLESHOOTING: &str = "docs/troubleshooting.md";
 const EXPORT_ORDERS: &str = "docs/examples/export_orders.sh";
@@ -40,7 +46,7 @@ const NOT_RUN: [(&str, &str, &str); 8] = [
     (README, "tests/run.sh", "runs this test"),
     (README, "cargo install", "installs a program, and listens on fixed ports"),
     (GUARANTEES, "reset-offsets", "needs a log that has lost its end; lost_end.rs runs it"),
-    (KZC, "apt-get", "installs packages; tests/run.sh --all-brokers builds for that target"),
+    (COMPATIBILITY, "apt-get", "installs packages; tests/run.sh --all-brokers builds for that target"),
     (ARCHIVE, "from_base64", "needs DuckDB; real/manual_queries.rs runs it"),
     (ARCHIVE, "group by all", "needs DuckDB; real/manual_queries.rs runs it"),
     (ARCHIVE, "value::int", "needs DuckDB; real/manual_queries.rs runs it"),
@@ -188,7 +194,7 @@ fn consuming() -> Vec<Recipe> {
             .after(r#"read_all orders --json | grep alice | grep -v '[.]2600' >found
                 cut -d, -f2 found | uniq | wc -l; grep -o '"value":[^,}]*' found"#)
             .prints(r#"1 "value":"1" "value":null"#),
-        Recipe::new(KZC, "--topic copy")
+        Recipe::new(COPYING, "--topic copy")
             .after("read_all copy --print partition,value | sed -E 's/^(.)\t(\\1)/\\2/'")
             .prints(ALL),
         Recipe::new(KZC, "dev-cluster")
@@ -297,7 +303,7 @@ fn archive() -> Vec<Recipe> {
                 find data/kafka/orders -type f; kzc archive bucket --print --topic orders | values"
             ))
             .prints(&format!("{ALL} 7")),
-        Recipe::new(ARCHIVE, "--topic restored")
+        Recipe::new(COPYING, "--topic restored")
             .before(ARCHIVED)
             .after("read_all restored")
             .prints(ALL),
@@ -317,19 +323,19 @@ fn migration() -> Vec<Recipe> {
             .before(MEMBER)
             .after("grep '^readers  *orders' out | tr -s ' ' | cut -d' ' -f3")
             .prints("0 1 2 3 4 5 6"),
-        Recipe::new(MOVING, "--zookeeper $ZOOKEEPER --all-topics")
+        Recipe::new(LEAVING, "--zookeeper $ZOOKEEPER --all-topics")
             .on(&[V0_8_2, V2_3])
             .before(STOPPED)
             .after(
                 "read_all orders --group readers --property offsets.storage=kafka --property dual.commit.enabled=false",
             )
             .prints(REST),
-        Recipe::new(MOVING, "zookeeper.connect=$ZOOKEEPER")
+        Recipe::new(LEAVING, "zookeeper.connect=$ZOOKEEPER")
             .on(&[V4_4])
             .before(&STOPPED.replace("$CLUSTER", "--zookeeper $ZOOKEEPER"))
             .after("read_all orders --group readers")
             .prints(REST),
-        Recipe::new(MOVING, "move_topic.sh")
+        Recipe::new(COPYING, "move_topic.sh")
             .on(&[V2_3])
             .before(&STOPPED.replace("readers", "billing audit"))
             .after("CLUSTER=\"--bootstrap-server $NEW_BROKERS\"; read_all orders --group billing")

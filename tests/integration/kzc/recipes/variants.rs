@@ -4,7 +4,7 @@ use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
 
 use super::old_topic::{ALL, DAY, FROM_DAY};
 use super::recipe::{Recipe, check, quoted};
-use super::{ARCHIVE, EXPORT_ORDERS, JOBS, KZC, REST, STOPPED};
+use super::{ARCHIVE, COPYING, EXPORT_ORDERS, JOBS, KZC, REST, STOPPED};
 
 /// Makes the group of `consumer.properties` ignore offsets in ZooKeeper.
 const ONLY_IN_KAFKA: &str =
@@ -48,7 +48,7 @@ fn a_second_attempt_with_no_group_copies_all() {
         sed 's/kzc produce.*/cat >unsent/' recipe | bash; test -s unsent"
     );
     check(vec![
-        Recipe::new(KZC, "--topic copy")
+        Recipe::new(COPYING, "--topic copy")
             .on(&[V0_8_2, V4_4])
             .before(&before)
             .after("read_all copy")

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use crate::kit::{KZC, KilledOnDrop};
 use crate::support::{LIMIT, wait_for, wait_until};
 
-const PAGE: &str = include_str!("../../../../docs/watching.md");
+const PAGE: &str = include_str!("../../../../docs/labs.md");
 
 /// The cluster of the page, with its orders. The files of the terminals are `cluster`, `member` and `output`.
 pub(super) struct Terminals {
