@@ -42,58 +42,7 @@ const ROUNDING_WAIT: Duration = Duration::from_millis(2);
 /// }
 /// ```
 ///
-/// # Rare cases of a window
-/// These cases also concern the times of `kzc`, `stop.at.time` and
-/// [`offsets_for_times`](ConsumerConnector::offsets_for_times). **In several of them, a window is wrong although its
-/// run succeeds.**
-///
-/// ## Deleted messages
-/// If retention has shortened a log, and its oldest message is newer than the start time, a part of your window may be
-/// gone. The run then requests the retention of the topic. If `retention.ms` covers the start and `retention.bytes` is
-/// -1, it succeeds, and only warns that `the start time is before the log`. It cannot see that the retention was raised
-/// after a loss, or that a tool has deleted records.
-///
-/// Otherwise the run fails, also before Kafka 0.11 and without the right DESCRIBE_CONFIGS. If you know that the window
-/// is complete, call [`fail_on_data_loss(false)`](Self::fail_on_data_loss).
-///
-/// An emptied partition may only have been quiet. So if the same lookup finds an older message in another partition of
-/// the topic, the run only warns, too. `kzc consume --quiet` hides the warning if the retention covers the start, in a run
-/// without an end, and with `--fail-on-data-loss=false`. For an emptied partition, it also does so on Kafka 4, and if the
-/// topic still has a file from before the start, which retention would have deleted first.
-///
-/// If a log has no timestamps, a job can succeed although a part of its window is gone. So keep the retention well
-/// above the age of your window, or use a group.
-///
-/// ## Messages without timestamps
-/// Brokers before 0.10.1, or with an `inter.broker.protocol.version` before 0.10, and logs in message format 0 know
-/// only when each segment file was last written. A scan then fails. Any other lookup warns once per log, and returns
-/// the start of the newest segment that is at least a second older than the time, or else of the log. That is never too
-/// late, but can be days early with the default `log.segment.bytes` of 1 GiB, so filter the messages yourself.
-///
-/// Producers before 0.10 write no timestamps into newer logs either. If such a message precedes the result, a start
-/// moves back in the same way, and an end time is refused, unless the log was last written before the time.
-///
-/// Kafka 4 does not report the times of files, so there the start moves back to the oldest message. But a window with a
-/// past end omits such messages at the end of a partition. It warns that they `have no timestamps`; read them by their
-/// offsets.
-///
-/// ## Compacted logs
-/// If compaction has left a segment without timestamps, a broker can miss all later messages (KAFKA-6662). The lookup
-/// usually notices that, and then searches the log from its start.
-///
-/// Before Kafka 3.0, the lookup misses that fault if the last message is a late event, older than the time, and returns
-/// the end of the log. The window can then be empty or too long, without a warning, so read such a topic in a group.
-///
-/// ## Other cases
-/// - One timestamp that is far too late ends its window early, and empties the following windows of its partition.
-///   While that timestamp is in the future, each of these runs fails; afterwards it can only
-///   [warn](crate::monitoring::Event::FutureTimestamp). Read the rest by offset, or use `kzc archive --by-day`.
-/// - A window cannot notice that its topic was created again before the run, or that its log has [lost its
-///   end](crate::manual::guarantees#the-log-loses-its-end).
-/// - By default, a lookup skips aborted messages, and returns an earlier offset if an open transaction hides the
-///   message.
-/// - If `kzc` has only `--until-time`, `--property auto.offset.reset=largest` applies. In a job, `--from-time` waits
-///   up to `stop.wait.ms` for missing leaders, except with `--timeout-ms` or `--max-messages`.
+/// A window can be wrong in some [rare cases](Self#rare-cases-of-a-window).
 #[derive(Clone, Debug)]
 pub struct TopicScan {
     topics: Topics,
@@ -119,7 +68,7 @@ impl TopicScan {
     /// Continues where the scan of `checkpoint` has ended. [`MessageStream::checkpoint`] then returns the next one.
     ///
     /// A chain of such scans delivers no message twice, and omits none that the log still has. Begin it with
-    /// `Checkpoint::default()`.
+    /// `Checkpoint::default()`. A scan has no checkpoint before its end, so one that stops early begins again.
     ///
     /// - Partitions and topics that the checkpoint lacks start at their oldest message. A topic that the scan does not
     ///   select keeps its entries, and so does a deleted one.
@@ -189,6 +138,62 @@ impl TopicScan {
     ///
     /// After any [wait for omitted partitions](ConsumerConnector::describe_topics), missing or denied topics fail at
     /// once, and retriable errors are retried for `stop.wait.ms`.
+    ///
+    /// # Rare cases of a window
+    /// These cases also concern the times of `kzc`, `stop.at.time` and
+    /// [`offsets_for_times`](ConsumerConnector::offsets_for_times). **In several of them, a window is wrong although
+    /// its run succeeds.**
+    ///
+    /// ## Deleted messages
+    /// If retention has shortened a log, and its oldest message is newer than the start time, a part of your window may
+    /// be gone. The run then requests the retention of the topic. If `retention.ms` covers the start and
+    /// `retention.bytes` is -1, it succeeds, and only warns that `the start time is before the log`. It cannot see that
+    /// the retention was raised after a loss, or that a tool has deleted records. `retention.ms=-1` does not count as
+    /// covering the start, because something other than retention has then shortened the log.
+    ///
+    /// Otherwise the run fails, also before Kafka 0.11 and without the right DESCRIBE_CONFIGS. If you know that the
+    /// window is complete, call [`fail_on_data_loss(false)`](Self::fail_on_data_loss).
+    ///
+    /// An emptied partition may only have been quiet. So if the same lookup finds an older message in another partition
+    /// of the topic, the run only warns, too. `kzc consume --quiet` hides the warning if the retention covers the
+    /// start, in a run without an end, and with `--fail-on-data-loss=false`. For an emptied partition, it also does so
+    /// on Kafka 4, and if the topic still has a file from before the start, which retention would have deleted first.
+    ///
+    /// If a log has no timestamps, a job can succeed although a part of its window is gone. So keep the retention well
+    /// above the age of your window, or use a group.
+    ///
+    /// ## Messages without timestamps
+    /// Brokers before 0.10.1, or with an `inter.broker.protocol.version` before 0.10, and logs in message format 0 know
+    /// only when each segment file was last written. A scan then fails. Any other lookup warns once per log, and
+    /// returns the start of the newest segment that is at least a second older than the time, or else of the log. That
+    /// is never too late, but can be days early with the default `log.segment.bytes` of 1 GiB, so filter the messages
+    /// yourself.
+    ///
+    /// Producers before 0.10 write no timestamps into newer logs either. If such a message precedes the result, a start
+    /// moves back in the same way, and an end time is refused, unless the log was last written before the time.
+    ///
+    /// Kafka 4 does not report the times of files, so there the start moves back to the oldest message. But a window
+    /// with a past end omits such messages at the end of a partition. It warns that they `have no timestamps`; read
+    /// them by their offsets.
+    ///
+    /// ## Compacted logs
+    /// If compaction has left a segment without timestamps, a broker can miss all later messages (KAFKA-6662). The
+    /// lookup usually notices that, and then searches the log from its start.
+    ///
+    /// Before Kafka 3.0, the lookup misses that fault if the last message is a late event, older than the time, and
+    /// returns the end of the log. The window can then be empty or too long, without a warning, so read such a topic in
+    /// a group.
+    ///
+    /// ## Other cases
+    /// - One timestamp that is far too late ends its window early, and empties the following windows of its partition.
+    ///   While that timestamp is in the future, each of these runs fails; afterwards it can only
+    ///   [warn](crate::monitoring::Event::FutureTimestamp). Read the rest by offset, or use `kzc archive --by-day`.
+    /// - A window cannot notice that its topic was created again before the run, or that its log has [lost its
+    ///   end](crate::manual::guarantees#the-log-loses-its-end).
+    /// - By default, a lookup skips aborted messages, and returns an earlier offset if an open transaction hides the
+    ///   message.
+    /// - If `kzc` has only `--until-time`, `--property auto.offset.reset=largest` applies. In a job, `--from-time`
+    ///   waits up to `stop.wait.ms` for missing leaders, except with `--timeout-ms` or `--max-messages`.
     pub fn open(&self, config: ConsumerConfigBuilder) -> Result<MessageStream, Error> {
         let since = self
             .effective_since()

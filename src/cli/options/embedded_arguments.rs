@@ -40,6 +40,8 @@ Once the cluster runs, it prints its addresses as two lines for a shell:
   export ZOOKEEPER=127.0.0.1:2181
   export BROKERS=127.0.0.1:9092
 
+The cluster emulates Kafka 0.8.2 by default. For time windows, pass
+--kafka-version 2.3, and for a group with bootstrap.servers, 4.4.
 Only --topic creates topics.";
 
 #[derive(Args, Debug)]
