@@ -108,7 +108,7 @@ impl TopicScan {
     ///
     /// The causes are retention that [may have passed](Self#deleted-messages) `since`, a timestamp in the
     /// future that ends the window, and a partition that the brokers
-    /// [omit or list too late](crate::manual::losses#while-a-cluster-starts).
+    /// [omit or list too late](crate::ConsumerConnector#while-a-cluster-starts).
     ///
     /// With `false`, a scan with a [checkpoint](Self::after) also continues after offsets that expire before or while
     /// it runs, with a warning.

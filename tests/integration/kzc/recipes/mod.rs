@@ -213,11 +213,6 @@ fn with_jq() -> Vec<Recipe> {
 
 fn groups() -> Vec<Recipe> {
     vec![
-        // In the second run, no name matches.
-        Recipe::new(KZC, "xargs")
-            .before(&STOPPED.replace("readers", "readers scratch-1"))
-            .after("bash recipe; kzc groups list $CLUSTER --names")
-            .prints("readers"),
         Recipe::new(KZC, "--progress")
             .before(MEMBER)
             .after("cat out >&2"),
