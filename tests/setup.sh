@@ -189,7 +189,7 @@ duckdb() {
     echo "duckdb: $target"
 }
 
-# Installs the versions of the table in docs/drills.md.
+# Installs the versions of the table in tests/clients/README.md.
 python_clients() {
     local target=$components/python-clients
     if [ ! -d "$target" ]; then

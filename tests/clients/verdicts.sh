@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the verdicts for the table in docs/drills.md. Run it in the top folder.
+# Prints the verdicts for the table in tests/clients/README.md. Run it in the top folder.
 #
 # It needs kzc, kcat, Go and the Python clients, and the jars of Kafka 0.8.2.2 in $OLD_JARS and of 4.4.0 in $NEW_JARS.
 # The table comes from Linux with two cores, OpenJDK 17, Python 3.11 and Go 1.27.

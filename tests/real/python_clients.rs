@@ -1,4 +1,4 @@
-//! Python's Kafka clients on the embedded cluster, with the verdicts of docs/drills.md.
+//! Python's Kafka clients on the embedded cluster, with the verdicts of tests/clients/README.md.
 
 use std::thread;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use crate::kit::kzc_command;
 use crate::support::{Components, LIMIT};
 
-const PAGE: &str = include_str!("../../docs/drills.md");
+const PAGE: &str = include_str!("../clients/README.md");
 
 /// The columns of the table.
 const DRILLS: [&str; 6] = ["read", "slow-broker", "leader", "crash", "join", "zombie"];
