@@ -31,7 +31,7 @@ const ROWS: &[Row] = &[
         cause: |_| summary("gets no metadata"),
         advice: "after a move to KRaft, follow docs/leaving_zookeeper.md#after-the-move-to-kraft",
         follow: |scene, _| {
-            let section = between(LEAVING, "## After the move to KRaft", "\n## ");
+            let (_, section) = LEAVING.split_once("## After the move to KRaft").unwrap();
             let copy = between(section, "```sh", "```");
             scene.run(&copy.replace("$ZOOKEEPER", "$ZK"));
             scene.read(
