@@ -55,8 +55,16 @@ const ACCEPTED: &str = "accepted";
 ///
 /// # If the checkpoint does not fit
 /// [`open`](crate::TopicScan::open) fails before the first message if the log has changed under the checkpoint. Keep
-/// the stored result, because it is still right, and apply the
-/// [cure](crate::manual::troubleshooting#a-checkpoint-does-not-fit) for that change.
+/// the stored result, because it is still right, and apply the cure for that change, for
+/// [one run only](crate::manual::troubleshooting#a-checkpoint-does-not-fit):
+///
+/// | the error names | cure | effect |
+/// |---|---|---|
+/// | expired offsets | `fail_on_data_loss(false)` on the scan | the expired messages do not count |
+/// | a topic that was created again | [`forget`](Self::forget) | all messages of the new topic count |
+/// | another cluster | correct the address; for a copy with the same offsets, [`accept`](Self::accept) | the scan continues at those offsets |
+/// | other messages before the offset | `accept`, or `forget` if the topic is new | `accept` skips the messages that replaced lost ones |
+/// | an offset past the end | `forget` if the topic is new; otherwise `accept` and `fail_on_data_loss(false)` | as above |
 ///
 /// If an ACL hides a topic from the filter, grant the right. Or call [`forget`](Self::forget), after which the topic
 /// counts from its oldest message if it returns. If the cluster does not list a partition, run again when all brokers
