@@ -126,7 +126,9 @@ fn the_call_keeps_no_connector_alive() {
     let run = run_program(|config| {
         let connector = connect_with_signals(config);
         let mut stream = connector.create_message_stream(TOPIC).unwrap();
-        stream.nth(2).unwrap().unwrap();
+        // After a handler, the drop of the stream commits.
+        let handled = stream.process_batch(2, |_| Ok::<_, kafka_zk_consumer::Error>(()));
+        assert_eq!(handled.unwrap(), Some(2));
     });
     assert_eq!(run.output.status.code(), Some(0));
     assert_eq!(run.stored_offset, Some(2));

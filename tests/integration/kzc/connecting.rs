@@ -298,6 +298,11 @@ fn reports_members_that_get_in_the_way() {
         });
         // A running member could lose the race for a partition, and report the conflict itself.
         first.0.signal(Signal::STOP);
+        // Without a member such as those on the JVM, the second one would wait a minute longer for a slow handler.
+        let registration = r#"{"subscription":{"bills":1},"pattern":"static"}"#;
+        shell
+            .create("/consumers/g/ids/g_jvm", registration)
+            .unwrap();
         join(&cluster, second).wait_for_error(reason);
     }
 }

@@ -122,7 +122,7 @@ fn whitelist_and_blacklist_select_topics() {
         (
             "returns",
             &["--timeout-ms", "500"],
-            0,
+            1,
             "no topic passes the filter `returns`",
         ),
         (
