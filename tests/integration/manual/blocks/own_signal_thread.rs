@@ -9,7 +9,7 @@ fn run(config: ConsumerConfig) -> Result<(), Box<dyn std::error::Error>> {
     let handle = connector.clone();
     std::thread::spawn(move || signals.forever().for_each(|_| handle.shutdown()));
     let result = read(&connector);
-    // Waits for the last commit, also after an error.
+    // Waits for the shutdown of the other thread. After an error, the dropped stream has shut down already.
     connector.shutdown();
     result
 }
