@@ -12,6 +12,7 @@ use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::search::seeds;
 use crate::tests::simulator::{edit_responses, simulate_seed};
+use crate::topics::TopicChange;
 use BrokerVersion::{V0_8_2, V2_3, V4_4};
 
 const MAX_AGE: Duration = seconds(20);
@@ -205,6 +206,46 @@ fn a_topic_that_only_looked_deleted_repeats_nothing() {
         cluster.produce(TOPIC, 0, ["2"]).unwrap();
         drop(hidden);
         assert_eq!(take(&mut stream, 1), ["2"]);
+    });
+}
+
+#[test]
+fn a_topic_whose_partition_has_stopped_returns_as_a_new_one() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (connector, mut stream) = tail(reader(&cluster), TOPIC.into());
+        take(&mut stream, 2);
+        let owned = connector.core.delivery.owned();
+        let hidden = edit_responses(|response: &mut MetadataResponse| response.topics.clear());
+        sleep(NOTICE);
+        assert_eq!(connector.owned_partitions(), []);
+        // A late response of the leader makes a fetcher stop the dropped partition.
+        for info in owned.infos() {
+            info.with_state(|state| state.end_topic(TopicChange::Recreated));
+        }
+        drop(hidden);
+        while connector.owned_partitions().is_empty() {
+            sleep(millis(1));
+        }
+        // The warning is already there. A restored partition would cause it only at a later check.
+        let partitions = vec![orders(0)];
+        assert!(events(&connector).contains(&Event::TopicRecreated { partitions }));
+        assert_eq!(take(&mut stream, 2), ["0", "1"]);
+    });
+}
+
+#[test]
+fn the_checks_for_an_absent_topic_have_a_pause() {
+    simulate(|| {
+        let cluster = SimulatedCluster::start(modern().topic("bills", 1, 1));
+        let backoff = seconds(3);
+        let (_connector, _stream) = tail(config(&cluster).rebalance_backoff(backoff), TOPIC.into());
+        sleep(NOTICE);
+        cluster.take_requests();
+        sleep(10 * backoff);
+        let requests = cluster.take_requests();
+        let checks = requests.iter().filter(|it| it.0 == Api::Metadata).count();
+        assert!((8..=11).contains(&checks), "{checks}");
     });
 }
 

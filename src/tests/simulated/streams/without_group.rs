@@ -6,6 +6,7 @@ use crate::config::{AutoOffsetReset, ConsumedOn, GroupCoordination, OffsetsStora
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulator::StartPhase;
+use crate::topics::TopicChange;
 use crate::{Error, StreamError, TopicFilter};
 use BrokerVersion::{V0_8_2, V2_3, V4_4};
 
@@ -187,6 +188,22 @@ fn a_recreated_topic_ends_each_kind_of_stream() {
             });
         }
     }
+}
+
+#[test]
+fn a_fetcher_that_finds_another_topic_ends_the_stream() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let connector = without_group(reader(&cluster));
+        let mut stream = only_stream(&connector, TOPIC);
+        take(&mut stream, 2);
+        // A fetcher makes this call if the leader reports another id. The metadata of other brokers can still be old.
+        for info in connector.core.delivery.owned().infos() {
+            info.with_state(|state| state.end_topic(TopicChange::Recreated));
+        }
+        let ((), took) = timed(|| assert_ends_at_recreation(&mut stream));
+        assert!(took < MAX_AGE / 4, "{took:?}");
+    });
 }
 
 #[test]
