@@ -37,6 +37,8 @@ fn a_smaller_fetch_size_reaches_all_partitions() {
                 for partition in 0..4 {
                     cluster.produce(TOPIC, partition, ["more"; 50]).unwrap();
                 }
+                // Without a delay, the first partition can get two responses before the others have reached the fetcher.
+                network(|it| it.round_trip = millis(1));
                 let config = job(&config(&cluster)).fetch_message_max_bytes(fetch_size);
                 let (connector, mut stream) = join(config);
                 (0..30).for_each(|_| consume_one(&mut stream));

@@ -48,7 +48,8 @@ fn a_shutdown_ends_a_service_at_the_timeout_of_the_send() {
         let (connector, stream) = join(config(&cluster));
         let settings = config(&cluster).build().unwrap();
         let service = spawn(move || timed(|| block::start(&settings, stream)));
-        sleep(seconds(1));
+        // The batch needs a second to fill.
+        sleep(seconds(2));
         connector.shutdown();
         let (result, took) = service.join().unwrap();
         assert_matches!(result, Err(Error::SendFailed { .. }));
