@@ -6,6 +6,8 @@
 //!
 //! Each reader joins a new group, verifies checksums and touches each value. The time to join does not count. Our memory
 //! depends on how far the fetchers get ahead of the loop, so a slower processor can need more.
+//!
+//! One thread of the broker serves a connection. If its load is near 1, no reader of one connection can be much faster.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -56,6 +58,11 @@ const SPEEDS: &Columns = &[
 const COSTS_OF_THE_LOOP: &Columns = &[
     ("million messages/s", "million messages/s, loop", 1),
     ("CPU time / best peer", "CPU, loop / best peer", 2),
+    (
+        "load of the broker's thread",
+        "load of the broker's busiest thread, loop",
+        2,
+    ),
     ("MiB", "MiB, loop", 0),
     ("MiB of librdkafka", "MiB, librdkafka", 0),
     ("of franz-go", "MiB, franz-go", 0),
@@ -80,7 +87,12 @@ pub(crate) fn on_4_4(
         let messages = LazyCell::new(|| topic.fill(&broker.node.address(), arguments));
         let mut run = |name: &str, settings: &[String]| {
             let settings = Vec::from_iter(settings.iter().map(String::as_str));
-            let read = |it: &mut Reader| it.read(&topic.name(), &settings, *messages);
+            let read = |it: &mut Reader| {
+                let read = || it.read(&topic.name(), &settings, *messages);
+                let (mut reading, busy) = broker.with_busiest_thread(read);
+                reading.broker_load = Some(busy / reading.seconds);
+                reading
+            };
             // The time to fill the topic must not shorten the warm-up.
             LazyCell::force(&messages);
             measure(
@@ -180,6 +192,9 @@ fn add_round(name: &str, readings: &BTreeMap<&str, Reading>, report: &mut Report
         add(&format!("MiB, {reader}"), reading.mebibytes);
     }
     let (ours, mut best) = (readings["loop"], readings["JVM"]);
+    if let Some(load) = ours.broker_load {
+        add("load of the broker's busiest thread, loop", load);
+    }
     add("speed, loop / JVM", ours.speed / best.speed);
     for name in ["librdkafka", "franz-go"] {
         let Some(peer) = readings.get(name) else {

@@ -1,6 +1,9 @@
 //! The node of today's Kafka, and the settings with which a reader reaches it.
 
+use std::collections::HashMap;
+use std::fs;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use crate::support::{KRaftNode, SecureListeners, security_fixture};
 use crate::{peers, slow_link};
@@ -33,6 +36,26 @@ impl Broker {
         );
         let node = KRaftNode::start_at_full_speed(peers::KAFKA, &listeners, &settings);
         Self { node, tls, relay }
+    }
+
+    /// Runs `work`, and returns the most seconds of CPU time that any one thread of the broker has needed in that time.
+    pub(crate) fn with_busiest_thread<T>(&self, work: impl FnOnce() -> T) -> (T, f64) {
+        let before = self.thread_times();
+        let result = work();
+        let after = self.thread_times().into_iter();
+        let times = after.map(|(thread, time)| time - before.get(&thread).unwrap_or(&0.0));
+        (result, times.fold(0.0, f64::max))
+    }
+
+    /// Returns the seconds of CPU time of each thread. Omits a thread that has just ended.
+    fn thread_times(&self) -> HashMap<PathBuf, f64> {
+        let threads = fs::read_dir(format!("/proc/{}/task", self.node.process_id())).unwrap();
+        let times = threads.flatten().filter_map(|thread| {
+            let text = fs::read_to_string(thread.path().join("schedstat")).ok()?;
+            let nanoseconds: f64 = text.split(' ').next()?.parse().ok()?;
+            Some((thread.path(), nanoseconds / 1e9))
+        });
+        times.collect()
     }
 
     pub(crate) fn clear_text(&self) -> [String; 2] {

@@ -47,6 +47,9 @@ pub(crate) struct Reading {
     /// CPU nanoseconds per message.
     pub(crate) cpu: f64,
     pub(crate) mebibytes: f64,
+    pub(crate) seconds: f64,
+    /// The share of that time in which the broker's busiest thread was running, if the benchmark has measured it.
+    pub(crate) broker_load: Option<f64>,
 }
 
 impl Reader {
@@ -82,10 +85,13 @@ impl Reader {
         let (_, last) = self.wait_for(|it| it.messages > messages - 500 || it.time > deadline);
         let (count, mebibytes) = (f64::from(last.messages), self.peak_mebibytes());
         self.leave();
+        let seconds = (last.time - first.time).as_secs_f64();
         Reading {
-            speed: count / (last.time - first.time).as_secs_f64(),
+            speed: count / seconds,
             cpu: (last.cpu - first.cpu) * 1e9 / count,
             mebibytes,
+            seconds,
+            broker_load: None,
         }
     }
 
@@ -114,6 +120,8 @@ impl Reader {
             speed: speed.get(),
             cpu: (last.cpu - first.cpu) * 1e9 / f64::from(last.messages),
             mebibytes,
+            seconds: (last.time - first.time).as_secs_f64(),
+            broker_load: None,
         }
     }
 

@@ -108,6 +108,11 @@ impl KRaftNode {
         Self::launch(temporary_folder(), version, Some(secure), settings, true)
     }
 
+    /// Returns the id of the node's process.
+    pub fn process_id(&self) -> u32 {
+        self.process.id()
+    }
+
     /// Starts another broker of this node's cluster. This node has the id 1.
     pub fn add_broker(&self, id: i32) -> Self {
         let (folder, port, controller) = (temporary_folder(), free_port(), self.controller);
