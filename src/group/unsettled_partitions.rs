@@ -6,6 +6,7 @@
 //! node does not yet name the thread to which it is assigned.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::time::{Duration, Instant};
 
 use crate::cluster::TopicPartition;
@@ -62,11 +63,12 @@ impl UnsettledPartitions {
         let Ok(threads) = group.owners.threads_of(&self.unsettled) else {
             return;
         };
-        let mut threads = threads.into_iter();
-        self.unsettled.retain(|partition| {
-            let assigned = self.assigned.get(partition).map(ConsumerThreadId::as_str);
-            threads.next().flatten().as_deref() != assigned
-        });
+        for (partition, owner) in mem::take(&mut self.unsettled).into_iter().zip(threads) {
+            let assigned = self.assigned.get(&partition).map(ConsumerThreadId::as_str);
+            if owner.as_deref() != assigned {
+                self.unsettled.push(partition);
+            }
+        }
         if !self.unsettled.is_empty() {
             job.hold_timer_until(self.next_read);
         }
