@@ -17,6 +17,7 @@
 //! - `providers`: variables in values
 //! - `assignors`, `auto_offset_reset`, `connect_string`, `broker_address_map`: values with a syntax of their own
 //! - `unknown_keys`: which unknown keys are errors
+//! - `joined_lines`: values that contain the property of a secret
 //! - `suspect_group`: the warning for quotes or a comment in `group.id`
 //! - `nearest_key`: suggestions for mistyped keys
 
@@ -28,6 +29,7 @@ mod connect_string;
 mod consumer_config;
 mod consumer_config_builder;
 mod java_keys;
+mod joined_lines;
 mod key_table;
 mod keys;
 mod limits;

@@ -1,0 +1,73 @@
+//! Finds a value that contains the property of a secret, as in `group.id=g sasl.password=x`.
+//!
+//! An unquoted `echo $CONFIG`, YAML's `>` or a stray backslash joins lines in that way. The usual error for the value
+//! would quote the password, and a valid value would hide the login.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use crate::config::consumer_config_builder::is_key_of_any_client;
+use crate::config::key_table::trimmed;
+use crate::config::property_file::Property;
+use crate::config::value::invalid;
+use crate::error::Error;
+use crate::security::keys as security_keys;
+
+const CAUSE: &str = "the value contains the key of a secret, as if several lines were joined";
+
+/// Fails for the first joined line of a property file.
+pub(super) fn check_file(path: &Path, properties: &[Property]) -> Result<(), Error> {
+    match properties.iter().find(|it| is_joined(&it.key, &it.value)) {
+        Some(property) => Err(Error::PropertyFile {
+            path: path.to_owned(),
+            line: Some(property.line),
+            reason: format!(
+                "{CAUSE}; write each property on its own line, and do not end that line with a backslash"
+            ),
+        }),
+        None => Ok(()),
+    }
+}
+
+/// Returns the properties that look joined, although they come from a setter or a variable.
+///
+/// We accept such a value if it is valid, because a token URL can contain `client_secret=`.
+pub(super) fn find(properties: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let mut joined = properties.clone();
+    joined.retain(|key, value| is_joined(key, value));
+    joined
+}
+
+/// Replaces an error for one of the `joined` properties, because it would quote the value or a part of it.
+pub(super) fn hide_value(error: Error, joined: &BTreeMap<String, String>) -> Error {
+    let Error::InvalidConfig { key, reason } = &error else {
+        return error;
+    };
+    // An error can name another key than the user has written, such as Kafka's in place of librdkafka's.
+    let mut joined = joined.iter();
+    match joined.find(|(it, value)| *it == key || reason.contains(trimmed(value))) {
+        Some((key, _)) => invalid(key, format!("{CAUSE}; set each property separately")),
+        None => error,
+    }
+}
+
+/// Only the key of a client counts, because other programs have such values, as in a JDBC address.
+fn is_joined(key: &str, value: &str) -> bool {
+    // JAAS text in place of its file's name is one line, and gets its own error, which does not quote it.
+    let is_jaas_text = key == security_keys::JAAS_FILE && value.contains('{');
+    let may_have_secret = security_keys::is_secret(key) || is_jaas_text;
+    is_key_of_any_client(key) && !may_have_secret && has_secret_property(value)
+}
+
+/// Whether `value` contains a secret key with its separator.
+fn has_secret_property(value: &str) -> bool {
+    let value = value.to_lowercase();
+    let mut before_equals_signs = value.rsplit('=').skip(1);
+    // A colon or a blank separates too, but a host can have a name such as `secret`. So only a client's key counts.
+    let mut later_keys = value
+        .split_whitespace()
+        .skip(1)
+        .flat_map(|it| it.split(':').next());
+    before_equals_signs.any(|it| security_keys::is_secret(it.trim_end()))
+        || later_keys.any(|it| security_keys::is_secret(it) && is_key_of_any_client(it))
+}
