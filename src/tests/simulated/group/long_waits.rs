@@ -11,6 +11,9 @@ use crate::{BatchLimits, Error, StreamError};
 /// The default of `rebalance.backoff.ms`.
 const USUAL: Duration = seconds(2);
 
+/// The default session timeout, and the delay of its expiry.
+const AFTER_CRASH: Duration = seconds(6 + 3);
+
 /// The time of a message that outlasts each wait.
 const HANG: Duration = seconds(100);
 
@@ -153,9 +156,7 @@ fn a_member_that_joins_during_the_wait_waits_only_once() {
 
 #[test]
 fn a_first_rebalance_waits_longer_only_for_a_patient_owner() {
-    // The default session timeout, and the delay of its expiry.
-    let after_crash = seconds(6 + 3);
-    for (has_unmarked, expected) in [(false, after_crash + PATIENT_JOIN), (true, after_crash)] {
+    for (has_unmarked, expected) in [(false, AFTER_CRASH + PATIENT_JOIN), (true, AFTER_CRASH)] {
         println!("with an unmarked member: {has_unmarked}");
         simulate(move || {
             let cluster = cluster();
@@ -174,6 +175,24 @@ fn a_first_rebalance_waits_longer_only_for_a_patient_owner() {
             owner.finish();
         });
     }
+}
+
+#[test]
+fn an_owner_that_is_no_member_gets_no_long_wait() {
+    simulate(|| {
+        let cluster = cluster();
+        let owner = format!("{GROUP}_stranger-0");
+        cluster
+            .sessions
+            .with(|it| it.occupy(&owner_path(0), &owner));
+        let joining = connect(member(&cluster, "a"));
+        let (outcome, took) = timed(|| joining.create_message_stream(TOPIC));
+        assert_matches!(outcome, Err(Error::RebalanceFailed { .. }));
+        assert!(
+            (AFTER_CRASH..AFTER_CRASH + USUAL).contains(&took),
+            "{took:?}"
+        );
+    });
 }
 
 #[test]
