@@ -3,6 +3,7 @@
 mod addresses;
 mod harness;
 mod quotas;
+mod unread_bodies;
 
 use std::assert_matches;
 use std::io::{Read, Write};
