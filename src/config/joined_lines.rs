@@ -46,9 +46,18 @@ pub(super) fn hide_value(error: Error, joined: &BTreeMap<String, String>) -> Err
     // An error can name another key than the user has written, such as Kafka's in place of librdkafka's.
     let mut joined = joined.iter();
     match joined.find(|(it, value)| *it == key || reason.contains(trimmed(value))) {
-        Some((key, _)) => invalid(key, format!("{CAUSE}; set each property separately")),
+        Some((key, _)) => joined_error(key),
         None => error,
     }
+}
+
+/// Returns the error that must replace one that would quote the invalid `value`, if that value is joined to a secret.
+pub fn joined_secret(key: &str, value: &str) -> Option<Error> {
+    has_secret_property(value).then(|| joined_error(key))
+}
+
+fn joined_error(key: &str) -> Error {
+    invalid(key, format!("{CAUSE}; set each property separately"))
 }
 
 /// Only the key of a client counts, because other programs have such values, as in a JDBC address.

@@ -62,4 +62,5 @@ pub use choices::{
 };
 pub use consumer_config::ConsumerConfig;
 pub use consumer_config_builder::ConsumerConfigBuilder;
+pub use joined_lines::joined_secret;
 pub use text_file::TextFile;

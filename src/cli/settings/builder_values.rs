@@ -2,9 +2,10 @@
 
 use std::str::FromStr;
 
-use kafka_zk_consumer::ConsumerConfigBuilder;
+use kafka_zk_consumer::{ConsumerConfigBuilder, for_kzc};
 
 use crate::cli::exit_error::ExitError;
+use crate::cli::printable::printable;
 
 /// Returns the trimmed value of `key`, with variables such as `${env:NAME}` replaced.
 pub(crate) fn value(
@@ -13,6 +14,14 @@ pub(crate) fn value(
 ) -> Result<Option<String>, ExitError> {
     let text = builder.resolve(key).map_err(|it| ExitError::usage(&it))?;
     Ok(text.map(|it| it.trim().to_owned()))
+}
+
+/// Returns the error for an invalid `value` of `key`. `text` can quote the value, so it is omitted if that has a secret.
+pub(crate) fn bad_value(key: &str, value: &str, text: &str) -> ExitError {
+    match for_kzc::joined_secret(key, value) {
+        Some(error) => ExitError::usage(&error),
+        None => ExitError::Usage(printable(text)),
+    }
 }
 
 /// Returns whether `key` is missing, or set to its `default`.

@@ -10,8 +10,7 @@ use kafka_zk_consumer::{ConsumerConfig, ConsumerConfigBuilder};
 use crate::cli::commands::produce::arguments::{Compression, KeyHash, ProduceArguments};
 use crate::cli::exit_error::ExitError;
 use crate::cli::files::class_properties::class_name;
-use crate::cli::printable::printable;
-use crate::cli::settings::builder_values::value;
+use crate::cli::settings::builder_values::{bad_value, value};
 use crate::cli::settings::kerberos_restart::build_or_restart;
 use crate::cli::settings::zookeeper_variable;
 
@@ -167,10 +166,11 @@ fn remove(builder: &mut ConsumerConfigBuilder, keys: &[&str]) {
 }
 
 fn invalid(key: &str, text: &str) -> ExitError {
-    ExitError::Usage(format!(
-        "property {key} has the invalid value `{}`",
-        printable(text)
-    ))
+    bad_value(
+        key,
+        text,
+        &format!("property {key} has the invalid value `{text}`"),
+    )
 }
 
 fn codec(
@@ -201,7 +201,7 @@ fn partitioner(
     let [class, ignores_keys] = keys.map(|key| take(builder, [key]));
     let class = class?.map(|(_, class)| class);
     if ignores_keys?.is_some_and(|(_, it)| it.eq_ignore_ascii_case("true")) {
-        return Err(unsupported("partitioner.ignore.keys=true"));
+        return Err(unsupported("partitioner.ignore.keys", "true"));
     }
     partitioner_of_class(class.as_deref())
 }
@@ -214,13 +214,13 @@ pub(super) fn partitioner_of_class(class: Option<&str>) -> Result<Option<Partiti
         Some(class) if class_name(class) == Some("DefaultPartitioner") => {
             Ok(Some(Partitioner::Murmur2))
         }
-        Some(class) => Err(unsupported(&format!("{PARTITIONER_CLASS}={class}"))),
+        Some(class) => Err(unsupported(PARTITIONER_CLASS, class)),
     }
 }
 
-fn unsupported(setting: &str) -> ExitError {
-    let text = format!("{setting} is not supported; pass --partitioner or --partition");
-    ExitError::Usage(printable(&text))
+fn unsupported(key: &str, value: &str) -> ExitError {
+    let text = format!("{key}={value} is not supported; pass --partitioner or --partition");
+    bad_value(key, value, &text)
 }
 
 fn with_addresses(
@@ -290,6 +290,21 @@ mod tests {
             assert_eq!((it.codec, it.partitioner, it.retries), expected, "{option}");
             let error = settings(option, "transactional.id=a").unwrap_err();
             assert!(error.text().contains("transactional.id"), "{option}");
+        }
+    }
+
+    #[test]
+    fn no_error_quotes_a_secret_that_is_joined_to_a_value() {
+        for key in [
+            "compression.type",
+            "compression.codec",
+            "retries",
+            PARTITIONER_CLASS,
+        ] {
+            let options = format!("--producer-property {key}=1,sasl.password=hunter2 --config");
+            let error = settings(&options, "").unwrap_err();
+            let text = error.text();
+            assert!(text.contains(key) && !text.contains("hunter2"), "{text}");
         }
     }
 
