@@ -49,15 +49,17 @@ pub(super) fn hide_value(error: Error, joined: &BTreeMap<String, String>) -> Err
     let Error::InvalidConfig { key, reason } = &error else {
         return error;
     };
-    // An error can name another key than the user has written, such as Kafka's in place of librdkafka's.
-    let mut joined = joined.iter();
-    match joined.find(|(it, value)| *it == key || reason.contains(trimmed(value))) {
-        Some((key, _)) => joined_error(key),
-        None => error,
+    for (joined_key, value) in joined {
+        // An error can name another key than the user has written, such as Kafka's in place of librdkafka's.
+        let quotes_value = reason.contains(trimmed(value));
+        if joined_key == key || quotes_value {
+            return joined_error(joined_key);
+        }
     }
+    error
 }
 
-/// Returns the error that must replace one that would quote the invalid `value`, if that value is joined to a secret.
+/// Returns an error that does not quote `value`, or `None` if that value contains no property of a secret.
 pub fn joined_secret(key: &str, value: &str) -> Option<Error> {
     has_secret_property(value).then(|| joined_error(key))
 }

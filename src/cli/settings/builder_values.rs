@@ -16,7 +16,9 @@ pub(crate) fn value(
     Ok(text.map(|it| it.trim().to_owned()))
 }
 
-/// Returns the error for an invalid `value` of `key`. `text` can quote the value, so it is omitted if that has a secret.
+/// Returns `text` as the error for an invalid `value` of `key`.
+///
+/// If a secret is joined to the value, returns another text, because `text` would quote that secret.
 pub(crate) fn bad_value(key: &str, value: &str, text: &str) -> ExitError {
     match for_kzc::joined_secret(key, value) {
         Some(error) => ExitError::usage(&error),
