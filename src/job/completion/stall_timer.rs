@@ -17,7 +17,7 @@ pub(crate) struct StallTimer {
     /// Whether the timer also runs while the application pauses a partition or withholds an acknowledgement.
     counts_application_waits: bool,
     last_progress: Instant,
-    /// The end of the last time in which a rebalance has waited for a slow handler.
+    /// The end of the last time in which a rebalance may wait for a slow handler.
     held_until: Instant,
 }
 

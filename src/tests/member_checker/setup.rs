@@ -11,7 +11,7 @@ use crate::protocol::MessageFormat;
 use crate::support::Random;
 
 /// Stands for a key that is not set.
-const UNSET: &str = "unset";
+pub(super) const UNSET: &str = "unset";
 
 /// `fetch.message.max.bytes`.
 pub(super) const FETCH_SIZE: usize = 1000;
@@ -49,6 +49,8 @@ pub(super) struct Settings {
     pub(super) bytes: u32,
     pub(super) pending_acks: u32,
     pub(super) stops_at_end: bool,
+    /// `stop.wait.ms`. Only [`UNSET`] lets a job wait for a paused partition without a limit.
+    pub(super) stop_wait: &'static str,
     /// Whether `next` waits for a message.
     pub(super) waits: bool,
     /// Whether the topic has an id, and Kafka stores each offset with its origin.
@@ -83,6 +85,7 @@ impl Setup {
                 bytes: [1000, 100_000, 100_000][random.below(3)],
                 pending_acks: [1, 3, 100][random.below(3)],
                 stops_at_end: random.is_one_in(4),
+                stop_wait: Settings::PLAIN.stop_wait,
                 waits: false,
                 has_origins: false,
                 polls_long: false,
@@ -199,6 +202,7 @@ impl Settings {
         bytes: 100_000,
         pending_acks: 100,
         stops_at_end: false,
+        stop_wait: "10000",
         waits: false,
         has_origins: false,
         polls_long: false,
@@ -225,8 +229,8 @@ impl Settings {
             ("queued.max.bytes", &self.bytes.to_string()),
             ("ack.max.pending", &self.pending_acks.to_string()),
             ("stop.at.end", &self.stops_at_end.to_string()),
-            // Makes `stop.wait.ms` 10,000.
             ("auto.commit.interval.ms", "1000"),
+            ("stop.wait.ms", self.stop_wait),
             ("consumer.timeout.ms", if self.waits { "-1" } else { "0" }),
             ("fetch.message.max.bytes", &FETCH_SIZE.to_string()),
             if self.polls_long {

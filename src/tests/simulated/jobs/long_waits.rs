@@ -1,4 +1,4 @@
-//! `stop.wait.ms` does not run while a rebalance in ZooKeeper waits for a slow handler.
+//! A worker does not give up while another one is in a slow handler, or a rebalance in ZooKeeper waits for one.
 
 use crate::group::PATIENT_JOIN;
 use crate::monitoring::IncompleteReason::OtherMember;
@@ -7,11 +7,25 @@ use crate::tests::kit::job_cluster::incomplete;
 use crate::tests::kit::*;
 use crate::{Message, StreamError};
 
-/// The default of `stop.wait.ms` with a commit interval of one second.
+/// A `stop.wait.ms` that is shorter than the slow handler.
 const STOP_WAIT: Duration = seconds(10);
 
 /// The time of the slow handler, which is within the long wait.
 const WORK: Duration = seconds(30);
+
+#[test]
+fn frequent_commits_do_not_shorten_the_default_wait() {
+    simulate(|| {
+        let cluster = cluster(2);
+        let [(_a, slow), (_b, finished)] =
+            ["a", "b"].map(|it| join(with_default_wait(&cluster, it)));
+        // No rebalance holds the timer any more.
+        sleep(PATIENT_JOIN);
+        let slow = process_slowly(slow);
+        assert_succeeds(&Reader::start([finished]));
+        slow.join().unwrap();
+    });
+}
 
 #[test]
 fn another_stream_of_the_owner_outlasts_the_long_wait() {
@@ -127,10 +141,30 @@ fn a_partition_that_stays_unsettled_still_fails_the_job() {
             .with(|it| it.occupy(&id_path("b"), registration));
         let (_connector, stream) = join(worker(&cluster, "a"));
         let reader = Reader::start([stream]);
-        sleep(PATIENT_JOIN + STOP_WAIT - seconds(2));
+        sleep(PATIENT_JOIN - seconds(2));
         assert!(!reader.has_ended());
         sleep(seconds(4));
         assert_eq!(incomplete(&reader), [(1, OtherMember)]);
+    });
+}
+
+#[test]
+fn the_retries_of_a_rebalance_do_not_hold_the_timer() {
+    simulate(|| {
+        let cluster = cluster(2);
+        let (_connector, stream) = join(worker(&cluster, "a"));
+        let registration = r#"{"subscription":{"bills":1},"pattern":"static","patient":true}"#;
+        cluster.sessions.with(|it| {
+            // This member never releases a partition that the worker is about to get.
+            it.occupy(&owner_path(2), "g_b-0");
+            it.occupy(&id_path("b"), registration)
+        });
+        cluster.add_partitions(TOPIC, 3).unwrap();
+        sleep(seconds(1));
+        let reader = Reader::start([stream]);
+        sleep(PATIENT_JOIN + STOP_WAIT);
+        assert!(reader.has_ended());
+        assert!(!reader.errors().is_empty());
     });
 }
 
@@ -144,9 +178,13 @@ fn cluster(partitions: i32) -> SimulatedCluster {
     start(modern().version(BrokerVersion::V2_3), partitions)
 }
 
-fn worker(cluster: &SimulatedCluster, name: &str) -> ConsumerConfigBuilder {
+fn with_default_wait(cluster: &SimulatedCluster, name: &str) -> ConsumerConfigBuilder {
     let config = named(cluster.consumer_config(GROUP), name);
     config.stop_at_end(true).auto_commit_interval(seconds(1))
+}
+
+fn worker(cluster: &SimulatedCluster, name: &str) -> ConsumerConfigBuilder {
+    with_default_wait(cluster, name).stop_wait(STOP_WAIT)
 }
 
 /// Runs the job of a stream, whose first batch needs [`WORK`]. Returns when that batch has begun.

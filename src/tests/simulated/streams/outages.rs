@@ -8,8 +8,8 @@ use crate::tests::kit::*;
 use crate::tests::simulator::spawn;
 use crate::{Message, StreamError};
 
-/// Longer than the wait for a seek and the `stop.wait.ms` of `recover` together.
-const OUTAGE: Duration = SEEK_WAIT.saturating_add(seconds(15));
+/// Longer than the wait for a seek and the default `stop.wait.ms` of `recover` together.
+const OUTAGE: Duration = SEEK_WAIT.saturating_add(seconds(75));
 
 #[test]
 fn a_pause_outlasts_the_wait_for_a_seek() {
@@ -103,10 +103,11 @@ fn an_explicit_stop_wait_limits_the_pause_of_a_job() {
 /// Drops two messages, pauses before that or after a `delay`, and seeks after the outage. The stream keeps reading.
 fn recover(call: Call, is_job: bool, limit: usize, delay: Duration) {
     let cluster = start(modern(), 1);
-    // Makes the default of `stop.wait.ms` 10 s.
+    // An explicit `stop.wait.ms` would limit the pause, so only a short session can shorten the test.
     let config = with_acks(&cluster, limit)
-        .auto_commit_interval(seconds(1))
+        .consumer_timeout(None)
         .session_timeout(seconds(6));
+    assert!(SEEK_WAIT + config.clone().build().unwrap().stop_wait() < OUTAGE);
     let (connector, stream) = join(config.stop_at_end(is_job));
     let batches = call.repeat(stream, seconds(1).into());
     let mut messages =
