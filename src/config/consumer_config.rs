@@ -107,27 +107,6 @@ impl ConsumerConfig {
         }
     }
 
-    /// Returns how long a rebalance waits for messages in flight.
-    pub(crate) fn rebalance_drain_timeout(&self) -> Duration {
-        if self.group_coordination() == GroupCoordination::ZooKeeper
-            || self.fixed_drain_timeout().is_some()
-        {
-            return self.drain_timeout();
-        }
-        // A member notices the rebalance up to one heartbeat late, and must still call the listener and commit.
-        let remaining = self
-            .rebalance_timeout()
-            .saturating_sub(self.heartbeat_interval());
-        (remaining * 4 / 5).max(self.drain_timeout())
-    }
-
-    /// Returns how long a shutdown waits for a running handler of `process_batch` or `process_concurrently`.
-    pub(crate) fn handler_timeout(&self) -> Duration {
-        // Kubernetes kills a process 30 s after its SIGTERM.
-        let default = self.drain_timeout().max(Duration::from_secs(20));
-        self.fixed_drain_timeout().unwrap_or(default)
-    }
-
     /// Returns the maximum number of attempts for an explicit commit.
     pub(crate) fn commit_attempts(&self) -> u32 {
         self.offsets_commit_max_retries().saturating_add(1)
@@ -152,5 +131,56 @@ impl ConsumerConfig {
     /// An unknown key of a file that has no value can be a part of a password, so it appears as `in line 7 of FILE`.
     pub fn unrecognised_keys(&self) -> &[String] {
         &self.unrecognised_keys
+    }
+}
+
+/// How long a rebalance in ZooKeeper waits among patient members. A group without ZooKeeper waits about as long.
+pub(crate) const LONG_WAIT: Duration = Duration::from_secs(45);
+
+// The waits for messages in flight. If `drain.timeout.ms` is set, it is the length of each. Otherwise:
+//
+// | wait | method | default |
+// |---|---|---|
+// | a shutdown | `drain_timeout` | `rebalance.backoff.ms` |
+// | a shutdown, for a running handler | `handler_timeout` | 20 s |
+// | a rebalance in ZooKeeper | `rebalance_drain_timeout` | `rebalance.backoff.ms` |
+// | the same among patient members | `longest_drain` | 45 s, or half of `consumer.timeout.ms` if that is less |
+// | a rebalance at brokers | both of these | four fifths of `rebalance.timeout.ms` minus `heartbeat.interval.ms` |
+//
+// No default is shorter than the first.
+impl ConsumerConfig {
+    /// Returns how long a shutdown waits for a running handler of `process_batch` or `process_concurrently`.
+    pub(crate) fn handler_timeout(&self) -> Duration {
+        // Kubernetes kills a process 30 s after its SIGTERM.
+        self.drain_timeout_or(Duration::from_secs(20))
+    }
+
+    /// Returns how long a rebalance waits for messages in flight, with any other members.
+    pub(crate) fn rebalance_drain_timeout(&self) -> Duration {
+        if self.group_coordination() == GroupCoordination::ZooKeeper {
+            return self.drain_timeout();
+        }
+        // A member notices the rebalance up to one heartbeat late, and must still call the listener and commit.
+        let remaining = self
+            .rebalance_timeout()
+            .saturating_sub(self.heartbeat_interval());
+        self.drain_timeout_or(remaining * 4 / 5)
+    }
+
+    /// Returns how long a rebalance waits for messages in flight if all members are patient.
+    pub(crate) fn longest_drain(&self) -> Duration {
+        if self.group_coordination() != GroupCoordination::ZooKeeper {
+            return self.rebalance_drain_timeout();
+        }
+        // Other streams can get no message during the wait, and their timeout would look like the end of the topic.
+        self.drain_timeout_or(match self.consumer_timeout() {
+            Some(timeout) => LONG_WAIT.min(timeout / 2),
+            None => LONG_WAIT,
+        })
+    }
+
+    fn drain_timeout_or(&self, default: Duration) -> Duration {
+        self.fixed_drain_timeout()
+            .unwrap_or(default.max(self.drain_timeout()))
     }
 }

@@ -7,12 +7,12 @@ use parking_lot::Mutex;
 
 use crate::cluster::TopicPartition;
 use crate::config::ConsumerConfig;
+use crate::config::LONG_WAIT;
 use crate::consumer::ConsumerConnector;
 use crate::coordination::TopicFilter;
 use crate::error::Error;
 use crate::events::Event;
 use crate::group::ConnectorState;
-use crate::group::LONG_WAIT;
 use crate::offsets::Offsets;
 use crate::stream::{BatchLimits, Message, MessageStream};
 use crate::tests::connector_checker::buffering::BufferingStream;

@@ -2,7 +2,8 @@
 
 use std::assert_matches;
 
-use crate::group::{LONG_WAIT, PATIENT_JOIN};
+use crate::config::LONG_WAIT;
+use crate::group::PATIENT_JOIN;
 use crate::runtime::JoinHandle;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
