@@ -49,6 +49,29 @@ fn a_seek_does_not_shorten_the_wait_for_a_running_loop() {
 }
 
 #[test]
+fn a_short_outage_does_not_begin_another_long_wait() {
+    for program in [Program::Loop, Program::Batch, Program::Concurrent] {
+        println!("{program:?}");
+        simulate(move || {
+            let cluster = cluster();
+            let owner = Owner::start(member(&cluster, "b"), program, HANG);
+            let config = member(&cluster, "a");
+            let successor = spawn(move || timed(|| join(config)));
+            sleep(seconds(30));
+            end_first_lease(&cluster);
+            let took = successor.join().unwrap().1;
+            // The recovered assignment gets a usual wait of its own.
+            assert!(
+                (LONG_WAIT..LONG_WAIT + 3 * USUAL).contains(&took),
+                "{took:?}"
+            );
+            assert_eq!(owner.connector.stats().sessions_lost, 1);
+            owner.finish();
+        });
+    }
+}
+
+#[test]
 fn keys_of_the_owner_shorten_the_long_wait() {
     for (key, value, expected) in [
         ("drain.timeout.ms", "2000", USUAL),
@@ -256,6 +279,11 @@ fn cluster() -> SimulatedCluster {
 
 fn member(cluster: &SimulatedCluster, name: &str) -> ConsumerConfigBuilder {
     named(cluster.consumer_config(GROUP), name)
+}
+
+/// Cuts the first member off for longer than its lease, but not for its whole session.
+fn end_first_lease(cluster: &SimulatedCluster) {
+    cluster.sessions.with(|it| it.disconnect(0, 0, 5000));
 }
 
 /// Checks the time that a join `took`. It ends with the first attempt after the owner's `release`.
