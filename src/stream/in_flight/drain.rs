@@ -46,10 +46,12 @@ impl Drain {
 
     /// Waits until no message of these streams is in flight, until `is_over`, or for `timeout`.
     ///
-    /// The delivery must have stopped. Called by one thread at a time. Returns whether the wait timed out.
+    /// Also waits while the caller `has_more` to wait for. The delivery must have stopped. Called by one thread at a
+    /// time. Returns whether the wait timed out.
     pub(crate) fn wait<'a>(
         &self,
         queues: impl Iterator<Item = &'a Arc<ChunkQueue>>,
+        has_more: impl Fn() -> bool,
         timeout: Duration,
         is_over: impl Fn() -> bool,
     ) -> bool {
@@ -62,9 +64,10 @@ impl Drain {
             let ignored = self.ignored.lock().clone();
             busy.retain(|in_flight| in_flight.is_any(&ignored));
             let now = sync::now();
-            if busy.is_empty() || now >= deadline || is_over() {
+            let is_drained = busy.is_empty() && !has_more();
+            if is_drained || now >= deadline || is_over() {
                 // A timeout of 0 turns the wait off.
-                return !busy.is_empty() && now >= deadline && !timeout.is_zero();
+                return !is_drained && now >= deadline && !timeout.is_zero();
             }
             let _ = sync::receive(&self.rung, deadline.min(now + CHECK_INTERVAL));
         }

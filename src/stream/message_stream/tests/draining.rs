@@ -13,16 +13,21 @@ fn stop_delivery(info: &Arc<PartitionTopicInfo>) {
 }
 
 fn drain(info: &PartitionTopicInfo) {
-    Drain::new().wait([info.queue()].into_iter(), HOUR, || false);
+    Drain::new().wait([info.queue()].into_iter(), || false, HOUR, || false);
 }
 
 /// Returns whether a message of the stream is in flight.
 fn is_in_flight(drain: &Drain, info: &PartitionTopicInfo) -> bool {
     let is_in_flight = std::cell::Cell::new(false);
-    drain.wait([info.queue()].into_iter(), HOUR, || {
-        is_in_flight.set(true);
-        true
-    });
+    drain.wait(
+        [info.queue()].into_iter(),
+        || false,
+        HOUR,
+        || {
+            is_in_flight.set(true);
+            true
+        },
+    );
     is_in_flight.get()
 }
 
@@ -121,9 +126,12 @@ fn a_draining_partition_can_be_sought_and_paused() {
 fn without_time_it_does_not_wait() {
     let mut harness = harness("next");
     harness.stream.next().unwrap().unwrap();
-    Drain::new().wait([harness.info.queue()].into_iter(), Duration::ZERO, || {
-        panic!("it waits")
-    });
+    Drain::new().wait(
+        [harness.info.queue()].into_iter(),
+        || false,
+        Duration::ZERO,
+        || panic!("it waits"),
+    );
 }
 
 #[test]

@@ -72,6 +72,25 @@ fn a_short_outage_does_not_begin_another_long_wait() {
 }
 
 #[test]
+fn a_recovery_waits_for_each_kind_of_program() {
+    const WORK: Duration = seconds(30);
+    for program in [Program::Loop, Program::Batch, Program::Concurrent] {
+        println!("{program:?}");
+        simulate(move || {
+            let cluster = cluster();
+            let owner = Owner::start(member(&cluster, "b"), program, WORK);
+            let config = member(&cluster, "a");
+            let successor = spawn(move || timed(|| join(config)));
+            sleep(seconds(5));
+            end_first_lease(&cluster);
+            assert_joined_after(successor.join().unwrap().1, WORK);
+            assert_eq!(owner.connector.stats().sessions_lost, 1);
+            owner.finish();
+        });
+    }
+}
+
+#[test]
 fn keys_of_the_owner_shorten_the_long_wait() {
     for (key, value, expected) in [
         ("drain.timeout.ms", "2000", USUAL),
