@@ -7,6 +7,9 @@ use std::time::{Duration, Instant};
 use crate::sync::{self, Condvar, Mutex, TcpStream};
 use crate::thread::{StopSignal, ignore_panic};
 
+/// The time between two checks of a condition that cannot wake a waiting thread.
+const REASON_INTERVAL: Duration = Duration::from_millis(50);
+
 /// A handle that ends a blocked connect, write or read of another thread.
 ///
 /// Cancelling is permanent: all later calls of the client fail with [`Error::Closed`](crate::error::Error::Closed).
@@ -49,6 +52,19 @@ impl CallEnd {
 
     pub(crate) fn is_reached(&self) -> bool {
         self.stop.is_stopped() || !(self.is_entitled)()
+    }
+
+    /// Waits for `time`, as before a retry. Returns `false` early if the end is reached.
+    pub(crate) fn wait(&self, time: Duration) -> bool {
+        let deadline = sync::now() + time;
+        while !self.is_reached() {
+            let now = sync::now();
+            if now >= deadline {
+                return true;
+            }
+            self.stop.wait_until(deadline.min(now + REASON_INTERVAL));
+        }
+        false
     }
 }
 
@@ -117,7 +133,7 @@ impl Canceller {
     /// The longest time to wait before checking [`is_cancelled`](Self::is_cancelled) again.
     pub(crate) fn longest_wait(&self) -> Duration {
         match self.reason {
-            Some(_) => Duration::from_millis(50),
+            Some(_) => REASON_INTERVAL,
             // Each check would wake an idle process.
             None if cfg!(target_os = "linux") => Duration::from_secs(2),
             // On some other systems, shutting the socket down does not end the wait.

@@ -26,9 +26,11 @@ pub(crate) fn built_in_store(
     let directory = Arc::new(directory.within_lease());
     let kafka = || KafkaOffsets::new(context, directory.clone(), zk.within_lease());
     match (config.offsets_storage(), config.dual_commit_enabled()) {
-        (OffsetsStorage::ZooKeeper, _) => OtherStorage::Kafka(directory).beside(zookeeper, context),
+        (OffsetsStorage::ZooKeeper, _) => {
+            OtherStorage::Kafka(directory).beside(zookeeper, zk.clone(), context)
+        }
         (OffsetsStorage::Kafka, false) => {
-            OtherStorage::ZooKeeper(Some(zk.within_lease())).beside(kafka(), context)
+            OtherStorage::ZooKeeper(Some(zk.within_lease())).beside(kafka(), zk.clone(), context)
         }
         (OffsetsStorage::Kafka, true) => Arc::new(DualOffsets {
             kafka: kafka(),

@@ -19,9 +19,9 @@ use crate::error::{Error, ErrorCode};
 use crate::events::{Event, POSSIBLE_LOSS};
 use crate::net::{BrokerDirectory, CallEnd, CoordinatorOptions, OffsetChannel};
 use crate::offsets::committer::Offsets;
+use crate::offsets::group_session::GroupSession;
 use crate::offsets::offset_store::{OffsetCall, OffsetStore, StartOffset, StoredOffsets};
 use crate::sync;
-use crate::thread::StopSignal;
 use crate::zk::{ZkClient, ZkConfig};
 
 /// The usual wait for one response of a coordinator, which the group does not need otherwise.
@@ -47,11 +47,13 @@ impl OtherStorage {
     pub(crate) fn beside(
         self,
         store: impl OffsetStore + 'static,
+        session: Arc<dyn GroupSession>,
         context: &Context,
     ) -> Arc<dyn OffsetStore> {
         Arc::new(ComparedOffsets {
             store,
             other: self,
+            session,
             context: context.clone(),
             searched: Mutex::default(),
             coordinator_wait: Mutex::new(COORDINATOR_WAIT),
@@ -70,12 +72,12 @@ impl OtherStorage {
         partitions: &[TopicPartition],
         context: &Context,
         coordinator_wait: Duration,
-        stop: &StopSignal,
+        end: &CallEnd,
     ) -> Result<Vec<Found>, Error> {
         let config = &context.config;
         let zk = match self {
             Self::Kafka(directory) => {
-                return read_kafka(directory, partitions, context, coordinator_wait, stop);
+                return read_kafka(directory, partitions, context, coordinator_wait, end);
             }
             Self::ZooKeeper(Some(zk)) => Arc::clone(zk),
             Self::ZooKeeper(None) if config.zookeeper_connect().is_none() => {
@@ -83,7 +85,7 @@ impl OtherStorage {
             }
             Self::ZooKeeper(None) => ZkClient::connect(ZkConfig::of(config))?.0,
         };
-        let group = GroupRegistry::new(zk.observing(stop), config.group_id());
+        let group = GroupRegistry::new(zk.observing(&end.stop), config.group_id());
         match read_zookeeper(&group, partitions) {
             // An ACL can deny the nodes of a single topic. Read each topic alone, so that we still find the others.
             Err(error) if !error.is_retriable() => {
@@ -118,12 +120,12 @@ fn read_kafka(
     partitions: &[TopicPartition],
     context: &Context,
     coordinator_wait: Duration,
-    stop: &StopSignal,
+    end: &CallEnd,
 ) -> Result<Vec<Found>, Error> {
     let mut found = Vec::new();
     // The search for a coordinator would create the offsets topic, possibly with too few replicas.
     if directory
-        .existing_topics(&[OFFSETS_TOPIC.into()], stop)?
+        .existing_topics(&[OFFSETS_TOPIC.into()], &end.stop)?
         .is_empty()
     {
         return Ok(found);
@@ -131,7 +133,7 @@ fn read_kafka(
     let mut options = CoordinatorOptions::of(&context.config).within(coordinator_wait);
     options.rounds = 1;
     let channel = OffsetChannel::new(Arc::clone(directory), options);
-    let results = channel.fetch(partitions, &CallEnd::at(stop))?;
+    let results = channel.fetch(partitions, end)?;
     for (partition, result) in partitions.iter().zip(results) {
         match result {
             Ok(Some(offset @ 0..)) => found.push(Ok((partition.clone(), offset))),
@@ -159,6 +161,7 @@ struct SearchResult {
 struct ComparedOffsets<S> {
     store: S,
     other: OtherStorage,
+    session: Arc<dyn GroupSession>,
     context: Context,
     /// The partitions of the last assignment that had no offset. They need no second search or report.
     searched: Mutex<BTreeSet<TopicPartition>>,
@@ -170,10 +173,11 @@ impl<S> ComparedOffsets<S> {
     /// Reports the other offsets of `partitions`. With `fail.on.data.loss`, fails if the member would skip messages.
     fn search(&self, partitions: &[TopicPartition], call: &OffsetCall) -> Result<(), Error> {
         let must_prevent_skip = self.would_skip() && self.context.config.fail_on_data_loss();
-        let SearchResult { offsets, failure } = self.read_with_retries(partitions, &call.stop);
+        let end = call.end(&self.session);
+        let SearchResult { offsets, failure } = self.read_with_retries(partitions, &end);
         if let Some(error) = failure {
-            if call.stop.is_stopped() {
-                return Err(Error::Closed);
+            if end.is_reached() {
+                return Err(call.explain(Error::Closed));
             }
             if error.is_retriable() && must_prevent_skip {
                 // The member cannot start without this search, and a slow coordinator would fail each short one.
@@ -200,13 +204,13 @@ impl<S> ComparedOffsets<S> {
         Ok(())
     }
 
-    fn read_with_retries(&self, partitions: &[TopicPartition], stop: &StopSignal) -> SearchResult {
+    fn read_with_retries(&self, partitions: &[TopicPartition], end: &CallEnd) -> SearchResult {
         let deadline = sync::now() + RETRY_TIME;
         let coordinator_wait = *self.coordinator_wait.lock();
         loop {
             let read = self
                 .other
-                .read(partitions, &self.context, coordinator_wait, stop);
+                .read(partitions, &self.context, coordinator_wait, end);
             let (mut offsets, mut failures) = (Offsets::new(), Vec::new());
             for result in read.unwrap_or_else(|error| vec![Err(error)]) {
                 match result {
@@ -217,7 +221,7 @@ impl<S> ComparedOffsets<S> {
             let failure = failures.into_iter().max_by_key(Error::is_retriable);
             let is_retriable = failure.as_ref().is_some_and(Error::is_retriable);
             let retries = self.would_skip() && is_retriable && sync::now() < deadline;
-            if !retries || !stop.wait(RETRY_BACKOFF) {
+            if !retries || !end.wait(RETRY_BACKOFF) {
                 return SearchResult { offsets, failure };
             }
         }
