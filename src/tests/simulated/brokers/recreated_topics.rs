@@ -74,6 +74,9 @@ fn a_fetch_that_waits_at_the_broker_needs_no_check_of_ids() {
     simulate(|| {
         let cluster = start(modern(), 1);
         let _member = member(&cluster, true, true);
+        // The second partition can reach the fetcher during its first long fetch. It then starts after that one, and
+        // another thread requests metadata for its lag.
+        sleep(seconds(20));
         cluster.take_requests();
         sleep(seconds(35));
         assert_eq!(requests(&cluster, Api::Metadata), 0);

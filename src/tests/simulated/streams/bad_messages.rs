@@ -120,10 +120,13 @@ fn a_wrong_offset_without_a_topic_id_suggests_a_new_topic() {
         let connector = crate::ConsumerConnector::connect_without_group(config).unwrap();
         let mut stream = only_stream(&connector, TOPIC);
         take(&mut stream, 2);
-        // No time passes, so the reader never finds the topic missing.
+        // No fetch may meet the replacement. A failed one could mean a new leader, whose batches may begin anywhere.
+        connector.pause(&[orders(0)]).unwrap();
+        sleep(seconds(1));
         cluster.delete_topic(TOPIC).unwrap();
         cluster.create_topic(TOPIC, 1, 1).unwrap();
         cluster.produce(TOPIC, 0, ["c", "d", "e", "f"]).unwrap();
+        connector.resume(&[orders(0)]).unwrap();
         let error = stream.next().unwrap().unwrap_err().to_string();
         let (cause, _) = error.split_once("on.bad.message=skip").expect(&error);
         assert!(cause.contains("the topic was created again"), "{error}");
