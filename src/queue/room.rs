@@ -157,6 +157,14 @@ impl Room {
         }
     }
 
+    /// Removes `partition` from the turns, because it is not fetched any more.
+    pub(super) fn forget_turn(&mut self, partition: &TopicPartition) {
+        let turn = self.turns.partitions.remove(partition);
+        if let Some(since) = turn.and_then(|it| it.omitted) {
+            self.has_changed |= self.turns.waiting.remove(&since).is_some();
+        }
+    }
+
     /// Decides whether a response of `bytes` may replace its reservation `used`. An otherwise empty queue admits any.
     ///
     /// A response within its reservation is refused only if the room was reserved twice, the received bytes already
@@ -372,6 +380,17 @@ mod tests {
     use crossbeam_channel::bounded;
 
     use super::*;
+
+    #[test]
+    fn no_partition_waits_for_the_turn_of_a_departed_one() {
+        let [departed, staying] = [0, 1].map(|n| TopicPartition::new("t", n));
+        let (mut room, now) = (Room::new(1, 100), Instant::now());
+        room.turns.omit(&departed, true, now);
+        room.turns.serve(&staying, None);
+        assert!(!room.turns.is_next(&staying, now));
+        room.forget_turn(&departed);
+        assert!(room.take_change() && room.turns.is_next(&staying, now));
+    }
 
     #[test]
     fn no_partition_is_served_twice_while_another_waits() {

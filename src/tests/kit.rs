@@ -114,12 +114,28 @@ pub(crate) fn add_unmarked_member(cluster: &SimulatedCluster) {
         .with(|it| it.occupy(&path, UNMARKED_REGISTRATION));
 }
 
+/// Connects with a listener that does nothing. So each rebalance revokes all partitions, instead of handing them over.
+pub(crate) fn connect_with_listener(config: ConsumerConfigBuilder) -> ConsumerConnector {
+    struct Passive;
+    impl crate::RebalanceListener for Passive {}
+
+    let connector = connect(config);
+    connector.set_rebalance_listener(Passive).unwrap();
+    connector
+}
+
 /// Makes the brokers refuse commits until the result is dropped.
 #[must_use]
 pub(crate) fn refuse_commits() -> impl Sized {
+    refuse(Api::OffsetCommit)
+}
+
+/// Makes the coordinator refuse the requests of one type until the result is dropped.
+#[must_use]
+pub(crate) fn refuse(refused: Api) -> impl Sized {
     let refusal = crate::error::ErrorCode::CoordinatorLoadInProgress;
     crate::tests::simulator::before_requests(move |api, _| {
-        (api == Api::OffsetCommit).then_some(crate::embedded::ResponseFault::Error(refusal))
+        (api == refused).then_some(crate::embedded::ResponseFault::Error(refusal))
     })
 }
 

@@ -126,6 +126,49 @@ fn a_jvm_member_ends_the_long_wait_and_gets_its_partition() {
     group.finish(original, &results.lock().unwrap());
 }
 
+#[test]
+fn a_jvm_member_that_joins_in_a_handover_gets_its_partition() {
+    let group = PoolGroup::start();
+    let config = || group.config().consumer_timeout(None);
+    let connector = connect(config());
+    let mut stream = only_stream(&connector, TOPIC);
+    let (release, released) = unbounded::<()>();
+    let (has_begun, begun) = unbounded();
+    let results = Arc::new(Mutex::new(Vec::new()));
+    let of_handlers = Arc::clone(&results);
+    let call = thread::spawn(move || {
+        stream.process_concurrently(4, |message| -> Result<(), StreamError> {
+            if (message.partition(), message.offset()) == (1, 0) {
+                has_begun.send(()).unwrap();
+                released.recv().unwrap_err();
+            }
+            of_handlers.lock().unwrap().push(value(message));
+            Ok(())
+        })
+    });
+    begun.recv_timeout(LIMIT).unwrap();
+
+    // Partition 1 leaves for a patient member, and waits for its handler. Partition 0 continues.
+    let patient = connect(config().consumer_id("c"));
+    let joining = patient.clone();
+    let join = thread::spawn(move || only_stream(&joining, TOPIC));
+    wait_until(LIMIT, "the handover", || !connector.stats().is_consuming);
+    wait_for_progress("partition 0", || results.lock().unwrap().len());
+    assert_eq!(connector.owned_partitions().len(), 2);
+
+    // The JVM member takes partition 0, and partition 1 returns to our member.
+    let original = group.add_jvm_member();
+    let _unread = join.join().unwrap();
+    patient.shutdown();
+    drop(release);
+    connector.shutdown();
+    call.join().unwrap().unwrap();
+    let ours = results.lock().unwrap().clone();
+    let theirs = group.finish(original, &ours);
+    let is_repeated = |it: &&String| it.starts_with("0/") && theirs.contains(it);
+    assert_eq!(ours.iter().find(is_repeated), None);
+}
+
 /// A group whose topic gets messages all the time. Our member is `b`, and the JVM member is `a`.
 struct PoolGroup {
     flow: NumberedProducer,

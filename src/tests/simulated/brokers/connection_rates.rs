@@ -51,6 +51,8 @@ fn a_rebalance_commits_and_its_fetcher_leaves_the_connection() {
                 let fault = ResponseFault::Error(ErrorCode::RebalanceInProgress);
                 cluster.spoil_response(0, Api::Heartbeat, fault).unwrap();
             } else {
+                // Without a hook, the partition would stay, and need no commit.
+                connector.set_commit_hook(|_| Ok(()));
                 cluster.add_partitions(TOPIC, 2).unwrap();
             }
             sleep(seconds(20));

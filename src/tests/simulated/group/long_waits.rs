@@ -38,6 +38,33 @@ fn a_rebalance_waits_long_for_each_kind_of_program() {
 }
 
 #[test]
+fn a_whole_rebalance_waits_as_long_as_a_handover() {
+    for program in [Program::Loop, Program::Batch, Program::Concurrent] {
+        println!("{program:?}");
+        simulate(move || {
+            let cluster = cluster();
+            let owner = Owner::with_listener(member(&cluster, "b"), program, HANG);
+            assert_joined_after(timed(|| join(member(&cluster, "a"))).1, LONG_WAIT);
+            owner.finish();
+        });
+    }
+}
+
+#[test]
+fn an_unmarked_member_ends_the_wait_of_a_whole_rebalance() {
+    simulate(|| {
+        let cluster = cluster();
+        let owner = Owner::with_listener(member(&cluster, "b"), Program::Batch, HANG);
+        let config = member(&cluster, "a");
+        let successor = spawn(move || timed(|| join(config)));
+        sleep(seconds(11));
+        add_unmarked_member(&cluster);
+        assert_joined_after(successor.join().unwrap().1, seconds(12));
+        owner.finish();
+    });
+}
+
+#[test]
 fn a_seek_does_not_shorten_the_wait_for_a_running_loop() {
     simulate(|| {
         let cluster = cluster();
@@ -115,7 +142,8 @@ fn another_stream_does_not_time_out_during_the_long_wait() {
     const TIMEOUT: Duration = seconds(20);
     simulate(|| {
         let cluster = start(modern().version(BrokerVersion::V2_3), 2);
-        let connector = connect(member(&cluster, "a").consumer_timeout(Some(TIMEOUT)));
+        let connector =
+            connect_with_listener(member(&cluster, "a").consumer_timeout(Some(TIMEOUT)));
         let [mut other, mut stuck] = streams(&connector, TOPIC, 2).try_into().unwrap();
         take(&mut stuck, 1);
         take(&mut other, 2);
@@ -130,7 +158,7 @@ fn another_stream_does_not_time_out_during_the_long_wait() {
 
 #[test]
 fn an_unmarked_member_ends_the_wait_within_a_usual_one() {
-    for (arrives, expected) in [(Duration::ZERO, USUAL), (seconds(11), seconds(12))] {
+    for (arrives, expected) in [(Duration::ZERO, USUAL), (seconds(11), seconds(11))] {
         println!("arrives after {arrives:?}");
         simulate(move || {
             let cluster = cluster();
@@ -174,7 +202,7 @@ fn a_loop_or_a_batch_that_hangs_gets_the_long_wait_once() {
         println!("{program:?}");
         simulate(move || {
             let cluster = cluster();
-            let owner = Owner::start(member(&cluster, "b"), program, HANG);
+            let owner = Owner::with_listener(member(&cluster, "b"), program, HANG);
             cluster.add_partitions(TOPIC, 2).unwrap();
             sleep(LONG_WAIT + USUAL);
             assert_joined_after(timed(|| join(member(&cluster, "a"))).1, USUAL);
@@ -187,7 +215,7 @@ fn a_loop_or_a_batch_that_hangs_gets_the_long_wait_once() {
 fn a_member_that_joins_during_the_wait_waits_only_once() {
     simulate(|| {
         let cluster = cluster();
-        let owner = Owner::start(member(&cluster, "b"), Program::Batch, HANG);
+        let owner = Owner::with_listener(member(&cluster, "b"), Program::Batch, HANG);
         // The owner would get both partitions if the rebalance used the members of its beginning.
         cluster.add_partitions(TOPIC, 2).unwrap();
         sleep(seconds(10));
@@ -280,7 +308,7 @@ fn a_running_member_waits_for_the_owner_in_silence() {
         // With five partitions, `a` gets the one in which `b` is working.
         cluster.add_partitions(TOPIC, 5).unwrap();
         sleep(seconds(20));
-        assert_eq!(waiting.owned_partitions(), []);
+        assert_eq!(waiting.owned_partitions(), [0, 1].map(orders));
         sleep(seconds(20));
         assert_eq!(waiting.owned_partitions().len(), 3);
         let is_failure = |it: &Event| matches!(it, Event::RebalanceFailed { .. });
@@ -328,7 +356,16 @@ struct Owner {
 impl Owner {
     /// Returns when the program has begun the `work` on its first message.
     fn start(config: ConsumerConfigBuilder, program: Program, work: Duration) -> Self {
-        let (connector, mut stream) = join(config);
+        Self::run(connect(config), program, work)
+    }
+
+    /// As `start`, for a member whose rebalances wait for all its partitions together.
+    fn with_listener(config: ConsumerConfigBuilder, program: Program, work: Duration) -> Self {
+        Self::run(connect_with_listener(config), program, work)
+    }
+
+    fn run(connector: ConsumerConnector, program: Program, work: Duration) -> Self {
+        let mut stream = only_stream(&connector, TOPIC);
         // A start is committed in the background.
         sleep(seconds(1));
         let (has_begun, begun) = unbounded();
