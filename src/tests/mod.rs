@@ -3,6 +3,7 @@
 //! - `blocked_logger`: the hints of a shutdown, while the program holds the lock of its output
 //! - `connector_checker`: histories of whole connectors, on a simulated cluster and network
 //! - `group_checker`: histories of a group, on a ZooKeeper in memory
+//! - `handover_checker`: members with slow handlers that come and go, with both kinds of rebalance
 //! - `kit`: the clusters, members and checks that tests in the simulator share
 //! - `logged_warnings`: records the warnings of a call
 //! - `member_checker`: searches the orders of one member's operations and threads
@@ -21,6 +22,8 @@ mod blocked_logger;
 mod connector_checker;
 #[cfg(feature = "embedded")]
 mod group_checker;
+#[cfg(feature = "embedded")]
+mod handover_checker;
 #[cfg(feature = "embedded")]
 pub(crate) mod kit;
 pub(crate) mod logged_warnings;
