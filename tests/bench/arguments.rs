@@ -14,7 +14,7 @@ pub(crate) struct Arguments {
     /// Run only benchmarks whose names contain one of these
     ///
     /// The default is backlog, first, quiet, small, start and produce. A part such as zstd, 0.8 or TLS selects some.
-    /// The others are archive, concurrency, groups, jobs, latency, network, rebalance and side.
+    /// The others are archive, concurrency, deploy, groups, jobs, latency, network, rebalance and side.
     pub(crate) filters: Vec<String>,
     /// Rounds of each benchmark
     #[arg(long, value_name = "N", default_value_t = 3)]

@@ -14,6 +14,7 @@
 //!
 //! - `archive`: `kzc archive` beside kcat and zstd, its memory, and the time of a run with nothing to do
 //! - `concurrency`: how busy `process_concurrently` keeps its handlers
+//! - `deploy`: how long partitions stand in a rolling deploy with slow handlers
 //! - `jobs`: the time of a job with nothing to do, and the speed of a job
 //! - `latency`: the time from a producer to the application
 //! - `many_groups`: `kzc groups` for many groups at a round trip of 20 ms
@@ -54,6 +55,7 @@ mod backlog;
 mod broker;
 mod chart;
 mod concurrency;
+mod deploy;
 mod first_message;
 mod group_requests;
 mod jobs;
@@ -94,10 +96,11 @@ pub(crate) const KZC: &str = env!("CARGO_BIN_EXE_kzc");
 type Benchmark = fn(&Arguments, &mut Report);
 
 /// The benchmarks that start their own servers, and whether the default run has them.
-const WITHOUT_NODE: [(&str, bool, Benchmark); 7] = [
+const WITHOUT_NODE: [(&str, bool, Benchmark); 8] = [
     ("start", true, start::run),
     (produce_json::NAME, true, produce_json::run),
     (concurrency::NAME, false, concurrency::run),
+    (deploy::NAME, false, deploy::run),
     ("jobs", false, jobs::run),
     (many_groups::NAME, false, many_groups::run),
     (side_paths::NAME, false, side_paths::run),
