@@ -3,6 +3,8 @@
 //! The limit is no error if the next run continues the work. But that run would stop at the same dropped message or
 //! denied topic, so each run would succeed while the group stays where it is.
 //!
+//! A call of `stop` counts as a time limit that expires at once.
+//!
 //! If the topic is deleted in the last seconds of a run, that run can still succeed.
 
 use std::collections::BTreeMap;

@@ -86,7 +86,7 @@ impl Worker {
         self.spawn(|worker| worker.shut_down());
     }
 
-    /// Lets the timer of `stop_after` shut the connector down.
+    /// Ends the connector as at a time limit.
     pub(super) fn reach_limit(self: &Arc<Self>) {
         self.state.lock().is_leaving = true;
         self.ledger.lock().workers[self.process].has_reached_limit = true;

@@ -37,13 +37,24 @@ fn harness(mode: &str) -> StreamHarness {
     harness
 }
 
+/// A rebalance can start a partition after `stop` has stopped the others.
+#[test]
+fn a_partition_delivers_nothing_once_the_shutdown_has_begun() {
+    for mode in ["drop", "return", "ack"] {
+        let mut harness = harness(mode);
+        harness.shutdown_begun.stop();
+        assert_eq!(harness.drain(), [0; 0], "{mode}");
+        assert_eq!(harness.info.consumed(), Some(0), "{mode}");
+    }
+}
+
 #[test]
 fn waits_until_a_message_is_consumed_and_delivers_no_more() {
     in_many_orders(|| {
         for mode in ["next", "ack"] {
-            let StreamHarness {
-                info, mut stream, ..
-            } = harness(mode);
+            // The drop of the other fields would begin a shutdown.
+            let harness = harness(mode);
+            let (info, mut stream) = (harness.info, harness.stream);
             let message = stream.next().unwrap().unwrap();
             let is_processed = Arc::new(Mutex::new(false));
             let of_reader = Arc::clone(&is_processed);
@@ -138,9 +149,9 @@ fn without_time_it_does_not_wait() {
 fn a_batch_that_is_still_collected_is_discarded() {
     in_many_orders(|| {
         for mode in ["next", "ack"] {
-            let StreamHarness {
-                info, mut stream, ..
-            } = harness(mode);
+            // The drop of the other fields would begin a shutdown.
+            let harness = harness(mode);
+            let (info, mut stream) = (harness.info, harness.stream);
             let limits = BatchLimits {
                 wait: HOUR,
                 fill: true,

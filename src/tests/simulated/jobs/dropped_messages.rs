@@ -44,7 +44,7 @@ fn the_second_delivery_can_succeed_even_after_the_limit() {
         leave(other, connector);
         connector.pause(&[orders(0)]).unwrap();
         let again = next(&mut stream).unwrap();
-        connector.stop_after(Duration::ZERO).unwrap();
+        connector.stop_after(millis(1)).unwrap();
         sleep(millis(500));
         again.ack();
         assert_eq!(reasons(stream), []);
@@ -56,7 +56,7 @@ fn the_second_delivery_can_succeed_behind_an_unfinished_message() {
     beside_another_worker(|other, connector, mut stream| {
         let _unfinished = drop_second_message(other, connector, &mut stream);
         let again = next(&mut stream).unwrap();
-        connector.stop_after(Duration::ZERO).unwrap();
+        connector.stop_after(millis(1)).unwrap();
         sleep(millis(500));
         again.ack();
         sleep(seconds(30));

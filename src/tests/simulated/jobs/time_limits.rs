@@ -305,7 +305,7 @@ fn a_listener_that_hangs_after_the_limit_stalls_the_run() {
         connector.set_rebalance_listener(Hangs(hang_ended)).unwrap();
         let mut stream = connector.create_message_stream(TOPIC).unwrap();
         consume_one(&mut stream);
-        connector.stop_after(Duration::ZERO).unwrap();
+        connector.stop_after(millis(1)).unwrap();
         sleep(seconds(1));
         assert_eq!(reasons(stream), [Stalled]);
         drop(end_hang);

@@ -66,7 +66,7 @@ fn a_first_message_that_ends_after_the_limit_is_progress() {
         let (connector, mut stream) = join(job(&config));
         take(&mut stream, 1);
         let warnings = warnings_of(|| {
-            connector.stop_after(Duration::ZERO).unwrap();
+            connector.stop_after(millis(1)).unwrap();
             sleep(millis(500));
             assert_eq!(reasons(stream), []);
         });
