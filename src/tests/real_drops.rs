@@ -106,6 +106,30 @@ fn async_streams_get_the_same_hints() {
     });
 }
 
+#[test]
+#[cfg(feature = "async")]
+fn an_async_shutdown_warns_after_a_break_not_after_a_stop() {
+    let name = "an_async_shutdown_warns_after_a_break_not_after_a_stop";
+    run(name, |config| {
+        for (stops, level, committed) in [(false, Some(Level::Warn), 0), (true, None, 1)] {
+            let (connector, stream) = join(config.clone());
+            let mut stream = crate::AsyncMessageStream::from(stream);
+            async_io::block_on(async {
+                while let Some(message) = stream.next().await {
+                    assert_eq!(message.unwrap().offset(), 0);
+                    if !stops {
+                        break;
+                    }
+                    stream.connector().stop().unwrap();
+                }
+                stream.shutdown().await;
+            });
+            assert_eq!(LOG.take_level("call stop"), level, "stops: {stops}");
+            assert_eq!(connector.stats().partitions[0].committed, Some(committed));
+        }
+    });
+}
+
 /// Runs the test `name` on one message, in a process whose logger sees all threads.
 fn run(name: &str, test: impl FnOnce(ConsumerConfigBuilder)) {
     own_process::run(&format!("tests::real_drops::{name}"), || {
