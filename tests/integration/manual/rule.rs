@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::sync::mpsc::channel;
 
-use kafka_zk_consumer::MessageStream;
+use kafka_zk_consumer::{ConsumerConnector, MessageStream};
 
 use crate::kit::{GROUP, TOPIC, connect, quick_cluster, steady_config};
 
@@ -31,23 +31,26 @@ mod right_batches {
 }
 
 #[test]
-fn only_a_commit_lets_runs_of_one_message_advance() {
-    assert!(PAGE.contains("so a program with `take(1)` would never advance"));
-    for (commits, expected) in [(true, [0, 1]), (false, [0, 0])] {
+fn runs_of_one_message_advance_after_a_stop_or_a_commit() {
+    type Ending = fn(&ConsumerConnector, MessageStream);
+    #[rustfmt::skip]
+    let rows: [(&str, Ending, [i64; 2]); 4] = [
+        ("stop", |connector, stream| { connector.stop().unwrap(); assert_eq!(stream.count(), 0) }, [0, 1]),
+        ("commit", |_, mut stream| drop(stream.commit().unwrap()), [0, 1]),
+        ("shutdown", |connector, _stream| connector.shutdown(), [0, 0]),
+        ("break", |_, stream| drop(stream), [0, 0]),
+    ];
+    for (label, end, expected) in rows {
         let cluster = quick_cluster().topic(TOPIC, 1, 1).start().unwrap();
         cluster.produce(TOPIC, 0, ["order"; 2]).unwrap();
         let offsets = [(); 2].map(|()| {
             let connector = connect(steady_config(&cluster, GROUP));
             let mut stream = connector.create_message_stream(TOPIC).unwrap();
             let offset = stream.next().unwrap().unwrap().offset();
-            if commits {
-                stream.commit().unwrap();
-            } else {
-                connector.shutdown();
-            }
+            end(&connector, stream);
             offset
         });
-        assert_eq!(offsets, expected, "with a commit: {commits}");
+        assert_eq!(offsets, expected, "{label}");
     }
 }
 
