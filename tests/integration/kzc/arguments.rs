@@ -25,7 +25,7 @@ fn refused(words: &[&str], more: &[&str]) -> String {
 
 #[test]
 fn errors_encode_a_line_break_in_a_path_or_value() {
-    let options = "--config --ranges-out --summary-json --group --offset --property --from-time";
+    let options = "--config --ranges-out --summary-json --group --offset --from-time";
     let consume = options
         .split(' ')
         .map(|it| [&CONSUME[..], &["--exit-at-end", it]].concat());
@@ -41,6 +41,7 @@ fn errors_encode_a_line_break_in_a_path_or_value() {
 #[test]
 fn errors_encode_a_line_break_in_a_key_or_topic() {
     for words in [
+        "consume --topic t --zookeeper localhost:1 --property fetch.min.bytes=a\ns",
         "consume --topic t --property bootstrap.server\ns=a",
         "dev-cluster --topic a\ns:1:3",
     ] {
@@ -95,7 +96,7 @@ fn names_missing_and_unknown_arguments() {
         (
             &CONSUME,
             &["--property", "fetch.min.bytes"],
-            "fetch.min.bytes",
+            "argument 7 after `kzc` is invalid: `=` is missing",
         ),
         (&CONSUME, &["--property", "=1"], "--property"),
         (&CONSUME, &["--streams", "0"], "--streams"),
@@ -133,6 +134,30 @@ fn rejects_an_invalid_configuration_before_connecting() {
                 "{more:?}: {stderr}"
             );
         }
+    }
+}
+
+#[test]
+fn a_misplaced_property_fails_without_its_password() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, "key.separator=: sasl.password=hunter2").unwrap();
+    let file = file.path().to_str().unwrap();
+    let reset = "groups reset-offsets g --zookeeper localhost:1 --topic t --to-earliest --execute";
+    let reset = Vec::from_iter(reset.split(' '));
+    for (words, more, place) in [
+        (&reset[..], &["sasl.password=hunter2"][..], "argument 10 "),
+        (
+            &CONSUME,
+            &["--property", "sasl.password:hunter2"],
+            "argument 7 ",
+        ),
+        (&CONSUME, &["--formatter-config", file], "line 1"),
+    ] {
+        let stderr = refused(words, more);
+        assert!(
+            stderr.contains(place) && !stderr.contains("hunter2"),
+            "{more:?}: {stderr}"
+        );
     }
 }
 
