@@ -134,6 +134,15 @@ fn an_invalid_property_of_the_producer_sends_nothing() {
             "--property ssl.key.password=a",
             "visible in the process list",
         ),
+        (
+            "--property parse.key=true,key.separator=:",
+            "write parse.key=true or",
+        ),
+        ("--property parse.headers=1", "write parse.headers=true or"),
+        (
+            "--key-separator : --property ignore.error=on",
+            "write ignore.error=true or",
+        ),
         ("--producer-property retries=-1", "invalid value `-1`"),
         ("--producer-property compression.type=zip", "value `zip`"),
         (
@@ -145,6 +154,45 @@ fn an_invalid_property_of_the_producer_sends_nothing() {
         assert!(status == 2 && stderr.contains(part), "{options}: {stderr}");
     }
     assert_eq!(run(&consume, "").1, "");
+}
+
+#[test]
+fn an_unclear_switch_fails_before_the_group_commits() {
+    let (_cluster, produce, consume) = cluster();
+    assert_eq!(run(&produce, "one\n").0, 0);
+    let with = |property| run(&format!("{consume} --group g --property {property}"), "");
+    for property in ["print.value=yes", "print.value=", "print.key=1"] {
+        let (status, _, stderr) = with(property);
+        assert!(
+            status == 2 && stderr.contains("=true or"),
+            "{property}: {stderr}"
+        );
+    }
+    assert_eq!(with("print.value=true").1, "one\n");
+}
+
+#[test]
+fn a_switch_without_effect_can_have_any_value() {
+    let (_cluster, produce, consume) = cluster();
+    for options in [
+        "--property ignore.error=yes",
+        "--key-separator : --property parse.key=yes",
+    ] {
+        let (status, _, stderr) = run(&format!("{produce} {options}"), "k:v\n");
+        assert_eq!(status, 0, "{options}: {stderr}");
+    }
+    for options in [
+        "--json --property print.value=true,print.key=true",
+        "--print value --property print.value=yes",
+        "--property print.epoch=yes",
+    ] {
+        let (status, stdout, stderr) = run(&format!("{consume} {options}"), "");
+        assert_eq!(
+            (status, stdout.lines().count()),
+            (0, 2),
+            "{options}: {stderr}"
+        );
+    }
 }
 
 #[test]
