@@ -320,6 +320,54 @@ fn absolute_reset_of_a_topic_creates_the_group() {
 }
 
 #[test]
+fn a_stray_word_fails_a_reset_before_any_change() {
+    let (old, new) = (cluster_with_orders(1, 9), brokers_with_orders());
+    new.produce(TOPIC, 0, ["a"; 9]).unwrap();
+    for kzc in [Operator::of(&old), Operator::of_brokers(&new.servers())] {
+        kzc.import("billing", "orders,0,4");
+        for words in [
+            "reset-offsets billing --topic orders --by-duration 1h 30m",
+            "reset-offsets billing --topic orders bills --to-earliest",
+            "reset-offsets --topic orders bills --to-earliest billing",
+            "reset-offsets billing --from-file - second.csv",
+            "--reset-offsets --group billing --topic orders --by-duration 1h 30m",
+        ] {
+            let (_, stderr) = kzc.run(&format!("groups {words} --execute"), "orders,0,0", 1);
+            assert!(stderr.contains("are not together"), "{words}: {stderr}");
+            assert_eq!(kzc.groups("list --names"), "billing\n", "{words}");
+            assert_eq!(kzc.offsets("billing"), ["4"], "{words}");
+        }
+    }
+}
+
+#[test]
+fn only_a_new_group_needs_the_names_together() {
+    let cluster = cluster_with_orders(1, 9);
+    cluster.create_topic("bills", 1, 1).unwrap();
+    let kzc = Operator::of(&cluster);
+    for (words, names, offset) in [
+        ("a b --topic orders --to-offset 1", ["a", "b"], "1"),
+        ("--topic orders --to-offset 2 c d", ["c", "d"], "2"),
+        (
+            "--group e --topic orders --group f --to-offset 3",
+            ["e", "f"],
+            "3",
+        ),
+        (
+            "a --topic orders --to-offset 4 c --group e",
+            ["a", "c"],
+            "4",
+        ),
+    ] {
+        kzc.groups(&format!("reset-offsets {words} --execute"));
+        assert_eq!(names.map(|it| kzc.offsets(it)), [[offset]; 2], "{words}");
+    }
+    // The groups exist, although they have no offset in this topic.
+    kzc.import("a --group b", "bills,0,0");
+    assert_eq!(kzc.offsets("b"), ["0", "1"]);
+}
+
+#[test]
 fn a_reset_forward_to_a_time_prints_one_note_per_group() {
     let [old, new] = [BrokerVersion::V2_3, BrokerVersion::V4_4].map(cluster_with_three_years);
     for kzc in [Operator::of(&old), Operator::of_brokers(&new.servers())] {

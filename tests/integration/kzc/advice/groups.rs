@@ -256,6 +256,22 @@ const ROWS: &[Row] = &[
         delivers: 0..40,
     },
     Row {
+        label: "options separate a new group from the other names",
+        setups: EACH_STORAGE,
+        cause: |scene| {
+            scene.fail(&format!(
+                "kzc groups reset-offsets readers {TO_OFFSET_5} new"
+            ))
+        },
+        advice: "to create the group, write all names together,",
+        follow: |scene, _| {
+            scene.read(&format!(
+                "kzc groups reset-offsets readers new {TO_OFFSET_5} >plan; job --group new"
+            ))
+        },
+        delivers: 5..40,
+    },
+    Row {
         label: "the leader lacks the stored epoch",
         setups: &[Setup::Broker],
         cause: |scene| {
@@ -403,6 +419,8 @@ const ROWS: &[Row] = &[
 ];
 
 const COPY_FROM: &str = "kzc groups reset-offsets readers --all-topics --execute --from-storage";
+
+const TO_OFFSET_5: &str = "--config consumer.properties --topic orders --to-offset 5 --execute";
 
 const ONLY_IN_KAFKA: &str = "--property offsets.storage=kafka --property dual.commit.enabled=false";
 
