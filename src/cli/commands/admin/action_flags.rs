@@ -34,7 +34,10 @@ const WRITE_SCOPE: [&str; 3] = ["--topic", "--all-groups", "--execute"];
 
 /// Options that cannot work here, with their replacements.
 const UNSUPPORTED: [(&str, &str); 3] = [
-    ("--state", "`kzc groups list` shows the number of members"),
+    (
+        "--state",
+        "to wait for a stable group, run `kzc groups check --wait 60 GROUP`; `kzc groups list` shows the number of members",
+    ),
     ("--type", "`kzc groups list` shows the type of each group"),
     (
         "--validate-regex",

@@ -319,6 +319,22 @@ const ROWS: &[Row] = &[
         delivers: 0..60,
     },
     Row {
+        label: "a script waits for the state Stable",
+        setups: EACH_STORAGE,
+        cause: |scene| scene.fail("kzc groups --describe --group readers --state"),
+        advice: "to wait for a stable group, run `kzc groups check --wait",
+        follow: |scene, text| {
+            let check = between(text, "run `", "`").replace("GROUP", "readers");
+            let check = format!("{check} --config consumer.properties");
+            scene.fail(&check.replace("--wait 60", "--wait 0"));
+            scene.join(TOPIC);
+            scene.run(&check);
+            scene.leave();
+            scene.read("job")
+        },
+        delivers: 10..40,
+    },
+    Row {
         label: "start the consumer of an unread topic",
         setups: EACH_STORAGE,
         cause: |scene| describe_with_reader_of(scene, "other"),
