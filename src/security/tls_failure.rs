@@ -60,8 +60,11 @@ fn explain_certificate(tls: &TlsSettings, error: &CertificateError) -> String {
             } else {
                 ""
             };
+            // Unlike Java, rustls cannot use an intermediate CA with a critical extension for policies. It accepts the
+            // same CA in the trust store.
             format!(
-                "certificate is not signed by a CA in {store}; set {prefix}.truststore.location{or}"
+                "certificate is not signed by a CA in {store}; set {prefix}.truststore.location{or}; \
+                 if the root CA is trusted already, add the intermediate CA to the trust store"
             )
         }
         NotValidForNameContext {

@@ -177,6 +177,25 @@ fn the_issuers_of_each_form_are_verified() {
 }
 
 #[test]
+fn an_intermediate_with_critical_policies_must_be_trusted() {
+    // The extension `certificatePolicies`, with the value `anyPolicy`.
+    let mut policies = extension(&[2, 5, 29, 32], b"\x30\x08\x30\x06\x06\x04\x55\x1d\x20\x00");
+    policies.set_criticality(true);
+    let root = Peer::authority("root", None, |_| {});
+    let middle = Peer::authority("middle", Some(&root), |it| {
+        it.custom_extensions.push(policies.clone())
+    });
+    let server = Peer::server(Modern, &middle, |_| {});
+    let trusting = |authority: &Peer| server.connect(HOST, authority.chain[0].clone(), &[]);
+    assert_has(
+        trusting(&root),
+        "add the intermediate CA to the trust store",
+        Modern,
+    );
+    assert_eq!(trusting(&middle), "");
+}
+
+#[test]
 fn only_a_ca_signs_others_even_in_the_trust_store() {
     let changes: [fn(&mut CertificateParams); 3] = [
         |it| it.is_ca = IsCa::NoCa,
