@@ -5,7 +5,7 @@ use std::error::Error;
 use std::iter;
 
 use kafka_zk_consumer::StreamError;
-use kafka_zk_consumer::for_kzc::{ArgumentFault, MAY_BE_RECREATED};
+use kafka_zk_consumer::for_kzc::ArgumentFault;
 use kafka_zk_consumer::protocol::ErrorCode;
 
 use crate::cli::commit_record::OFFSETS_TOPIC;
@@ -74,21 +74,15 @@ impl ExitError {
     pub(crate) fn stream(error: &StreamError) -> Self {
         use StreamError::{Corrupt, NoOffset, TooLarge};
         Self::Runtime(match error {
+            // The reason can have another cure than a skip, as for a topic that was created again.
             Corrupt {
                 topic_partition,
                 offset,
                 reason,
-            } if reason.contains(MAY_BE_RECREATED) => format!(
-                "stopped before offset {offset} of {topic_partition}; the message is corrupt, {MAY_BE_RECREATED}; \
-                 to skip bad messages, pass --property on.bad.message=skip"
-            ),
-            Corrupt {
-                topic_partition,
-                offset,
-                ..
             } => format!(
-                "stopped before offset {offset} of {topic_partition}; \
-                 to skip bad messages, pass --property on.bad.message=skip"
+                "stopped before offset {offset} of {topic_partition}; the message is corrupt: {}; \
+                 to skip bad messages, pass --property on.bad.message=skip",
+                printable(reason)
             ),
             // The advice to skip must not be the only one for an intact message.
             TooLarge {
@@ -171,6 +165,17 @@ fn chain(error: &dyn Error) -> String {
 mod tests {
     use super::*;
     use std::io;
+
+    #[test]
+    fn a_corrupt_message_has_its_reason_before_the_skip() {
+        let failure = ExitError::stream(&StreamError::Corrupt {
+            topic_partition: kafka_zk_consumer::TopicPartition::new("t", 0),
+            offset: 5,
+            reason: String::from("a cause with its own cure"),
+        });
+        let (cause, _) = failure.text().split_once("on.bad.message=skip").unwrap();
+        assert!(cause.contains("a cause with its own cure"), "{cause}");
+    }
 
     #[test]
     fn text_contains_all_sources() {

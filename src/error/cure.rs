@@ -20,7 +20,7 @@ pub(crate) const CURE_OMITTED: &str = "if they were starting, run again; \
      if a partition has never had a leader, start its broker, or exclude the topic";
 
 /// Follows the reason of a corrupt message that may be an intact one of a new topic.
-pub const MAY_BE_RECREATED: &str = "or the topic was created again, which brokers before Kafka 2.8 do not show; \
+pub(crate) const MAY_BE_RECREATED: &str = "or the topic was created again, which brokers before Kafka 2.8 do not show; \
      then read it from its oldest message";
 
 /// The effect and the cure of a transaction that seems to hang.
