@@ -8,7 +8,7 @@ use clap::{Command, CommandFactory};
 use kafka_zk_consumer::for_kzc::shell_option;
 
 use crate::cli::arguments::Arguments;
-use crate::cli::options::value_parsers::duration_ago;
+use crate::cli::options::time_parsers::duration_ago;
 
 /// The options of kcat, and their replacements.
 const KCAT_OPTIONS: [(&str, &str); 16] = [

@@ -9,7 +9,8 @@ use crate::cli::commands::admin::arguments::ClusterOptions;
 use crate::cli::commands::archive::format::compression::FileCompression;
 use crate::cli::commands::consume::json_lines::ValueForm;
 use crate::cli::options::headings;
-use crate::cli::options::value_parsers::{time, within};
+use crate::cli::options::time_parsers::time;
+use crate::cli::options::value_parsers::within;
 
 // The generated usage would combine --print with options that it rejects.
 pub(crate) const ARCHIVE_USAGE: &str = "\
