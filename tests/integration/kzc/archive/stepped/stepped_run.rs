@@ -21,9 +21,16 @@ static LIBRARY: LazyLock<&str> = LazyLock::new(|| {
     let target = Path::new(env!("CARGO_TARGET_TMPDIR"));
     let folder = TempDir::new_in(target).unwrap();
     fs::write(folder.path().join("relay.c"), include_str!("disk_relay.c")).unwrap();
-    // The tests must pass on Debian 12, whose GCC 12 does not know `-std=gnu23`. So the compiler chooses the standard.
+    // `gnu2x` means C23. The tests must pass on Debian 12, whose GCC 12 does not know the spelling `gnu23`.
     let mut cc = Command::new("cc");
-    cc.args(["-shared", "-fPIC", "-pthread", "relay.c", "-ldl"]);
+    cc.args([
+        "-std=gnu2x",
+        "-shared",
+        "-fPIC",
+        "-pthread",
+        "relay.c",
+        "-ldl",
+    ]);
     assert!(cc.current_dir(&folder).status().unwrap().success());
     // Another test process can be using the library, so we replace it in one step.
     let name = "disk_relay.so";
