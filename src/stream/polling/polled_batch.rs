@@ -8,7 +8,7 @@ use std::{iter, mem};
 
 use crate::error::StreamError;
 use crate::stream::batch_limits::BatchLimits;
-use crate::stream::demand::{Demand, Handover, Wait};
+use crate::stream::demand::{Demand, ReadMode, Wait};
 use crate::stream::message::Message;
 use crate::stream::message_stream::{MessageStream, limited};
 use crate::stream::queue_reader::QueueReader;
@@ -47,7 +47,7 @@ impl PolledBatch {
             bytes: 0,
             began: now,
             last_growth: now,
-            demand: Demand::new(Wait::Not, false, Handover::Collect),
+            demand: Demand::new(Wait::Not, false, ReadMode::Collect),
         }
     }
 
@@ -57,13 +57,13 @@ impl PolledBatch {
 
     /// Adds the queued messages, and returns the batch if it is complete or its wait is over.
     ///
-    /// The application's call began at `called`. `handover` decides when the returned batch counts as consumed.
+    /// The application's call began at `called`. `mode` decides when the returned batch counts as consumed.
     pub(super) fn collect(
         &mut self,
         stream: &mut MessageStream,
         limits: BatchLimits,
         called: Instant,
-        handover: Handover,
+        mode: ReadMode,
     ) -> Result<BatchStep, StreamError> {
         let max_messages = stream.most_messages(limits);
         // A call for 0 messages only consumes the previous batch.
@@ -81,8 +81,8 @@ impl PolledBatch {
             let reader = &mut stream.reader;
             // The batch must also fit `ack.max.pending`. If there is no room, we still request 1 message, so that the
             // reader waits for an acknowledgement.
-            let capacity = match handover {
-                Handover::Ack => max_messages.min(reader.queue.in_flight().room().max(1)),
+            let capacity = match mode {
+                ReadMode::Ack => max_messages.min(reader.queue.in_flight().room().max(1)),
                 _ => max_messages,
             };
             match self.take_queued(reader, capacity, limits.bytes) {
@@ -100,7 +100,7 @@ impl PolledBatch {
                 // The wait has ended without a message.
                 return Ok(BatchStep::Ready(Some(batch)));
             }
-            reader.hand_out(&mut batch, handover);
+            reader.hand_out(&mut batch, mode);
             if !batch.is_empty() {
                 stream.count_batch(&batch);
                 return Ok(BatchStep::Ready(Some(batch)));
