@@ -85,6 +85,8 @@ fn write_if_unchanged(zk: &ZkClient, writes: &mut [FencedWrite<'_>]) {
     }
 }
 
+// Refinements and helpers.
+
 /// Reads the nodes of the pending writes, and fails the writes whose partition `session` does not own.
 ///
 /// The owners must be read after the offsets. If the partition is still ours then, the version that we have read is

@@ -124,8 +124,6 @@ impl FetcherPartitions {
         }
     }
 
-    // Before the request.
-
     /// Plans the next request: a lookup if a partition needs one, or else a fetch of the partitions that get room.
     ///
     /// The request lacks the idle partitions, which `session` keeps.
@@ -177,20 +175,6 @@ impl FetcherPartitions {
             request,
             idle_delay,
             id_check: needs_check.then(|| Lookup::Ids(self.positions())),
-        }
-    }
-
-    /// Takes the first lookup that partitions need, unless it is postponed.
-    fn next_lookup(&self, draft: &mut Draft) -> Option<Lookup> {
-        let is_allowed = |kind| self.failed_lookups.allows(&kind);
-        if draft.needs_ids && is_allowed(Lookup::Ids(Vec::new())) {
-            Some(Lookup::Ids(self.positions()))
-        } else if !draft.starts.is_empty() && is_allowed(Lookup::Starts(Vec::new())) {
-            Some(Lookup::Starts(mem::take(&mut draft.starts)))
-        } else if !draft.unverified.is_empty() && is_allowed(Lookup::Verify(Vec::new())) {
-            Some(Lookup::Verify(mem::take(&mut draft.unverified)))
-        } else {
-            None
         }
     }
 
@@ -282,6 +266,24 @@ impl FetcherPartitions {
         }
         self.slots.move_to(partition, state);
         true
+    }
+
+    // Refinements and helpers.
+
+    // Before the request.
+
+    /// Takes the first lookup that partitions need, unless it is postponed.
+    fn next_lookup(&self, draft: &mut Draft) -> Option<Lookup> {
+        let is_allowed = |kind| self.failed_lookups.allows(&kind);
+        if draft.needs_ids && is_allowed(Lookup::Ids(Vec::new())) {
+            Some(Lookup::Ids(self.positions()))
+        } else if !draft.starts.is_empty() && is_allowed(Lookup::Starts(Vec::new())) {
+            Some(Lookup::Starts(mem::take(&mut draft.starts)))
+        } else if !draft.unverified.is_empty() && is_allowed(Lookup::Verify(Vec::new())) {
+            Some(Lookup::Verify(mem::take(&mut draft.unverified)))
+        } else {
+            None
+        }
     }
 
     /// Returns what a fetch of the partition needs. If it cannot be fetched, parks it, removes it, or notes its lookup.
