@@ -79,7 +79,7 @@ impl<'a> Retries<'a> {
         if !self.has_paused.replace(true) {
             let millis = self.limit.as_millis();
             let key = self.key.map(|it| format!(" ({it})")).unwrap_or_default();
-            log::warn!("{}; retrying for {millis} ms{key}", error.chain());
+            warn!("{}; retrying for {millis} ms{key}", error.chain());
         }
         let began = sync::now();
         let may_continue = (self.wait)(PAUSE.min(self.remaining.get()));

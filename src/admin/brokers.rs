@@ -350,7 +350,7 @@ impl Brokers {
             .with_version(version);
         let (pool, end) = (self.directory.connections(), CallEnd::at(&stop));
         let responses = pool.call(broker, options, &end, |channel| channel.call_all(requests));
-        responses.inspect_err(|error| log::debug!("{}", error.chain()))
+        responses.inspect_err(|error| debug!("{}", error.chain()))
     }
 
     /// Sorts `groups` by their coordinators, in one round trip. Omits each group for which that fails.

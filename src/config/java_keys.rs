@@ -177,9 +177,9 @@ pub(super) fn rename(properties: &mut BTreeMap<String, String>) -> Result<Vec<Re
         };
         match properties.get(own) {
             Some(other) if trimmed(other).eq_ignore_ascii_case(trimmed(&value)) => {}
-            Some(_) => log::warn!("property {java} is ignored, because {own} has another value"),
+            Some(_) => warn!("property {java} is ignored, because {own} has another value"),
             None => {
-                log::info!("property {java} sets {own}");
+                info!("property {java} sets {own}");
                 properties.insert(own.to_owned(), value);
                 renamed.push(RenamedKey { java, own });
             }

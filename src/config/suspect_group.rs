@@ -26,7 +26,7 @@ impl SuspectGroup {
     pub(super) fn warn_if_used(&self, group_id: &str) {
         let Self { name, place } = self;
         if name == trimmed(group_id) {
-            log::warn!(
+            warn!(
                 "group.id {place} names the group `{name}`, because quotes and comments are part of a value; \
                  remove them, unless the group has this name"
             );

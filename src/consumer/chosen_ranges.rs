@@ -72,7 +72,7 @@ impl ChosenRanges {
                         && sync::now() < deadline
                         && stop.wait(config.refresh_leader_backoff()) =>
                 {
-                    log::debug!("ranges not checked: {}", error.chain());
+                    debug!("ranges not checked: {}", error.chain());
                 }
                 checked => return checked,
             }

@@ -46,7 +46,7 @@ pub(super) fn report_lost_topics(
     let mark = move || {
         for topic in reported {
             if let Err(error) = offsets.mark_deleted(&topic) {
-                log::warn!("the next run reports {topic} again: {}", error.chain());
+                warn!("the next run reports {topic} again: {}", error.chain());
             }
         }
     };

@@ -83,7 +83,7 @@ pub fn registered_brokers(config: &ConsumerConfig) -> Result<Vec<Broker>, Error>
     let (zk, _events) = ZkClient::connect(ZkConfig::of(config))?;
     let live = BrokerRegistry::new(zk).brokers(ListenerChoice::of(config))?;
     for (name, reason) in live.skipped {
-        log::warn!("skipping broker {name}: {reason}");
+        warn!("skipping broker {name}: {reason}");
     }
     Ok(live.connectable)
 }

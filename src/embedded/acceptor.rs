@@ -42,7 +42,7 @@ impl Acceptor {
                 let admitted =
                     accepted.and_then(|(stream, peer)| admit(ServerSocket::new(stream)?, peer));
                 if let Err(error) = admitted {
-                    log::warn!("{server} cannot accept a connection: {error}");
+                    warn!("{server} cannot accept a connection: {error}");
                     stop.wait(BACKOFF);
                 }
             }
@@ -72,7 +72,7 @@ impl Drop for Acceptor {
             // A restart needs the port, which the thread frees at its end.
             Ok(()) => self.thread.stop(),
             Err(error) => {
-                log::warn!(
+                warn!(
                     "cannot stop {}, so {} stays in use: {error}; if too many files are open, raise `ulimit -n`",
                     self.thread.name(),
                     self.address

@@ -100,7 +100,7 @@ impl BatchSender {
         if self.leaders.is_stale(batch.keyless_total() > 0)
             && let Err(error) = self.leaders.refresh(deadline.timeout() / 2)
         {
-            log::debug!("cannot find the leaders: {}", error.chain());
+            debug!("cannot find the leaders: {}", error.chain());
         }
         self.await_key_partitions(batch, &mut deadline, observer)?;
         batch.set_partitions(self.leaders.partitions(), self.leaders.keyless_partitions());
@@ -204,7 +204,7 @@ impl BatchSender {
 
     fn find_partitions(&mut self, limit: Duration) {
         if let Err(error) = self.leaders.refresh(limit) {
-            log::debug!("cannot find the partitions: {}", error.chain());
+            debug!("cannot find the partitions: {}", error.chain());
         }
     }
 

@@ -292,7 +292,7 @@ impl TopicLeaders {
         }
         if self.throttled_until.is_none() {
             let client = &self.client_id;
-            log::warn!(
+            warn!(
                 "broker {leader} throttles client {client} for {time:?}; to write faster, raise its quota with kafka-configs"
             );
         }

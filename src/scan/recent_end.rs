@@ -54,7 +54,7 @@ pub(super) fn await_late_messages(
         warn_once(&cause);
         return Ok(false);
     }
-    log::warn!(
+    warn!(
         "{cause}; waiting up to {} s for messages that producers have stamped but not yet sent; to read only what has \
          arrived, omit the end time (kzc: replace --until-time by --exit-at-end)",
         wait.as_millis().div_ceil(1000)
@@ -118,7 +118,7 @@ fn without_later_message(
 fn warn_once(cause: &str) {
     static IS_REPORTED: AtomicBool = AtomicBool::new(false);
     if !IS_REPORTED.swap(true, Ordering::Relaxed) {
-        log::warn!(
+        warn!(
             "{cause}; a message that a producer has stamped but not yet sent can be missing from this window and from \
              the next; end each window well in the past"
         );

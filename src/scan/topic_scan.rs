@@ -255,7 +255,7 @@ impl TopicScan {
             }
         }
         if !missing.is_empty() {
-            log::info!(
+            info!(
                 "the cluster does not list {}; the checkpoint keeps those offsets",
                 Truncated(&missing)
             );

@@ -13,6 +13,8 @@ mod defaults;
 mod embedded;
 #[path = "../../tests/support/kit/events.rs"]
 mod events;
+#[path = "../../tests/support/injected_bug.rs"]
+pub(crate) mod injected_bug;
 #[path = "../../tests/support/kit/job_cluster.rs"]
 pub(crate) mod job_cluster;
 #[path = "../../tests/support/kit/journal.rs"]

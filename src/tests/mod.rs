@@ -10,7 +10,7 @@
 //! - `memory_bound`: the memory formula of `queued.max.bytes`
 //! - `mutated_bytes`: damaged input for all decoders
 //! - `own_process`: runs a test in another process, for its own logger or to measure its memory
-//! - `panicking_logger`: ends each vital thread of a member
+//! - `panicking_logger`: a member survives its logger's panics, and leaves when a bug ends a vital thread
 //! - `real_drops`: the hints after a panic, a signal, or the drop of an async stream
 //! - `search`: the seeds of the checkers, and the shrinking of a failure
 //! - `simulated`: named tests of whole clients and clusters, on the simulated clock and network

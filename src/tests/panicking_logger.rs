@@ -1,4 +1,6 @@
 //! The application's logger panics in a thread of a member, as `println!` does on a closed pipe.
+//!
+//! The member survives that. The same logger can also inject a bug, which ends the thread.
 
 use std::assert_matches;
 use std::thread;
@@ -12,6 +14,7 @@ use crate::cluster::OFFSETS_TOPIC;
 use crate::embedded::{Api, BrokerVersion, EmbeddedCluster};
 use crate::monitoring::{ConnectorState, Event};
 use crate::support::{LIMIT, wait_until};
+use crate::tests::kit::injected_bug::inject_bug;
 use crate::tests::own_process;
 use crate::{
     BatchLimits, ConsumerConnector, ListenerResult, RebalanceListener, StreamError, TopicPartition,
@@ -25,6 +28,28 @@ const THREADS: [&str; 5] = [
     "job",
     "job-ends",
 ];
+
+#[test]
+fn a_member_commits_although_each_line_panics() {
+    with_logger("a_member_commits_although_each_line_panics", |_| {
+        for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {
+            println!("{version:?}");
+            let cluster = start_cluster(version);
+            *FAULT.lock() = LogFault::Everywhere;
+            let config = cluster.consumer_config("g").stop_at_end(true);
+            let run_job = || {
+                let connector =
+                    ConsumerConnector::connect(config.clone().build().unwrap()).unwrap();
+                let stream = connector.create_message_stream("t").unwrap();
+                Vec::from_iter(stream.map(|it| it.unwrap().offset()))
+            };
+            assert_eq!(run_job(), [0, 0]);
+            cluster.produce("t", 0, ["b"]).unwrap();
+            assert_eq!(run_job(), [1], "the first run has committed");
+            *FAULT.lock() = LogFault::None;
+        }
+    });
+}
 
 #[test]
 fn each_dead_thread_ends_a_member_in_zookeeper() {
@@ -182,7 +207,7 @@ fn check_death(version: BrokerVersion, victim: &'static str, spreads: bool) {
         connector.pause(&[TopicPartition::new("t", 1)]).unwrap();
     }
 
-    *FAULT.lock() = LogFault::InThread { victim, spreads };
+    *FAULT.lock() = LogFault::Bug { victim, spreads };
     provoke_log_line(&cluster, &connector, victim);
     let stream = match other {
         Some(paused) => {
@@ -198,8 +223,7 @@ fn check_death(version: BrokerVersion, victim: &'static str, spreads: bool) {
     let [StreamError::ThreadFailed { thread, .. }, of_job @ ..] = &errors[..] else {
         panic!("{errors:?}");
     };
-    // Another thread can die while the victim unwinds.
-    assert!(thread == victim || spreads, "{errors:?}");
+    assert_eq!(thread, victim, "{errors:?}");
     assert!(of_job.iter().all(|it| it.incomplete_reason().is_some()));
     assert_eq!(of_job.is_empty(), !victim.starts_with("job"), "{errors:?}");
     assert!(!connector.stats().is_consuming);
@@ -290,7 +314,7 @@ struct FaultAtAssignment {
 impl RebalanceListener for FaultAtAssignment {
     fn on_assign(&mut self, _: &ConsumerConnector, _: &[TopicPartition]) -> ListenerResult {
         let (victim, spreads) = ("joining", self.spreads);
-        *FAULT.lock() = LogFault::InThread { victim, spreads };
+        *FAULT.lock() = LogFault::Bug { victim, spreads };
         Ok(())
     }
 }
@@ -302,12 +326,12 @@ struct FailingFlush {
 impl RebalanceListener for FailingFlush {
     fn on_revoke(&mut self, _: &ConsumerConnector, _: &[TopicPartition]) -> ListenerResult {
         let (victim, spreads) = ("rebalance", self.spreads);
-        *FAULT.lock() = LogFault::InThread { victim, spreads };
+        *FAULT.lock() = LogFault::Bug { victim, spreads };
         Err("the disk is full".into())
     }
 }
 
-/// Runs `body` in its own process, for a fault that stays in one thread and for one that spreads.
+/// Runs `body` in its own process, first with a logger that works in the other threads, and then with one that panics.
 fn with_logger(test: &str, body: impl Fn(bool)) {
     own_process::run(&format!("tests::panicking_logger::{test}"), || {
         log::set_logger(&PanickingLogger).unwrap();
@@ -329,8 +353,7 @@ fn with_warnings(test: &str, body: impl Fn()) {
 }
 
 fn panic_in(victim: &'static str) {
-    let spreads = false;
-    *FAULT.lock() = LogFault::InThread { victim, spreads };
+    *FAULT.lock() = LogFault::InThread(victim);
 }
 
 static FAULT: Mutex<LogFault> = Mutex::new(LogFault::None);
@@ -338,12 +361,15 @@ static FAULT: Mutex<LogFault> = Mutex::new(LogFault::None);
 #[derive(Clone, Copy)]
 enum LogFault {
     None,
-    /// If the fault `spreads`, all threads have it after the first panic.
-    InThread {
+    /// The logger panics in one thread.
+    InThread(&'static str),
+    /// The logger panics in all threads.
+    Everywhere,
+    /// Each line injects a bug into the `victim`. If the fault `spreads`, the logger panics in all other threads.
+    Bug {
         victim: &'static str,
         spreads: bool,
     },
-    Everywhere,
 }
 
 struct PanickingLogger;
@@ -357,14 +383,20 @@ impl Log for PanickingLogger {
         if !self.enabled(record.metadata()) {
             return;
         }
-        let mut fault = FAULT.lock();
-        match *fault {
-            LogFault::None => return,
-            LogFault::InThread { victim, .. } if thread::current().name() != Some(victim) => return,
-            LogFault::InThread { spreads: true, .. } => *fault = LogFault::Everywhere,
-            LogFault::InThread { .. } | LogFault::Everywhere => {}
-        }
-        panic!("cannot print: {}", record.args());
+        let is_in = |victim| thread::current().name() == Some(victim);
+        let fault = *FAULT.lock();
+        let panics = match fault {
+            LogFault::None => false,
+            LogFault::InThread(victim) => is_in(victim),
+            LogFault::Everywhere => true,
+            LogFault::Bug { victim, spreads } => {
+                if is_in(victim) {
+                    inject_bug(record);
+                }
+                spreads
+            }
+        };
+        assert!(!panics, "cannot print: {}", record.args());
     }
 
     fn flush(&self) {}

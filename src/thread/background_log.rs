@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::thread::{ShutdownableThread, Stopper, ignore_panic};
+use crate::thread::{ShutdownableThread, Stopper};
 
 /// The time for which a shutdown waits for the logger. Without a wait, the process could exit before the hint.
 pub(crate) const HINT_WAIT: Duration = Duration::from_secs(1);
@@ -15,7 +15,7 @@ pub(crate) fn log_in_background(wait: Duration, log_line: impl FnOnce() + Send +
     let end_wait = Stopper::new();
     let logged = end_wait.signal();
     let started = ShutdownableThread::start("log", move |_| {
-        ignore_panic(log_line);
+        log_line();
         end_wait.stop();
     });
     let Ok(mut thread) = started else {

@@ -1,18 +1,12 @@
 //! The death of a thread that no owner replaces.
 
 use std::any::Any;
-use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
 use crate::error::StreamError;
-
-thread_local! {
-    /// Set during [`while_leaving`].
-    static IS_LEAVING: Cell<bool> = const { Cell::new(false) };
-}
 
 type FailureAction = Box<dyn FnOnce() + Send>;
 
@@ -24,7 +18,7 @@ pub(crate) struct ThreadFailure {
 }
 
 impl ThreadFailure {
-    /// Records a panic, unless there was an earlier one. Does not log, because the logger can be the cause.
+    /// Records a panic, unless there was an earlier one.
     pub(crate) fn record(&self, thread: &str, panic: &(dyn Any + Send)) {
         self.first.get_or_init(|| StreamError::ThreadFailed {
             thread: thread.to_owned(),
@@ -65,27 +59,9 @@ impl ThreadFailure {
     }
 }
 
-/// Runs a step of a cleanup, which must continue even if the application's logger panics at each line.
-///
-/// A panic that left a `drop` of a dying thread would abort the process.
+/// Runs `step`, and continues even if it panics. The panic hook has reported that already.
 pub(crate) fn ignore_panic(step: impl FnOnce()) {
     let _ = catch_unwind(AssertUnwindSafe(step));
-}
-
-/// Runs the requests with which a member leaves, which it may do because its logger panics.
-pub(crate) fn while_leaving(leave: impl FnOnce()) {
-    IS_LEAVING.set(true);
-    leave();
-    IS_LEAVING.set(false);
-}
-
-/// Logs a `line` that can precede a LeaveGroup request. Ignores its panic within [`while_leaving`].
-pub(crate) fn guarded_log(line: impl FnOnce()) {
-    if IS_LEAVING.get() {
-        ignore_panic(line);
-    } else {
-        line();
-    }
 }
 
 pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> &str {

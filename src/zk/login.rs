@@ -116,7 +116,7 @@ fn access(
                     "cannot protect nodes: the server requests no client certificate; {cure}"
                 )));
             }
-            None => log::warn!(
+            None => warn!(
                 "new nodes are not protected: {server} requests no client certificate; {cure}"
             ),
             Some(false) => {}

@@ -115,7 +115,7 @@ impl<'a> WatchRequests<'a> {
         for (key, sent) in data {
             let watch = sent.await;
             if let Err(AttemptError::Refused(error)) = self.settle_data_watch(key.clone(), watch) {
-                log::warn!("cannot restore the watch of {}: {error}", key.1);
+                warn!("cannot restore the watch of {}: {error}", key.1);
             }
         }
         for (key, sent) in children {

@@ -243,7 +243,7 @@ async fn hold(watches: Arc<Watches>, generation: u64, key: WatchKey, watcher: On
         // The supervisor handles the end of the session.
         Ok(event) if event.event_type == EventType::Session => {}
         Ok(event) => watches.fired(generation, key, event.event_type),
-        Err(_) => log::error!("lost the watch of {}: the client task has panicked", key.1),
+        Err(_) => error!("lost the watch of {}: the client task has panicked", key.1),
     }
 }
 

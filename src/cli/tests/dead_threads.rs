@@ -1,4 +1,7 @@
-//! Runs commands whose leader finder dies, each in a process with a logger that panics.
+//! Runs commands whose leader finder dies, each in a process whose logger injects a bug.
+
+#[path = "../../../tests/support/injected_bug.rs"]
+mod injected_bug;
 
 use std::ffi::OsString;
 use std::process::{Command, ExitCode};
@@ -56,7 +59,9 @@ impl Log for PanickingLogger {
 
     fn log(&self, record: &Record<'_>) {
         eprintln!("{}", record.args());
-        assert_ne!(thread::current().name(), Some("leader-finder"));
+        if thread::current().name() == Some("leader-finder") {
+            injected_bug::inject_bug(record);
+        }
     }
 
     fn flush(&self) {}

@@ -14,7 +14,7 @@ use signal_hook::flag;
 
 use crate::consumer::lifecycle::Lifecycle;
 use crate::error::Error;
-use crate::thread::{ShutdownableThread, ignore_panic, log_in_background, wait};
+use crate::thread::{ShutdownableThread, log_in_background, wait};
 
 /// Time in which further signals are ignored, because `timeout` sends its signal twice.
 const SIGNAL_PAUSE: Duration = Duration::from_millis(200);
@@ -64,7 +64,7 @@ fn shut_down_later_member(member: &Arc<Lifecycle>) -> Result<(), Error> {
     let was_live = !member.is_shut_down();
     member.shut_down();
     if was_live {
-        ignore_panic(warn_of_later_member);
+        warn_of_later_member();
     }
     Ok(())
 }
@@ -73,7 +73,7 @@ fn shut_down_later_member(member: &Arc<Lifecycle>) -> Result<(), Error> {
 fn warn_of_later_member() {
     static HAS_WARNED: AtomicBool = AtomicBool::new(false);
     if !HAS_WARNED.swap(true, Ordering::SeqCst) {
-        log::warn!(
+        warn!(
             "an earlier signal has shut this connector down, and does so at each call of shutdown_on_signals; \
              do not retry after Error::Closed, and return from main"
         );
@@ -144,7 +144,7 @@ fn on_first_signal(signal: &'static str, next_exits: &AtomicBool) {
         return;
     };
     log_in_background(Duration::ZERO, move || {
-        log::info!(
+        info!(
             "received {signal}, shutting down; the process ends when main returns, or at a second signal"
         );
     });
@@ -161,7 +161,7 @@ fn on_first_signal(signal: &'static str, next_exits: &AtomicBool) {
 
     // These steps come last, because a logger or a shutdown can hang.
     if !is_any_live {
-        log::warn!("a signal found no connector to shut down; a second signal ends the process");
+        warn!("a signal found no connector to shut down; a second signal ends the process");
     }
     for member in without_thread {
         member.shut_down();

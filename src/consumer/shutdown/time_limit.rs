@@ -46,12 +46,12 @@ impl TimeLimit {
 pub(crate) fn log_expiry(limit: Duration, has_streams: bool, remaining: Option<u64>) {
     let expiry = format!("shutting down at the time limit of {limit:?}");
     if !has_streams {
-        log::warn!(
+        warn!(
             "{expiry}, before the consumer has joined; check the cluster, or pass a longer limit to stop_after"
         );
     } else if let Some(remaining) = remaining {
-        log::info!("{expiry}; remaining offsets: {remaining}");
+        info!("{expiry}; remaining offsets: {remaining}");
     } else {
-        log::info!("{expiry}");
+        info!("{expiry}");
     }
 }

@@ -144,7 +144,7 @@ fn connect(stream: ServerSocket, handler: &Arc<RequestHandler>) -> io::Result<Cl
 /// Serves the requests of one connection until either side closes it.
 fn serve(stream: &ServerSocket, handler: &RequestHandler, stop: &StopSignal) {
     if let Err(error) = serve_listener(stream, handler, stop) {
-        log::debug!("broker {} lost a connection: {error}", handler.id);
+        debug!("broker {} lost a connection: {error}", handler.id);
     }
     // Dropping the stream does not close it, because `ClientConnection` holds a clone.
     stream.close();

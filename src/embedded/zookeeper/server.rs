@@ -85,7 +85,7 @@ impl Server {
             match ShutdownableThread::start(name, move |_| written.write_frames()) {
                 Ok(_writing) => connection.serve(&reading),
                 Err(error) => {
-                    log::warn!("{}", error.chain());
+                    warn!("{}", error.chain());
                     writer.cut();
                 }
             }
@@ -141,7 +141,7 @@ impl Server {
                 overdue.extend(is_overdue(session).then_some(*id));
             }
             for id in overdue {
-                log::debug!("embedded zookeeper expires session {id:#x}");
+                debug!("embedded zookeeper expires session {id:#x}");
                 self.expire_session(id);
             }
             self.reap();

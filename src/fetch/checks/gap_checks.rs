@@ -54,7 +54,7 @@ impl GapChecks<'_> {
                     proof.err().unwrap_or(Finding::Gap { end })
                 }
             };
-            log::debug!(
+            debug!(
                 "no messages of {} at {}: {finding:?}",
                 info.topic_partition(),
                 ticket.offset

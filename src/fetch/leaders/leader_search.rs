@@ -24,7 +24,7 @@ use crate::net::cluster::cluster_view::ClusterView;
 use crate::net::{ClusterMetadata, Confirmation, ProtocolVersion};
 use crate::queue::PartitionTopicInfo;
 use crate::sync;
-use crate::thread::{ShutdownableThread, StopSignal, guarded_log};
+use crate::thread::{ShutdownableThread, StopSignal};
 
 /// The shortest time between two searches for the successor of a quiet leader.
 const MIN_QUIET_INTERVAL: Duration = Duration::from_secs(10);
@@ -182,7 +182,7 @@ impl SearchedLeaders {
         } else {
             log::Level::Debug
         };
-        guarded_log(|| log::log!(level, "the lag is not renewed: {}", error.chain()));
+        log!(level, "the lag is not renewed: {}", error.chain());
         self.own_metadata.put_last(leader.id);
         self.doubt();
     }
@@ -223,7 +223,7 @@ impl SearchedLeaders {
                 if error.is_rejection() {
                     self.state.lock().search_backoff_until = sync::now() + BACKOFF_AFTER_REJECTION;
                 }
-                guarded_log(|| log::debug!("cannot search for leaders: {}", error.chain()));
+                debug!("cannot search for leaders: {}", error.chain());
                 None
             }
         }

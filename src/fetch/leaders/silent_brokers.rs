@@ -117,7 +117,7 @@ fn move_partitions(
     let view = match context.metadata.view_of(&partitions, stop) {
         Ok(view) => view,
         Err(error) => {
-            log::debug!("leaders of silent brokers: {}", error.chain());
+            debug!("leaders of silent brokers: {}", error.chain());
             return;
         }
     };

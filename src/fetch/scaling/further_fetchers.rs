@@ -75,7 +75,7 @@ impl FurtherFetchers {
         if phase == ScalingPhase::Opening
             && let Err(error) = self.grow(first)
         {
-            log::debug!("no further fetchers for broker {id}: {}", error.chain());
+            debug!("no further fetchers for broker {id}: {}", error.chain());
             // The open ones close too. At `max.connections.per.ip`, they would lock other clients of this host out.
             self.resources.remove(&id);
             self.end(id, ScalingEnd::NoConnection);

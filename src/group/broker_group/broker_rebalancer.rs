@@ -162,7 +162,7 @@ impl BrokerRebalancer {
                     Err(error @ Error::InvalidArgument { .. }) if !has_filter_failed => {
                         has_filter_failed = true;
                         self.delivery.settled.clear();
-                        log::warn!("cannot check the topics for changes: {}", error.chain());
+                        warn!("cannot check the topics for changes: {}", error.chain());
                     }
                     found => is_settled = found.is_ok_and(|it| it == TopicCheck::Unchanged),
                 }
@@ -269,7 +269,7 @@ fn await_zookeeper_members(context: &Context, stop: &StopSignal) -> Result<(), E
                     .send(Event::WaitingForZooKeeperMembers { members });
             }
             Err(error) if error.is_retriable() => {
-                log::warn!("cannot read the members, retrying: {}", error.chain());
+                warn!("cannot read the members, retrying: {}", error.chain());
             }
             Err(error) => return Err(error),
         }

@@ -14,7 +14,7 @@ use crate::net::{
 };
 use crate::offsets::GroupSession;
 use crate::sync::{self, Mutex};
-use crate::thread::{ShutdownableThread, StopSignal, Stopper, while_leaving};
+use crate::thread::{ShutdownableThread, StopSignal, Stopper};
 use crate::topics::Sightings;
 use crate::zk::SHUTDOWN_GRACE;
 
@@ -137,7 +137,7 @@ impl GroupSession for BrokerSession {
         self.requests_cancelled.stop();
         replace(&self.heartbeat, None);
         replace(&self.coordinator_check, None);
-        while_leaving(|| self.membership.leave());
+        self.membership.leave();
     }
 }
 
@@ -166,7 +166,7 @@ fn confirm_coordinators(membership: &Membership, config: &ConsumerConfig, stop: 
         .min(config.heartbeat_lease() / 12);
     while stop.wait(pause) {
         if let Err(error) = membership.confirm_coordinator(stop) {
-            log::debug!("{}", error.chain());
+            debug!("{}", error.chain());
         }
     }
 }

@@ -44,7 +44,7 @@ pub(crate) fn committed_after(
         }
         // A new cluster creates its offsets topic at the first request, so one failure is normal.
         if attempts == 2 {
-            log::warn!(
+            warn!(
                 "cannot read the offsets of the group, retrying: {}",
                 error.chain()
             );

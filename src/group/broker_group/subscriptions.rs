@@ -33,7 +33,7 @@ impl Subscriptions {
         let subscriptions = members.into_iter().enumerate().map(|(rank, joined)| {
             let member = joined.member.clone();
             let topics = decode_subscription(&joined.subscription)
-                .inspect_err(|error| log::warn!("subscription of {member} is ignored: {error}"))
+                .inspect_err(|error| warn!("subscription of {member} is ignored: {error}"))
                 .unwrap_or_default();
             MemberSubscription {
                 member,

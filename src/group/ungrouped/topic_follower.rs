@@ -253,12 +253,12 @@ impl TopicFollower {
         self.plan_retry();
         // The leader finder reports an outage. Any other error lasts, and may hide partitions.
         if error.is_retriable() || delivery.shutdown_begun.is_stopped() {
-            log::debug!("topics not checked: {}", error.chain());
+            debug!("topics not checked: {}", error.chain());
             return;
         }
         delivery.settled.clear();
         if self.reported.is_new(&error.chain()) {
-            log::warn!("cannot check the topics for changes: {}", error.chain());
+            warn!("cannot check the topics for changes: {}", error.chain());
         }
     }
 

@@ -94,7 +94,7 @@ impl UngroupedAssignment {
             info.with_state(|state| state.end_topic(TopicChange::Deleted));
         }
         let error = StreamError::TopicRecreated { topic };
-        log::error!("{error}");
+        error!("{error}");
         delivery.context.final_error.get_or_init(|| error);
         (self.shut_down)();
     }

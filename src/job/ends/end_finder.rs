@@ -94,7 +94,7 @@ impl EndFinder {
             && self.reported.is_new(&reason)
         {
             let all = Vec::from_iter(failed.iter().flat_map(|(partitions, _)| partitions));
-            log::warn!(
+            warn!(
                 "cannot find the ends of the logs {}, retrying: {reason}",
                 Truncated(&all)
             );

@@ -193,7 +193,7 @@ pub(super) fn find_ends(
     };
     let is_first_result = wanted.known.is_empty() && !new.is_empty();
     if is_first_result && end_time.is_some_and(|it| it > unix_millis()) {
-        log::warn!("the end time of the job is in the future; it ends where the logs end now");
+        warn!("the end time of the job is in the future; it ends where the logs end now");
     }
     Ok((ends, transactions))
 }

@@ -60,7 +60,7 @@ impl TransactionWait {
         let waited = sync::now() - *self.since.get_or_insert_with(sync::now);
         if (SLOW_WAIT..self.timeout).contains(&waited) && !self.is_reported {
             self.is_reported = true;
-            log::warn!(
+            warn!(
                 "waiting up to stop.wait.ms for the open transaction at offset {offset} of {partition}"
             );
         }

@@ -154,7 +154,7 @@ impl TimeWarnings {
             }
         }
         if !untimed.is_empty() {
-            log::warn!(
+            warn!(
                 target: POSSIBLE_LOSS,
                 "the last messages of {} have no timestamps, and the broker does not report when they were written; \
                  they count as older, so a time window can omit them; read them by offset",

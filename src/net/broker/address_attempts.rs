@@ -13,7 +13,6 @@ use crate::error::Error;
 use crate::net::broker::cluster_identity::ForeignBroker;
 use crate::net::broker::transport::is_timeout;
 use crate::sync;
-use crate::thread::guarded_log;
 
 /// The operation in the error for an address that accepts no connection.
 pub(super) const CONNECTING: &str = "connecting";
@@ -85,7 +84,7 @@ impl AddressAttempts {
     /// Records why `attempt` has failed.
     pub(super) fn on_failure(&mut self, attempt: AddressAttempt, error: Error) {
         if !attempt.is_last {
-            guarded_log(|| log::debug!("at {}: {}", attempt.target, error.chain()));
+            debug!("at {}: {}", attempt.target, error.chain());
         }
         if !matches!(error, Error::Closed) {
             address_order::put_last(attempt.target);

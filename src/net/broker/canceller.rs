@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use crate::sync::{self, Condvar, Mutex, TcpStream};
-use crate::thread::{StopSignal, ignore_panic};
+use crate::thread::StopSignal;
 
 /// The time between two checks of a condition that cannot wake a waiting thread.
 const REASON_INTERVAL: Duration = Duration::from_millis(50);
@@ -174,6 +174,6 @@ impl Canceller {
 fn shut_down(socket: &TcpStream) {
     if let Err(error) = socket.shutdown(Shutdown::Both) {
         // The peer has already closed the connection.
-        ignore_panic(|| log::debug!("cancelling: {error}"));
+        debug!("cancelling: {error}");
     }
 }

@@ -85,7 +85,7 @@ impl ClusterIdentity {
         };
         let warning = format!("not using {address}: {foreign}");
         if self.0.lock().reported.is_new(&warning) {
-            log::warn!("{warning}");
+            warn!("{warning}");
         }
         Err(Error::Broker {
             address: address.clone(),
@@ -102,7 +102,7 @@ impl ClusterIdentity {
             known.id = Some(new.clone());
             known.reported = ReportedReasons::default();
             drop(known);
-            log::warn!("no broker of cluster {old:?} responds; continuing in cluster {new:?}");
+            warn!("no broker of cluster {old:?} responds; continuing in cluster {new:?}");
         }
     }
 }

@@ -36,7 +36,6 @@ use crate::net::broker::transport::{DeadlineSocket, Transport, is_closed, is_tim
 use crate::net::broker::transport::{log_in, or_tls_failure, probe_login, start_tls};
 use crate::protocol::{ApiVersionsRequest, FetchRequest, MetadataRequest, Request, Response};
 use crate::sync;
-use crate::thread::guarded_log;
 
 /// The first version of Metadata with the id of the cluster (0.10.1, KIP-78).
 const FIRST_WITH_CLUSTER_ID: i16 = 2;
@@ -261,7 +260,7 @@ impl Dialer {
         if !socket.pass_to(&self.canceller, &self.silence) {
             return Err(Error::Closed);
         }
-        guarded_log(|| log::debug!("connected to {}", self.address));
+        debug!("connected to {}", self.address);
         let address = self.address.clone();
         #[cfg(feature = "security")]
         if let Some(tls) = &self.options.security.credentials().tls {

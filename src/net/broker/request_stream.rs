@@ -90,7 +90,7 @@ impl RequestStream {
             && warning < self.socket().limits().0
             && !self.responds_by(warning)?
         {
-            log::warn!(
+            warn!(
                 "{} accepts connections but has not responded for {} s; \
                  if this persists, check that a Kafka broker runs there and is not suspended, overloaded or at max.connections",
                 self.address,

@@ -33,7 +33,6 @@ use crate::net::cluster::metadata_round::open_ties::OpenTies;
 use crate::net::cluster::metadata_round::quorum::{BrokerResponse, ChosenResponse, Quorum};
 use crate::net::cluster::metadata_round::tie_breaker::TieBreaker;
 use crate::protocol::{MetadataRequest, MetadataResponse, Request};
-use crate::thread::guarded_log;
 
 /// The version that all brokers from 0.8.0 on support.
 const OLDEST_VERSION: i16 = 0;
@@ -155,7 +154,7 @@ impl MetadataRound<'_> {
             if self.end.is_reached() {
                 return RoundOutcome::aborted(Error::Closed, &failures);
             }
-            guarded_log(|| log::debug!("{}", self.describe_request(&broker)));
+            debug!("{}", self.describe_request(&broker));
             let result = self.request(&broker, self.version_of(&broker, registered));
             self.order.note(broker.id, &result);
             tried.push(broker.address.clone());
@@ -170,9 +169,7 @@ impl MetadataRound<'_> {
                             return RoundOutcome::aborted(error, &failures);
                         }
                     }
-                    guarded_log(|| {
-                        log::debug!("no metadata from broker {broker}: {}", error.chain())
-                    });
+                    debug!("no metadata from broker {broker}: {}", error.chain());
                     failures.push((broker, error));
                     continue;
                 }

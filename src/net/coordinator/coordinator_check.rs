@@ -122,7 +122,7 @@ impl CoordinatorCheck {
     fn listed_by(&self, coordinator: &Broker, end: &CallEnd) -> Option<Vec<Broker>> {
         let request = MetadataRequest::NO_TOPICS;
         let response = self.channel.look_up(coordinator, V0_10, &request, end);
-        let response = response.inspect_err(|error| log::debug!("{}", error.chain()));
+        let response = response.inspect_err(|error| debug!("{}", error.chain()));
         let brokers = response.ok()?.brokers;
         // A starting broker does not know its cluster yet, and does not even list itself.
         let lists_itself = brokers.iter().any(|it| it.id == coordinator.id);

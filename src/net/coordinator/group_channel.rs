@@ -25,7 +25,6 @@ use crate::protocol::group::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
 };
 use crate::sync;
-use crate::thread::guarded_log;
 
 /// Time for a response that the coordinator sends at the end of the rebalance timeout.
 const RESPONSE_TIME: Duration = Duration::from_secs(5);
@@ -207,12 +206,12 @@ impl GroupChannel {
     fn report_lost(&self, error: &Error) {
         if !matches!(error, Error::Closed) && self.coordinator.lock().take().is_some() {
             let reason = error.chain();
-            guarded_log(|| self.events.send(Event::CoordinatorLost { reason }));
+            self.events.send(Event::CoordinatorLost { reason });
         } else if matches!(error, Error::Broker { .. })
             && !self.is_reported.swap(true, Ordering::Relaxed)
         {
             // The first rebalance would be silent until it gives up.
-            log::warn!(
+            warn!(
                 "cannot reach the group coordinator, retrying: {}; {WRONG_ADDRESS}",
                 error.chain()
             );

@@ -122,7 +122,7 @@ impl OffsetChannel {
     fn omit_metadata(&self) -> bool {
         let is_new = !self.omits_metadata.swap(true, Ordering::Relaxed);
         if is_new {
-            log::warn!(
+            warn!(
                 "group {} commits without metadata, so it can miss the start of an added partition or a recreated \
                  topic; raise offset.metadata.max.bytes on the brokers",
                 self.channel.options.group

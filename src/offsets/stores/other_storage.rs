@@ -233,9 +233,9 @@ impl<S> ComparedOffsets<S> {
         let storage = self.other.name();
         let text = format!("cannot check whether the group needs offsets.storage={storage}");
         if self.would_skip() && may_hide_offsets {
-            log::warn!(target: POSSIBLE_LOSS, "{text}: {}", error.chain());
+            warn!(target: POSSIBLE_LOSS, "{text}: {}", error.chain());
         } else {
-            log::debug!("{text}: {}", error.chain());
+            debug!("{text}: {}", error.chain());
         }
     }
 

@@ -1,6 +1,5 @@
 //! The token that all connections of a client share.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
@@ -69,11 +68,10 @@ impl SharedToken {
     }
 
     fn finish(&self, login: &OauthLogin, result: Result<OauthToken, TokenFailure>) {
-        // After a panic of the logger, the request would count as running forever, and no other would start.
-        let _ = catch_unwind(AssertUnwindSafe(|| match &result {
-            Ok(_) => log::debug!("received a token from {}", login.source_name()),
-            Err(failure) => log::warn!("no new token: {}", failure.reason()),
-        }));
+        match &result {
+            Ok(_) => debug!("received a token from {}", login.source_name()),
+            Err(failure) => warn!("no new token: {}", failure.reason()),
+        }
         match result {
             Ok(token) => {
                 let remaining = |time: SystemTime| time.duration_since(SystemTime::now());

@@ -10,7 +10,6 @@ use crate::queue::NoEntry;
 use crate::stream::ending::stream_end::Verdict;
 use crate::stream::in_flight::ack_wait::AckCheck;
 use crate::stream::stream_parts::StreamParts;
-use crate::thread::ignore_panic;
 
 /// The log target of an incomplete stream. A program that reports the errors itself, as `kzc` does, can filter it.
 const INCOMPLETE_STREAM: &str = "kafka_zk_consumer::stream::incomplete";
@@ -135,8 +134,7 @@ impl EndState {
             .get_or_insert_with(|| at_shutdown().unwrap_or_default().into_iter());
         if !self.has_begun_report {
             self.has_begun_report = true;
-            // A logger that has killed a thread can panic again, and the application must still get the errors.
-            ignore_panic(|| log_incomplete(final_errors.as_slice()));
+            log_incomplete(final_errors.as_slice());
             // First, because the errors of the job would suggest a retry, and hide the cause.
             if let Some(error) = parts.context.failure.error() {
                 return Err(error);
@@ -187,5 +185,5 @@ fn log_incomplete(errors: &[StreamError]) {
         1 => format!("1 incomplete partition: {first}"),
         count => format!("{count} incomplete partitions; the first: {first}"),
     };
-    log::error!(target: INCOMPLETE_STREAM, "a stream has ended with {summary}");
+    error!(target: INCOMPLETE_STREAM, "a stream has ended with {summary}");
 }

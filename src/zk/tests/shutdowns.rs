@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::bounded;
 
 use crate::support::{observe_log, repeat_after_stall, wait_until};
+use crate::tests::kit::injected_bug::inject_bug;
 use crate::zk::NodeLifetime::Persistent;
 use crate::zk::session::ZkSession;
 use crate::zk::shutdown_limit::SHUTDOWN_SILENCE;
@@ -143,7 +144,7 @@ fn a_panic_of_the_supervisor_cancels_all_calls() {
     let supervised = Arc::clone(&session);
     let supervise = || supervisor::run(supervised, bounded(1).0);
     // The supervisor logs the disconnect.
-    let thread = thread::spawn(|| observe_log(|_| panic!("a broken logger"), supervise));
+    let thread = thread::spawn(|| observe_log(inject_bug, supervise));
     wait_until(LIMIT, "the panic", || thread.is_finished());
     assert!(thread.join().is_err());
     assert!(session.requests_cancelled().is_stopped());

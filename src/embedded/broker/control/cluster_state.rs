@@ -262,7 +262,7 @@ pub(crate) fn missing_partition(tp: &TopicPartition) -> Error {
 /// Saves a partition. After a failure, the next change tries again.
 fn save(partition: &mut Partition, tp: &TopicPartition) {
     if let Err(error) = partition.save() {
-        log::error!("cannot save {tp}: {error}");
+        error!("cannot save {tp}: {error}");
     }
 }
 

@@ -264,7 +264,7 @@ impl Controller {
         let Some(changed) = changed else {
             return;
         };
-        log::info!("broker {id} left, {} partitions changed", changed.len());
+        info!("broker {id} left, {} partitions changed", changed.len());
         updates.add_broker(id);
         updates.add_partitions(changed);
     }
@@ -275,7 +275,7 @@ impl Controller {
             return;
         };
         if let Err(error) = fs::remove_dir_all(&folder) {
-            log::warn!("cannot delete {}: {error}", folder.display());
+            warn!("cannot delete {}: {error}", folder.display());
         }
     }
 

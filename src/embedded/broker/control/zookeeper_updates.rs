@@ -71,7 +71,7 @@ impl ZooKeeperUpdates {
         while let Some(part) = self.unwritten.first().cloned() {
             if let Err(error) = self.write_part(shared, &part) {
                 if !self.has_failed {
-                    log::warn!("cannot write {part:?} to zookeeper, will retry: {error}");
+                    warn!("cannot write {part:?} to zookeeper, will retry: {error}");
                 }
                 self.has_failed = true;
                 return;

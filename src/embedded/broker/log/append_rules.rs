@@ -219,7 +219,7 @@ impl AppendRules {
             Some(offset)
         });
         let rebuilt = rebuilt.map_err(|error| {
-            log::debug!("rejected a produced set: {error}");
+            debug!("rejected a produced set: {error}");
             match error {
                 ConversionError::Corrupt(_) => ErrorCode::CorruptMessage,
                 ConversionError::Codec(_) => ErrorCode::UnsupportedCompressionType,

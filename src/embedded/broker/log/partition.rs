@@ -160,7 +160,7 @@ impl Partition {
         log.append(&assigned.entries, assigned.log_end);
         self.replicate(keeps_up);
         self.save().map_err(|error| {
-            log::error!("cannot save a produced set: {error}");
+            error!("cannot save a produced set: {error}");
             ErrorCode::UnknownServerError
         })?;
         Ok(Appended {

@@ -49,7 +49,7 @@ impl PartitionStore {
             let path = file?.path();
             match base_offset(&path) {
                 Some(base) => drop(bases.insert(base)),
-                None => log::warn!("ignored {}, which is not a segment", path.display()),
+                None => warn!("ignored {}, which is not a segment", path.display()),
             }
         }
         let mut store = Self {
@@ -122,7 +122,7 @@ impl PartitionStore {
         let kept: usize = entries.iter().map(|entry| entry.bytes.len()).sum();
         if kept < bytes.len() {
             let path = path.display();
-            log::warn!(
+            warn!(
                 "{path} has a damaged end, kept {kept} of {} bytes",
                 bytes.len()
             );

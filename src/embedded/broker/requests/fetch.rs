@@ -251,7 +251,7 @@ impl LogRead {
         }
         let converted = down_convert(&set, format, wanted.fetch_offset);
         let converted = converted.map_err(|error| {
-            log::debug!(
+            debug!(
                 "cannot convert messages of {}: {error}",
                 wanted.topic_partition
             );

@@ -52,7 +52,7 @@ impl RequestHandler {
                 Some((tp, registered.find(|broker| broker.id == leader)?))
             });
             let (tp, coordinator) = found.ok_or(ErrorCode::CoordinatorNotAvailable)?;
-            log::debug!(
+            debug!(
                 "group {} has hash {}, so it uses {tp}, which broker {} leads",
                 request.group,
                 java_hash(&request.group),
@@ -234,7 +234,7 @@ impl RequestHandler {
             stored => stored,
         };
         if let Ok((offsets, _)) = &stored {
-            log::debug!(
+            debug!(
                 "broker {} finds {} of group {group} in its cache",
                 self.id,
                 counted(offsets.len(), "offset")
@@ -281,7 +281,7 @@ impl RequestHandler {
         let set = set.ok_or(ErrorCode::InvalidCommitOffsetSize)?;
         let appended = self.append_set(&tp, &set, RequiredAcks::All);
         let stored = appended.and_then(|appended| {
-            log::debug!(
+            debug!(
                 "broker {} appends {} of group {group} to {tp} at {}",
                 self.id,
                 counted(records.len(), "record"),
@@ -340,14 +340,14 @@ impl RequestHandler {
 
     fn log_change(&self, tp: &TopicPartition, change: CacheChange) {
         match change {
-            CacheChange::Loaded { offsets, records } => log::debug!(
+            CacheChange::Loaded { offsets, records } => debug!(
                 "broker {} loads {tp}: {} from {}",
                 self.id,
                 counted(offsets, "offset"),
                 counted(records, "record")
             ),
             CacheChange::Extended { first, last } => {
-                log::debug!("broker {} caches {tp} from {first} to {last}", self.id);
+                debug!("broker {} caches {tp} from {first} to {last}", self.id);
             }
             CacheChange::Unchanged => {}
         }

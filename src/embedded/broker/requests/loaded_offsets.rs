@@ -129,7 +129,7 @@ impl LoadedOffsets {
     fn apply(&mut self, entry: StoredEntry, producer_id: Option<i64>) {
         for message in MessageSet::from(entry.bytes).messages() {
             let Ok(message) = message else {
-                log::warn!("skipped an unreadable message in {OFFSETS_TOPIC}");
+                warn!("skipped an unreadable message in {OFFSETS_TOPIC}");
                 continue;
             };
             self.records += 1;
@@ -150,7 +150,7 @@ impl LoadedOffsets {
                     };
                     commits.insert(key, (message.offset, stored));
                 }
-                Some(_) => log::warn!("skipped an unreadable offset of {}", key.topic_partition),
+                Some(_) => warn!("skipped an unreadable offset of {}", key.topic_partition),
             }
         }
     }

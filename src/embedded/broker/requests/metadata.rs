@@ -116,7 +116,7 @@ impl RequestHandler {
             }
         };
         created.map_err(|error| {
-            log::warn!("cannot create topic {topic}: {error}");
+            warn!("cannot create topic {topic}: {error}");
             ErrorCode::UnknownServerError
         })
     }

@@ -212,7 +212,7 @@ impl RequestHandler {
             }
             Err(error) => return self.reject(&error),
         };
-        log::debug!("broker {} handles {} v{version}", self.id, Q::API);
+        debug!("broker {} handles {} v{version}", self.id, Q::API);
         let client_id = header.client_id.as_deref().unwrap_or_default();
         self.shared.cluster.log_request(api, client_id.to_owned());
         let fault = self.faults.take_response(api);
@@ -249,7 +249,7 @@ impl RequestHandler {
             Ok(frame) => with_fault(frame, fault).muted_for(context.muted.get()),
             Err(error) => {
                 let (id, api) = (self.id, Q::API);
-                log::error!("broker {id} cannot encode a response to {api}: {error}");
+                error!("broker {id} cannot encode a response to {api}: {error}");
                 Reaction::Close
             }
         }
@@ -263,7 +263,7 @@ impl RequestHandler {
 
     /// Returns the reaction to an unknown or unreadable request.
     fn reject(&self, reason: &dyn std::fmt::Display) -> Reaction {
-        log::debug!("broker {} rejects a request: {reason}", self.id);
+        debug!("broker {} rejects a request: {reason}", self.id);
         if self.behaviour().ignores_unreadable {
             Reaction::Ignore
         } else {

@@ -312,7 +312,7 @@ impl Database {
             .append(&self.tree, self.zxid, changes)
             .map_err(|error| {
                 let zxid = self.zxid;
-                log::error!("embedded zookeeper cannot save transaction {zxid}: {error}");
+                error!("embedded zookeeper cannot save transaction {zxid}: {error}");
                 NodeError::Storage
             })
     }

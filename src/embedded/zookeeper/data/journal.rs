@@ -150,7 +150,7 @@ fn load(bytes: &[u8], tree: &mut DataTree) -> io::Result<i64> {
         rest = after;
     }
     if !rest.is_empty() {
-        log::warn!(
+        warn!(
             "tree.journal ends with an incomplete write of {} bytes",
             rest.len()
         );

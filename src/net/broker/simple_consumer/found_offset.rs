@@ -130,7 +130,7 @@ impl FoundOffset {
 /// Logs one warning for the `partitions` whose offsets the times of files have decided, if there are any.
 pub(crate) fn warn_of_file_times(partitions: &[&TopicPartition]) {
     if !partitions.is_empty() {
-        log::warn!(
+        warn!(
             "searching {} by time: {}; messages that retention has deleted can go unreported",
             Truncated(partitions),
             FoundOffset::TOO_EARLY

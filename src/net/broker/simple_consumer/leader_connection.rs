@@ -95,7 +95,7 @@ fn fetch_once(
     let max_response_bytes = largest_response(version, wanted, sizes);
     let request = session.request(version, wanted);
     if let FetchMetadata::Incremental { session_id, epoch } = request.metadata {
-        log::trace!(
+        trace!(
             "fetch session {session_id}, epoch {epoch}: {} changed and {}",
             request.partitions.len(),
             counted(request.forgotten.len(), "forgotten partition")
@@ -130,7 +130,7 @@ impl LeaderConnection for SimpleConsumer {
                 Err(Error::Refused { code, .. })
                     if session.was_incremental() && fetch_session::ends_session(code) =>
                 {
-                    log::debug!("new fetch session with {}: {code}", self.address);
+                    debug!("new fetch session with {}: {code}", self.address);
                     fetch_once(channel, version, session, request)
                 }
                 result => result,

@@ -414,7 +414,7 @@ fn results(all: Evidence) -> Result<FoundOffsets, Error> {
     let found: FoundOffsets = results.collect::<Result<_, _>>()?;
     let early = Vec::from_iter(found.iter().filter(|(_, it)| !it.is_exact).map(|it| it.0));
     if !early.is_empty() {
-        log::warn!(
+        warn!(
             "messages of {} have no timestamps, so the offset for a time can be much too early",
             Truncated(&early)
         );
@@ -439,7 +439,7 @@ fn warn_of_unchecked(logs: &SearchedLogs, failure: Option<&Error>) {
     }
     if !obstacles.is_empty() {
         let all = Vec::from_iter(obstacles).join(", ");
-        log::warn!(target: POSSIBLE_LOSS, "cannot check for messages without timestamps: {all}");
+        warn!(target: POSSIBLE_LOSS, "cannot check for messages without timestamps: {all}");
     }
 }
 

@@ -60,7 +60,7 @@ impl StaleLeaderCorrector {
                 && partition.replicas.contains(&id)
                 && usable.contains(&id)
             {
-                log::debug!("outdated metadata for {name}: ZooKeeper names broker {id} as leader");
+                debug!("outdated metadata for {name}: ZooKeeper names broker {id} as leader");
                 partition.leader = Some(id);
                 response.leader_epochs.remove(&name);
                 self.unconfirmed.lock().insert(name, id);

@@ -11,7 +11,6 @@ use parking_lot::Mutex;
 use crate::cluster::TopicPartition;
 use crate::error::Truncated;
 use crate::net::cluster::metadata_round::quorum::{ChosenResponse, LeaderSupport};
-use crate::thread::guarded_log;
 
 /// The tied partitions.
 ///
@@ -46,13 +45,11 @@ impl OpenTies {
         }
         drop(open);
         if !new.is_empty() {
-            guarded_log(|| {
-                log::warn!(
-                    "two brokers name different leaders of {}, so the run waits until they agree; \
-                     if that lasts, connect through ZooKeeper, or restart the broker that has missed the election",
-                    Truncated(&new)
-                );
-            });
+            warn!(
+                "two brokers name different leaders of {}, so the run waits until they agree; \
+                 if that lasts, connect through ZooKeeper, or restart the broker that has missed the election",
+                Truncated(&new)
+            );
         }
     }
 }
