@@ -2,6 +2,7 @@
 
 use crate::admin::GroupAdmin;
 use crate::tests::kit::*;
+use crate::tests::logged_warnings::warnings_of;
 
 #[test]
 fn a_join_that_the_coordinator_holds_warns_once() {
@@ -12,6 +13,25 @@ fn a_join_that_the_coordinator_holds_warns_once() {
         assert_eq!(warnings(&second), [Event::SlowJoin { owner: None }]);
         assert_no_warning(&first);
     });
+}
+
+#[test]
+fn a_slow_join_at_brokers_names_a_slow_handler() {
+    let log = warnings_of(|| {
+        simulate(|| {
+            let cluster = start(modern(), 1);
+            let limit = seconds(20);
+            let (_owner, mut stream) = join(config(&cluster).drain_timeout(limit));
+            // This message stays in flight, like one whose handler hangs.
+            take(&mut stream, 1);
+            let (_second, took) = timed(|| join(config(&cluster)));
+            assert!((limit..limit + seconds(5)).contains(&took), "{took:?}");
+        });
+    });
+    let warning = log.lines().find(|it| it.contains("still rebalancing"));
+    for part in ["slow handler", "drain.timeout.ms", "session.timeout.ms"] {
+        assert!(warning.is_some_and(|it| it.contains(part)), "{part}: {log}");
+    }
 }
 
 #[test]
