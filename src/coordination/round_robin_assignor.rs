@@ -260,7 +260,9 @@ mod tests {
         let error = assign(RoundRobinVersion::V0_8_2, &topics, &group).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "round robin requires equal subscriptions: g_a-0 subscribes to orders, but not to payments"
+            "round robin requires equal subscriptions: g_a-0 subscribes to orders, but not to payments; \
+             unless the group has JVM members older than Kafka 0.10.2, deploy roundrobin.version=0.10.2 to all \
+             members first, and then change the subscription"
         );
         // A different number of threads counts as a different subscription, as does a missing topic.
         let more = members(&[("g_a", &[("orders", 1), ("payments", 2)])]);

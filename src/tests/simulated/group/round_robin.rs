@@ -35,6 +35,35 @@ fn the_advice_for_an_idle_stream_spreads_small_topics() {
     }
 }
 
+#[test]
+fn the_advice_for_an_added_topic_lets_its_release_start() {
+    simulate(|| {
+        let cluster = start(EmbeddedCluster::builder().topic("bills", 1, 1), 4);
+        let old = config(&cluster).set("partition.assignment.strategy", "roundrobin");
+        let start_member = |config: &ConsumerConfigBuilder, name: &str, regex: &str| {
+            let member = subscribe(named(config.clone(), name), regex);
+            sleep(SETTLING_TIME);
+            member
+        };
+        let mut members = Vec::from(["a", "b"].map(|it| start_member(&old, it, TOPIC).unwrap()));
+        let Err(error) = start_member(&old, "c", BOTH_TOPICS) else {
+            panic!("the release has started");
+        };
+        let advised = follow(&error.chain(), old);
+
+        // A rolling deploy, in which members with both versions of the rule must agree.
+        for name in ["a", "b"] {
+            drop(members.remove(0));
+            members.push(start_member(&advised, name, TOPIC).unwrap());
+            assert_eq!(shares(&members), [2, 2], "after the restart of {name}");
+        }
+        members.push(start_member(&advised, "c", BOTH_TOPICS).unwrap());
+        assert_eq!(shares(&members).iter().sum::<usize>(), 5);
+        let bills = TopicPartition::new("bills", 0);
+        assert!(members[2].0.owned_partitions().contains(&bills));
+    });
+}
+
 type Subscriber = (ConsumerConnector, Vec<MessageStream>);
 
 fn subscribe(config: ConsumerConfigBuilder, regex: &str) -> Result<Subscriber, Error> {
