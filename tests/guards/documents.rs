@@ -62,8 +62,8 @@ fn short_loop_of_the_readme_is_a_part_of_its_program() {
 }
 
 #[test]
-fn smaller_build_of_the_guide_handles_signals() {
-    let page = fs::read_to_string(root().join("docs/guide.md")).unwrap();
+fn smaller_build_handles_signals() {
+    let page = fs::read_to_string(root().join("docs/reference/compatibility.md")).unwrap();
     let (_, section) = page.split_once("For a smaller build").unwrap();
     let manifest = section.split("```").nth(1).unwrap();
     assert!(
