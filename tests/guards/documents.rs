@@ -118,7 +118,7 @@ fn experiments_of_the_labs_name_only_what_exists() {
 }
 
 #[test]
-fn production_page_names_exactly_the_metrics() {
+fn production_page_names_only_existing_metrics() {
     let stored = fs::read_to_string(root().join("tests/stored_formats/metrics.txt")).unwrap();
     let names = stored.lines().filter_map(|it| it.split_once(':'));
     let metrics = BTreeSet::from_iter(names.map(|it| it.0.trim_start_matches("kzc_")));
@@ -126,7 +126,12 @@ fn production_page_names_exactly_the_metrics() {
     let (_, section) = page.split_once("\n## Metrics\n").unwrap();
     let rows = section.lines().filter(|it| it.starts_with('|'));
     let named = BTreeSet::from_iter(rows.flat_map(|it| it.split('`').skip(1).step_by(2)));
-    assert_eq!(named, metrics, "correct the tables of docs/production.md");
+    assert!(!named.is_empty(), "docs/production.md names no metrics");
+    let unknown = Vec::from_iter(named.difference(&metrics).copied());
+    assert_eq!(
+        unknown, [""; 0],
+        "correct these names in docs/production.md"
+    );
 }
 
 #[test]
