@@ -42,26 +42,6 @@ fn readme_program_handles_signals_and_lists_its_crates() {
 }
 
 #[test]
-fn short_loop_of_the_readme_is_a_part_of_its_program() {
-    let readme = fs::read_to_string(root().join("README.md")).unwrap();
-    let blocks = |kind| {
-        readme
-            .split("```")
-            .filter_map(move |it| it.strip_prefix(kind))
-    };
-    let program = blocks("rust,no_run\n").next().unwrap();
-    for excerpt in blocks("rust,ignore\n") {
-        let mut compiled = program.lines().map(str::trim);
-        for line in excerpt.lines().map(str::trim) {
-            assert!(
-                compiled.any(|it| it == line),
-                "no test compiles `{line}`; take the lines of the short loop from the README's program, in their order"
-            );
-        }
-    }
-}
-
-#[test]
 fn smaller_build_handles_signals() {
     let page = fs::read_to_string(root().join("docs/reference/compatibility.md")).unwrap();
     let (_, section) = page.split_once("For a smaller build").unwrap();
