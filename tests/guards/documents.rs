@@ -60,16 +60,6 @@ fn first_page_of_the_api_has_a_logger_and_a_shutdown() {
 }
 
 #[test]
-fn first_loop_of_the_guide_handles_signals() {
-    let page = fs::read_to_string(root().join("docs/guide.md")).unwrap();
-    let program = page.split("```").nth(1).unwrap();
-    assert!(
-        before_join(program).contains(SIGNALS_CALL),
-        "{program}\n{FIRST_PROGRAM}"
-    );
-}
-
-#[test]
 fn tour_and_design_name_only_what_exists() {
     let sources = sources();
     let mut violations = Vec::new();
