@@ -201,10 +201,9 @@ fn refinements_on_the_path(sources: &[Source]) -> Vec<String> {
     const HEADING: &str = "// Refinements and helpers.";
     let tour = fs::read_to_string(root().join("docs/tour.md")).unwrap();
     let (_, rest) = tour.split_once("\n## From the socket to `next`\n").unwrap();
-    let (section, _) = rest.split_once("\n## ").unwrap();
-    let calls = section
+    let calls = rest
         .lines()
-        .filter(|it| it.trim_start().starts_with("- "));
+        .filter(|it| it.trim_start().starts_with("- [`"));
     let links = Vec::from_iter(calls.flat_map(|it| it.split("[`").skip(1)));
     assert!(!links.is_empty(), "the tour lists no calls");
     let mut violations = Vec::new();
