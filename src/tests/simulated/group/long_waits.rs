@@ -118,6 +118,22 @@ fn a_recovery_waits_for_each_kind_of_program() {
 }
 
 #[test]
+fn a_member_that_joins_during_a_recovery_waits_only_once() {
+    const WORK: Duration = seconds(40);
+    simulate(|| {
+        let cluster = cluster();
+        network(|it| it.round_trip = millis(2));
+        let owner = Owner::start(member(&cluster, "b"), Program::Concurrent, WORK);
+        end_first_lease(&cluster);
+        sleep(seconds(10));
+        // With its old assignment, the owner would continue the partition, and begin the slow message again.
+        let (_successor, took) = timed(|| join(member(&cluster, "a")));
+        assert_joined_after(took, WORK - seconds(10));
+        owner.finish();
+    });
+}
+
+#[test]
 fn keys_of_the_owner_shorten_the_long_wait() {
     for (key, value, expected) in [
         ("drain.timeout.ms", "2000", USUAL),
