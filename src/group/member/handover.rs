@@ -104,13 +104,15 @@ fn release_finished(member: &mut Member) -> Result<(), Error> {
     };
     let owned = delivery.owned();
     let due = owned.filtered(|it| progress(it).is_some_and(Leaving::is_due));
+    // A partition is revoked at its first commit. One that becomes due later gets all its retries too.
+    if due.infos().any(|it| !it.is_revoked()) {
+        handover.restart_retries();
+    }
     if !due.partitions.is_empty() && handover.may_commit(now) {
         let overdue = due.filtered(|it| progress(it) == Some(Leaving::Overdue));
         leaving.report_overdue(&overdue, wait);
         // The retries of this commit are later calls. A pause between them could outlast the lease.
-        if leaving.release(&due, handover.has_retry(config.commit_attempts()))? {
-            handover.on_release();
-        } else {
+        if !leaving.release(&due, handover.has_retry(config.commit_attempts()))? {
             handover.on_failed_commit(sync::now() + config.offsets_channel_backoff());
         }
     }

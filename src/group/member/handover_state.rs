@@ -93,7 +93,7 @@ impl HandoverState {
         self.next_commit = Some(retry_at);
     }
 
-    pub(super) fn on_release(&mut self) {
+    pub(super) fn restart_retries(&mut self) {
         self.failed_commits = 0;
         self.next_commit = None;
     }
