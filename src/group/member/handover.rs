@@ -23,8 +23,7 @@ pub(super) fn can_hand_over(
     session: i64,
 ) -> Result<bool, Error> {
     let (delivery, owned) = (&member.delivery, member.delivery.owned());
-    // The caller of the first rebalance expects all its partitions, or an error.
-    if owned.generation == 0 || delivery.needs_whole_assignments() {
+    if !member.handover.is_allowed() || delivery.needs_whole_assignments() {
         return Ok(false);
     }
     // After these changes of a topic, even the partitions that stay need a new start.

@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 use crate::group::delivery::ThreadPartition;
 use crate::offsets::{OwnedPartition, OwnedPartitions};
 
-/// What a handover remembers between its attempts. The default is no handover.
+/// What a handover remembers between its attempts. The default is that of a new member.
 #[derive(Default)]
 pub(in crate::group) struct HandoverState {
+    /// Whether a rebalance has given the member a whole assignment.
+    has_joined: bool,
     /// The assignment of the last attempt, sorted. `None` between two handovers.
     assignment: Option<Vec<ThreadPartition>>,
     /// The owner nodes of other members that have blocked the last attempt.
@@ -40,6 +42,23 @@ impl HandoverState {
     /// Even a member that owns exactly its assignment may then have to restart a partition, or to begin the generation.
     pub(in crate::group) fn is_open(&self) -> bool {
         self.assignment.is_some()
+    }
+
+    /// Whether the member may hand over. The caller of its first rebalance expects all partitions, or an error.
+    pub(super) fn is_allowed(&self) -> bool {
+        self.has_joined
+    }
+
+    /// Records that a rebalance of either kind has completed the assignment.
+    pub(super) fn on_complete(&mut self) {
+        self.has_joined = true;
+        self.close();
+    }
+
+    /// Ends the handover, if there is one.
+    pub(super) fn close(&mut self) {
+        self.assignment = None;
+        self.blocking_paths.clear();
     }
 
     pub(super) fn begin_attempt(&mut self, assignment: Vec<ThreadPartition>) {
