@@ -77,7 +77,7 @@ pub struct GroupPartition {
     pub log_end: Option<i64>,
     /// The content of the owner znode, or the id of the assigned member.
     pub owner: Option<String>,
-    /// The transaction that created the owner znode. Each rebalance of its owner changes it.
+    /// The transaction that created the owner znode. It changes each time that a member claims the partition.
     pub claim: Option<i64>,
     /// Whether the offset is older than its topic, or names another topic id.
     ///
