@@ -149,6 +149,24 @@ fn a_partition_that_stays_unsettled_still_fails_the_job() {
 }
 
 #[test]
+fn a_long_drain_timeout_holds_the_timer_longer() {
+    const DRAIN: Duration = seconds(100);
+    simulate(|| {
+        let cluster = cluster(2);
+        let registration = r#"{"subscription":{"orders":1},"pattern":"static","patient":true}"#;
+        cluster
+            .sessions
+            .with(|it| it.occupy(&id_path("b"), registration));
+        let (_connector, stream) = join(worker(&cluster, "a").drain_timeout(DRAIN));
+        let reader = Reader::start([stream]);
+        sleep(DRAIN + seconds(10));
+        assert!(!reader.has_ended());
+        sleep(seconds(10));
+        assert_eq!(incomplete(&reader), [(1, OtherMember)]);
+    });
+}
+
+#[test]
 fn the_retries_of_a_rebalance_do_not_hold_the_timer() {
     simulate(|| {
         let cluster = cluster(2);
