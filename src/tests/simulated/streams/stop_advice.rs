@@ -40,6 +40,33 @@ fn a_shutdown_in_a_reader_warns_once_and_its_advice_works() {
 }
 
 #[test]
+fn a_break_after_stop_warns_and_its_advice_works() {
+    simulate(|| {
+        let cluster = cluster_with_orders(1, 50);
+        let run = |breaks: bool| {
+            warnings_of(|| {
+                let (connector, stream) = join(config(&cluster));
+                for message in stream {
+                    if message.unwrap().offset() == 2 {
+                        connector.stop().unwrap();
+                        if breaks {
+                            break;
+                        }
+                    }
+                }
+                connector.shutdown();
+            })
+        };
+        let repeat =
+            "the loop has not read on after stop, so the next run repeats orders/0 from offset 2";
+        assert_eq!(run(true), format!("{repeat}; {ADVICE}"));
+        assert_eq!(stored(&cluster, 0), Some(2));
+        assert_eq!(run(false), "");
+        assert_eq!(stored(&cluster, 0), Some(3));
+    });
+}
+
+#[test]
 fn a_handler_that_fails_after_its_shutdown_gets_no_warning() {
     for &reader in READERS.iter().filter(|it| it.is_handler()) {
         println!("{reader:?}");
