@@ -36,7 +36,7 @@ const WRITE_SCOPE: [&str; 3] = ["--topic", "--all-groups", "--execute"];
 const UNSUPPORTED: [(&str, &str); 3] = [
     (
         "--state",
-        "to wait for a stable group, run `kzc groups check --wait 60 GROUP`; `kzc groups list` shows the number of members",
+        "to wait until each partition has an owner, run `kzc groups check --wait 60 GROUP`; `kzc groups list` shows the number of members",
     ),
     ("--type", "`kzc groups list` shows the type of each group"),
     (

@@ -322,7 +322,7 @@ const ROWS: &[Row] = &[
         label: "a script waits for the state Stable",
         setups: EACH_STORAGE,
         cause: |scene| scene.fail("kzc groups --describe --group readers --state"),
-        advice: "to wait for a stable group, run `kzc groups check --wait",
+        advice: "to wait until each partition has an owner, run `kzc groups check --wait",
         follow: |scene, text| {
             let check = between(text, "run `", "`").replace("GROUP", "readers");
             let check = format!("{check} --config consumer.properties");
