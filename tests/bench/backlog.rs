@@ -1,8 +1,7 @@
 //! Speed, CPU time and memory of each reader while it catches up with a topic.
 //!
 //! Java's producer writes the topics, except on Kafka 0.8.2.2. The JVMs are warm and have a heap of 1 GiB; `peers.rs` has
-//! their settings, and those of librdkafka and franz-go. The threads of the mode `pool` take 100 messages at a
-//! time.
+//! their settings, and those of librdkafka and franz-go.
 //!
 //! Each reader joins a new group, verifies checksums and touches each value. The time to join does not count. Our memory
 //! depends on how far the fetchers get ahead of the loop, so a slower processor can need more.
@@ -27,7 +26,7 @@ const PREFIX: &str = "backlog: ";
 const OVER_TLS: [&str; 2] = [SMALL.label, LARGE.label];
 
 /// The names of the [modes](crate::ours::Mode) of this crate.
-const OURS: [&str; 10] = [
+const OURS: [&str; 11] = [
     "loop",
     "batches",
     "async-batches",
@@ -35,7 +34,8 @@ const OURS: [&str; 10] = [
     "kept",
     "worker",
     "ack",
-    "pool",
+    "threads",
+    "futures",
     "async",
     "process",
 ];
@@ -52,7 +52,8 @@ const SPEEDS: &Columns = &[
     ("kept", "speed, kept / best peer", 1),
     ("worker", "speed, worker / best peer", 1),
     ("ack", "speed, ack / best peer", 1),
-    ("pool", "speed, pool / best peer", 1),
+    ("threads", "speed, threads / best peer", 1),
+    ("futures", "speed, futures / best peer", 1),
 ];
 
 const COSTS_OF_THE_LOOP: &Columns = &[

@@ -1,9 +1,10 @@
 //! This crate as the program of a [`Reader`](crate::reader::Reader).
 
+use std::cell::Cell;
 use std::hint::black_box;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use std::{io, mem, process, thread};
+use std::{io, process, thread};
 
 use clap::ValueEnum;
 use kafka_zk_consumer::configuration::ConsumedOn;
@@ -13,10 +14,12 @@ use kafka_zk_consumer::{
 };
 use rustix::time::{ClockId, clock_gettime};
 
-const WORKERS: usize = 4;
+/// The limits of `process_concurrently`.
+const THREADS: usize = 16;
+const FUTURES: usize = 200;
 
-/// Messages in a task of the pool. With one, the benchmark would measure the channel.
-const TASK: usize = 100;
+/// A thread reports its messages in steps of this size. Otherwise the benchmark would measure the shared counter.
+const STEP: u64 = 25;
 
 /// Messages in a batch, as in the guide.
 const BATCH: usize = 500;
@@ -33,8 +36,10 @@ pub(crate) enum Mode {
     Loop,
     /// A `for` loop that acknowledges each message.
     Ack,
-    /// A `for` loop that feeds a pool of threads, which acknowledge out of order.
-    Pool,
+    /// `process_concurrently`.
+    Threads,
+    /// The same on tokio with one thread.
+    Futures,
     /// `process_batches`.
     Batches,
     /// The same on tokio with one thread.
@@ -57,7 +62,8 @@ pub(crate) fn read(mode: Mode) {
     let mut stream = open(&line, mode);
     match mode {
         Mode::Loop | Mode::Ack | Mode::Scan => read_each(stream, mode == Mode::Ack),
-        Mode::Pool => feed_pool(stream),
+        Mode::Threads => stream.process_concurrently(THREADS, handle_one).unwrap(),
+        Mode::Futures => read_in_futures(stream.into()),
         Mode::Batches => stream.process_batches(BATCH, handle).unwrap(),
         Mode::AsyncBatches => read_async_batches(stream.into()),
         Mode::Kept => keep(stream),
@@ -84,7 +90,7 @@ fn open(line: &str, mode: Mode) -> MessageStream {
     for (key, value) in settings.split('\t').map(|it| it.split_once('=').unwrap()) {
         config = config.set(key, value);
     }
-    if matches!(mode, Mode::Ack | Mode::Pool) {
+    if mode == Mode::Ack {
         config = config.consumed_on(ConsumedOn::Ack);
     }
     if mode == Mode::Scan {
@@ -155,28 +161,20 @@ fn feed_worker(stream: MessageStream) {
     stream.for_each(|message| sender.send(message.unwrap()).unwrap());
 }
 
-fn feed_pool(stream: MessageStream) {
-    let (sender, tasks) = crossbeam_channel::bounded::<Vec<Message>>(100);
-    for _ in 0..WORKERS {
-        let tasks = tasks.clone();
-        thread::spawn(move || {
-            for task in tasks {
-                for message in task {
-                    touch(&message);
-                    message.ack();
-                }
-                MESSAGES.fetch_add(TASK as u64, Ordering::Relaxed);
-            }
-        });
+#[tokio::main(flavor = "current_thread")]
+async fn read_in_futures(mut stream: AsyncMessageStream) {
+    let result = stream.process_concurrently(FUTURES, async |message| handle_one(message));
+    result.await.unwrap();
+}
+
+fn handle_one(message: &Message) -> Result<(), StreamError> {
+    thread_local!(static HANDLED: Cell<u64> = const { Cell::new(0) });
+    touch(message);
+    HANDLED.set(HANDLED.get() + 1);
+    if HANDLED.get().is_multiple_of(STEP) {
+        MESSAGES.fetch_add(STEP, Ordering::Relaxed);
     }
-    let mut task = Vec::new();
-    for message in stream {
-        task.push(message.unwrap());
-        if task.len() == TASK {
-            let full = mem::replace(&mut task, Vec::with_capacity(TASK));
-            sender.send(full).unwrap();
-        }
-    }
+    Ok(())
 }
 
 fn touch(message: &Message) {

@@ -81,7 +81,7 @@ impl Reader {
         self.join(topic, settings);
         let (first, _) = self.wait_for(|it| it.messages > 0);
         let deadline = Instant::now() + Duration::from_secs(1);
-        // The pool does not count an incomplete task, and an incomplete batch waits a second for more messages.
+        // A thread does not report its last few messages, and an incomplete batch waits a second for more messages.
         let (_, last) = self.wait_for(|it| it.messages > messages - 500 || it.time > deadline);
         let (count, mebibytes) = (f64::from(last.messages), self.peak_mebibytes());
         self.leave();
