@@ -73,10 +73,7 @@ impl HandoverState {
 
     /// Whether the assignment lacks a partition, or gives it to another stream.
     pub(super) fn must_leave(&self, owned: &OwnedPartition) -> bool {
-        let wanted = (owned.info.topic_partition(), &owned.thread);
-        self.assignment()
-            .binary_search_by(|(partition, thread)| (partition, thread).cmp(&wanted))
-            .is_err()
+        !owned.is_in(self.assignment())
     }
 
     /// Returns the assigned partitions to claim.
