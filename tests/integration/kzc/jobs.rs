@@ -343,6 +343,9 @@ fn an_interrupted_job_writes_the_ranges_that_it_has_printed() {
 #[test]
 fn a_worker_fails_if_another_member_does_not_commit() {
     let cluster = cluster(1);
+    // Among patient members alone, the worker would wait a minute, and take the partition over.
+    let registration = r#"{"subscription":{"bills":1},"pattern":"static"}"#;
+    cluster.shell().put(&id_path("jvm"), registration).unwrap();
     let owner = member(&cluster, "consumer.id=a");
     wait_until(LIMIT, "the start", || stored(&cluster, 0) == Some(0));
     owner.0.signal(Signal::STOP);

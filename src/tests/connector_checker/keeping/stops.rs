@@ -193,7 +193,15 @@ impl Run {
         match self.program.caller {
             Caller::Thread(time) => sleep(time),
             Caller::AfterRelease(steps) => {
-                let is_released = || self.connector.core.delivery.owned().partitions.is_empty();
+                let is_released = || {
+                    !self
+                        .connector
+                        .core
+                        .delivery
+                        .owned()
+                        .just_released
+                        .is_empty()
+                };
                 crate::tests::simulator::wait_for(Some(deadline), is_released);
                 interrupt_after(steps);
             }

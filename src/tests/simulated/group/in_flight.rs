@@ -7,6 +7,7 @@ use crate::configuration::ConsumedOn;
 use crate::embedded::EmbeddedCluster;
 use crate::monitoring::ConnectorState;
 use crate::tests::kit::*;
+use crate::tests::logged_warnings::warnings_of;
 use crate::{
     ConsumerConfigBuilder, ConsumerConnector, Error, ListenerResult, Message, MessageStream,
     RebalanceListener, TopicPartition,
@@ -90,18 +91,22 @@ fn shutdown_waits_for_a_thread_pool() {
 
 #[test]
 fn the_warning_for_an_unread_stream_advises_no_commit() {
-    simulate(|| {
-        let cluster = cluster_with_orders(1, 1);
-        let config = settings(&cluster, ConsumedOn::Next).drain_timeout(millis(1));
-        let connector = connect(config);
-        let mut stream = only_stream(&connector, "orders");
-        next(&mut stream).unwrap();
-        scope(|scope| _ = scope.spawn(|| connector.shutdown()));
-        let mut texts = events_so_far(&connector).map(|it| it.to_string());
-        let warning = texts.find(|it| it.contains("drain.timeout.ms")).unwrap();
-        // The last message may be unfinished, and a commit would lose it.
-        assert!(!warning.contains("commit"), "{warning}");
+    let log = warnings_of(|| {
+        simulate(|| {
+            let cluster = cluster_with_orders(1, 1);
+            let config = settings(&cluster, ConsumedOn::Next).drain_timeout(millis(1));
+            let connector = connect(config);
+            let mut stream = only_stream(&connector, "orders");
+            next(&mut stream).unwrap();
+            scope(|scope| _ = scope.spawn(|| connector.shutdown()));
+        });
     });
+    let warning = log
+        .lines()
+        .find(|it| it.contains("drain.timeout.ms"))
+        .expect(&log);
+    // The last message may be unfinished, and a commit would lose it.
+    assert!(!warning.contains("commit"), "{warning}");
 }
 
 /// Lets the reader finish a few batches while a shutdown is under way.
