@@ -19,6 +19,7 @@ const SHORT_WAIT: Duration = millis(700);
 fn fails_if_another_member_makes_no_progress() {
     simulate(|| {
         in_both_modes(2, 10, |cluster| {
+            forbid_long_waits(cluster);
             let [(_, stream), (stuck, _unread)] =
                 cluster.pair(cluster.config().stop_wait(SHORT_WAIT));
             let short = stuck.owned_partitions()[0].partition();
@@ -245,6 +246,7 @@ fn another_member_need_not_commit_the_last_markers() {
 fn deleted_messages_of_another_member_are_no_markers() {
     simulate(|| {
         in_both_modes(2, 10, |cluster| {
+            forbid_long_waits(cluster);
             let [(_, stream), (other, _unread)] =
                 cluster.pair(cluster.config().stop_wait(SHORT_WAIT));
             let short = other.owned_partitions()[0].partition();
@@ -259,6 +261,7 @@ fn deleted_messages_of_another_member_are_no_markers() {
 fn an_emptied_log_of_another_member_needs_its_commit() {
     simulate(|| {
         in_both_modes(2, 10, |cluster| {
+            forbid_long_waits(cluster);
             commit(cluster, [2, 2]);
             for partition in 0..2 {
                 cluster.servers.set_log_start(TOPIC, partition, 10).unwrap();
@@ -273,6 +276,13 @@ fn an_emptied_log_of_another_member_needs_its_commit() {
             assert_ne!(incomplete(&reader), []);
         });
     });
+}
+
+/// Makes [`SHORT_WAIT`] apply at once. Among patient members, no worker gives up within a minute after a rebalance.
+fn forbid_long_waits(cluster: &JobCluster) {
+    if cluster.has_zookeeper {
+        add_unmarked_member(&cluster.servers);
+    }
 }
 
 /// Reads the streams of a worker that must give up soon after [`SHORT_WAIT`].
