@@ -1,8 +1,8 @@
-//! How long partitions stand in a rolling deploy of a service with slow handlers.
+//! How long partitions are stopped in a rolling deploy of a service with slow handlers.
 //!
 //! Three replicas read 12 partitions of an embedded cluster with ZooKeeper, each in `process_concurrently(16)`. One after
 //! the other shuts down, and its successor starts; the next one follows when all replicas are consuming. A partition
-//! *stands* while it has a new message, and starts no handler. Beside each deploy runs the same one with an empty
+//! is *stopped* while it has a new message, and starts no handler. Beside each deploy runs the same one with an empty
 //! listener, whose rebalances revoke all partitions.
 
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ const WORK: Duration = Duration::from_millis(10);
 const SLOW_ONE_IN: usize = 200;
 const LIMIT: Duration = Duration::from_mins(5);
 
-/// Shorter pauses do not count for the time that a partition stands.
+/// Shorter pauses do not count for the time that a partition is stopped.
 const NOTICEABLE: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy)]
@@ -43,7 +43,7 @@ struct Deploy {
 }
 
 struct Outcome {
-    mean_stand: f64,
+    mean_stop: f64,
     longest_pause: f64,
     repeats: usize,
 }
@@ -77,8 +77,8 @@ pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
             for (suffix, outcome) in [("", &handover), (", with a listener", &whole)] {
                 report.add(
                     &name,
-                    &format!("a partition stands, s{suffix}"),
-                    outcome.mean_stand,
+                    &format!("a partition is stopped, s{suffix}"),
+                    outcome.mean_stop,
                 );
                 report.add(
                     &name,
@@ -87,11 +87,11 @@ pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
                 );
                 report.add(&name, &format!("repeats{suffix}"), outcome.repeats as f64);
             }
-            if whole.mean_stand > 0.0 {
+            if whole.mean_stop > 0.0 {
                 report.add(
                     &name,
-                    "stands / with a listener",
-                    handover.mean_stand / whole.mean_stand,
+                    "stopped / with a listener",
+                    handover.mean_stop / whole.mean_stop,
                 );
             }
         }
@@ -232,9 +232,9 @@ fn summarize(times: &BTreeMap<(i32, i64), Vec<Instant>>) -> Outcome {
             previous = Some(started);
         }
     }
-    let stand: Duration = pauses.iter().filter(|it| **it >= NOTICEABLE).sum();
+    let stopped: Duration = pauses.iter().filter(|it| **it >= NOTICEABLE).sum();
     Outcome {
-        mean_stand: stand.as_secs_f64() / f64::from(PARTITIONS),
+        mean_stop: stopped.as_secs_f64() / f64::from(PARTITIONS),
         longest_pause: pauses.iter().max().unwrap().as_secs_f64(),
         repeats: times.values().map(|it| it.len() - 2).sum(),
     }

@@ -14,7 +14,7 @@
 //!
 //! - `archive`: `kzc archive` beside kcat and zstd, its memory, and the time of a run with nothing to do
 //! - `concurrency`: how busy `process_concurrently` keeps its handlers
-//! - `deploy`: how long partitions stand in a rolling deploy with slow handlers
+//! - `deploy`: how long partitions are stopped in a rolling deploy with slow handlers
 //! - `jobs`: the time of a job with nothing to do, and the speed of a job
 //! - `latency`: the time from a producer to the application
 //! - `many_groups`: `kzc groups` for many groups at a round trip of 20 ms

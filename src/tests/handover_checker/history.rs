@@ -8,7 +8,7 @@ use crate::tests::group_checker::pick;
 
 pub(super) const PARTITIONS: i32 = 6;
 
-/// The `consumer.id`s, of which each can leave and come back.
+/// The `consumer.id`s, of which each can leave and return.
 pub(super) const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
 #[derive(Clone, Debug)]

@@ -92,7 +92,7 @@ fn a_jvm_member_ends_the_long_wait_and_gets_its_partition() {
     // Without a timeout, the wait would be longer than all attempts of the JVM member.
     let config = || group.config().consumer_timeout(None);
     let connector = connect(config());
-    // With a hook, a rebalance waits for all partitions, also for the one that stays.
+    // With a hook, a rebalance waits for all partitions, also for the staying one.
     connector.set_commit_hook(|_| Ok(()));
     let mut stream = only_stream(&connector, TOPIC);
     let (release, released) = unbounded::<()>();

@@ -87,7 +87,7 @@ fn a_short_outage_does_not_begin_another_long_wait() {
             sleep(seconds(30));
             end_first_lease(&cluster);
             let took = successor.join().unwrap().1;
-            // The recovered assignment gets a usual wait of its own.
+            // The recovered assignment gets a further, usual wait.
             assert!(
                 (LONG_WAIT..LONG_WAIT + 3 * USUAL).contains(&took),
                 "{took:?}"
