@@ -2,9 +2,12 @@
 //!
 //! An embedded broker has one partition, whose messages take turns among 1,000 keys. A handler only sleeps. The share
 //! is the time of all handlers during two seconds, divided by that of as many handlers that never pause.
+//!
+//! A further case shows whether short work gains from a second thread: its handler computes for 5 µs.
 
-use std::sync::OnceLock;
+use std::hint::black_box;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{LazyLock, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -22,6 +25,8 @@ const TOPIC: &str = "orders";
 const MESSAGES: i64 = 80_000;
 const WORK: Duration = Duration::from_millis(10);
 const MEASURED: Duration = Duration::from_secs(2);
+const SHORT_WORK: Duration = Duration::from_micros(5);
+const SHORT_MESSAGES: i64 = 400_000;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Load {
@@ -35,7 +40,7 @@ enum Load {
 
 pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
     for load in [Load::Even, Load::HeavyTail, Load::NoKeys, Load::BusyKey] {
-        let cluster = start(load);
+        let cluster = start(load, MESSAGES);
         for _ in 0..arguments.rounds {
             for (is_async, limit) in [(false, 16), (false, 200), (true, 16), (true, 200)] {
                 let ideal = if load == Load::BusyKey { 1 } else { limit };
@@ -46,9 +51,21 @@ pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
             }
         }
     }
+    for load in [Load::Even, Load::NoKeys] {
+        let cluster = start(load, SHORT_MESSAGES);
+        for _ in 0..arguments.rounds {
+            let [plain, pool] = [None, Some(2)].map(|it| time_short_work(&cluster, it));
+            let figure = "speed with 5 µs of work, 2 threads / loop";
+            report.add(
+                &format!("{NAME}: {load:?}"),
+                figure,
+                plain.div_duration_f64(pool),
+            );
+        }
+    }
 }
 
-fn start(load: Load) -> EmbeddedCluster {
+fn start(load: Load, messages: i64) -> EmbeddedCluster {
     let builder = EmbeddedCluster::builder().version(BrokerVersion::V4_4);
     let cluster = builder.topic(TOPIC, 1, 1).start().unwrap();
     let key_of = |offset: i64| match load {
@@ -56,7 +73,7 @@ fn start(load: Load) -> EmbeddedCluster {
         Load::BusyKey if offset % 5 == 0 => Some(String::from("busy")),
         _ => Some((offset % 1000).to_string()),
     };
-    let keys = Vec::from_iter((0..MESSAGES).map(key_of));
+    let keys = Vec::from_iter((0..messages).map(key_of));
     for batch in keys.chunks(1000) {
         let messages = batch.iter().map(|key| NewMessage {
             key: key.as_ref().map(String::as_bytes),
@@ -95,6 +112,44 @@ fn busy_handlers(cluster: &EmbeddedCluster, load: Load, is_async: bool, limit: u
     };
     assert_eq!(outcome, Err(StreamError::Timeout));
     meter.busy_micros.into_inner() as f64 / MEASURED.as_micros() as f64
+}
+
+/// Returns the time from the first handler to the last one, in a plain loop or with a number of `threads`.
+fn time_short_work(cluster: &EmbeddedCluster, threads: Option<usize>) -> Duration {
+    let config = cluster.consumer_config(&Uuid::new_v4().to_string());
+    let connector = ConsumerConnector::connect(config.build().unwrap()).unwrap();
+    let mut stream = connector.create_message_stream(TOPIC).unwrap();
+    let (first, last) = (OnceLock::new(), OnceLock::new());
+    let steps = *STEPS_OF_SHORT_WORK;
+    let handle = |message: &Message| {
+        first.get_or_init(Instant::now);
+        compute(steps);
+        if message.offset() < SHORT_MESSAGES - 1 {
+            return Ok(());
+        }
+        last.get_or_init(Instant::now);
+        Err(StreamError::Timeout)
+    };
+    let outcome = match threads {
+        Some(threads) => stream.process_concurrently(threads, handle),
+        None => stream.try_for_each(|it| handle(&it?)),
+    };
+    assert_eq!(outcome, Err(StreamError::Timeout));
+    *last.wait() - *first.wait()
+}
+
+/// A handler that watched the clock instead would also count the time in which another thread has its core.
+static STEPS_OF_SHORT_WORK: LazyLock<u64> = LazyLock::new(|| {
+    const STEPS: u64 = 100_000_000;
+    let began = Instant::now();
+    compute(STEPS);
+    (STEPS as f64 * SHORT_WORK.div_duration_f64(began.elapsed())) as u64
+});
+
+fn compute(steps: u64) {
+    (0..steps).fold(1_u64, |state, step| {
+        black_box(state.wrapping_mul(31) ^ step)
+    });
 }
 
 /// Adds up the time of the handlers, from the start of the first one until `MEASURED` later.
