@@ -58,7 +58,7 @@ fn check_property(text: &str) -> Result<(), String> {
 
 fn refusal(position: usize, reason: &str) -> Error {
     let text = format!(
-        "argument {position} after `kzc` is invalid: {reason}; write --property KEY=VALUE for each property\n"
+        "argument {position} after `kzc` is invalid: {reason}; repeat the option for each property, as in --property KEY=VALUE\n"
     );
     Error::raw(ErrorKind::InvalidValue, text)
 }
