@@ -2,10 +2,7 @@ use kafka_zk_consumer::monitoring::StatsSnapshot;
 
 fn print_positions(stats: &StatsSnapshot) {
     for it in &stats.partitions {
-        println!(
-            "{}: consumed {:?}, fetched {:?}",
-            it.topic_partition, it.consumed, it.fetched
-        );
+        println!("{}: consumed {:?}, fetched {:?}", it.topic_partition, it.consumed, it.fetched);
         println!("{} chunks in its stream's queue", it.queued_chunks);
     }
 }
@@ -15,9 +12,5 @@ fn total_lag(stats: &StatsSnapshot) -> Option<u64> {
     if !stats.is_consuming || stats.partitions.is_empty() {
         return None;
     }
-    stats
-        .partitions
-        .iter()
-        .map(|it| it.current_lag())
-        .sum::<Option<u64>>()
+    stats.partitions.iter().map(|it| it.current_lag()).sum::<Option<u64>>()
 }
