@@ -22,6 +22,9 @@ const PAUSE: Duration = Duration::from_millis(25);
 const END_LIMIT: usize = 800;
 const PATIENT_END_LIMIT: usize = 1800;
 
+/// The same in ZooKeeper, where no worker gives up within a minute after a rebalance: 80 s.
+const ZOOKEEPER_END_LIMIT: usize = 3200;
+
 /// Most observations of [`Step::Settle`], and those without a change that end it.
 const SETTLE_LIMIT: usize = 30;
 const QUIET: usize = 3;
@@ -101,19 +104,19 @@ impl<'a> Round<'a> {
     }
 
     fn await_ends(&mut self) {
-        let mut count = 0;
+        let (mut count, has_zookeeper) = (0, self.setup.has_zookeeper);
         while self.running().any(|it| it.is_free()) {
             self.wait();
             count += 1;
             for worker in self.running().filter(|it| it.is_free()) {
-                let is_patient = worker.run.options.must_succeed;
-                if count
-                    == if is_patient {
-                        PATIENT_END_LIMIT
-                    } else {
-                        END_LIMIT
-                    }
-                {
+                let limit = if has_zookeeper && worker.run.uses_group() {
+                    ZOOKEEPER_END_LIMIT
+                } else if worker.run.options.must_succeed {
+                    PATIENT_END_LIMIT
+                } else {
+                    END_LIMIT
+                };
+                if count == limit {
                     worker.run.has_hung = true;
                     worker.signal(Signal::KILL);
                 }
