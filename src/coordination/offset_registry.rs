@@ -120,6 +120,28 @@ impl OffsetRegistry {
         Ok(offsets)
     }
 
+    /// Stores offsets of partitions that `session` owns, and returns the results in the same order.
+    ///
+    /// If a node has changed, stores the offset only if the session still owns the partition.
+    /// Takes one round trip, and a few more for changed nodes.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::OffsetFenced`] if the session no longer owns the partition.
+    pub(crate) fn store_owned(
+        &self,
+        session: i64,
+        offsets: &[OwnedOffset],
+    ) -> Vec<Result<WrittenOffset, Error>> {
+        let zk = self.zk.in_session(session);
+        let writes = offsets
+            .iter()
+            .map(|it| FencedWrite::new(it, self.path_of(&it.partition)));
+        write_fenced(&zk, session, &self.owners, writes.collect())
+    }
+
+    // Refinements and helpers.
+
     /// Reads several lists of nodes in their order, in one round trip.
     fn get_lists<const N: usize>(&self, lists: [&[String]; N]) -> [Vec<NodeRead>; N] {
         let mut nodes = self.zk.get_all(&lists.concat()).into_iter();
@@ -240,26 +262,6 @@ impl OffsetRegistry {
             CreateOutcome::Exists => Err(ZkError::BadVersion { path: path.clone() }),
         });
         versions.collect()
-    }
-
-    /// Stores offsets of partitions that `session` owns, and returns the results in the same order.
-    ///
-    /// If a node has changed, stores the offset only if the session still owns the partition.
-    /// Takes one round trip, and a few more for changed nodes.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::OffsetFenced`] if the session no longer owns the partition.
-    pub(crate) fn store_owned(
-        &self,
-        session: i64,
-        offsets: &[OwnedOffset],
-    ) -> Vec<Result<WrittenOffset, Error>> {
-        let zk = self.zk.in_session(session);
-        let writes = offsets
-            .iter()
-            .map(|it| FencedWrite::new(it, self.path_of(&it.partition)));
-        write_fenced(&zk, session, &self.owners, writes.collect())
     }
 }
 

@@ -211,7 +211,8 @@ fn refinements_on_the_path(sources: &[Source]) -> Vec<String> {
         let (name, after) = link.split_once('`').unwrap();
         let file = linked_source(after).expect(link);
         let source = sources.iter().find(|it| it.path == *file).expect(file);
-        let (classic, _) = source.code.split_once(HEADING).unwrap_or_default();
+        // A file without refinements needs no heading.
+        let classic = source.code.split(HEADING).next().unwrap();
         let classic = Source::new(&source.path, classic.to_owned());
         let function = name.rsplit("::").next().unwrap();
         if !classic.declared(&["fn "]).contains(&function) {
