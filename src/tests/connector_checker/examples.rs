@@ -268,7 +268,12 @@ fn a_filter_warns_once_of_each_deletion_of_a_topic() {
 #[test]
 fn job_fails_if_another_member_stalls() {
     let steps = [&TWO_WORKERS[..], &[Consume(2, ALL), Wait(7500)]].concat();
-    expect(History::new(2, &steps), &[("t/0", "no member")]);
+    // Among patient members, the job would wait for a minute.
+    let history = History {
+        has_unmarked_member: true,
+        ..History::new(2, &steps)
+    };
+    expect(history, &[("t/0", "no member")]);
 }
 
 #[test]
