@@ -114,7 +114,9 @@ fn broken_rule(program: Program) -> Option<String> {
     let cluster = with_numbers(modern().version(BrokerVersion::V2_3), PARTITIONS, END);
     let config = config(&cluster)
         .auto_commit_interval(super::COMMIT_INTERVAL)
-        .consumer_timeout(None);
+        .consumer_timeout(None)
+        // The backoff of a fetcher at a full queue grows with the clock, which a round trip of 0 stops.
+        .queued_max_message_chunks(10);
     let run = Arc::new(Run {
         program,
         connector: connect(config.clone().stop_at_end(program.is_job)),
