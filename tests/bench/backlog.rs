@@ -59,11 +59,6 @@ const SPEEDS: &Columns = &[
 const COSTS_OF_THE_LOOP: &Columns = &[
     ("million messages/s", "million messages/s, loop", 1),
     ("CPU time / best peer", "CPU, loop / best peer", 2),
-    (
-        "load of the broker's thread",
-        "load of the broker's busiest thread, loop",
-        2,
-    ),
     ("MiB", "MiB, loop", 0),
     ("MiB of librdkafka", "MiB, librdkafka", 0),
     ("of franz-go", "MiB, franz-go", 0),
