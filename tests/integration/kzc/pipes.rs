@@ -1,5 +1,6 @@
 //! A named group commits a line only after it has left the pipe.
 
+use std::fs;
 use std::io::{self, BufRead, BufReader, PipeReader, Read};
 use std::process::{Command, Stdio};
 
@@ -7,6 +8,7 @@ use kafka_zk_consumer::embedded::EmbeddedCluster;
 use rustix::io::ioctl_fionread;
 use rustix::process::Signal;
 
+use super::jobs::{HEADER, ranges_file};
 use super::running::{Running, cluster, words};
 use crate::kit::*;
 use crate::support::*;
@@ -89,6 +91,21 @@ fn an_emptied_pipe_that_is_closed_fails_the_run() {
         let stderr = running.stderr();
         assert!(stderr.contains(DROPPED), "{stderr}");
     }
+}
+
+// The fifth batch has the lines 30 to 61. The run finds the pipe empty, and only its next write finds it closed.
+#[test]
+fn the_ranges_omit_a_batch_whose_write_finds_the_pipe_closed() {
+    let cluster = filled(100);
+    let (_folder, file) = ranges_file("");
+    let (mut running, mut pipe) = piped(&cluster, &format!("--exit-at-end --ranges-out {file}"));
+    take_lines(&mut pipe, 40);
+    running.0.signal(Signal::STOP);
+    take_lines(&mut pipe, 21);
+    drop(pipe);
+    assert_eq!(running.signal(Signal::CONT), 1);
+    let ranges = fs::read_to_string(&file).unwrap();
+    assert_eq!(ranges, format!("{HEADER}orders,0,0,30\n"));
 }
 
 // Ctrl-C signals the reader too, which can end first.

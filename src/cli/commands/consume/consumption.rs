@@ -284,7 +284,7 @@ impl<'a> Consumption<'a> {
         }
         match result {
             Ok(()) => {}
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+            Err(error) if is_broken_pipe(&error) => {
                 if let Some(pipe) = self.pipe() {
                     pipe.set_refused();
                 }
@@ -331,6 +331,10 @@ impl<'a> Consumption<'a> {
             written += count;
             match pipe.await_reader(must_stop) {
                 Ok(PipeWait::Read) if result.is_ok() => {}
+                // The reader has emptied the pipe, but has closed it before the last line.
+                Ok(PipeWait::Read) if result.as_ref().is_err_and(is_broken_pipe) => {
+                    return (0, result);
+                }
                 Ok(PipeWait::Read) => return (written, result),
                 Ok(PipeWait::Stopped) => {
                     // `--max-messages` has counted the whole batch, so the output must not lack its last line.
@@ -392,6 +396,10 @@ impl<'a> Consumption<'a> {
             _ => {}
         }
     }
+}
+
+fn is_broken_pipe(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::BrokenPipe
 }
 
 /// Returns the maximum number of messages in a batch. `max.poll.records` lowers it only if the log shows the batches.
