@@ -197,6 +197,24 @@ fn lookups_use_up_no_turns() {
     assert!(matches!(rounds.plan(), Plan::Fetch { .. }));
 }
 
+#[test]
+fn a_failed_check_of_topic_ids_lets_the_others_fetch() {
+    let mut rounds = Rounds::new(7, 2, ROOM);
+    rounds.infos[0].with_state(|state| {
+        let id = crate::cluster::TopicId::new(1);
+        state.identity.set_stamp_if_unknown(id.into());
+        state.on_new_leader();
+    });
+    let Plan::LookUp(check) = rounds.plan() else {
+        panic!("a new leader needs a check");
+    };
+    rounds.partitions.lock().postpone(&check, Duration::ZERO);
+    let Plan::Fetch { request, .. } = rounds.plan() else {
+        panic!("the check has taken another turn");
+    };
+    assert_eq!(request.partitions.len(), 1);
+}
+
 /// Returns how often `work` has locked the state of a partition.
 fn updates(work: impl FnOnce()) -> usize {
     UPDATES.set(0);

@@ -157,6 +157,26 @@ fn a_job_gets_no_message_of_a_topic_that_a_check_has_found() {
     });
 }
 
+// This broker has no topic ids, and the rebalance needs several round trips before it reads the topic's node.
+#[test]
+fn a_job_gets_no_message_of_the_new_topic_during_a_rebalance() {
+    simulate(|| {
+        let cluster = with_numbers(modern().version(BrokerVersion::V2_3), 2, 2);
+        let (connector, stream) = join(config(&cluster).stop_at_end(true));
+        connector.pause(&[orders(0)]).unwrap();
+        connector.seek(&orders(0), 0).unwrap();
+        sleep(seconds(1));
+        cluster.sessions.with(|it| it.round_trip = millis(500));
+        cluster.delete_topic(TOPIC).unwrap();
+        cluster.create_topic(TOPIC, 2, 1).unwrap();
+        cluster.produce(TOPIC, 0, NEW).unwrap();
+        sleep(millis(10));
+        connector.resume(&[orders(0)]).unwrap();
+        let messages = stream.flatten().filter(|it| it.partition() == 0);
+        assert_eq!(Vec::from_iter(messages.map(|it| value(&it))), [""; 0]);
+    });
+}
+
 #[test]
 fn a_commit_during_the_replacement_skips_no_new_message() {
     for storage in [OffsetsStorage::ZooKeeper, OffsetsStorage::Kafka] {
