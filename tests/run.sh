@@ -14,6 +14,13 @@ source tests/steps.sh
 # Tests that only compute, and never wait for the real clock.
 simulated=(checker:: simulated:: damaged_logs::)
 
+# A release needs all seeds of the random searches.
+[ "$*" != --all-brokers ] || export KZC_CHECKER_FACTOR=${KZC_CHECKER_FACTOR:-1}
+
+# Optimised, the library's simulations are four times as fast. That repays the longer build only with all seeds.
+simulator=(--lib)
+[ -z "${KZC_CHECKER_FACTOR:-}" ] || simulator+=(--config profile.dev.package.kafka-zk-consumer.opt-level=1)
+
 main() {
     case "$*" in
     --quick)
@@ -23,8 +30,6 @@ main() {
         together common_tests simulations
         ;;
     --all-brokers | "")
-        # A release needs all seeds of the random searches.
-        [ -z "${1:-}" ] || export KZC_CHECKER_FACTOR=${KZC_CHECKER_FACTOR:-1}
         # All steps use the same features, because each other set would need another build.
         features=(--features real-brokers)
         setup=(tests/setup.sh "$@")
@@ -48,6 +53,7 @@ install() {
 
 build() {
     step cargo test "${features[@]}" --no-run
+    step cargo test "${features[@]}" "${simulator[@]}" --no-run
 }
 
 # Most of these tests wait most of the time, so they get more threads than processors.
@@ -67,8 +73,9 @@ real_tests() {
 # These take the processor time that the other tests leave. At the lowest priority, they would starve on a busy machine.
 simulations() {
     # The further threads of runner.sh would take time from the other tests.
-    RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(nproc)} \
-        step filtered nice -n 5 cargo test "${features[@]}" --lib --bins -- "${simulated[@]}"
+    local -x RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(nproc)}
+    step filtered nice -n 5 cargo test "${features[@]}" "${simulator[@]}" -- "${simulated[@]}"
+    step filtered nice -n 5 cargo test "${features[@]}" --bins -- checker::
 }
 
 # Runs the random group for longer, the ignored tests, and some without the default features.
