@@ -78,6 +78,20 @@ fn a_message_without_output_is_not_the_last_line() {
     assert_eq!((running.end(), committed(&cluster)), (0, 6));
 }
 
+// The second batch has four messages, and the run fails at the third. A script could fail at the first.
+#[test]
+fn the_line_before_an_unprintable_message_comes_alone() {
+    let cluster = cluster(1);
+    let number = "\0\0\0\x01";
+    let values = [number, number, number, number, "x", number];
+    cluster.produce(TOPIC, 0, values).unwrap();
+    let class = "org.apache.kafka.common.serialization.IntegerDeserializer";
+    let more = format!("--exit-at-end --value-deserializer {class}");
+    let (mut running, pipe) = piped(&cluster, &more);
+    assert_eq!(sizes_of_reads(pipe), [2, 2, 2, 2]);
+    assert_eq!((running.end(), committed(&cluster)), (1, 4));
+}
+
 // The reader may have read ahead, as `head` does, so the lines that it has taken prove nothing.
 #[test]
 fn an_emptied_pipe_that_is_closed_fails_the_run() {

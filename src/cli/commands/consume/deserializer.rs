@@ -38,6 +38,10 @@ impl Deserializer {
         })
     }
 
+    pub(super) fn is_number(self) -> bool {
+        !matches!(self, Self::ByteArray | Self::String)
+    }
+
     /// Appends the text of `bytes`. Fails if a number has the wrong size.
     pub(super) fn append(self, bytes: &[u8], line: &mut Vec<u8>) -> Result<(), String> {
         let text = match self {

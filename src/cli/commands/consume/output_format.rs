@@ -60,6 +60,17 @@ impl OutputFormat {
         }
     }
 
+    /// Whether [`append`](Self::append) fails for some messages.
+    pub(super) fn can_fail(&self) -> bool {
+        match self {
+            Self::Fields(format) => [format.of_key, format.of_value, format.of_headers]
+                .into_iter()
+                .any(Deserializer::is_number),
+            Self::Json(_) => false,
+            Self::Offsets(_) => true,
+        }
+    }
+
     /// Appends a message with its line end. Fails if a deserializer rejects it, or if it is a damaged commit.
     pub(crate) fn append(&self, record: &Record<'_>, line: &mut Vec<u8>) -> Result<(), String> {
         match self {
