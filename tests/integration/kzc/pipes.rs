@@ -78,7 +78,7 @@ fn a_message_without_output_is_not_the_last_line() {
     assert_eq!((running.end(), committed(&cluster)), (0, 6));
 }
 
-// The second batch has four messages, and the run fails at the third. A script could fail at the first.
+// The run fails within its second batch. A script that got both lines of that batch at once could drop the second.
 #[test]
 fn the_line_before_an_unprintable_message_comes_alone() {
     let cluster = cluster(1);
