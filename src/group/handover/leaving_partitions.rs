@@ -1,0 +1,116 @@
+//! Stops and releases single partitions for a handover, while the fetchers and the other partitions continue.
+
+use std::time::Duration;
+
+use crate::error::Error;
+use crate::group::delivery::{Delivery, ThreadPartition, log_queued};
+use crate::group::handover::handover_state::{HandoverState, Release};
+use crate::offsets::{OwnedPartition, OwnedPartitions};
+use crate::queue::{SkipOccasion, report_skipped};
+use crate::sync;
+
+/// Pause between two checks whether a leaving partition is finished.
+pub(crate) const LEAVING_PAUSE: Duration = Duration::from_millis(20);
+
+/// The time in which fast handlers finish, so that their partitions share one commit.
+const FAST_HANDLERS: Duration = Duration::from_millis(50);
+
+/// Pause between two checks within that time.
+const CHECK_PAUSE: Duration = Duration::from_millis(1);
+
+/// The steps of [`Delivery::revoke`] for some partitions, in a member without a listener, a job or a commit hook.
+pub(crate) struct LeavingPartitions<'a> {
+    delivery: &'a Delivery,
+    state: &'a mut HandoverState,
+}
+
+impl<'a> LeavingPartitions<'a> {
+    pub(crate) fn of(delivery: &'a Delivery, state: &'a mut HandoverState) -> Self {
+        Self { delivery, state }
+    }
+
+    /// Stops the partitions that are not in the `assignment`. Interrupts no stream if all of them have stopped before.
+    pub(crate) fn stop(&mut self, assignment: Vec<ThreadPartition>) {
+        let delivery = self.delivery;
+        delivery.forget_lost();
+        let stopped = self.state.begin_attempt(assignment, &delivery.owned());
+        for info in stopped.infos() {
+            info.stop_delivery();
+            info.queue().on_departure(info.topic_partition());
+        }
+        let end = sync::now() + FAST_HANDLERS.min(self.longest_wait());
+        while stopped.infos().any(|it| it.is_in_flight())
+            && sync::now() < end
+            && delivery.shutdown_begun.wait(CHECK_PAUSE)
+        {}
+    }
+
+    /// Commits and releases the leaving partitions that are finished or overdue. Fails at the end of the lease.
+    pub(crate) fn release_finished(&mut self) -> Result<(), Error> {
+        let (delivery, config) = (self.delivery, &self.delivery.context.config);
+        // A shutdown also stops partitions, and releases them itself.
+        if delivery.shutdown_begun.is_stopped() {
+            return Err(Error::Closed);
+        }
+        let (wait, now) = (self.longest_wait(), sync::now());
+        let is_late = |it: &OwnedPartition| {
+            let stop = it.info.stopped_at();
+            stop.is_some_and(|stop| now.saturating_duration_since(stop) >= wait)
+        };
+        let is_busy = |it: &OwnedPartition| it.info.is_in_flight();
+        let leaving = delivery
+            .owned()
+            .filtered(|it| it.info.stopped_at().is_some());
+        let due = leaving.filtered(|it| !is_busy(it) || is_late(it));
+        let release = self.state.plan_release(&due, config.commit_attempts(), now);
+        if release != Release::Later {
+            self.report_overdue(&due.filtered(|it| is_busy(it) && is_late(it)), wait);
+            delivery.check_lease()?;
+            self.commit_and_release(&due, release);
+        }
+        Ok(())
+    }
+
+    /// Makes one attempt to commit the `due` partitions. Retries are later calls, because a pause could outlast the lease.
+    fn commit_and_release(&mut self, due: &OwnedPartitions, release: Release) {
+        let (delivery, committer) = (self.delivery, &self.delivery.committer);
+        delivery.pauses.on_departure(due);
+        delivery.end_ownership(due);
+        // A shutdown interrupts this commit only at its time limit, because it could not repeat it after the release.
+        let stop = delivery.session.requests_cancelled();
+        let outcome = committer.commit_consumed(1, &stop, |it| due.contains(it.topic_partition()));
+        // At a void offset, the next owner would skip messages of a replaced log.
+        let needs_retry = outcome.as_ref().is_err_and(Error::is_retriable) || due.has_void_offset();
+        if needs_retry && release == Release::IfCommitted {
+            let pause = delivery.context.config.offsets_channel_backoff();
+            return self.state.on_failed_commit(sync::now() + pause);
+        }
+        report_skipped(due.infos(), SkipOccasion::End, &delivery.context);
+        due.infos().for_each(log_queued);
+        committer.withdraw_after(outcome, due, 1, &stop, || delivery.cancel_reason());
+    }
+
+    /// Returns how long after its stop a partition waits for its messages, given the members of the last attempt.
+    fn longest_wait(&self) -> Duration {
+        let config = &self.delivery.context.config;
+        if self.delivery.newcomers.are_all_patient() {
+            config.longest_drain()
+        } else {
+            config.rebalance_drain_timeout()
+        }
+    }
+
+    /// Reports that the messages of these partitions have outlasted the `wait`.
+    fn report_overdue(&self, overdue: &OwnedPartitions, wait: Duration) {
+        // A revoked partition was reported before its commit failed. A wait of 0 switches the report off.
+        if overdue.infos().all(|it| it.is_revoked()) || wait.is_zero() {
+            return;
+        }
+        for info in overdue.infos() {
+            info.queue().in_flight().set_overdue();
+        }
+        self.delivery
+            .message_wait(overdue)
+            .report_late_messages(wait);
+    }
+}
