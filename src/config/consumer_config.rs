@@ -8,9 +8,7 @@ use crate::config::consumer_config_builder::ConsumerConfigBuilder;
 use crate::config::keys::Values;
 use crate::config::limits::broker_addresses;
 use crate::config::value::invalid;
-use crate::config::{
-    GroupCoordination, OffsetsStorage, PartitionAssignmentStrategy, assignors, nearest_key,
-};
+use crate::config::{Assignor, GroupCoordination, OffsetsStorage, assignors, nearest_key};
 use crate::error::Error;
 use crate::security::Security;
 
@@ -71,8 +69,13 @@ impl ConsumerConfig {
     }
 
     /// Returns the supported entries of `partition.assignment.strategy`, the preferred one first.
-    pub(crate) fn assignors(&self) -> Vec<PartitionAssignmentStrategy> {
-        assignors::supported(&self.assignors)
+    pub(crate) fn assignors(&self) -> Vec<Assignor> {
+        assignors::supported(&self.assignors, self.group_coordination())
+    }
+
+    /// Returns whether the group is sure to use `cooperative-sticky`. Any other assignor would ignore owned partitions.
+    pub(crate) fn is_cooperative(&self) -> bool {
+        self.assignors() == [Assignor::CooperativeSticky]
     }
 
     /// Fails without a `group.id`.

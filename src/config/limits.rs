@@ -2,6 +2,7 @@
 
 use crate::cluster::BrokerAddress;
 use crate::config::assignors;
+use crate::config::choices::GroupCoordination;
 use crate::config::connect_string::ConnectString;
 use crate::config::value::invalid;
 use crate::error::Error;
@@ -56,9 +57,9 @@ pub(super) fn raised_to(_: &str, text: String, least: i64) -> Result<String, Err
     }
 }
 
-/// Turns a list of assignors into the first supported one. A list of other clients fails only at the join.
+/// Turns a list of assignors into the first one of a ZooKeeper group. A list of other clients fails only at the join.
 pub(super) fn first_assignor(_key: &str, text: String) -> Result<String, Error> {
-    match assignors::supported(&text).first() {
+    match assignors::supported(&text, GroupCoordination::ZooKeeper).first() {
         Some(first) => Ok(first.to_string()),
         None if assignors::is_of_other_clients(&text) => Ok(String::from("range")),
         None => Err(assignors::unsupported(&text)),

@@ -39,7 +39,7 @@ pub(crate) const NO_LISTENER: &str =
 pub(super) fn cure(api: &str, code: ErrorCode) -> String {
     match code {
         ErrorCode::InconsistentGroupProtocol => format!(
-            "; {SAME_STRATEGY}; if the running members have `range` or `roundrobin`, set that here; \
+            "; {SAME_STRATEGY}; if the running members have `range`, `roundrobin` or `cooperative-sticky`, set that here; \
              otherwise add `range` to their assignors, or stop them all before this member starts, \
              which keeps the offsets of the group"
         ),

@@ -29,7 +29,11 @@ pub(crate) trait GroupSession: Send + Sync {
     }
 
     /// Receives the error of a partition in a commit under session `id`, which may end that session.
-    fn on_commit_error(&self, _id: i64, _error: &Error) {}
+    ///
+    /// Returns whether to repeat the commit, because it has only met a join in which the member keeps its partitions.
+    fn on_commit_error(&self, _id: i64, _sent: &Generation, _error: &Error) -> bool {
+        false
+    }
 
     /// Confirms with the server that a member that was alone in its last rebalance still is. Fails in any doubt.
     fn confirm_alone(&self, _group: &str, _stop: &StopSignal) -> Result<(), Error> {

@@ -1,35 +1,41 @@
 //! A member of a broker-coordinated group, and one attempt to rebalance.
 //!
-//! Each member gives up its partitions, and sends its topics in JoinGroup. The coordinator responds when all have
-//! joined, and makes one of them the group's *leader*; the others are *followers*. Then all send SyncGroup. The
-//! leader's request carries the assignment, and each response has the partitions of one member.
+//! Each member sends its topics in JoinGroup. The coordinator responds when all have joined, and makes one of them the
+//! group's *leader*; the others are *followers*. Then all send SyncGroup. The leader's request carries the assignment,
+//! and each response has the partitions of one member. Each such round is a *generation*.
 //!
-//! Suppose A and B read a topic with 4 partitions, and A leads. A assigns 0 and 1 to itself, and 2 and 3 to B. If B
-//! has two streams, it then uses the same assignor to give one partition to each.
+//! Suppose A owns all 4 partitions of a topic, and B joins. By default, A first gives up all four. As the leader, it
+//! then assigns 0 and 1 to itself, and 2 and 3 to B. If B has two streams, it gives one partition to each.
 //!
-//! Read `join` and `join_and_sync` first. [`MemberTopics`] handles topics that are missing or change.
+//! Under `cooperative-sticky` (KIP-429), A *reads on*, and lists its partitions in JoinGroup. It gets 0 and 1, and B
+//! gets nothing yet. A [hands over](crate::group::handover) 2 and 3, and joins again where a member of a ZooKeeper group
+//! would delete their owner nodes. That second generation gives them to B.
+//!
+//! Read `rebalance` first, next to `Member::rebalance`. [`MemberTopics`] handles topics that are missing or change.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use crossbeam_channel::RecvTimeoutError;
+
 use crate::cluster::TopicPartition;
-use crate::config::PartitionAssignmentStrategy;
-use crate::coordination::{
-    Assignment, AssignmentContext, PartitionAssignor, RangeAssignor, RoundRobinAssignor, TopicCount,
-};
+use crate::coordination::{Assignment, AssignmentContext, TopicCount};
 use crate::error::Error;
 use crate::events::Event;
 use crate::group::broker_group::broker_session::BrokerSession;
+use crate::group::broker_group::join_round::JoinRound;
 use crate::group::broker_group::member_topics::{MemberTopics, is_absent};
 use crate::group::broker_group::membership::MemberStatus;
-use crate::group::broker_group::subscriptions::{Partitions, Subscriptions};
-use crate::group::delivery::{Delivery, ThreadPartition};
+use crate::group::broker_group::subscriptions::Partitions;
+use crate::group::delivery::{Delivery, StartKind, ThreadPartition};
+use crate::group::handover::{HandoverState, LEAVING_PAUSE, LeavingPartitions, Step};
 use crate::group::job_release::{JobRebalanceTrigger, unfinished};
 use crate::group::reported_problems::{ReportedProblems, absence_events, idle_threads};
 use crate::net::CallEnd;
 use crate::offsets::GroupSession;
+use crate::queue::PartitionTopicInfo;
 use crate::sync;
-use crate::thread::ShutdownableThread;
+use crate::thread::{ShutdownableThread, StopSignal};
 use crate::topics::Sightings;
 
 /// After a longer join, the cached leaders of the partitions may be outdated, so we request them again.
@@ -50,54 +56,76 @@ pub(super) struct BrokerMember {
     pub(super) topics: MemberTopics,
     session: Arc<BrokerSession>,
     delivery: Arc<Delivery>,
-    assignor: Box<dyn PartitionAssignor>,
+    handover: HandoverState,
     /// The coordinator's id for this member in the last JoinGroup.
     joined_as: String,
     /// Decides when a batch job must rebalance for the sake of other members.
     pub(super) release: JobRebalanceTrigger,
     problems: ReportedProblems,
-    /// The result of the last join, if it could not start because a stored offset is part of an open transaction.
-    unstarted: Option<JoinOutcome>,
+    /// The result of the last join, while the member waits for a handler, another member or an open transaction.
+    unfinished_join: Option<JoinOutcome>,
+    /// Runs during each rebalance in which the member may read on.
+    lease_watch: Option<ShutdownableThread>,
+}
+
+/// The result of a successful attempt to rebalance.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Rebalanced {
+    /// The member owns its partitions, and fetches them.
+    Done,
+    /// Partitions still move, so the next attempt must follow soon.
+    Waiting,
 }
 
 /// The partitions of this member in one generation of the group.
 struct JoinOutcome {
-    /// Our own number for that generation.
     session_id: i64,
     partitions: Vec<ThreadPartition>,
+    /// The partitions that we have listed in JoinGroup, and that the assignment lacks. Others wait for their release.
+    taken: Vec<TopicPartition>,
+    /// Whether the rebalance ends only with a later generation.
+    awaits_generation: bool,
+    /// Reports a long wait for the partitions of others.
+    _timer: Option<ShutdownableThread>,
 }
 
 impl BrokerMember {
-    pub(super) fn new(
-        id: String,
-        topic_count: TopicCount,
-        session: Arc<BrokerSession>,
-        delivery: Arc<Delivery>,
-    ) -> Self {
-        Self {
-            assignor: assignor(delivery.context.config.partition_assignment_strategy()),
-            id,
-            topic_count,
-            topics: MemberTopics::new(Arc::clone(&session), Arc::clone(&delivery)),
-            session,
-            delivery,
-            joined_as: String::new(),
-            release: JobRebalanceTrigger::default(),
-            problems: ReportedProblems::default(),
-            unstarted: None,
+    /// Makes one attempt to rebalance.
+    pub(super) fn rebalance(&mut self) -> Result<Rebalanced, Error> {
+        // Assign: join the next generation. Unless the member can read on, it first revokes all partitions.
+        let joined = self.present_generation()?;
+        let outcome = if self.can_hand_over(&joined.partitions) {
+            // Release and start each partition by itself, so that none waits for another.
+            self.hand_over(&joined)
+        } else {
+            // Start: read the stored offsets, call the listener, and start the fetchers.
+            self.start_whole(&joined)
+        };
+        match &outcome {
+            Ok(Rebalanced::Done) => {
+                self.handover.on_complete();
+                self.lease_watch = None;
+            }
+            Ok(Rebalanced::Waiting) => self.unfinished_join = Some(joined),
+            Err(error) if error.pending_offset().is_some() => self.unfinished_join = Some(joined),
+            Err(_) => {}
         }
+        outcome
     }
 
-    /// Makes one attempt to rebalance.
-    pub(super) fn rebalance(&mut self) -> Result<(), Error> {
-        let is_stable = self.is_stable();
+    /// Returns the result of the last join if it still applies, and otherwise joins the next generation.
+    fn present_generation(&mut self) -> Result<JoinOutcome, Error> {
+        self.watch_lease()?;
+        self.lose_after_lease();
         let owned = self.delivery.owned();
         // A *spare* member got no partitions in its last rebalance.
         let was_spare = owned.generation > 0 && owned.partitions.is_empty();
+        // The next owner of a released partition gets it only through our next JoinGroup.
+        let has_released = |it: &JoinOutcome| it.taken.iter().any(|it| !owned.contains(it));
         let began = sync::now();
-        let joined = match self.unstarted.take() {
-            // The last join is still valid. Another JoinGroup for each retry of its start would stop the whole group.
-            Some(unstarted) if is_stable => Ok(unstarted),
+        let joined = match self.unfinished_join.take() {
+            // Another JoinGroup for each attempt would make the whole group rebalance.
+            Some(joined) if self.is_stable() && !has_released(&joined) => Ok(joined),
             Some(_) | None => self.join(),
         };
         // A spare member has sent no fetches, which would have shown that a partition has moved. A broker that is cut
@@ -105,22 +133,12 @@ impl BrokerMember {
         if was_spare || sync::now() - began > LONG_JOIN {
             self.session.metadata.request_refresh();
         }
-        let joined = joined?;
-        let started = self
-            .delivery
-            .start(&joined.partitions, Some(joined.session_id));
-        if let Err(error) = &started
-            && error.pending_offset().is_some()
-        {
-            self.unstarted = Some(joined);
-        }
-        started
+        joined
     }
 
-    /// Gives up the old partitions, and joins the next generation.
+    /// Joins the next generation, and distributes its partitions over the streams.
     fn join(&mut self) -> Result<JoinOutcome, Error> {
-        // Revoke first, because the new owners start as soon as all members have joined.
-        self.revoke()?;
+        let reads_on = self.keep_or_revoke()?;
 
         // Choose the topics, and find the coordinator. A batch job omits the topics that it has finished.
         if let Some(rest) = unfinished(&self.delivery, &self.topic_count) {
@@ -129,68 +147,164 @@ impl BrokerMember {
         let end = CallEnd::at(&self.delivery.shutdown_begun);
         let names = self.topics.subscribe(&self.topic_count, &end)?;
         self.topics.record_first_partitions(&names, &end)?;
-        self.session.membership.prepare_join(&end.stop)?;
+        if !reads_on {
+            self.session.membership.prepare_join(&end.stop)?;
+        }
         self.topics
             .record_topics_with_offsets(&self.topic_count, &names, &end);
 
-        let (session_id, partitions) = self.join_and_sync(&names, &end)?;
-        // Forget the application's pauses of all other partitions, which have new owners even if this attempt fails.
-        self.delivery.pauses.keep_only(&partitions);
-        // A slow SyncGroup does not count as a heartbeat, and we may deliver messages only after one.
-        if !self.is_stable() {
-            self.session.membership.heartbeat(session_id, &end.stop)?;
-        }
-
-        let assignment = self.assign_to_streams(&partitions)?;
-        let unread = self
-            .topics
-            .track_unread(&self.topic_count, &partitions, &end);
-        self.report_problems(&assignment, unread);
-        Ok(JoinOutcome {
-            session_id,
-            partitions: assignment.of_member(&self.id),
-        })
+        let owned = Vec::from_iter(self.delivery.owned().partitions.keys().cloned());
+        let timer = self.start_join_timer();
+        let round = if reads_on {
+            self.join_while_reading(names, owned.clone())?
+        } else {
+            JoinRound::run(&self.session, &names, &owned, &end.stop)?
+        };
+        drop(timer);
+        self.accept(round, owned, &end)
     }
 
-    /// Sends JoinGroup and SyncGroup. Returns the new session id, and the partitions of this member.
-    fn join_and_sync(
-        &mut self,
-        topics: &[String],
-        end: &CallEnd,
-    ) -> Result<(i64, Vec<TopicPartition>), Error> {
-        let _timer = self.start_join_timer();
-        let joined = self.session.membership.join(topics, &end.stop)?;
-        if self.joined_as != joined.member {
-            // A new id means that the coordinator had removed this member, so others may have had its partitions.
-            self.joined_as.clone_from(&joined.member);
-            self.delivery.pauses.clear();
-        }
-        // The coordinator selects one of the assignors that all members offer.
-        if let Ok(strategy) = joined.protocol.parse() {
-            self.assignor = assignor(strategy);
-        }
-        // Only the leader receives the list of members. A follower's list is empty, so it assigns nothing.
-        // Thus a length of 1 means a leader that is alone, while a follower always has the leader as its peer.
-        let has_peers = joined.members.len() != 1;
-        self.release.on_join(&self.delivery, has_peers);
-        let subscriptions = Subscriptions::of(&joined.members);
-        let partitions = self
-            .topics
-            .look_up_group_topics(&subscriptions.topics(), end)?;
-        let assignments = subscriptions.assign(&*self.assignor, &partitions)?;
-        self.session.membership.sync(joined, assignments, &end.stop)
-    }
-
-    fn is_stable(&self) -> bool {
-        matches!(self.session.membership.status(), MemberStatus::Stable(_))
-    }
-
-    /// Stops the fetchers, calls the application's listener, and commits.
-    fn revoke(&self) -> Result<(), Error> {
-        let delivery = &self.delivery;
+    /// Revokes all partitions, unless the member can read on during its join. Returns whether it can.
+    fn keep_or_revoke(&mut self) -> Result<bool, Error> {
+        let delivery = Arc::clone(&self.delivery);
         if delivery.context.config.stop_at_end() || self.topics.lacks_topic() {
             self.topics.stop_deleted();
         }
+        let owned = delivery.owned();
+        let reads_on = !owned.partitions.is_empty() && self.can_hand_over(&owned.threads());
+        if !reads_on {
+            self.session.membership.set_joining(false);
+            // Revoke first, because the new owners start as soon as all members have joined.
+            self.revoke()?;
+            return Ok(false);
+        }
+        // After a failed join, our generation may be old, and a commit would wait for the join that we have yet to send.
+        if !self.session.membership.is_joining() {
+            // This limits the repeats if we lose the partitions in the join. The periodic commit reports lasting errors.
+            let _ = delivery
+                .committer
+                .commit_changed(1, &delivery.shutdown_begun, |_| true);
+        }
+        self.session.membership.set_joining(true);
+        Ok(true)
+    }
+
+    /// Joins with the `owned` partitions. Starts none during the wait, because JoinGroup has not listed it.
+    fn join_while_reading(
+        &self,
+        topics: Vec<String>,
+        owned: Vec<TopicPartition>,
+    ) -> Result<JoinRound, Error> {
+        let (session, stop) = (Arc::clone(&self.session), &self.delivery.shutdown_begun);
+        let join = move |stop: &StopSignal| JoinRound::run(&session, &topics, &owned, stop);
+        let result = self
+            .session
+            .join_in_background(&self.delivery.context, join)?;
+        loop {
+            let received =
+                sync::receive_or_stop(&result, &[stop.receiver()], sync::now() + LEAVING_PAUSE);
+            if stop.is_stopped() {
+                return Err(Error::Closed);
+            }
+            self.lose_after_lease();
+            match received {
+                Ok(round) => return round,
+                Err(RecvTimeoutError::Disconnected) => return Err(Error::SessionExpired),
+                Err(RecvTimeoutError::Timeout) => {}
+            }
+        }
+    }
+
+    /// Records a `round` in which the member has listed the `owned` partitions.
+    fn accept(
+        &mut self,
+        mut round: JoinRound,
+        owned: Vec<TopicPartition>,
+        end: &CallEnd,
+    ) -> Result<JoinOutcome, Error> {
+        if self.joined_as != round.member {
+            // A new id means that the coordinator had removed this member, so others may have had its partitions.
+            self.joined_as.clone_from(&round.member);
+            self.delivery.pauses.clear();
+        }
+        // Forget the application's pauses of all other partitions, which have new owners even if this attempt fails.
+        self.delivery.pauses.keep_only(&round.partitions);
+        self.release.on_join(&self.delivery, round.has_peers);
+        self.topics.on_assignment(std::mem::take(&mut round.topics));
+        // A slow SyncGroup does not count as a heartbeat, and a new session may deliver messages only after one.
+        if !self.is_stable() && self.delivery.owned().partitions.is_empty() {
+            self.session
+                .membership
+                .heartbeat(round.session_id, &end.stop)?;
+        }
+
+        let assignment = self.assign_to_streams(&round)?;
+        let unread = self
+            .topics
+            .track_unread(&self.topic_count, &round.partitions, end);
+        self.report_problems(&assignment, unread, &round);
+        let taken = Vec::from_iter(
+            owned
+                .into_iter()
+                .filter(|it| !assignment.owners.contains_key(it)),
+        );
+        let awaits_share = taken.is_empty() && self.awaits_share(&round, end)?;
+        Ok(JoinOutcome {
+            session_id: round.session_id,
+            partitions: assignment.of_member(&self.id),
+            awaits_generation: awaits_share || !taken.is_empty(),
+            taken,
+            _timer: awaits_share.then(|| self.start_join_timer()).flatten(),
+        })
+    }
+
+    /// Returns whether the owned partitions may continue, and the others of `assigned` may start one by one.
+    fn can_hand_over(&self, assigned: &[ThreadPartition]) -> bool {
+        self.delivery.context.config.is_cooperative()
+            && self.handover.is_allowed()
+            && self.delivery.can_hand_over(assigned)
+    }
+
+    /// Moves the member towards its assignment, as far as that is possible without waiting.
+    fn hand_over(&mut self, joined: &JoinOutcome) -> Result<Rebalanced, Error> {
+        let mut leaving = LeavingPartitions::of(&self.delivery, &mut self.handover);
+        leaving.stop(joined.partitions.clone());
+        leaving.release_finished()?;
+
+        // The leader assigns only partitions that no other member owns, so all missing ones are free.
+        let (owned, session) = (self.delivery.owned(), joined.session_id);
+        let free = self.handover.missing(&owned);
+        match HandoverState::next_step(&owned, &free, joined.awaits_generation) {
+            Step::Complete => {
+                self.delivery
+                    .start_as(StartKind::LastPart, &free, session)?;
+                return Ok(Rebalanced::Done);
+            }
+            Step::StartFree => self.delivery.start_as(StartKind::Part, &free, session)?,
+            Step::Wait => {}
+        }
+        Ok(Rebalanced::Waiting)
+    }
+
+    /// Starts all partitions together, unless a later generation will change them.
+    fn start_whole(&mut self, joined: &JoinOutcome) -> Result<Rebalanced, Error> {
+        // The member has read on, but a topic has changed since, or the application has set a commit hook.
+        if !self.delivery.owned().partitions.is_empty() {
+            self.revoke()?;
+        }
+        if joined.awaits_generation {
+            return Ok(Rebalanced::Waiting);
+        }
+        self.delivery
+            .start(&joined.partitions, Some(joined.session_id))?;
+        Ok(Rebalanced::Done)
+    }
+
+    /// Stops the fetchers, calls the application's listener, and commits.
+    fn revoke(&mut self) -> Result<(), Error> {
+        // This also ends a handover that cannot continue.
+        self.handover.close();
+        let delivery = &self.delivery;
         let owned = delivery.owned();
         delivery.revoke()?;
         // The coordinator removes a member whose `on_revoke` exceeds the rebalance timeout. Others may then have read
@@ -200,6 +314,86 @@ impl BrokerMember {
             delivery.pauses.clear();
             delivery.call_on_lost(&owned);
         }
+        Ok(())
+    }
+
+    pub(super) fn new(
+        id: String,
+        topic_count: TopicCount,
+        session: Arc<BrokerSession>,
+        delivery: Arc<Delivery>,
+    ) -> Self {
+        Self {
+            id,
+            topic_count,
+            topics: MemberTopics::new(Arc::clone(&session), Arc::clone(&delivery)),
+            session,
+            delivery,
+            handover: HandoverState::default(),
+            joined_as: String::new(),
+            release: JobRebalanceTrigger::default(),
+            problems: ReportedProblems::default(),
+            unfinished_join: None,
+            lease_watch: None,
+        }
+    }
+
+    // Refinements and helpers.
+
+    fn is_stable(&self) -> bool {
+        matches!(self.session.membership.status(), MemberStatus::Stable(_))
+    }
+
+    /// Returns whether the member waits for partitions that other members have yet to release.
+    ///
+    /// No response shows that an assignment is incomplete. Most members just read what they have got. But a run that
+    /// ends by itself would leave a part of its share unread, and a member without partitions would count as caught up.
+    fn awaits_share(&self, round: &JoinRound, end: &CallEnd) -> Result<bool, Error> {
+        let config = &self.delivery.context.config;
+        let has_moves =
+            || round.has_moves(&self.session.membership.channel, config.group_id(), end);
+        if !round.may_be_partial() {
+            return Ok(false);
+        }
+        if config.stop_at_end() || config.consumer_timeout().is_some() {
+            return has_moves();
+        }
+        // A service gets its share in any case, so a failed request must not fail its start.
+        Ok(round.partitions.is_empty() && has_moves().unwrap_or(false))
+    }
+
+    /// Releases the partitions without a commit, if their lease has ended while the member was reading on.
+    fn lose_after_lease(&self) {
+        if self.lease_watch.is_some() && !self.delivery.owned().partitions.is_empty() {
+            // The rebalance continues without them.
+            let _ = self.delivery.check_lease();
+        }
+    }
+
+    /// Starts a thread that stops the delivery when the lease ends, because any request of a rebalance can outlast it.
+    fn watch_lease(&mut self) -> Result<(), Error> {
+        let context = &self.delivery.context;
+        if self.lease_watch.is_some()
+            || !context.config.is_cooperative()
+            || !self.handover.is_allowed()
+        {
+            return Ok(());
+        }
+        let (delivery, membership) = (
+            Arc::clone(&self.delivery),
+            Arc::clone(&self.session.membership),
+        );
+        let watch = ShutdownableThread::start_vital("lease-watch", &context.failure, move |stop| {
+            while stop.wait(LEAVING_PAUSE) {
+                let owned = delivery.owned();
+                if let Some(session_id) = owned.session
+                    && membership.end_unless_leased(session_id)
+                {
+                    owned.infos().for_each(PartitionTopicInfo::stop_delivery);
+                }
+            }
+        });
+        self.lease_watch = Some(watch?);
         Ok(())
     }
 
@@ -225,33 +419,32 @@ impl BrokerMember {
     }
 
     /// Distributes the member's partitions over its streams. Skips topics that it has not subscribed to.
-    fn assign_to_streams(&self, partitions: &[TopicPartition]) -> Result<Assignment, Error> {
+    fn assign_to_streams(&self, round: &JoinRound) -> Result<Assignment, Error> {
         let topics = self.topics.subscribed().topics();
         let mut by_topic: Partitions = topics.map(|topic| (topic.to_owned(), Vec::new())).collect();
-        for partition in partitions {
+        for partition in &round.partitions {
             if let Some(numbers) = by_topic.get_mut(partition.topic()) {
                 numbers.push(partition.partition());
             }
         }
         let member = [(self.id.as_str(), self.topics.subscribed())];
-        self.assignor
+        round
+            .stream_assignor()
             .assign(&AssignmentContext::new(by_topic, member))
     }
 
     /// Reports idle streams, a filter without topics, and those `unread` topics that are missing or denied.
-    fn report_problems(&mut self, assignment: &Assignment, unread: Sightings) {
+    fn report_problems(&mut self, assignment: &Assignment, unread: Sightings, round: &JoinRound) {
         let exists = |topic: &str| !is_absent(&unread, topic);
-        let mut found = idle_threads(assignment, &self.id, &self.topic_count, exists);
+        // The partitions of a stream can follow in the next generation.
+        let mut found = if round.may_be_partial() {
+            Vec::new()
+        } else {
+            idle_threads(assignment, &self.id, &self.topic_count, exists)
+        };
         let has_match = self.topics.subscribed().topics().next().is_some();
         let all = || self.session.topics(&self.delivery.shutdown_begun);
         found.extend(absence_events(&self.topic_count, has_match, &unread, all));
         self.problems.update(found, &self.delivery.context);
-    }
-}
-
-fn assignor(strategy: PartitionAssignmentStrategy) -> Box<dyn PartitionAssignor> {
-    match strategy {
-        PartitionAssignmentStrategy::Range => Box::new(RangeAssignor),
-        PartitionAssignmentStrategy::RoundRobin => Box::new(RoundRobinAssignor::in_order()),
     }
 }

@@ -11,12 +11,13 @@ use crate::coordination::{GroupRegistry, TopicCount};
 use crate::error::{Error, ErrorCode};
 use crate::events::Event;
 use crate::group::attempts::Attempts;
-use crate::group::broker_group::broker_member::BrokerMember;
+use crate::group::broker_group::broker_member::{BrokerMember, Rebalanced};
 use crate::group::broker_group::broker_session::BrokerSession;
 use crate::group::broker_group::member_topics::TopicCheck;
 use crate::group::broker_group::membership::{MemberStatus, Membership, code_of};
 use crate::group::connector_state::ConnectorState;
 use crate::group::delivery::Delivery;
+use crate::group::handover::LEAVING_PAUSE;
 use crate::group::job_release::STREAMS_ENDED;
 use crate::group::rebalance_schedule::{Retry, SHORTEST_BACKOFF};
 use crate::group::rebalancer::Rebalancer;
@@ -191,7 +192,10 @@ impl BrokerRebalancer {
             && self.delivery.shutdown_begun.wait_until(due)
         {
             match self.member.rebalance() {
-                Ok(()) => {
+                Ok(Rebalanced::Waiting) => {
+                    self.attempts.schedule.postpone(sync::now(), LEAVING_PAUSE)
+                }
+                Ok(Rebalanced::Done) => {
                     self.show_consuming();
                     self.attempts.succeeded(&self.member.topic_count);
                     return Ok(());

@@ -2,7 +2,9 @@
 
 use std::mem;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::{Receiver, bounded};
 
 use crate::config::ConsumerConfig;
 use crate::context::Context;
@@ -18,6 +20,11 @@ use crate::thread::{ShutdownableThread, StopSignal, Stopper};
 use crate::topics::Sightings;
 use crate::zk::SHUTDOWN_GRACE;
 
+/// The pause before the first heartbeat after a cooperative assignment. It doubles up to `heartbeat.interval.ms`.
+///
+/// A partition that moves has no reader until all members have noticed the generation that follows its release.
+const HURRIED_PAUSE: Duration = Duration::from_millis(100);
+
 /// Owns the threads that renew the lease, which must outlast `on_revoke` and the last commit of a shutdown.
 pub(crate) struct BrokerSession {
     pub(super) membership: Arc<Membership>,
@@ -25,6 +32,8 @@ pub(crate) struct BrokerSession {
     heartbeat: Mutex<Option<ShutdownableThread>>,
     /// A separate thread, because a silent broker must not delay the heartbeats.
     coordinator_check: Mutex<Option<ShutdownableThread>>,
+    /// The last join during which the member has read on.
+    join: Mutex<Option<ShutdownableThread>>,
     requests_cancelled: Stopper,
     limit_timer: Mutex<Option<ShutdownableThread>>,
     /// When that timer stops `requests_cancelled`.
@@ -54,10 +63,26 @@ impl BrokerSession {
             metadata,
             heartbeat: Mutex::new(Some(heartbeat)),
             coordinator_check: Mutex::new(Some(coordinator_check)),
+            join: Mutex::default(),
             requests_cancelled: Stopper::new(),
             limit_timer: Mutex::default(),
             deadline: Arc::new(Mutex::new(sync::now())),
         })
+    }
+
+    /// Runs `join` in a thread that lasts until the session closes. Returns the channel of its result.
+    ///
+    /// A shutdown must not cancel the join, because the last commit would then name an old generation.
+    pub(super) fn join_in_background<T: Send + 'static>(
+        &self,
+        context: &Context,
+        join: impl FnOnce(&StopSignal) -> T + Send + 'static,
+    ) -> Result<Receiver<T>, Error> {
+        let (sender, result) = bounded(1);
+        let body = move |stop| _ = sender.try_send(join(&stop));
+        let thread = ShutdownableThread::start_vital("join", &context.failure, body)?;
+        replace(&self.join, Some(thread));
+        Ok(result)
     }
 }
 
@@ -78,8 +103,8 @@ impl GroupSession for BrokerSession {
         self.membership.doubts()
     }
 
-    fn on_commit_error(&self, id: i64, error: &Error) {
-        self.membership.on_commit_error(id, error);
+    fn on_commit_error(&self, id: i64, sent: &Generation, error: &Error) -> bool {
+        self.membership.on_commit_error(id, sent, error)
     }
 
     fn confirm_alone(&self, _group: &str, stop: &StopSignal) -> Result<(), Error> {
@@ -135,6 +160,7 @@ impl GroupSession for BrokerSession {
     fn close(&self) {
         self.lift_limit();
         self.requests_cancelled.stop();
+        replace(&self.join, None);
         replace(&self.heartbeat, None);
         replace(&self.coordinator_check, None);
         self.membership.leave();
@@ -148,9 +174,21 @@ fn replace(slot: &Mutex<Option<ShutdownableThread>>, next: Option<ShutdownableTh
 }
 
 fn send_heartbeats(membership: &Arc<Membership>, config: &ConsumerConfig, stop: &StopSignal) {
-    let mut pause = config.heartbeat_interval();
-    while stop.wait(pause) {
-        pause = config.heartbeat_interval();
+    let mut interval = config.heartbeat_interval();
+    let mut pause = interval;
+    loop {
+        let hurry =
+            sync::receive_or_stop(&membership.hurries, &[stop.receiver()], sync::now() + pause);
+        if stop.is_stopped() {
+            return;
+        }
+        if hurry.is_ok() {
+            interval = HURRIED_PAUSE;
+            pause = pause.min(interval);
+            continue;
+        }
+        interval = config.heartbeat_interval().min(interval.saturating_mul(2));
+        pause = interval;
         if let Some(id) = membership.session_id()
             && membership.heartbeat(id, stop).is_err()
             && !membership.is_connected()

@@ -20,15 +20,17 @@
 //!
 //! - `broker_rebalancer`: waits until the group has no members in ZooKeeper, decides when to rebalance, and retries
 //! - `broker_member`: the steps of one attempt
+//! - `join_round`: the requests of one generation
 //! - `member_topics`: the checks for changed topics
-//! - `subscriptions`: the leader's assignment for all members
-//! - `membership`: member id, generation and lease, and how responses change them
+//! - `subscriptions`: the leader's assignment for all members; `sticky_assignor` has the rule `cooperative-sticky`
+//! - `membership`: member id, generation and `lease`, and how responses change them
 //! - `broker_session`: sends heartbeats and confirms the coordinator until the shutdown
 //! - `committed_partitions`: finds committed partitions that the brokers do not list
 //!
 //! When the response to a heartbeat announces a rebalance, the member revokes and commits, and sends JoinGroup. That
 //! request waits for all members, so other requests use a second connection during that time. The group's leader
-//! assigns the partitions, SyncGroup returns them, and the member starts fetching.
+//! assigns the partitions, SyncGroup returns them, and the member starts fetching. Under `cooperative-sticky`, a service
+//! skips the first step and reads on, as `broker_member` explains.
 //!
 //! The lease lasts up to nine tenths of `session.timeout.ms` from the last successful heartbeat or SyncGroup. But a
 //! coordinator that is cut off still responds to heartbeats, while its successor gives the partitions to other members.
@@ -48,8 +50,11 @@ mod broker_member;
 mod broker_rebalancer;
 mod broker_session;
 mod committed_partitions;
+mod join_round;
+mod lease;
 mod member_topics;
 mod membership;
+mod sticky_assignor;
 mod subscriptions;
 
 pub(crate) use broker_rebalancer::BrokerRebalancer;

@@ -2,10 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::cluster::TopicPartition;
 use crate::coordination::{AssignmentContext, PartitionAssignor, TopicCount, utf16_order};
 use crate::error::Error;
+use crate::group::broker_group::sticky_assignor::StickyAssignor;
 use crate::protocol::Request;
-use crate::protocol::group::consumer_protocol::{decode_subscription, encode_assignment};
+use crate::protocol::group::consumer_protocol::{
+    Claim, decode_claim, decode_subscription, encode_assignment,
+};
 use crate::protocol::group::{JoinedMember, MemberAssignment, SyncGroupRequest};
 
 /// The partition numbers of each topic.
@@ -19,6 +23,7 @@ struct MemberSubscription {
     /// The name for the assignor, which sorts by name.
     rank: String,
     topics: TopicCount,
+    claim: Claim,
 }
 
 impl Subscriptions {
@@ -37,6 +42,7 @@ impl Subscriptions {
                 .unwrap_or_default();
             MemberSubscription {
                 member,
+                claim: decode_claim(&joined.subscription).unwrap_or_default(),
                 rank: format!("{rank:010}"),
                 topics: TopicCount::Static(topics.into_iter().map(|topic| (topic, 1)).collect()),
             }
@@ -60,14 +66,39 @@ impl Subscriptions {
         let all = assignor.assign(&AssignmentContext::new(partitions.clone(), members))?;
         let of_member = |it: &MemberSubscription| {
             let (partitions, _): (Vec<_>, Vec<_>) = all.of_member(&it.rank).into_iter().unzip();
-            let assignment = encode_assignment(&partitions).map_err(|source| Error::Request {
-                api: SyncGroupRequest::API,
-                source: source.into(),
-            })?;
-            let member = it.member.clone();
-            Ok(MemberAssignment { member, assignment })
+            it.encode(&partitions)
         };
         self.0.iter().map(of_member).collect()
+    }
+
+    /// As [`assign`](Self::assign), by `cooperative-sticky`.
+    pub(super) fn assign_sticky(
+        &self,
+        partitions: &Partitions,
+    ) -> Result<Vec<MemberAssignment>, Error> {
+        let mut assignor = StickyAssignor::new(self.0.iter().map(|it| &it.claim));
+        for (topic, numbers) in partitions {
+            let members = self.0.iter().enumerate();
+            let subscribers = members.filter(|(_, it)| it.topics.streams(topic) > 0);
+            assignor.add_topic(
+                topic,
+                numbers,
+                subscribers.map(|(number, _)| number).collect(),
+            );
+        }
+        let shares = self.0.iter().zip(assignor.assign());
+        shares.map(|(it, share)| it.encode(&share)).collect()
+    }
+}
+
+impl MemberSubscription {
+    fn encode(&self, partitions: &[TopicPartition]) -> Result<MemberAssignment, Error> {
+        let assignment = encode_assignment(partitions).map_err(|source| Error::Request {
+            api: SyncGroupRequest::API,
+            source: source.into(),
+        })?;
+        let member = self.member.clone();
+        Ok(MemberAssignment { member, assignment })
     }
 }
 

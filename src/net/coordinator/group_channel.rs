@@ -22,6 +22,7 @@ use crate::net::coordinator::coordinator_doubts::CoordinatorDoubts;
 use crate::protocol::Request;
 use crate::protocol::group::consumer_protocol::decode_assignment;
 use crate::protocol::group::{
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, DescribedConsumerGroup, DescribedGroup,
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
 };
 use crate::sync;
@@ -32,9 +33,11 @@ const RESPONSE_TIME: Duration = Duration::from_secs(5);
 /// The error of an unreachable address names `broker.address.map` itself.
 const WRONG_ADDRESS: &str = "if that address is wrong, correct advertised.listeners of the broker";
 
-/// Sends JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Error codes become [`Error::Refused`].
+/// Sends the requests with which a member joins its group, stays in it, and leaves it. Error codes become [`Error::Refused`].
 pub(crate) struct GroupChannel {
     channel: CoordinatorChannel,
+    /// Carries JoinGroup and SyncGroup of a cooperative member, whose heartbeats must continue while these wait.
+    for_joins: Option<CoordinatorChannel>,
     /// The timeout of requests that wait for other members.
     long_timeout: Duration,
     check: CoordinatorCheck,
@@ -55,8 +58,11 @@ impl GroupChannel {
         options.rounds = 1;
         // After three silent brokers, the fourth can still confirm the coordinator within the lease.
         let of_check = options.clone().within(config.heartbeat_lease() / 5);
+        let borrowed = || CoordinatorChannel::new(Arc::clone(&directory), options.clone());
+        let for_joins = config.is_cooperative().then(borrowed);
         options.checkout = CheckoutMode::Reserved;
         Self {
+            for_joins,
             check: CoordinatorCheck::new(Arc::clone(&directory), of_check),
             replacements: Arc::default(),
             channel: CoordinatorChannel::new(directory, options),
@@ -139,6 +145,38 @@ impl GroupChannel {
         Ok((broker.address, partitions))
     }
 
+    /// Returns the members of a classic `group`, with their subscriptions and assignments.
+    pub(crate) fn describe(&self, group: &str, end: &CallEnd) -> Result<DescribedGroup, Error> {
+        let request = DescribeGroupsRequest {
+            groups: vec![group.to_owned()],
+            ..DescribeGroupsRequest::default()
+        };
+        let (_, mut response) =
+            self.call(&request, None, end, |it| refusal(it.groups.first()?.error))?;
+        response
+            .groups
+            .pop_if(|it| it.error.is_none())
+            .ok_or(Error::GroupChanged)
+    }
+
+    /// As [`describe`](Self::describe), for a group whose coordinator assigns the partitions (KIP-848).
+    pub(crate) fn describe_consumers(
+        &self,
+        group: &str,
+        end: &CallEnd,
+    ) -> Result<DescribedConsumerGroup, Error> {
+        let request = ConsumerGroupDescribeRequest {
+            groups: vec![group.to_owned()],
+            ..ConsumerGroupDescribeRequest::default()
+        };
+        let (_, mut response) =
+            self.call(&request, None, end, |it| refusal(it.groups.first()?.error))?;
+        response
+            .groups
+            .pop_if(|it| it.error.is_none())
+            .ok_or(Error::GroupChanged)
+    }
+
     /// Returns the address of the broker that has responded.
     pub(crate) fn heartbeat(
         &self,
@@ -160,10 +198,14 @@ impl GroupChannel {
         end: &CallEnd,
         code: impl Fn(&Q::Response) -> Option<ErrorCode>,
     ) -> Result<(Broker, Q::Response), Error> {
+        let channel = match &self.for_joins {
+            Some(for_joins) if wait.is_some() => for_joins,
+            _ => &self.channel,
+        };
         let (broker, response) = loop {
             let (sent, attempt_end) = (sync::now(), self.until_replaced(end));
             let has_waited = || wait.is_some_and(|wait| sync::now() - sent >= wait);
-            match self.channel.call(request, Q::VERSIONS, wait, &attempt_end) {
+            match channel.call(request, Q::VERSIONS, wait, &attempt_end) {
                 Err(Error::Closed) if attempt_end.is_reached() && !end.is_reached() => {}
                 Err(error) if is_timeout(&error) && has_waited() => {}
                 result => break result.inspect_err(|error| self.report_lost(error))?,
@@ -176,7 +218,7 @@ impl GroupChannel {
         let (address, api) = (broker.address.clone(), Q::API);
         let error = Error::Refused { address, api, code };
         if is_elsewhere(code) {
-            self.channel.forget();
+            channel.forget();
             self.report_lost(&error);
         } else {
             self.report_found(&broker);
@@ -217,4 +259,9 @@ impl GroupChannel {
             );
         }
     }
+}
+
+/// Omits the `code` of a group that has just changed between the classic type and that of KIP-848.
+fn refusal(code: Option<ErrorCode>) -> Option<ErrorCode> {
+    code.filter(|it| *it != ErrorCode::GroupIdNotFound)
 }

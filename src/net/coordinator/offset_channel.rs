@@ -31,6 +31,8 @@ type KafkaOffset = (i64, LogOrigin);
 pub(crate) struct Generation {
     pub(crate) number: i32,
     pub(crate) member: String,
+    /// Whether the member is joining the next generation, and keeps its partitions during that join.
+    pub(crate) is_joining: bool,
 }
 
 /// Sends commits to the coordinator one at a time, so that they keep their order.

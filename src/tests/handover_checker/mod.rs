@@ -23,7 +23,9 @@
 //! - `program`: the application of a member, and the record of all handlers
 //! - `group`: runs the steps
 //! - `rules`: compares each member with the assignment
+//! - `cooperative`: the same search in a broker group, with rules of its own
 
+mod cooperative;
 mod group;
 mod history;
 mod program;

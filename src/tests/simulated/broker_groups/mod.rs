@@ -1,5 +1,6 @@
 //! Groups that a broker coordinates.
 //!
+//! - `cooperative`: members that read on during a join
 //! - `coordinator_faults`: failures of the coordinator and of the network
 //! - `denied_members`: members that lack a right on a topic or on their group
 //! - `first_joins`: how long a first join waits for its coordinator
@@ -11,6 +12,7 @@
 //! - `refused_syncs`: a coordinator that refuses each SyncGroup
 //! - `replaced_coordinators`: coordinators that do not know of their replacement
 
+mod cooperative;
 mod coordinator_faults;
 mod denied_members;
 mod first_joins;

@@ -1,0 +1,290 @@
+//! Groups under `cooperative-sticky`. The checker `handover_checker::cooperative` adds faults.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::embedded::ResponseFault;
+use crate::protocol::ErrorCode;
+use crate::protocol::group::consumer_protocol::decode_claim;
+use crate::protocol::group::{JoinGroupRequest, JoinGroupResponse};
+use crate::runtime::JoinHandle;
+use crate::tests::kit::one_coordinator::requests_of;
+use crate::tests::kit::*;
+use crate::tests::simulator::{before_requests, edit_responses, fail_requests};
+use crate::{Error, Message, StreamError};
+
+const STRATEGY: &str = "partition.assignment.strategy";
+const SLOW: Duration = seconds(100);
+
+/// The default of `heartbeat.interval.ms`, and the time for a few requests.
+const HEARTBEAT: Duration = millis(3500);
+
+#[test]
+fn a_slow_handler_stops_only_its_partition_and_delays_no_join() {
+    simulate(|| {
+        let cluster = start(modern(), 4);
+        let (first, _pool) = with_slow_handler(&cluster);
+        let staying = first
+            .core
+            .delivery
+            .owned()
+            .info(&orders(0))
+            .cloned()
+            .unwrap();
+        let ((second, mut stream), took) = timed(|| join(sticky(&cluster)));
+        assert!(took < HEARTBEAT + millis(500), "{took:?}");
+        assert_eq!(second.owned_partitions(), [orders(2)]);
+
+        sleep(SLOW);
+        assert_eq!(second.owned_partitions(), [orders(2), orders(3)]);
+        assert!(!staying.is_revoking());
+        cluster.produce(TOPIC, 3, ["new"]).unwrap();
+        assert_eq!(take(&mut stream, 1), ["new"]);
+        assert_no_warning(&first);
+        assert_no_warning(&second);
+        first.shutdown();
+    });
+}
+
+#[test]
+fn a_run_that_can_end_waits_for_its_whole_share() {
+    for key in [("consumer.timeout.ms", "1000"), ("stop.at.end", "true")] {
+        println!("{key:?}");
+        simulate(move || {
+            let cluster = start(modern(), 4);
+            let (first, _pool) = with_slow_handler(&cluster);
+            cluster.produce(TOPIC, 2, ["new"]).unwrap();
+            let ((second, _stream), took) = timed(|| join(sticky(&cluster).set(key.0, key.1)));
+            assert!(took > SLOW - seconds(2), "{took:?}");
+            assert_eq!(second.owned_partitions(), [orders(2), orders(3)]);
+            let is_slow_join = |it: &Event| matches!(it, Event::SlowJoin { .. });
+            assert!(warnings(&second).iter().any(is_slow_join));
+            first.shutdown();
+        });
+    }
+}
+
+#[test]
+fn only_a_run_that_can_end_needs_to_know_of_moves() {
+    for can_end in [false, true] {
+        simulate(move || {
+            let cluster = start(modern(), 4);
+            let (first, _pool) = with_slow_handler(&cluster);
+            let denial = ResponseFault::Error(ErrorCode::GroupAuthorizationFailed);
+            let _tap =
+                before_requests(move |api, _| (api == Api::DescribeGroups).then_some(denial));
+            let second = connect(sticky(&cluster).consumer_timeout(can_end.then_some(SLOW)));
+            assert_eq!(second.create_message_stream(TOPIC).is_err(), can_end);
+            first.shutdown();
+        });
+    }
+}
+
+#[test]
+fn a_member_without_a_leader_requests_its_target() {
+    // Under KIP-848, the coordinator assigns the partitions, and can withhold them from any member.
+    for has_leader in [true, false] {
+        simulate(move || {
+            let cluster = start(modern(), 1);
+            let _tap =
+                edit_responses(move |it: &mut JoinGroupResponse| it.leader.retain(|_| has_leader));
+            let connector = connect(config(&cluster).client_id("a").consumer_timeout(Some(SLOW)));
+            // The embedded coordinator has no such group, so the member never learns its share.
+            assert_eq!(connector.create_message_stream(TOPIC).is_ok(), has_leader);
+            let apis = [Api::DescribeGroups, Api::ConsumerGroupDescribe];
+            let mut requests = requests_of(&cluster, "a", &apis);
+            requests.dedup();
+            assert_eq!(requests, apis[1..2 - usize::from(has_leader)]);
+        });
+    }
+}
+
+#[test]
+fn some_programs_give_up_all_partitions_before_a_join() {
+    for (label, key, value, version, count) in [
+        ("a service", "client.id", "a", 2, 2),
+        ("a listener", "client.id", "a", 2, 0),
+        ("a commit hook", "client.id", "a", 2, 0),
+        ("manual commits", "auto.commit.enable", "false", 2, 0),
+        ("a job", "stop.at.end", "true", 2, 0),
+        (
+            "a second assignor",
+            STRATEGY,
+            "cooperative-sticky,range",
+            2,
+            0,
+        ),
+        ("the default", STRATEGY, "range", 0, 0),
+    ] {
+        println!("{label}");
+        simulate(move || {
+            let cluster = start(modern(), 2);
+            let own = sticky(&cluster).set(key, value);
+            let connector = match label {
+                "a listener" => connect_with_listener(own),
+                _ => connect(own),
+            };
+            if label == "a commit hook" {
+                connector.set_commit_hook(|_| Ok(()));
+            }
+            let _stream = connector.create_message_stream(TOPIC).unwrap();
+            let joins = Arc::new(Mutex::new(Vec::new()));
+            let seen = Arc::clone(&joins);
+            let _tap = fail_requests(move |it: &JoinGroupRequest| {
+                if !it.member.is_empty() && !it.member.starts_with("other") {
+                    seen.lock().push(it.protocols[0].subscription.clone());
+                }
+                None
+            });
+            let _other = join(
+                config(&cluster)
+                    .client_id("other")
+                    .set(STRATEGY, "cooperative-sticky,range"),
+            );
+            let subscription = joins.lock()[0].clone();
+            let owned = decode_claim(&subscription).unwrap().partitions;
+            assert_eq!((subscription[1], owned.len()), (version, count));
+        });
+    }
+}
+
+#[test]
+fn no_stream_is_reported_as_idle() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let connector = connect(sticky(&cluster));
+        let _streams = streams(&connector, TOPIC, 2);
+        assert_no_warning(&connector);
+    });
+}
+
+#[test]
+fn heartbeats_are_frequent_only_while_partitions_may_move() {
+    for (strategy, members, is_hurried) in [
+        ("cooperative-sticky", 2, true),
+        ("cooperative-sticky", 1, false),
+        ("range", 2, false),
+    ] {
+        println!("{strategy}, {members} members");
+        simulate(move || {
+            let cluster = start(modern(), 2);
+            let member = |id: usize| {
+                join(
+                    config(&cluster)
+                        .set(STRATEGY, strategy)
+                        .client_id(id.to_string()),
+                )
+            };
+            let _members = Vec::from_iter((0..members).map(member));
+            let heartbeats = |time| {
+                cluster.take_requests();
+                sleep(time);
+                requests_of(&cluster, "0", &[Api::Heartbeat]).len()
+            };
+            assert_eq!(heartbeats(seconds(2)) > 1, is_hurried);
+            heartbeats(seconds(10));
+            assert_eq!(heartbeats(seconds(30)), 10);
+        });
+    }
+}
+
+#[test]
+fn a_released_partition_moves_despite_an_open_transaction() {
+    simulate(|| {
+        let cluster = start(modern().topic("bills", 1, 1), 4);
+        let pending = cluster.begin_transaction().unwrap();
+        let bills = TopicPartition::new("bills", 0);
+        let other = connect(sticky(&cluster));
+        let _bills = only_stream(&other, "bills");
+        let first = connect(sticky(&cluster));
+        let mut streams = first
+            .create_message_streams([(TOPIC, 1), ("bills", 1)])
+            .unwrap();
+        let _pool = run_slowly(streams.remove(TOPIC).unwrap().remove(0));
+        sleep(seconds(1));
+        let (second, _stream) = join(sticky(&cluster));
+
+        // The first member inherits a partition that it cannot start, while partition 3 is leaving.
+        other.shutdown();
+        cluster
+            .commit_offset_in_transaction(pending, GROUP, "bills", 0, 0)
+            .unwrap();
+        sleep(SLOW + HEARTBEAT);
+        assert!(second.owned_partitions().contains(&orders(3)));
+        assert!(!first.owned_partitions().contains(&bills));
+        cluster.commit_transaction(pending).unwrap();
+        sleep(HEARTBEAT);
+        assert!(first.owned_partitions().contains(&bills));
+        first.shutdown();
+    });
+}
+
+#[test]
+fn a_recreated_topic_is_read_from_its_start() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let (first, mut stream) = join(sticky(&cluster));
+        take(&mut stream, 4);
+        cluster.delete_topic(TOPIC).unwrap();
+        cluster.create_topic(TOPIC, 2, 1).unwrap();
+        for partition in 0..2 {
+            cluster.produce(TOPIC, partition, ["a", "b", "c"]).unwrap();
+        }
+        let config = sticky(&cluster);
+        let reader = spawn(move || stream.map(Result::unwrap).count());
+        let (second, stream) = join(config);
+        let other = spawn(move || stream.map(Result::unwrap).count());
+        sleep(seconds(20));
+        assert_eq!(
+            [&first, &second].map(|it| it.owned_partitions().len()),
+            [1, 1]
+        );
+        first.shutdown();
+        second.shutdown();
+        assert_eq!(reader.join().unwrap() + other.join().unwrap(), 6);
+    });
+}
+
+#[test]
+fn a_shutdown_ends_the_wait_for_the_share() {
+    simulate(|| {
+        let cluster = start(modern(), 4);
+        let (first, _pool) = with_slow_handler(&cluster);
+        let second = connect(sticky(&cluster).consumer_timeout(Some(SLOW)));
+        let of_thread = second.clone();
+        let joining = spawn(move || of_thread.create_message_stream(TOPIC).err());
+        sleep(seconds(10));
+        let ((), took) = timed(|| second.shutdown());
+        assert!(took < seconds(1), "{took:?}");
+        assert!(matches!(joining.join().unwrap(), Some(Error::Closed)));
+
+        // Partition 3 is assigned to the first member again, and restarts after its handler.
+        sleep(SLOW);
+        assert!(first.stats().is_consuming);
+        assert_eq!(first.owned_partitions().len(), 4);
+        first.shutdown();
+    });
+}
+
+fn sticky(cluster: &SimulatedCluster) -> ConsumerConfigBuilder {
+    config(cluster).set(STRATEGY, "cooperative-sticky")
+}
+
+/// Starts a member that owns all partitions, and has just begun a slow message of partition 3.
+fn with_slow_handler(cluster: &SimulatedCluster) -> (ConsumerConnector, JoinHandle<()>) {
+    let (connector, stream) = join(sticky(cluster));
+    let pool = run_slowly(stream);
+    sleep(millis(100));
+    (connector, pool)
+}
+
+fn run_slowly(mut stream: MessageStream) -> JoinHandle<()> {
+    let handler = |message: &Message| {
+        if (message.partition(), message.offset()) == (3, 1) {
+            sleep(SLOW);
+        }
+        Ok::<_, StreamError>(())
+    };
+    spawn(move || stream.process_concurrently(4, handler).unwrap())
+}
