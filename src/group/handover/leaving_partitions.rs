@@ -57,7 +57,9 @@ impl<'a> LeavingPartitions<'a> {
             let stop = it.info.stopped_at();
             stop.is_some_and(|stop| now.saturating_duration_since(stop) >= wait)
         };
-        let is_busy = |it: &OwnedPartition| it.info.is_in_flight();
+        let is_busy = |it: &OwnedPartition| {
+            it.info.is_in_flight() || delivery.late_handlers.is_running_in(&it.info)
+        };
         let leaving = delivery
             .owned()
             .filtered(|it| it.info.stopped_at().is_some());

@@ -24,9 +24,11 @@
 //! - `group`: runs the steps
 //! - `rules`: compares each member with the assignment
 //! - `cooperative`: the same search in a broker group, with rules of its own
+//! - `recoveries`: a search for short outages during a slow handler
 
 mod cooperative;
 mod group;
 mod history;
 mod program;
+mod recoveries;
 mod rules;
