@@ -113,12 +113,29 @@ pub(super) fn node(key: &str, text: String, has_zookeeper: bool) -> Result<Strin
     Ok(text)
 }
 
-pub(super) fn servers(_: &str, text: String) -> Result<String, Error> {
-    ConnectString::parse(&text).map(|_| text)
+pub(super) fn servers(key: &str, text: String) -> Result<String, Error> {
+    // A chroot can contain `@`, as in `host:2181/team@prod`. But a slash in a password starts a chroot too, as in
+    // `alice:12/34@host:2181`. So we check the whole text if it is invalid, or if its chroot has a port or a query.
+    match ConnectString::parse(&text) {
+        Ok(it) if !it.chroot().contains([':', '?']) => check_no_login(key, &it.hosts()),
+        parsed => check_no_login(key, &text).and(parsed.map(drop)),
+    }?;
+    Ok(text)
 }
 
 pub(super) fn brokers(key: &str, text: String) -> Result<String, Error> {
+    check_no_login(key, &text)?;
     broker_addresses(key, &text).map(|_| text)
+}
+
+/// Refuses the URL of another tool, such as `alice:secret@host:9092`, because errors and log lines quote addresses.
+fn check_no_login(key: &str, text: &str) -> Result<(), Error> {
+    if text.contains(['@', '?']) {
+        let reason = "an address cannot contain `@` or `?`; to log in to brokers, set security.protocol, sasl.mechanism, \
+                      sasl.username and sasl.password; to log in to ZooKeeper, set zookeeper.sasl.jaas.config";
+        return Err(invalid(key, reason));
+    }
+    Ok(())
 }
 
 /// Parses at least one address. As in Kafka, each may start with its protocol.

@@ -305,6 +305,25 @@ fn invalid_address_exits_with_a_usage_error() {
     }
 }
 
+#[test]
+fn an_address_option_is_quoted_unless_it_has_a_login() {
+    for command in [
+        "consume --topic orders --zookeeper",
+        "consume --topic orders --bootstrap-server",
+        "produce --topic orders --zookeeper",
+        "produce --topic orders --broker",
+        "groups list --bootstrap-server",
+    ] {
+        println!("{command}");
+        let words = Vec::from_iter(command.split(' '));
+        let stderr = refused(&words, &["localhost:port"]);
+        assert!(stderr.contains("`localhost:port`"), "{stderr}");
+        let stderr = refused(&words, &["localhost:1?password=hunter2"]);
+        assert!(stderr.contains("sasl.username"), "{stderr}");
+        assert!(!stderr.contains("hunter2"), "{stderr}");
+    }
+}
+
 /// Each of five attempts per second was logged in addition to the event.
 #[test]
 fn reports_an_unreachable_broker_only_periodically() {

@@ -7,7 +7,7 @@ use clap::builder::{EnumValueParser, NonEmptyStringValueParser, PossibleValue, T
 use clap::parser::ValueSource;
 use clap::{Arg, Args, ValueEnum};
 use kafka_zk_consumer::configuration::BrokerAddressMap;
-use kafka_zk_consumer::net::{BrokerAddress, Partitioner};
+use kafka_zk_consumer::net::Partitioner;
 use kafka_zk_consumer::protocol::Codec;
 
 use crate::cli::commands::produce::console_options::ConsoleProducerOptions;
@@ -145,7 +145,7 @@ pub(crate) struct ClusterArguments {
         aliases = ["bootstrap-server", "broker-list"],
         value_name = "HOST:PORT,...",
         value_delimiter = ',',
-        value_parser = broker
+        value_parser = NonEmptyStringValueParser::new()
     )]
     pub(crate) broker: Vec<String>,
 
@@ -243,16 +243,6 @@ impl TypedValueParser for CompressionParser {
     }
 }
 
-/// Checks an address. The configuration checks a protocol before it, as in `SSL://host:9093`.
-fn broker(text: &str) -> Result<String, String> {
-    let text = text.trim();
-    let address = text.split_once("://").map_or(text, |(_, address)| address);
-    match address.parse::<BrokerAddress>() {
-        Ok(_) => Ok(text.to_owned()),
-        Err(error) => Err(error.to_string()),
-    }
-}
-
 fn address_map(text: &str) -> Result<BrokerAddressMap, String> {
     text.parse()
         .map_err(|error: kafka_zk_consumer::Error| error.to_string())
@@ -313,7 +303,7 @@ mod tests {
                 &["--broker", "a:1", "--zookeeper", "h:1"][..],
                 "--zookeeper",
             ),
-            (&["--broker", "a"], "`a` is not host:port"),
+            (&["--broker", ""], "a value is required"),
             (&["--broker", "a:1", "--compression", "zip"], "zip"),
             (&["--broker", "a:1", "--key-separator", ""], "empty"),
             (&["--broker", "a:1", "--keep-partitions"], "--json"),
