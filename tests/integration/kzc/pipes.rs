@@ -1,11 +1,11 @@
 //! A named group commits a line only after it has left the pipe.
 
 use std::fs;
-use std::io::{self, BufRead, BufReader, PipeReader, Read};
+use std::io::{self, BufRead, BufReader, PipeReader, PipeWriter, Read};
 use std::process::{Command, Stdio};
 
 use kafka_zk_consumer::embedded::EmbeddedCluster;
-use rustix::io::ioctl_fionread;
+use rustix::io::{ioctl_fionbio, ioctl_fionread};
 use rustix::process::Signal;
 
 use super::jobs::{HEADER, ranges_file};
@@ -90,6 +90,25 @@ fn the_line_before_an_unprintable_message_comes_alone() {
     let (mut running, pipe) = piped(&cluster, &more);
     assert_eq!(sizes_of_reads(pipe), [2, 2, 2, 2]);
     assert_eq!((running.end(), committed(&cluster)), (1, 4));
+}
+
+// The second batch has the lines 2 to 5, and its last line does not fit into the pipe. A script that has taken the
+// other three can still have them in its buffer.
+#[test]
+fn a_failed_write_repeats_its_whole_batch() {
+    let cluster = filled(5);
+    cluster.produce(TOPIC, 0, ["x".repeat(300_000)]).unwrap();
+    let (reader, writer) = io::pipe().unwrap();
+    ioctl_fionbio(&writer, true).unwrap();
+    let (mut running, mut pipe) = piped_into(&cluster, "--exit-at-end", reader, writer);
+    take_lines(&mut pipe, 5);
+    // Read in small steps, so that the pipe fills.
+    wait_until(LIMIT, "the end of the output", || {
+        pipe.read(&mut [0; 4096]).unwrap() == 0
+    });
+    assert_eq!((running.end(), committed(&cluster)), (1, 2));
+    let stderr = running.stderr();
+    assert!(stderr.contains("writing to standard output"), "{stderr}");
 }
 
 // The reader may have read ahead, as `head` does, so the lines that it has taken prove nothing.
@@ -219,8 +238,17 @@ fn fill(cluster: &EmbeddedCluster, partition: i32, count: usize) {
 
 /// Starts a member of the group `g`. Returns it with the reading end of its output, which has no buffer.
 fn piped(cluster: &EmbeddedCluster, more: &str) -> (Running, PipeReader) {
-    let more = Vec::from_iter(["--group", "g"].into_iter().chain(more.split_whitespace()));
     let (reader, writer) = io::pipe().unwrap();
+    piped_into(cluster, more, reader, writer)
+}
+
+fn piped_into(
+    cluster: &EmbeddedCluster,
+    more: &str,
+    reader: PipeReader,
+    writer: PipeWriter,
+) -> (Running, PipeReader) {
+    let more = Vec::from_iter(["--group", "g"].into_iter().chain(more.split_whitespace()));
     let child = Command::new(KZC)
         .args(words(cluster, "consume", &more))
         .stdout(writer)

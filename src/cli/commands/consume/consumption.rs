@@ -284,13 +284,13 @@ impl<'a> Consumption<'a> {
         }
         match result {
             Ok(()) => {}
-            Err(error) if is_broken_pipe(&error) => {
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
                 if let Some(pipe) = self.pipe() {
                     pipe.set_refused();
                 }
                 self.end_output();
             }
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            Err(error) if is_unprintable(&error) => {
                 let text = format!(
                     "{error}; check the deserializer or formatter; to skip such messages, pass --skip-message-on-error"
                 );
@@ -331,11 +331,12 @@ impl<'a> Consumption<'a> {
             written += count;
             match pipe.await_reader(must_stop) {
                 Ok(PipeWait::Read) if result.is_ok() => {}
-                // The reader has emptied the pipe, but has closed it before the last line.
-                Ok(PipeWait::Read) if result.as_ref().is_err_and(is_broken_pipe) => {
-                    return (0, result);
+                // The line before an unprintable message was written alone, so the reader has finished the others.
+                Ok(PipeWait::Read) if result.as_ref().is_err_and(is_unprintable) => {
+                    return (written, result);
                 }
-                Ok(PipeWait::Read) => return (written, result),
+                // After a failed write, the lines that have left the pipe can still be in the reader's buffer.
+                Ok(PipeWait::Read) => return (0, result),
                 Ok(PipeWait::Stopped) => {
                     // `--max-messages` has counted the whole batch, so the output must not lack its last line.
                     let (_, rest) = messages.split_at(written);
@@ -398,8 +399,8 @@ impl<'a> Consumption<'a> {
     }
 }
 
-fn is_broken_pipe(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::BrokenPipe
+fn is_unprintable(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::InvalidData
 }
 
 /// Returns the maximum number of messages in a batch. `max.poll.records` lowers it only if the log shows the batches.
