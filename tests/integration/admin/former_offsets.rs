@@ -25,6 +25,19 @@ fn copy_needs_no_broker_in_zookeeper() {
     assert_eq!(znodes(&moved.shell, "/"), before);
 }
 
+// The brokers lack the group, but a stray word would not have offsets in ZooKeeper.
+#[test]
+fn copy_accepts_the_group_after_its_options() {
+    let moved = Moved::start();
+    moved.store("orders", None, &[4, 5]);
+    let reset = "reset-offsets --from-storage zookeeper --all-topics --execute";
+    moved
+        .kzc
+        .reports(&format!("{reset} g typo"), 1, "typo does not exist");
+    moved.kzc.groups(&format!("{reset} g"));
+    assert_eq!(moved.offsets(), ["orders 0 4", "orders 1 5"]);
+}
+
 #[test]
 fn commands_without_a_broker_name_the_page_on_kraft() {
     let moved = Moved::start();

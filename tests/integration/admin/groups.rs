@@ -239,7 +239,7 @@ fn an_import_notes_each_group_that_it_creates() {
             ("names in the file", "--execute", both, 1),
             ("the same again", "--execute", both, 0),
         ] {
-            let words = format!("groups reset-offsets --from-file - {more}");
+            let words = format!("groups reset-offsets {more} --from-file -");
             let (_, stderr) = kzc.run(&words, file, 0);
             let counts = [note, "creates it"].map(|it| stderr.matches(it).count());
             assert_eq!(counts, [notes; 2], "{label}: {stderr}");
@@ -330,10 +330,15 @@ fn a_stray_word_fails_a_reset_before_any_change() {
             "reset-offsets billing --topic orders bills --to-earliest",
             "reset-offsets --topic orders bills --to-earliest billing",
             "reset-offsets billing --from-file - second.csv",
+            "reset-offsets --property group.id=billing --topic orders --by-duration 1h 30m",
+            "reset-offsets --property group.id=billing --from-file - second.csv",
+            "reset-offsets --to-earliest --topic orders bills billing",
             "--reset-offsets --group billing --topic orders --by-duration 1h 30m",
+            "--reset-offsets --timeout 5 s --group billing --topic orders --to-earliest",
         ] {
             let (_, stderr) = kzc.run(&format!("groups {words} --execute"), "orders,0,0", 1);
-            assert!(stderr.contains("are not together"), "{words}: {stderr}");
+            let form = "as in `kzc groups reset-offsets GROUP --topic";
+            assert!(stderr.contains(form), "{words}: {stderr}");
             assert_eq!(kzc.groups("list --names"), "billing\n", "{words}");
             assert_eq!(kzc.offsets("billing"), ["4"], "{words}");
         }
@@ -341,13 +346,13 @@ fn a_stray_word_fails_a_reset_before_any_change() {
 }
 
 #[test]
-fn only_a_new_group_needs_the_names_together() {
+fn only_a_new_group_needs_its_name_in_a_clear_place() {
     let cluster = cluster_with_orders(1, 9);
     cluster.create_topic("bills", 1, 1).unwrap();
     let kzc = Operator::of(&cluster);
     for (words, names, offset) in [
         ("a b --topic orders --to-offset 1", ["a", "b"], "1"),
-        ("--topic orders --to-offset 2 c d", ["c", "d"], "2"),
+        ("c --topic orders --to-offset 2 --group d", ["c", "d"], "2"),
         (
             "--group e --topic orders --group f --to-offset 3",
             ["e", "f"],
@@ -358,13 +363,44 @@ fn only_a_new_group_needs_the_names_together() {
             ["a", "c"],
             "4",
         ),
+        ("new --topic orders --to-offset 5 c", ["new", "c"], "5"),
     ] {
         kzc.groups(&format!("reset-offsets {words} --execute"));
         assert_eq!(names.map(|it| kzc.offsets(it)), [[offset]; 2], "{words}");
     }
     // The groups exist, although they have no offset in this topic.
-    kzc.import("a --group b", "bills,0,0");
+    kzc.import("--group a b", "bills,0,0");
     assert_eq!(kzc.offsets("b"), ["0", "1"]);
+}
+
+#[test]
+fn only_the_names_after_two_dashes_create_their_groups() {
+    let cluster = cluster_with_orders(1, 9);
+    let kzc = Operator::of(&cluster);
+    let reset = format!("groups reset-offsets {} --execute", kzc.options);
+    let escaped = Operator {
+        options: "-- a b".into(),
+    };
+    escaped.run(
+        &format!("{reset} --to-offset 1 --topic orders bills"),
+        "",
+        1,
+    );
+    assert_eq!(kzc.groups("list --names"), "");
+    escaped.run(&format!("{reset} --from-file -"), "orders,0,2", 0);
+    assert_eq!(["a", "b"].map(|it| kzc.offsets(it)), [["2"]; 2]);
+}
+
+#[test]
+fn the_usage_of_a_reset_shows_the_groups_first() {
+    let (help, _) = Operator {
+        options: "-h".into(),
+    }
+    .run("groups reset-offsets", "", 0);
+    assert!(
+        help.contains("Usage: kzc groups reset-offsets [GROUP]..."),
+        "{help}"
+    );
 }
 
 #[test]

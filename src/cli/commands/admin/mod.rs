@@ -1,7 +1,6 @@
 //! `kzc groups`, `kzc top` and `kzc topics`: they format the results of `GroupAdmin`.
 //!
 //! - `arguments`: the command lines
-//! - `group_names`: the names of groups on a command line, and their places
 //! - `action_flags`: converts the command lines of `kafka-consumer-groups`
 //! - `groups`: `list`, `describe`, `export-offsets` and `delete`
 //! - `check`, `reset_offsets`, `top`, `topics`: the command of that name
@@ -13,7 +12,6 @@ mod action_flags;
 pub(crate) mod arguments;
 mod changes;
 mod check;
-mod group_names;
 mod groups;
 mod reset_offsets;
 mod skipped_groups;

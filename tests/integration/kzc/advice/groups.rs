@@ -256,17 +256,13 @@ const ROWS: &[Row] = &[
         delivers: 0..40,
     },
     Row {
-        label: "options separate a new group from the other names",
+        label: "a new group follows an option",
         setups: EACH_STORAGE,
-        cause: |scene| {
-            scene.fail(&format!(
-                "kzc groups reset-offsets readers {TO_OFFSET_5} new"
-            ))
-        },
-        advice: "to create the group, write all names together,",
+        cause: |scene| scene.fail(&format!("kzc groups reset-offsets {TO_OFFSET_5} new")),
+        advice: "to create the group, write its name first, as in `kzc groups reset-offsets GROUP --topic ...`",
         follow: |scene, _| {
             scene.read(&format!(
-                "kzc groups reset-offsets readers new {TO_OFFSET_5} >plan; job --group new"
+                "kzc groups reset-offsets new {TO_OFFSET_5} >plan; job --group new"
             ))
         },
         delivers: 5..40,
