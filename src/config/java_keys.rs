@@ -46,7 +46,7 @@ const KEYS: &[(&str, JavaKey)] = &[
     ("fetch.max.wait.ms", Renamed("fetch.wait.max.ms")),
     ("fetch.min.bytes", Same),
     ("group.id", Same),
-    ("group.instance.id", Different("the member is not static, so each restart causes a rebalance")),
+    ("group.instance.id", Different("the member is not static, so each restart causes a rebalance; a stopped static member of another client keeps its partitions until its session expires, so this member may have to wait that long")),
     ("group.protocol", Different("the member uses the classic protocol, which brokers accept in all consumer groups by default")),
     ("group.remote.assignor", Different("the member uses partition.assignment.strategy")),
     ("heartbeat.interval.ms", Same),

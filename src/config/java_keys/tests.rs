@@ -3,6 +3,7 @@ use std::time::Duration;
 use super::*;
 use crate::config::{ConsumerConfig, keys};
 use crate::security::keys as security_keys;
+use crate::tests::logged_warnings::warnings_of;
 
 const BROKERS: &str = "bootstrap.servers=b:9092";
 const ZOOKEEPER: &str = "zookeeper.connect=z:2181";
@@ -146,6 +147,14 @@ fn a_lookup_of_canonical_names_causes_a_warning() {
     let warning = |value| JavaKey::named("client.dns.lookup")?.difference(value);
     assert!(warning("resolve_canonical_bootstrap_servers_only").is_some());
     assert_eq!(warning("use_all_dns_ips"), None);
+}
+
+#[test]
+fn an_instance_id_warns_of_the_stopped_static_member() {
+    let log = warnings_of(|| drop(built(&format!("{BROKERS} group.instance.id=a")).unwrap()));
+    assert!(log.starts_with("property group.instance.id"), "{log}");
+    let wait = "keeps its partitions until its session expires";
+    assert!(log.contains(wait), "{log}");
 }
 
 fn java_keys(client: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
