@@ -99,6 +99,11 @@ fn mechanism(properties: &Properties) -> Result<Mechanism, Error> {
     {
         return Ok(Mechanism::Gssapi);
     }
+    if name == "AWS_MSK_IAM" {
+        let reason = "AWS_MSK_IAM is not supported; a program can remove the JAAS login, and pass a signed token \
+                      through ConsumerConfigBuilder::oauth_token, but kzc cannot";
+        return Err(invalid(MECHANISM, reason));
+    }
     Mechanism::named(&name).ok_or_else(|| {
         let cause = match name.as_str() {
             "" => String::from("is required for a login"),

@@ -50,7 +50,8 @@ impl HttpEndpoint {
         properties: &Properties,
         jaas: Option<&JaasLogin>,
     ) -> Result<Self, Error> {
-        let malformed = || invalid(TOKEN_URL, "is neither https://HOST/PATH nor file:PATH");
+        let forms = "is neither https://HOST/PATH nor file:PATH; on loopback, http://localhost:PORT/PATH works too";
+        let malformed = || invalid(TOKEN_URL, forms);
         let uri: Uri = url.parse().map_err(|_| malformed())?;
         let authority = uri.authority().ok_or_else(malformed)?;
         if authority.as_str().contains('@') {

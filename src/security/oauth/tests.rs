@@ -85,6 +85,8 @@ fn invalid_settings_are_errors_with_a_cure() {
     let rows = [
         (vec![], "is required for OAUTHBEARER"),
         (url("hunter2"), "is neither https://"),
+        (url("localhost:14293"), "on loopback, http://localhost:PORT/PATH works"),
+        (url("localhost:14293/token"), "on loopback, http://localhost:PORT/PATH works"),
         (url("ftp://127.0.0.1/hunter2"), "is neither https://"),
         (url("https://127.0.0.1:99999/"), "is neither https://"),
         (url("https://a:hunter2@127.0.0.1/"), "must not contain a user"),
@@ -332,6 +334,28 @@ fn each_login_reads_the_file_and_survives_its_rotation() {
                 .contains("the token is empty")
         );
     }
+}
+
+#[test]
+fn the_error_for_aws_msk_iam_leads_to_the_callback() {
+    let mut config = base().properties([
+        ("sasl.mechanism", "AWS_MSK_IAM"),
+        (
+            JAAS,
+            "software.amazon.msk.auth.iam.IAMLoginModule required;",
+        ),
+        (
+            "sasl.client.callback.handler.class",
+            "software.amazon.msk.auth.iam.IAMClientCallbackHandler",
+        ),
+    ]);
+    let error = config.clone().build().unwrap_err().chain();
+    let advice = "remove the JAAS login, and pass a signed token through \
+                  ConsumerConfigBuilder::oauth_token, but kzc cannot";
+    assert!(error.contains(advice), "{error}");
+    config.remove(JAAS);
+    let security = security(config.oauth_token(|| Ok(OauthToken::new("signed"))));
+    assert_eq!(message(&security), "n,,|auth=Bearer signed||");
 }
 
 #[test]
