@@ -1,8 +1,9 @@
-//! Starts and stops the fetching of each generation.
+//! Starts and stops the leader finder, and passes it the partitions to fetch.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crossbeam_channel::{Receiver, Sender, bounded};
 use parking_lot::Mutex;
 
 use crate::error::Error;
@@ -12,13 +13,15 @@ use crate::fetch::scaling::ScalingRules;
 use crate::queue::{Offers, PartitionTopicInfo};
 use crate::thread::ShutdownableThread;
 
-/// Fetches the partitions of one generation at a time.
+/// Fetches the partitions of a member. Only one thread at a time may update or stop it.
 pub(crate) trait Fetchers: Send + Sync {
-    /// Starts to fetch `infos`. Called by a rebalance, after [`stop`](Self::stop).
+    /// Fetches `infos` from here on. Those that the last call had too continue without an interruption.
+    ///
+    /// The others of that call end in the background, so they can still queue messages unless their delivery has stopped.
     ///
     /// In Kafka 0.8.2: `ConsumerFetcherManager.startConnections`.
     #[doc(alias = "ConsumerFetcherManager.startConnections")]
-    fn start(&self, infos: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error>;
+    fn update(&self, infos: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error>;
 
     /// Stops all fetching. Afterwards no messages reach a queue.
     fn stop(&self);
@@ -34,7 +37,15 @@ pub(crate) struct FetcherManager {
     context: FetchContext,
     scaling: ScalingRules,
     searched: Arc<SearchedLeaders>,
-    leader_finder: Mutex<Option<ShutdownableThread>>,
+    leader_finder: Mutex<Option<FinderThread>>,
+}
+
+/// A running leader finder. Dropping it stops the thread and joins it.
+struct FinderThread {
+    _thread: ShutdownableThread,
+    updates: Sender<Vec<Arc<PartitionTopicInfo>>>,
+    /// The update that the thread has not taken yet, if any.
+    pending: Receiver<Vec<Arc<PartitionTopicInfo>>>,
 }
 
 impl FetcherManager {
@@ -47,24 +58,44 @@ impl FetcherManager {
             leader_finder,
         }
     }
-}
 
-impl Fetchers for FetcherManager {
-    fn start(&self, infos: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error> {
-        let topics = infos.iter().map(|info| info.topic_partition().topic());
-        let topics: BTreeSet<String> = topics.map(str::to_owned).collect();
-        self.context.metadata.keep_only(topics);
+    fn start_finder(&self) -> Result<FinderThread, Error> {
+        let (updates, received) = bounded(1);
         let finder = LeaderFinder::new(
             self.context.clone(),
             self.scaling.clone(),
             Arc::clone(&self.searched),
-            infos,
+            received.clone(),
         );
         let failure = &self.context.connector.failure;
         let thread = ShutdownableThread::start_vital("leader-finder", failure, move |stop| {
             finder.run(&stop)
         })?;
-        *self.leader_finder.lock() = Some(thread);
+        Ok(FinderThread {
+            _thread: thread,
+            updates,
+            pending: received,
+        })
+    }
+}
+
+impl Fetchers for FetcherManager {
+    fn update(&self, infos: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error> {
+        let running = self.leader_finder.lock().take();
+        let finder = match running {
+            Some(finder) => finder,
+            None => self.start_finder()?,
+        };
+        let topics = infos.iter().map(|info| info.topic_partition().topic());
+        let topics: BTreeSet<String> = topics.map(str::to_owned).collect();
+        self.context.metadata.keep_only(topics);
+        // Only the latest list matters. No other thread sends one, so the channel has room after we have emptied it.
+        let _ = finder.pending.try_recv();
+        let _ = finder.updates.try_send(infos);
+        *self.leader_finder.lock() = Some(finder);
+        // The leader finder may be waiting for a failed fetch, or for its next metadata request.
+        self.context.leaderless.nudge();
+        self.context.metadata.end_backoff();
         Ok(())
     }
 

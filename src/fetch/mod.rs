@@ -12,7 +12,7 @@
 //! delays its own partitions only. If a set has no room, because it exceeds its reservation or another fetcher has
 //! taken that after a second, the fetcher drops it and fetches it again.
 //!
-//! - `fetcher_manager`: starts and stops the leader finder
+//! - `fetcher_manager`: starts and stops the leader finder, and passes it the partitions
 //! - `leaders`: the leader finder, which gives each partition to the fetcher of its leader
 //! - `fetcher_thread`: the fetch loop
 //! - `scaling`: further fetchers for a distant broker with a backlog

@@ -62,7 +62,7 @@ fn forgets_leaders_of_topics_that_are_no_longer_fetched() {
     let metadata = &harness.context.metadata;
     assert!(metadata.view().topic(TOPIC).is_some());
     harness.manager.stop();
-    harness.manager.start(Vec::new()).unwrap();
+    harness.manager.update(Vec::new()).unwrap();
     let stop = Stopper::new();
     metadata
         .refresh(&[String::from("other")], &stop.signal())

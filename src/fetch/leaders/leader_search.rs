@@ -40,9 +40,9 @@ const MIN_LAG_INTERVAL: Duration = Duration::from_secs(5);
 /// More attempts could lock the account, and each lengthens the pause that the fetchers must await before a login.
 const BACKOFF_AFTER_REJECTION: Duration = Duration::from_mins(5);
 
-/// Starts the searches of one assignment, and owns their thread, `leader-search`.
+/// Starts the searches of one leader finder, and owns their thread, `leader-search`.
 ///
-/// The thread uses the stop signal of the leader finder, so a rebalance or a shutdown cancels its request at once.
+/// The thread uses the stop signal of the leader finder, so a whole rebalance or a shutdown cancels its request at once.
 pub(super) struct LeaderSearch {
     leaders: Arc<SearchedLeaders>,
     thread: Option<ShutdownableThread>,
@@ -126,9 +126,9 @@ impl LeaderSearch {
         self.thread = ShutdownableThread::start("leader-search", body).ok();
     }
 
-    /// Returns the result of a recent search for a quiet leader, once in each assignment.
+    /// Returns the result of a recent search for a quiet leader, once.
     ///
-    /// The next assignment gets it again, because it can have other partitions, or follow a cancelled confirmation.
+    /// The next leader finder gets it again, because it can have other partitions, or follow a cancelled confirmation.
     pub(super) fn take_result(&mut self) -> Option<Arc<ClusterView>> {
         let now = sync::now();
         let state = self.leaders.state.lock();
@@ -138,6 +138,11 @@ impl LeaderSearch {
         }
         self.taken_version = result.version();
         Some(Arc::clone(result))
+    }
+
+    /// Makes [`take_result`](Self::take_result) return the last result again.
+    pub(super) fn repeat_result(&mut self) {
+        self.taken_version = 0;
     }
 }
 

@@ -51,6 +51,12 @@ use crate::sync;
 /// keeps its own order of turns, among the partitions of all fetchers.
 const MAX_OMITTED: usize = 64;
 
+/// The number of lookups after which a fetch goes first.
+///
+/// A new partition usually needs up to three. If the partitions of a handover arrive one by one, faster than a distant
+/// broker responds, their lookups would otherwise keep the other partitions from their messages.
+const MAX_LOOKUPS_IN_A_ROW: usize = 4;
+
 /// The partitions of a fetcher, with their parts of the current request and its result.
 ///
 /// The leader finder can remove a partition during a request. That releases its room, which a silent broker would keep
@@ -73,6 +79,8 @@ pub(crate) struct FetcherPartitions {
     may_have_missed_deletion: bool,
     /// Postpones a kind of lookup that has failed, so that its retries leave time for fetches.
     failed_lookups: FailedLookups,
+    /// The lookups since the last attempt to plan a fetch.
+    lookups_in_a_row: usize,
     /// The number of the current cycle. An idle slot stores it as `confirmed` if the response shows it unchanged.
     cycle: u64,
 }
@@ -120,6 +128,7 @@ impl FetcherPartitions {
             id_timer: IdTimer::new(sync::now()),
             may_have_missed_deletion: false,
             failed_lookups: FailedLookups::default(),
+            lookups_in_a_row: 0,
             cycle: 0,
         }
     }
@@ -147,9 +156,13 @@ impl FetcherPartitions {
         self.line_up(&mut draft);
         self.slots.update_session(draft.session);
         // Lookups precede the reservations. A queue counts a reservation as a turn, even if no fetch follows.
-        if let Some(lookup) = self.next_lookup(&mut draft) {
+        if self.lookups_in_a_row < MAX_LOOKUPS_IN_A_ROW
+            && let Some(lookup) = self.next_lookup(&mut draft)
+        {
+            self.lookups_in_a_row += 1;
             return Plan::LookUp(lookup);
         }
+        self.lookups_in_a_row = 0;
         let full_queues = self.serve_lines(&mut draft);
         // We send a request even for idle partitions alone, but those of a full queue do not count. The fetcher should
         // wait for room in that queue instead, because it would not notice new room while the broker holds a request.

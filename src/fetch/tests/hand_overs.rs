@@ -71,7 +71,7 @@ fn a_stop_while_partitions_are_handed_over_ends_at_once() {
             harness.await_errors(harness.context.stats().partition_errors.get() + 1);
             harness.manager.stop();
             assert!(harness.context.leaderless.snapshot().is_empty());
-            harness.manager.start(harness.infos.clone()).unwrap();
+            harness.manager.update(harness.infos.clone()).unwrap();
             report();
         }
     });

@@ -132,7 +132,7 @@ impl FetchHarness {
             })
             .collect();
         let manager = FetcherManager::new(context.clone());
-        manager.start(infos.clone()).unwrap();
+        manager.update(infos.clone()).unwrap();
         Self {
             cluster,
             manager,

@@ -147,7 +147,7 @@ impl OffsetStore for FakeServers {
 }
 
 impl Fetchers for FakeServers {
-    fn start(&self, _: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error> {
+    fn update(&self, _: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error> {
         Ok(())
     }
 

@@ -58,7 +58,7 @@ impl TailTopics {
             && (awaits_topic || owned.partitions.keys().any(has_error))
     }
 
-    /// Reports absent topics, and drops deleted and replaced ones. Returns whether the fetchers must start again.
+    /// Reports absent topics, and drops deleted and replaced ones. Returns whether the fetchers need an update.
     ///
     /// Removes a replaced topic from `stamps`, so that the caller adds it like a new one.
     pub(super) fn update(

@@ -41,7 +41,7 @@ pub(super) struct TopicFollower {
     next_check: Instant,
     /// The pause after a failed check, or one that has found an omitted partition. Doubles each time.
     retry_pause: Duration,
-    /// Whether the fetchers must start again, because partitions were dropped, or their last start has failed.
+    /// Whether the fetchers need an update, because partitions were dropped or restored, or the last one has failed.
     lacks_fetchers: bool,
     reported: ReportedReasons,
     /// `None` unless the streams outlast their topics.

@@ -256,7 +256,8 @@ impl ModelFetchers {
 }
 
 impl Fetchers for ModelFetchers {
-    fn start(&self, infos: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error> {
+    fn update(&self, infos: Vec<Arc<PartitionTopicInfo>>) -> Result<(), Error> {
+        assert!(self.generation().is_none(), "the model has no handover");
         let [(first, of_first), (second, of_second)] = [0, 1].map(|id| {
             let connection = Arc::new(ModelBroker {
                 id,

@@ -73,6 +73,25 @@ fn a_member_that_takes_over_follows_the_new_leader() {
 }
 
 #[test]
+fn an_arriving_partition_uses_the_result_of_the_last_search() {
+    simulate(|| {
+        let cluster = replicated_on(brokers(V2_3, 3), &[vec![LEADER, 0], vec![2]]);
+        let config = config(&cluster).fetch_wait_max(millis(300));
+        let (first, _stream) = caught_up(named(config.clone(), "a"));
+        let (_second, mut stream) = join(named(config, "b"));
+        first.pause(&[orders(0)]).unwrap();
+        sleep(seconds(3));
+        cut_off(&cluster);
+        // The second member searches after ten seconds, because its own partition is idle. It then waits as long again.
+        sleep(seconds(11));
+        first.shutdown();
+        let (values, took) = timed(|| take(&mut stream, 1));
+        assert_eq!(values, ["new"]);
+        assert!(took < seconds(3), "{took:?}");
+    });
+}
+
+#[test]
 fn frequent_rebalances_do_not_hide_the_new_leader() {
     // Without commits, each assignment fetches the old message again, so the former leader is never empty for long.
     for (version, commits) in [(V0_8_2, true), (V0_8_2, false), (V4_4, true), (V4_4, false)] {

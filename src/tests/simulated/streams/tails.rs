@@ -86,6 +86,32 @@ fn random_changes_of_topics_lose_and_repeat_nothing() {
 }
 
 #[test]
+fn topics_come_and_go_without_a_restart_of_the_fetchers() {
+    simulate(|| {
+        let cluster = start(modern(), 1);
+        let (connector, mut stream) = tail(reader(&cluster), filter());
+        take(&mut stream, 2);
+        cluster.create_topic("other", 1, 1).unwrap();
+        cluster.produce("other", 0, ["new"]).unwrap();
+        assert_eq!(take(&mut stream, 1), ["new"]);
+        let mut announced = Vec::new();
+        for event in events(&connector) {
+            if let Event::FetchingFrom { partitions, .. } = event {
+                announced.extend(partitions);
+            }
+        }
+        assert_eq!(announced, [orders(0), TopicPartition::new("other", 0)]);
+
+        // The tail does not revoke the partitions of a deleted topic, and must still stop looking for their leaders.
+        cluster.delete_topic("other").unwrap();
+        sleep(NOTICE);
+        let lookups = connector.stats().leader_lookups;
+        sleep(NOTICE);
+        assert_eq!(connector.stats().leader_lookups, lookups);
+    });
+}
+
+#[test]
 fn waits_for_a_topic_and_reads_its_first_message() {
     for version in [V0_8_2, V4_4] {
         for (topics, warning) in [
