@@ -15,6 +15,7 @@ pub(crate) struct Arguments {
     ///
     /// The default is backlog, first, quiet, small, start and produce. A part such as zstd, 0.8 or TLS selects some.
     /// The others are archive, concurrency, deploy, groups, jobs, latency, network, rebalance and side.
+    /// deploy:TEXT runs only the forms of that benchmark whose names contain the text.
     pub(crate) filters: Vec<String>,
     /// Rounds of each benchmark
     #[arg(long, value_name = "N", default_value_t = 3)]
@@ -31,6 +32,9 @@ pub(crate) struct Arguments {
     /// Makes this process a job. The three arguments are then its brokers, topic and number of messages
     #[arg(long, hide = true)]
     pub(crate) job: Option<Job>,
+    /// Makes this process a replica of a service. The arguments are then its properties
+    #[arg(long, hide = true)]
+    pub(crate) replica: bool,
     /// Passed by cargo
     #[arg(long, hide = true)]
     bench: bool,
@@ -38,7 +42,15 @@ pub(crate) struct Arguments {
 
 impl Arguments {
     pub(crate) fn selects(&self, name: &str, is_default: bool) -> bool {
-        (self.filters.is_empty() && is_default) || self.filters.iter().any(|it| name.contains(it))
+        let is_selected = |filter: &String| name.contains(filter) || part(filter, name).is_some();
+        (self.filters.is_empty() && is_default) || self.filters.iter().any(is_selected)
+    }
+
+    /// Whether a filter selects the whole benchmark `name`, or its part with this `label`.
+    pub(crate) fn selects_part(&self, name: &str, label: &str) -> bool {
+        self.filters.iter().any(|filter| {
+            name.contains(filter) || part(filter, name).is_some_and(|it| label.contains(it))
+        })
     }
 
     /// Whether a filter begins with `name`. Another part of it selects no benchmark that needs root.
@@ -55,4 +67,9 @@ impl Arguments {
     pub(crate) fn seconds(&self, seconds: i32) -> Duration {
         Duration::from_millis(self.scaled(1000 * seconds) as u64)
     }
+}
+
+/// Returns the text of a `filter` that has the form `name:TEXT`.
+fn part<'a>(filter: &'a str, name: &str) -> Option<&'a str> {
+    Some(filter.strip_prefix(name)?.strip_prefix(':')?.trim_start())
 }

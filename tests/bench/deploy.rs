@@ -1,27 +1,30 @@
 //! How long partitions are stopped in a rolling deploy of a service with slow handlers.
 //!
-//! Three replicas read 12 partitions of an embedded cluster with ZooKeeper, each in `process_concurrently(16)`. One after
-//! the other shuts down, and its successor starts; the next one follows when all replicas are consuming. A partition
-//! is *stopped* while it has a new message, and starts no handler. Beside each deploy runs the same one with an empty
-//! listener, whose rebalances revoke all partitions.
+//! Three replicas read 12 partitions of an embedded cluster, each in its own process with `process_concurrently(16)`.
+//! The deploy replaces one after the other. It stops the old replica with SIGTERM and waits for its exit, and it starts
+//! the new one and waits until its stream exists. A *form* chooses the order of these two steps, and the kind of group.
+//!
+//! A partition is *stopped* while it has a new message, and starts no handler. Each round has its own seed, so the
+//! report has medians over the seeds, and the worst pause is the highest value of "longest pause".
+//!
+//! The filter `deploy:TEXT` selects the forms whose names contain the text, such as `deploy:ZooKeeper`.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::thread::{self, JoinHandle};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::protocol::NewMessage;
-use kafka_zk_consumer::{ConsumerConnector, Message, RebalanceListener, StreamError};
 
 use crate::arguments::Arguments;
+use crate::replica::{LISTENER, Replica, TOPIC};
 use crate::report::Report;
 use crate::support::{Random, wait_until};
 
 pub(crate) const NAME: &str = "deploy";
 
-const TOPIC: &str = "orders";
+const REPLICAS: usize = 3;
 const PARTITIONS: i32 = 12;
 const KEYS: usize = 100_000;
 const INTERVAL: Duration = Duration::from_millis(10);
@@ -29,17 +32,58 @@ const WORK: Duration = Duration::from_millis(10);
 const SLOW_ONE_IN: usize = 200;
 const LIMIT: Duration = Duration::from_mins(5);
 
+/// The time in which a group without slow handlers completes its rebalances. A broker group needs several heartbeats.
+const SETTLING: Duration = Duration::from_secs(10);
+
 /// Shorter pauses do not count for the time that a partition is stopped.
 const NOTICEABLE: Duration = Duration::from_millis(500);
 
-#[derive(Clone, Copy)]
+const FORMS: [Form; 11] = [
+    Form(Group::Handover, Rollout::FixedIds),
+    Form(Group::Listener, Rollout::FixedIds),
+    Form(Group::Handover, Rollout::OldStopsFirst),
+    Form(Group::Listener, Rollout::OldStopsFirst),
+    Form(Group::Handover, Rollout::NewStartsFirst),
+    Form(Group::Listener, Rollout::NewStartsFirst),
+    Form(Group::FastHandlers, Rollout::OldStopsFirst),
+    Form(Group::Cooperative, Rollout::OldStopsFirst),
+    Form(Group::Range, Rollout::OldStopsFirst),
+    Form(Group::Cooperative, Rollout::NewStartsFirst),
+    Form(Group::Range, Rollout::NewStartsFirst),
+];
+
+#[derive(Clone, Copy, PartialEq)]
+struct Form(Group, Rollout);
+
+#[derive(Clone, Copy, PartialEq)]
+enum Group {
+    /// A ZooKeeper group with the default settings.
+    Handover,
+    /// The same with an empty listener, whose rebalances revoke all partitions.
+    Listener,
+    /// As `Handover`, without slow messages.
+    FastHandlers,
+    /// A broker group with `cooperative-sticky`.
+    Cooperative,
+    /// A broker group with the default settings.
+    Range,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Rollout {
+    /// As `OldStopsFirst`, and the new replica gets the `consumer.id` of the old one, as in a StatefulSet.
+    FixedIds,
+    OldStopsFirst,
+    NewStartsFirst,
+}
+
+/// One run of a form, on its own cluster.
 struct Deploy {
-    /// Whether a replica keeps its `consumer.id`, as in a StatefulSet.
-    has_fixed_ids: bool,
+    form: Form,
+    cluster: EmbeddedCluster,
     /// The time of one message in [`SLOW_ONE_IN`].
     slow: Duration,
-    /// Chooses the keys and the slow messages.
-    seed: u64,
+    times: Arc<Times>,
 }
 
 struct Outcome {
@@ -52,172 +96,173 @@ struct Outcome {
 type Times = Mutex<BTreeMap<(i32, i64), Vec<Instant>>>;
 
 pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
+    let is_selected = |form: &Form| arguments.selects_part(NAME, &form.name());
+    let forms = Vec::from_iter(FORMS.into_iter().filter(is_selected));
     let slow = arguments.seconds(20);
-    let kinds = [
-        ("fixed ids", true, slow),
-        ("default ids", false, slow),
-        ("fast handlers", true, WORK),
-    ];
     for seed in 0..arguments.rounds as u64 {
-        // The handlers only sleep, so the deploys of a round do not disturb each other.
-        let runs = kinds.map(|(kind, has_fixed_ids, slow)| {
-            let deploy = Deploy {
-                has_fixed_ids,
-                slow,
-                seed,
-            };
-            (
-                kind,
-                [false, true].map(|it| thread::spawn(move || deploy.run(it))),
-            )
+        // The handlers only sleep, so the deploys of a round run together. Without optimisation each takes nearly half
+        // a core, so select only a few then. On an overloaded machine, even the form with fast handlers has long stops.
+        let outcomes = thread::scope(|scope| {
+            let start = |&form| scope.spawn(move || Deploy::new(form, slow).run(seed));
+            let runs = Vec::from_iter(forms.iter().map(start));
+            Vec::from_iter(runs.into_iter().map(|it| it.join().unwrap()))
         });
-        for (kind, runs) in runs {
-            let name = format!("{NAME}: {kind}");
-            let [handover, whole] = runs.map(|it| it.join().unwrap());
-            for (suffix, outcome) in [("", &handover), (", with a listener", &whole)] {
-                report.add(
-                    &name,
-                    &format!("a partition is stopped, s{suffix}"),
-                    outcome.mean_stop,
-                );
-                report.add(
-                    &name,
-                    &format!("longest pause, s{suffix}"),
-                    outcome.longest_pause,
-                );
-                report.add(&name, &format!("repeats{suffix}"), outcome.repeats as f64);
-            }
-            if whole.mean_stop > 0.0 {
-                report.add(
-                    &name,
-                    "stopped / with a listener",
-                    handover.mean_stop / whole.mean_stop,
-                );
+        for (form, outcome) in forms.iter().zip(&outcomes) {
+            let name = format!("{NAME}: {}", form.name());
+            let (stop, pause) = (outcome.mean_stop, outcome.longest_pause);
+            eprintln!("seed {seed}, {name}: stopped for {stop:.1} s, longest pause {pause:.1} s");
+            report.add(&name, "a partition is stopped, s", stop);
+            report.add(&name, "longest pause, s", pause);
+            report.add(&name, "repeats", outcome.repeats as f64);
+            if let Some((figure, baseline)) = form.baseline()
+                && let Some(index) = forms.iter().position(|it| *it == baseline)
+                && outcomes[index].mean_stop > 0.0
+            {
+                report.add(&name, figure, stop / outcomes[index].mean_stop);
             }
         }
     }
 }
 
-impl Deploy {
-    fn run(self, has_listener: bool) -> Outcome {
-        let builder = EmbeddedCluster::builder().version(BrokerVersion::V2_3);
-        let cluster = builder.topic(TOPIC, PARTITIONS, 1).start().unwrap();
-        let (times, is_over) = (Arc::new(Times::default()), AtomicBool::new(false));
-        let start = |number| Replica::start(self, &cluster, number, has_listener, &times);
-        let mut replicas = Vec::from_iter((0..3).map(start));
-        wait_for_group(&replicas);
-        thread::scope(|scope| {
-            scope.spawn(|| self.produce(&cluster, &times, &is_over));
-            // By then, the number of slow handlers has reached its usual level.
-            thread::sleep(self.slow.max(NOTICEABLE));
-            for number in 0..3 {
-                replicas.remove(0).finish();
-                replicas.push(start(number));
-                wait_for_group(&replicas);
-            }
-            is_over.store(true, Ordering::Relaxed);
-        });
-        let has_started_all = || times.lock().unwrap().values().all(|it| it.len() > 1);
-        wait_until(LIMIT, "a handler of each message", has_started_all);
-        let outcome = summarize(&times.lock().unwrap());
-        thread::scope(|scope| {
-            for replica in replicas {
-                scope.spawn(move || replica.finish());
-            }
-        });
-        outcome
+impl Form {
+    fn name(self) -> String {
+        let group = match self.0 {
+            Group::Handover => "ZooKeeper, handover",
+            Group::Listener => "ZooKeeper, listener",
+            Group::FastHandlers => "ZooKeeper, fast handlers",
+            Group::Cooperative => "brokers, cooperative-sticky",
+            Group::Range => "brokers, range",
+        };
+        let rollout = match self.1 {
+            Rollout::FixedIds => "fixed ids",
+            Rollout::OldStopsFirst => "old stops first",
+            Rollout::NewStartsFirst => "new starts first",
+        };
+        format!("{group}, {rollout}")
     }
 
-    fn produce(self, cluster: &EmbeddedCluster, times: &Times, is_over: &AtomicBool) {
-        let (mut random, began) = (Random::new(self.seed), Instant::now());
-        for number in (0..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
-            thread::sleep((began + INTERVAL * number).saturating_duration_since(Instant::now()));
-            let (partition, offset) = (
-                number.cast_signed() % PARTITIONS,
-                number.cast_signed() / PARTITIONS,
-            );
-            let key = random.below(KEYS).to_string();
-            let value: &[u8] = if random.below(SLOW_ONE_IN) == 0 {
-                b"slow"
+    /// Returns the same deploy with whole rebalances, and the name of the ratio between the two.
+    fn baseline(self) -> Option<(&'static str, Self)> {
+        match self.0 {
+            Group::Handover => Some(("stopped / with a listener", Self(Group::Listener, self.1))),
+            Group::Cooperative => Some(("stopped / with range", Self(Group::Range, self.1))),
+            Group::Listener | Group::FastHandlers | Group::Range => None,
+        }
+    }
+
+    fn is_broker_group(self) -> bool {
+        matches!(self.0, Group::Cooperative | Group::Range)
+    }
+}
+
+impl Deploy {
+    fn new(form: Form, slow: Duration) -> Self {
+        let version = if form.is_broker_group() {
+            BrokerVersion::V4_4
+        } else {
+            BrokerVersion::V2_3
+        };
+        let builder = EmbeddedCluster::builder().version(version);
+        Self {
+            form,
+            cluster: builder.topic(TOPIC, PARTITIONS, 1).start().unwrap(),
+            slow: if form.0 == Group::FastHandlers {
+                WORK
             } else {
-                b"fast"
-            };
+                slow
+            },
+            times: Arc::default(),
+        }
+    }
+
+    /// `seed` chooses the keys and the slow messages.
+    fn run(&self, seed: u64) -> Outcome {
+        let mut old = Vec::from_iter((0..REPLICAS).map(|it| self.start_replica(it)));
+        old.iter_mut().for_each(wait_until_ready);
+        thread::sleep(SETTLING);
+        let mut new = thread::scope(|scope| {
+            let rollout = scope.spawn(|| self.replace(old));
+            self.produce(seed, || rollout.is_finished());
+            rollout.join().unwrap()
+        });
+        wait_until(LIMIT, "a handler of each message", || {
+            new.iter_mut().all(Replica::is_ready)
+                && self.times.lock().unwrap().values().all(|it| it.len() > 1)
+        });
+        summarize(&self.times.lock().unwrap())
+    }
+
+    /// Replaces the `old` replicas one by one, and returns the new ones.
+    fn replace(&self, old: Vec<Replica>) -> Vec<Replica> {
+        // By then, the number of slow handlers has reached its usual level.
+        thread::sleep(self.slow.max(NOTICEABLE));
+        let mut new = Vec::new();
+        for (number, replica) in old.into_iter().enumerate() {
+            let mut start_new = || wait_until_ready(new.push_mut(self.start_replica(number)));
+            if self.form.1 == Rollout::NewStartsFirst {
+                start_new();
+                replica.stop();
+            } else {
+                replica.stop();
+                start_new();
+            }
+        }
+        // Partitions can still be moving, and a stop counts only while messages arrive.
+        thread::sleep(self.slow + SETTLING);
+        new
+    }
+
+    fn start_replica(&self, number: usize) -> Replica {
+        let mut arguments = vec![if self.form.is_broker_group() {
+            format!("bootstrap.servers={}", self.cluster.bootstrap()[0])
+        } else {
+            format!("zookeeper.connect={}", self.cluster.connect_string())
+        }];
+        if self.form.0 == Group::Listener {
+            arguments.push(LISTENER.into());
+        }
+        if self.form.0 == Group::Cooperative {
+            arguments.push("partition.assignment.strategy=cooperative-sticky".into());
+        }
+        if self.form.1 == Rollout::FixedIds {
+            arguments.push(format!("consumer.id=replica{number}"));
+        }
+        let times = Arc::clone(&self.times);
+        Replica::start(&arguments, move |partition, offset| {
+            let mut times = times.lock().unwrap();
+            let of_message = times.get_mut(&(partition, offset)).unwrap();
+            of_message.push(Instant::now());
+        })
+    }
+
+    fn produce(&self, seed: u64, is_over: impl Fn() -> bool) {
+        let (mut random, began) = (Random::new(seed), Instant::now());
+        for number in (0..).take_while(|_| !is_over()) {
+            thread::sleep((began + INTERVAL * number).saturating_duration_since(Instant::now()));
+            let partition = number.cast_signed() % PARTITIONS;
+            let offset = number.cast_signed() / PARTITIONS;
+            let key = random.below(KEYS).to_string();
+            let is_slow = random.below(SLOW_ONE_IN) == 0;
+            let work = if is_slow { self.slow } else { WORK };
+            let value = work.as_millis().to_string();
             let message = NewMessage {
                 key: Some(key.as_bytes()),
-                value: Some(value),
+                value: Some(value.as_bytes()),
                 ..NewMessage::default()
             };
-            times
+            self.times
                 .lock()
                 .unwrap()
                 .insert((partition, offset.into()), vec![Instant::now()]);
-            cluster
+            self.cluster
                 .produce_messages(TOPIC, partition, [message])
                 .unwrap();
         }
     }
 }
 
-struct EmptyListener;
-
-impl RebalanceListener for EmptyListener {}
-
-struct Replica {
-    connector: ConsumerConnector,
-    call: JoinHandle<Result<(), StreamError>>,
-}
-
-impl Replica {
-    /// Returns when the replica has joined the group.
-    fn start(
-        deploy: Deploy,
-        cluster: &EmbeddedCluster,
-        number: usize,
-        has_listener: bool,
-        times: &Arc<Times>,
-    ) -> Self {
-        let mut config = cluster.consumer_config("service");
-        if deploy.has_fixed_ids {
-            config = config.consumer_id(format!("replica{number}"));
-        }
-        let connector = ConsumerConnector::connect(config.build().unwrap()).unwrap();
-        if has_listener {
-            connector.set_rebalance_listener(EmptyListener).unwrap();
-        }
-        let mut stream = connector.create_message_stream(TOPIC).unwrap();
-        let times = Arc::clone(times);
-        let handle = move |message: &Message| {
-            let place = (message.partition(), message.offset());
-            times
-                .lock()
-                .unwrap()
-                .entry(place)
-                .or_default()
-                .push(Instant::now());
-            thread::sleep(if message.value() == Some(b"slow") {
-                deploy.slow
-            } else {
-                WORK
-            });
-            Ok(())
-        };
-        let call = thread::spawn(move || stream.process_concurrently(16, handle));
-        Self { connector, call }
-    }
-
-    fn finish(self) {
-        self.connector.shutdown();
-        self.call.join().unwrap().unwrap();
-    }
-}
-
-fn wait_for_group(replicas: &[Replica]) {
-    wait_until(LIMIT, "the end of the rebalance", || {
-        let stats = Vec::from_iter(replicas.iter().map(|it| it.connector.stats()));
-        stats
-            .iter()
-            .all(|it| it.is_consuming && it.partitions.len() == 4)
-    });
+fn wait_until_ready(replica: &mut Replica) {
+    wait_until(LIMIT, "the stream of a replica", || replica.is_ready());
 }
 
 fn summarize(times: &BTreeMap<(i32, i64), Vec<Instant>>) -> Outcome {

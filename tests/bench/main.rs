@@ -31,6 +31,7 @@
 //! - `topic`: the messages to read
 //! - `reader`: a consumer in its own process
 //! - `ours`, `peers`: the programs of those processes
+//! - `replica`: a process of the service in `deploy`
 //! - `side_job`: the programs of `side_paths`
 //! - `report`, `chart`: the results as tables and as a picture
 
@@ -69,6 +70,7 @@ mod produce_json;
 mod quiet;
 mod reader;
 mod rebalance;
+mod replica;
 mod report;
 mod side_job;
 mod side_paths;
@@ -111,6 +113,9 @@ fn main() {
     let arguments = &Arguments::parse();
     if let Some(mode) = arguments.read {
         return ours::read(mode);
+    }
+    if arguments.replica {
+        return replica::run(&arguments.filters);
     }
     if let (Some(job), [brokers, topic, messages]) = (arguments.job, &arguments.filters[..]) {
         return side_job::run(job, brokers, topic, messages.parse().unwrap());
