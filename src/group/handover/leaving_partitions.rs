@@ -76,7 +76,6 @@ impl<'a> LeavingPartitions<'a> {
     /// Makes one attempt to commit the `due` partitions. Retries are later calls, because a pause could outlast the lease.
     fn commit_and_release(&mut self, due: &OwnedPartitions, release: Release) {
         let (delivery, committer) = (self.delivery, &self.delivery.committer);
-        delivery.pauses.on_departure(due);
         delivery.end_ownership(due);
         // A shutdown interrupts this commit only at its time limit, because it could not repeat it after the release.
         let stop = delivery.session.requests_cancelled();

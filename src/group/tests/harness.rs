@@ -60,8 +60,8 @@ impl DeliveryHarness {
         self.delivery.pause(&[orders(number)])
     }
 
-    pub(super) fn resume(&self, number: i32) -> Result<(), Error> {
-        self.delivery.resume(&[orders(number)])
+    pub(super) fn resume(&self, number: i32) {
+        self.delivery.resume(&[orders(number)]);
     }
 
     pub(super) fn paused(&self) -> Vec<TopicPartition> {

@@ -19,7 +19,7 @@ fn kept_partition_is_paused_before_on_assign() {
         Ok(())
     }));
     group.start(&[0, 2]).unwrap();
-    group.resume(0).unwrap();
+    group.resume(0);
     assert_eq!(group.paused(), []);
 }
 
@@ -42,7 +42,6 @@ fn pause_survives_a_failed_attempt() {
 fn pause_ends_if_the_partition_moves_away() {
     let group = paused_and_revoked();
     group.start(&[1]).unwrap();
-    group.resume(0).unwrap_err();
     group.delivery.revoke().unwrap();
     group.start(&[0, 1]).unwrap();
     assert_eq!(group.paused(), []);
@@ -80,10 +79,32 @@ fn pause_ends_if_the_topic_is_created_again() {
 }
 
 #[test]
-fn resume_fails_after_the_shutdown() {
+fn resume_does_nothing_after_the_shutdown() {
     let group = paused_and_revoked();
     group.shut_down();
-    group.resume(0).unwrap_err();
+    group.resume(0);
+    assert_eq!(group.paused(), []);
+}
+
+#[test]
+fn an_old_list_pauses_and_resumes_the_owned_partitions() {
+    let group = paused_and_revoked();
+    group.start(&[0, 2]).unwrap();
+    let list = [1, 0, 2].map(orders);
+    group.delivery.pause(&list).unwrap();
+    assert_eq!(group.paused(), [orders(0), orders(2)]);
+    group.delivery.resume(&list);
+    assert_eq!(group.paused(), []);
+}
+
+#[test]
+fn pause_fails_only_if_it_names_no_owned_partition() {
+    let group = paused_and_revoked();
+    group.delivery.pause(&[0, 1].map(orders)).unwrap_err();
+    group.start(&[1]).unwrap();
+    group.delivery.pause(&[0, 2].map(orders)).unwrap_err();
+    group.delivery.pause(&[]).unwrap();
+    assert_eq!(group.paused(), []);
 }
 
 #[test]
@@ -112,7 +133,7 @@ fn resume_during_a_rebalance_takes_effect() {
             group.start(&[0]).unwrap();
             group.pause(0).unwrap();
             let application = Arc::clone(&group);
-            let resuming = spawn(move || application.resume(0).unwrap());
+            let resuming = spawn(move || application.resume(0));
             group.delivery.revoke().unwrap();
             group.start(&[0]).unwrap();
             resuming.join().unwrap();

@@ -475,9 +475,9 @@ impl Run {
                     }
                 }
                 Action::PauseAndResume(p) => {
-                    // Both fail while the member owns nothing.
+                    // The pause fails while the member owns nothing.
                     let _ = rig.delivery.pause(&[partition(p)]);
-                    let _ = rig.delivery.resume(&[partition(p)]);
+                    rig.delivery.resume(&[partition(p)]);
                 }
                 Action::Expire(p) => servers.books[p].lock().log.expire(),
                 Action::Move(p) => {

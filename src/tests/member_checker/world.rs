@@ -146,11 +146,11 @@ impl World {
             Op::Drop(index) => self.drop_kept(index),
             Op::Seek(p, offset) => self.seek(p, offset),
             Op::Pause(p) if rig.delivery.pause(&[partition(p)]).is_ok() => book(p).is_paused = true,
-            Op::Resume(p) if rig.delivery.resume(&[partition(p)]).is_ok() => {
-                book(p).is_paused = false
-            }
             Op::Pause(p) => book(p).on_refusal(),
-            Op::Resume(_) => {}
+            Op::Resume(p) => {
+                rig.delivery.resume(&[partition(p)]);
+                book(p).is_paused = false;
+            }
             Op::Skip(p) => {
                 _ = rig
                     .info(p)

@@ -40,10 +40,8 @@ fn rejects_pause_and_seek_of_a_partition_not_owned() {
     let cluster = quick_cluster().topic("orders", 1, 1).start().unwrap();
     let connector = connect(steady_config(&cluster, "g"));
     let _streams = streams(&connector, "orders", 1);
-    let both = [orders(0), orders(1)];
     for refused in [
-        connector.pause(&both),
-        connector.resume(&both),
+        connector.pause(&[orders(1)]),
         connector.seek(&orders(1), 0),
         connector.skip_bad_message(&orders(1)),
     ] {
@@ -53,7 +51,7 @@ fn rejects_pause_and_seek_of_a_partition_not_owned() {
             "{error}"
         );
     }
-    assert!(paused(&connector).is_empty(), "a partial pause");
+    assert_eq!(paused(&connector), []);
     let negative = connector.seek(&orders(0), -7).unwrap_err();
     assert!(
         negative.to_string().contains("-7 of orders/0"),

@@ -110,3 +110,38 @@ fn reports_a_missing_offset_again_after_a_pause() {
         assert_matches!(error, StreamError::NoOffset { offset: None, .. });
     });
 }
+
+#[test]
+fn a_saved_list_pauses_and_resumes_in_each_kind_of_group() {
+    for (label, version, has_listener) in [
+        ("a handover", BrokerVersion::V2_3, false),
+        ("a listener", BrokerVersion::V2_3, true),
+        ("a broker group", BrokerVersion::V4_4, false),
+    ] {
+        println!("{label}");
+        simulate(move || {
+            let cluster = start(modern().version(version), 2);
+            let first = named(config(&cluster), "a");
+            let connector = if has_listener {
+                connect_with_listener(first)
+            } else {
+                connect(first)
+            };
+            let mut stream = only_stream(&connector, TOPIC);
+            let list = connector.owned_partitions();
+            connector.pause(&list).unwrap();
+            let _other = join(named(config(&cluster), "b"));
+            sleep(seconds(10));
+            assert_eq!(connector.owned_partitions(), [orders(0)]);
+            connector.resume(&list).unwrap();
+            assert_eq!(take(&mut stream, 1), ["0"]);
+
+            // The loop postpones that message.
+            connector.pause(&list).unwrap();
+            connector.seek(&orders(0), 0).unwrap();
+            assert!(stream.next_batch(seconds(1)).unwrap().unwrap().is_empty());
+            connector.resume(&list).unwrap();
+            assert_eq!(take(&mut stream, 2), ["0", "1"]);
+        });
+    }
+}
