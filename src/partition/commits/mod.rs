@@ -9,6 +9,7 @@
 //! - `commit_history`: the offset that a commit may store
 //! - `acks`: unacknowledged messages
 //! - `kept`: messages that the application has kept beyond its next request, and their rules
+//! - `left`: messages that the application has left to the next owner
 //! - `uncommitted`: whether uncommitted messages must come again
 //! - `last_write`: whether Kafka has the offset already
 //! - `first_start`: the start of a partition without a stored offset, and the messages that it skips
@@ -18,4 +19,5 @@ pub(crate) mod commit_history;
 pub(crate) mod first_start;
 pub(crate) mod kept;
 pub(crate) mod last_write;
+pub(crate) mod left;
 pub(crate) mod uncommitted;

@@ -37,6 +37,7 @@
 //! | dropped | of two workers with the same `stop_after`, one fails exactly if a message is dropped at each delivery |
 //! | kept | no commit passes a message that a `Vec`, a pool or a failed worker has kept, or a value that a panic or a failed job has discarded; a job that succeeds has committed all, and a right program succeeds and commits |
 //! | stop | `stop` returns at once; the streams then return no message and no error, and the group commits exactly the stored messages |
+//! | left | after `stop_before` or `try_give_up`, no message is lost or overtaken in its key, no call fails, and no rebalance or shutdown waits in vain; without a pool or a lost lease, none repeats |
 //! | concurrent | `process_concurrently` keeps the order of each key, also in a second call; no commit passes an unfinished message; no handler starts after a seek or a release, and after a failure exactly those of the earlier messages of its partition; a rebalance waits for a slow handler as long as its group allows, and a handler of a moved partition stops no other |
 //! | alarm | no worker counts a possible skip, or warns that it has missed a new topic |
 //! | end | every stream and every shutdown ends |
@@ -99,7 +100,7 @@
 //! - `chains`: the same for the rule `chain`
 //! - `time_limits`: the same for the rule `obstacle`
 //! - `shared_limits`: the same for the rule `dropped`
-//! - `keeping`: the same for the rules `kept` and `stop`
+//! - `keeping`: the same for the rules `kept`, `stop` and `left`
 //! - `concurrency`: the same for the rule `concurrent`
 //! - `examples`: histories with a name
 

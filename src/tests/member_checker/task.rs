@@ -85,7 +85,7 @@ impl<'a> Task<'a> {
         };
         if let Some(lent) = self.stream.lend(batch) {
             if handle(lent.messages()).is_ok() {
-                lent.consume();
+                lent.end(Ok::<(), ()>(())).unwrap();
             } else if self.calls.is_multiple_of(2) {
                 std::mem::forget(lent);
             }

@@ -8,7 +8,8 @@ use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulated::streams::readers::{Outcome, READERS, Reader, committed};
 use crate::{Error, ListenerResult, Message, RebalanceListener};
 
-const ADVICE: &str = "to stop on purpose, store each message, call stop, and let the loop end";
+const ADVICE: &str = "to stop on purpose, call stop after the last message that you store, or stop_before at the \
+    first one that you do not, and let the loop end";
 
 #[test]
 fn a_shutdown_in_a_reader_warns_once_and_its_advice_works() {
@@ -64,6 +65,50 @@ fn a_break_after_stop_warns_and_its_advice_works() {
         assert_eq!(run(false), "");
         assert_eq!(stored(&cluster, 0), Some(3));
     });
+}
+
+#[test]
+fn a_put_back_after_stop_is_silent() {
+    simulate(|| {
+        let cluster = cluster_with_orders(3, 4);
+        let (connector, mut stream) = join(config(&cluster));
+        let log = warnings_of(|| {
+            while let Some(batch) = stream.next_batch(12).unwrap() {
+                connector.stop().unwrap();
+                stream.put_back(&batch[5..]);
+            }
+        });
+        assert_eq!((log.as_str(), committed(&cluster, 3)), ("", 5));
+    });
+}
+
+#[test]
+fn a_message_that_outlasts_the_wait_gets_only_that_warning() {
+    type Ending = fn(&ConsumerConnector);
+    #[rustfmt::skip]
+    let rows: [(&str, Ending); 3] = [
+        ("stop", |it| it.stop().unwrap()),
+        ("a time limit", |it| it.stop_after(millis(1)).unwrap()),
+        ("a signal", |it| { let handle = it.clone(); spawn(move || handle.shutdown()); }),
+    ];
+    for (label, end) in rows {
+        for (work, warnings, expected) in [(millis(1900), 0, 1), (millis(2100), 1, 0)] {
+            println!("{label}, {work:?}");
+            simulate(move || {
+                let cluster = cluster_with_orders(1, 10);
+                let (connector, stream) = join(config(&cluster));
+                let store = |_: &[Message]| -> Outcome {
+                    end(&connector);
+                    sleep(work);
+                    Ok(())
+                };
+                let log = warnings_of(|| Reader::Loop.run(stream, store).unwrap());
+                assert_eq!(log.lines().count(), warnings, "{log}");
+                assert_eq!(log.matches("a message took more than").count(), warnings);
+                assert_eq!(committed(&cluster, 1), expected);
+            });
+        }
+    }
 }
 
 #[test]
@@ -181,7 +226,7 @@ fn the_advice_for_manual_commits_includes_the_commit() {
         take(&mut stream, 1);
         let log = warnings_of(|| connector.shutdown());
         let advice =
-            "store each message, call the stream's commit, call stop, and let the loop end";
+            "let the loop end; call the stream's commit before stop, but after stop_before";
         assert!(log.ends_with(advice), "{log}");
 
         for runs in 1..=3 {
@@ -203,7 +248,7 @@ fn the_warning_after_a_break_is_short_and_its_advice_works() {
     simulate(|| {
         let cluster = cluster_with_orders(8, 10);
         let log = warnings_of(|| drop(take(&mut join(config(&cluster)).1, 75)));
-        assert!(log.split_whitespace().count() <= 45, "{log}");
+        assert!(log.split_whitespace().count() <= 60, "{log}");
         let repeats = "repeats up to 75 messages: orders/0 from offset 0 and 7 more;";
         assert!(log.contains(repeats) && log.contains(ADVICE), "{log}");
         assert!(log.contains("process_batches repeats fewer"), "{log}");
