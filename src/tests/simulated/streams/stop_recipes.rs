@@ -1,5 +1,8 @@
 //! The guide's programs that stop at a condition, or after one batch.
 
+use crate::StreamError;
+use crate::monitoring::IncompleteReason;
+use crate::protocol::NewMessage;
 use crate::tests::kit::*;
 use crate::tests::logged_warnings::warnings_of;
 use crate::tests::simulated::streams::readers::committed;
@@ -23,22 +26,42 @@ mod stopping {
     }
 }
 
+mod cut_off {
+    include!("../../../../tests/integration/manual/blocks/cut_off.rs");
+
+    /// Returns the times of the messages that one run has stored.
+    pub(super) fn start(connector: ConsumerConnector, cut_off: i64) -> Vec<i64> {
+        let mut times = Vec::new();
+        let store = |batch: &[Message]| {
+            times.extend(batch.iter().map(|it| it.timestamp().unwrap().millis));
+            Ok(())
+        };
+        run(connector, cut_off, store).unwrap();
+        times
+    }
+
+    pub(super) fn fail(connector: ConsumerConnector, cut_off: i64) {
+        run(connector, cut_off, |_| Err("the disk is full".into())).unwrap_err();
+    }
+}
+
 mod one_batch {
     include!("../../../../tests/integration/manual/blocks/one_batch.rs");
 
     /// Returns the number of messages that one run has stored.
-    pub(super) fn start(stream: MessageStream) -> usize {
+    pub(super) fn start(
+        config: ConsumerConfigBuilder,
+    ) -> Result<usize, Box<dyn std::error::Error>> {
         let mut count = 0;
-        let store = |batch: &[Message]| {
-            count = batch.len();
+        run(config, |batch| {
+            count += batch.len();
             Ok(())
-        };
-        run(stream, store).unwrap();
-        count
+        })?;
+        Ok(count)
     }
 
-    pub(super) fn fail(stream: MessageStream) {
-        run(stream, |_| Err("the disk is full".into())).unwrap_err();
+    pub(super) fn fail(config: ConsumerConfigBuilder) {
+        run(config, |_| Err("the disk is full".into())).unwrap_err();
     }
 }
 
@@ -71,10 +94,49 @@ fn each_run_stores_one_day_also_after_a_failed_store() {
 }
 
 #[test]
+fn runs_with_a_cut_off_store_each_message_once() {
+    simulate(|| {
+        let cluster = with_numbers(modern().version(BrokerVersion::V2_3), 2, 0);
+        for (partition, times) in [(0, [10, 30, 50]), (1, [20, 40, 60])] {
+            let messages = times.map(|time| NewMessage {
+                timestamp: Some(time),
+                ..NewMessage::default()
+            });
+            cluster
+                .produce_messages(TOPIC, partition, messages)
+                .unwrap();
+        }
+        let connector = || connect(cluster.consumer_config(GROUP).stop_at_end(true));
+        let mut rows = Vec::new();
+        for end in [25, 45, 65] {
+            cut_off::fail(connector(), end);
+            let log = warnings_of(|| rows.extend(cut_off::start(connector(), end)));
+            assert_eq!(log, "");
+            assert!(rows.iter().all(|it| *it < end), "{rows:?}");
+        }
+        rows.sort_unstable();
+        assert_eq!(rows, [10, 20, 30, 40, 50, 60]);
+    });
+}
+
+#[test]
+fn a_run_of_one_batch_fails_after_expired_messages() {
+    simulate(|| {
+        let cluster = with_numbers(modern().version(BrokerVersion::V2_3), 1, 900);
+        assert_eq!(one_batch::start(config(&cluster)).unwrap(), 100);
+        cluster.set_log_start(TOPIC, 0, 590).unwrap();
+        let error = one_batch::start(config(&cluster)).unwrap_err();
+        let reason = error
+            .downcast_ref()
+            .and_then(StreamError::incomplete_reason);
+        assert_eq!(reason, Some(IncompleteReason::MissingMessages), "{error}");
+    });
+}
+
+#[test]
 fn runs_of_one_batch_store_each_message_once() {
     for (label, keys, round_trip) in [
-        ("a service", None, Duration::ZERO),
-        ("a job", Some(("stop.at.end", "true")), Duration::ZERO),
+        ("the defaults", None, Duration::ZERO),
         (
             "manual commits",
             Some(("auto.commit.enable", "false")),
@@ -86,13 +148,13 @@ fn runs_of_one_batch_store_each_message_once() {
         simulate(move || {
             let cluster = with_numbers(modern().version(BrokerVersion::V2_3), 2, 75);
             network(|it| it.round_trip = round_trip);
-            let stream = || join(cluster.consumer_config(GROUP).properties(keys)).1;
+            let config = || cluster.consumer_config(GROUP).properties(keys);
             for (count, total) in [(100, 100), (50, 150)] {
-                one_batch::fail(stream());
-                let log = warnings_of(|| assert_eq!(one_batch::start(stream()), count));
+                one_batch::fail(config());
+                let log = warnings_of(|| assert_eq!(one_batch::start(config()).unwrap(), count));
                 assert_eq!((log.as_str(), committed(&cluster, 2)), ("", total));
             }
-            assert_eq!(one_batch::start(stream()), 0);
+            assert_eq!(one_batch::start(config()).unwrap(), 0);
         });
     }
 }

@@ -1,13 +1,11 @@
-use std::time::Duration;
-
-use kafka_zk_consumer::{BatchLimits, Message, MessageStream};
+use kafka_zk_consumer::{ConsumerConfigBuilder, ConsumerConnector, Message};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
-fn run(mut stream: MessageStream, store: impl FnOnce(&[Message]) -> Outcome) -> Outcome {
-    // Within the usual second, a slow link may deliver nothing, in each run.
-    let limits = BatchLimits { wait: Duration::from_secs(5), ..100.into() };
-    stream.process_batch(limits, store)?;
-    stream.commit()?;
-    Ok(())
+fn run(config: ConsumerConfigBuilder, mut store: impl FnMut(&[Message]) -> Outcome) -> Outcome {
+    let connector = ConsumerConnector::connect(config.auto_commit_enable(true).stop_at_end(true).build()?)?;
+    connector.create_message_stream("orders")?.process_batches(100, |batch| {
+        store(batch)?;
+        Ok(connector.stop()?)
+    })
 }
