@@ -6,7 +6,7 @@ use std::fs;
 use crate::source_tree::{Source, files, root, sources, without_visibility};
 use crate::violations::assert_none;
 
-/// With this call, a blocking program waits for its last commit, also after an error.
+/// With this call, a blocking program waits for its last commit, even after an error.
 const SIGNALS_CALL: &str = ".shutdown_on_signals()?";
 
 const FIRST_PROGRAM: &str = "a first program sets a logger, and shuts down at a signal";

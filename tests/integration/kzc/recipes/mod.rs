@@ -127,7 +127,7 @@ fn the_readme_and_consume_print_the_right_messages() {
 
 #[test]
 fn the_readme_uses_the_address_of_dev_cluster() {
-    // `kzc dev-cluster` listens on 127.0.0.1, so it also starts beside a Kafka that listens on ::1.
+    // `kzc dev-cluster` listens on 127.0.0.1, so it starts even if a Kafka listens on ::1.
     assert!(
         !recipe::block(README, "seq 10").contains("localhost"),
         "write 127.0.0.1, because localhost can lead to the reader's own Kafka on ::1"

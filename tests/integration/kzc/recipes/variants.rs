@@ -1,4 +1,4 @@
-//! Follows the advice beside the blocks: with a consumer's file, another storage, or a second attempt.
+//! Follows the advice around the blocks: with a consumer's file, another storage, or a second attempt.
 
 use kafka_zk_consumer::embedded::BrokerVersion::{V0_8_2, V2_3, V4_4};
 
