@@ -2,6 +2,7 @@
 
 mod lost_end;
 mod old_topic;
+mod outputs;
 mod recipe;
 mod variants;
 
@@ -180,14 +181,20 @@ fn consuming() -> Vec<Recipe> {
         Recipe::new(KZC, "--no-group")
             .before("echo auto.offset.reset=largest >>consumer.properties")
             .prints(ALL),
-        Recipe::new(KZC, "--offset -10").prints(ALL),
-        Recipe::new(KZC, "--max-messages 10").prints(ALL),
+        // Each partition has fewer than ten messages.
+        Recipe::new(KZC, "--offset -2")
+            .before("sed -i 's/--offset -2/--offset -10/' recipe")
+            .prints(ALL),
+        Recipe::new(KZC, "--max-messages 2").prints(&format!("{ALL} ---")),
+        Recipe::new(KZC, "1 --json")
+            .after("values <out")
+            .prints("0.0"),
         Recipe::new(KZC, "line.separator")
             .after("cat value.bin; echo /end")
             .prints("0.2/end"),
         Recipe::new(KZC, "--key-separator")
             .after("read_all orders --print key,value | grep -v '[.]' | tr '\t' :")
-            .prints("alice:1 bob:2"),
+            .prints("alice:tea bob:milk alice:cake"),
         // The value and its tombstone must be in one partition.
         Recipe::new(KZC, r#""value":null"#)
             .before("echo alice:1 | kzc produce $CLUSTER --topic orders --key-separator : --partitioner murmur2")
@@ -200,7 +207,7 @@ fn consuming() -> Vec<Recipe> {
         Recipe::new(KZC, "dev-cluster")
             .on(&[V0_8_2])
             .after("column 2")
-            .prints("0 1 2 3"),
+            .prints("0 1"),
         Recipe::new(TROUBLESHOOTING, "kzc perf")
             .after("tail -n 1 out | cut -d, -f5")
             .prints("35"),
@@ -213,6 +220,10 @@ fn with_jq() -> Vec<Recipe> {
 
 fn groups() -> Vec<Recipe> {
     vec![
+        Recipe::new(KZC, "groups describe")
+            .before(STOPPED)
+            .after("column 3")
+            .prints("0 1 2 3 4 5 6"),
         Recipe::new(KZC, "--progress")
             .before(MEMBER)
             .after("cat out >&2"),

@@ -123,34 +123,12 @@ impl Recipe {
         let script = format!(
             "exec >steps 2>&1\n{FUNCTIONS}\n{before}\nbash -e -o pipefail recipe >out 2>log\n{{ {after}\n}} >result"
         );
-        let programs = Path::new(KZC).parent().unwrap();
-        let path = format!("{}:{}", programs.display(), env::var("PATH").unwrap());
-        // Unlike `Child::kill`, `timeout` also ends the processes that the script has started.
-        Command::new("timeout")
-            .args([
-                "--kill-after=10s",
-                "90s",
-                "bash",
-                "-e",
-                "-o",
-                "pipefail",
-                "-c",
-                &script,
-            ])
-            .current_dir(folder)
-            .env_remove("RUST_LOG")
-            .envs([
-                ("PATH", &*path),
-                ("ROOT", ROOT),
-                ("TZ", ZONE),
-                ("TODAY", TODAY),
-            ])
+        shell(&script, folder)
+            .envs([("ROOT", ROOT), ("TZ", ZONE), ("TODAY", TODAY)])
             .envs([("ZOOKEEPER", &zookeeper), ("BROKERS", &brokers)])
-            .env("TMPDIR", folder)
             .env("NEW_BROKERS", new.bootstrap()[0].to_string())
             .env("CLUSTER", format!("{option} {address}"))
             .env("ADDRESS", format!("{key}={address}"))
-            .stdin(Stdio::null())
             .status()
             .unwrap()
             .success()
@@ -164,6 +142,23 @@ pub(super) fn check(recipes: Vec<Recipe>) {
         faults.extend(recipe.versions.iter().filter_map(|it| recipe.fault(*it)));
     }
     assert_none(&faults, "correct the block, its Recipe, or kzc");
+}
+
+/// Returns a command that runs `script` in `folder`, with the tested `kzc` and a deadline.
+pub(super) fn shell(script: &str, folder: &Path) -> Command {
+    let programs = Path::new(KZC).parent().unwrap();
+    let path = format!("{}:{}", programs.display(), env::var("PATH").unwrap());
+    // Unlike `Child::kill`, `timeout` also ends the processes that the script has started.
+    let mut command = Command::new("timeout");
+    command
+        .args(["--kill-after=10s", "90s"])
+        .args(["bash", "-e", "-o", "pipefail", "-c", script])
+        .current_dir(folder)
+        .env_remove("RUST_LOG")
+        .env("PATH", path)
+        .env("TMPDIR", folder)
+        .stdin(Stdio::null());
+    command
 }
 
 /// Returns the shell blocks and crontabs of a page, each with its closing fence. A script is one block.
@@ -228,7 +223,7 @@ fn localized(block: &str, version: BrokerVersion) -> String {
     text
 }
 
-fn read(page: &str) -> String {
+pub(super) fn read(page: &str) -> String {
     fs::read_to_string(Path::new(ROOT).join(page)).unwrap()
 }
 
