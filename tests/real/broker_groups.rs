@@ -278,7 +278,7 @@ fn mix_with_consumer_protocol(cluster: &impl Coordinators) {
 }
 
 /// Changes the members ten times with our leader, and ten times after it has left. Returns whether Java took over.
-fn mix(
+pub(crate) fn mix(
     cluster: &impl Coordinators,
     name: &'static str,
     strategy: &str,
@@ -353,7 +353,7 @@ fn describe_java(cluster: &impl Coordinators, group: &BrokerGroup, is_kip_848: b
     kzc.reports(&format!("delete {name} --execute"), 1, " on 127.0.0.1");
 }
 
-fn start_java(
+pub(crate) fn start_java(
     cluster: &impl Coordinators,
     group: &BrokerGroup,
     properties: &[(&str, &str)],
@@ -368,7 +368,11 @@ fn start_java(
 
 /// Waits until a new message of each partition is delivered exactly once, and each of `members` gets one.
 #[track_caller]
-fn wait_for_single_owners(group: &BrokerGroup, java: &ConsoleConsumer, members: &[&str]) {
+pub(crate) fn wait_for_single_owners(
+    group: &BrokerGroup,
+    java: &ConsoleConsumer,
+    members: &[&str],
+) {
     let receivers = |(partition, number): (i32, i64)| {
         let ours = group.journal.deliveries().into_iter();
         let ours = ours.filter(|it| (it.partition, it.number) == (partition, number));

@@ -31,6 +31,7 @@ mod support;
 
 mod broker_groups;
 mod brokers;
+mod cooperative_groups;
 mod deleted_groups;
 mod every_broker;
 mod exactly_once;
