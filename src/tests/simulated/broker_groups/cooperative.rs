@@ -15,7 +15,7 @@ use crate::tests::simulator::{before_requests, edit_responses, fail_requests};
 use crate::{Error, Message, StreamError};
 
 const STRATEGY: &str = "partition.assignment.strategy";
-const SLOW: Duration = seconds(100);
+const SLOW: Duration = seconds(30);
 
 /// The default of `heartbeat.interval.ms`, and the time for a few requests.
 const HEARTBEAT: Duration = millis(3500);
@@ -268,7 +268,9 @@ fn a_shutdown_ends_the_wait_for_the_share() {
 }
 
 fn sticky(cluster: &SimulatedCluster) -> ConsumerConfigBuilder {
-    config(cluster).set(STRATEGY, "cooperative-sticky")
+    config(cluster)
+        .set(STRATEGY, "cooperative-sticky")
+        .consumer_timeout(None)
 }
 
 /// Starts a member that owns all partitions, and has just begun a slow message of partition 3.
