@@ -219,9 +219,7 @@ fn start_cluster(program: Program) -> SimulatedCluster {
     });
     for partition in 0..PARTITIONS {
         for _ in (0..END).step_by(KEYS.len()) {
-            cluster
-                .produce_messages(TOPIC, partition, set.clone())
-                .unwrap();
+            cluster.produce_messages(TOPIC, partition, set).unwrap();
         }
     }
     cluster
