@@ -99,6 +99,7 @@ impl GroupChannel {
     pub(crate) fn confirm(&self, target: &Broker, end: &CallEnd) -> Result<Instant, Error> {
         let named = self.check.run(target, end)?;
         if named.coordinator == *target {
+            self.redirect_joins(target);
             return Ok(named.as_of);
         }
         let reason = format!("broker {} has replaced broker {target}", named.coordinator);
@@ -224,6 +225,17 @@ impl GroupChannel {
             self.report_found(&broker);
         }
         Err(error)
+    }
+
+    /// Ends a join that waits at another broker than the confirmed `coordinator`, which the heartbeats have found first.
+    fn redirect_joins(&self, coordinator: &Broker) {
+        let Some(for_joins) = &self.for_joins else {
+            return;
+        };
+        let replaced = for_joins.target.lock().take_if(|it| it != coordinator);
+        if replaced.is_some() {
+            self.replacements.fetch_add(1, Ordering::SeqCst);
+        }
     }
 
     /// Returns an end that is also reached when the coordinator is replaced.

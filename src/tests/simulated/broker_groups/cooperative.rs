@@ -221,6 +221,37 @@ fn a_released_partition_moves_despite_an_open_transaction() {
 }
 
 #[test]
+fn a_join_follows_the_heartbeats_to_a_new_coordinator() {
+    simulate(|| {
+        const OFFSETS: &str = "__consumer_offsets";
+        let cluster = SimulatedCluster::start(modern().brokers(3).topic(TOPIC, 2, 3));
+        cluster
+            .create_assigned_topic(OFFSETS, &[vec![0, 1, 2]])
+            .unwrap();
+        let (first, _stream) = join(sticky(&cluster));
+        let is_first = Mutex::new(true);
+        let _tap = fail_requests(move |it: &JoinGroupRequest| {
+            let claim = decode_claim(&it.protocols[0].subscription).unwrap();
+            if !claim.partitions.is_empty() && std::mem::take(&mut *is_first.lock()) {
+                sleep(seconds(100));
+            }
+            None
+        });
+        let config = sticky(&cluster);
+        let joining = spawn(move || join(config));
+        sleep(HEARTBEAT);
+        cluster.move_leader(OFFSETS, 0, 1).unwrap();
+        let ((second, _other), took) = timed(|| joining.join().unwrap());
+        assert!(took < seconds(15), "{took:?}");
+        assert_eq!(
+            [&first, &second].map(|it| it.owned_partitions().len()),
+            [1, 1]
+        );
+        assert_eq!(first.stats().sessions_lost, 0);
+    });
+}
+
+#[test]
 fn a_recreated_topic_is_read_from_its_start() {
     simulate(|| {
         let cluster = start(modern(), 2);
