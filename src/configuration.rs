@@ -109,7 +109,7 @@
 //! `[libdefaults]` of `krb5.conf`.
 //!
 //! `kzc` restarts itself with the environment variables that the GSSAPI library needs, unless `--config` or the JAAS file
-//! is a pipe. Beside other pipes, set the variables yourself.
+//! is a pipe. If the program has other pipes, set the variables yourself.
 //!
 //! If the principals of the members contain their hosts, set `kerberos.removeHostFromPrincipal=true` on the ZooKeeper
 //! servers, so that all members have the same identity.

@@ -19,7 +19,7 @@ pub(crate) struct ConnectString {
 }
 
 impl ConnectString {
-    /// Parses a value. Ignores extra blanks, commas and slashes.
+    /// Parses a value. Ignores extra spaces, commas and slashes.
     pub(crate) fn parse(text: &str) -> Result<Self, Error> {
         let text = text.trim();
         let (hosts, chroot) = text.split_at(text.find('/').unwrap_or(text.len()));
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn extra_blanks_commas_and_slashes_are_ignored() {
+    fn extra_spaces_commas_and_slashes_are_ignored() {
         for (text, hosts, chroot) in [
             (" a:1 , b:2 ,", "a:1,b:2", ""),
             ("a:1,,b:2", "a:1,b:2", ""),

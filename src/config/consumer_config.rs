@@ -137,7 +137,7 @@ impl ConsumerConfig {
     }
 }
 
-/// How long a rebalance in ZooKeeper waits among patient members. A group without ZooKeeper waits about as long.
+/// How long a ZooKeeper group's rebalance waits among patient members. A broker group waits about as long.
 pub(crate) const LONG_WAIT: Duration = Duration::from_secs(45);
 
 // The waits for messages in flight. If `drain.timeout.ms` is set, it is the length of each. Otherwise:
@@ -148,7 +148,7 @@ pub(crate) const LONG_WAIT: Duration = Duration::from_secs(45);
 // | a shutdown, for a running handler | `handler_timeout` | 20 s |
 // | a rebalance in ZooKeeper | `rebalance_drain_timeout` | `rebalance.backoff.ms` |
 // | the same among patient members | `longest_drain` | 45 s, or half of `consumer.timeout.ms` if that is less |
-// | a rebalance at brokers | both of these | four fifths of `rebalance.timeout.ms` minus `heartbeat.interval.ms` |
+// | a broker group rebalance | both of these | four fifths of `rebalance.timeout.ms` minus `heartbeat.interval.ms` |
 //
 // No default is shorter than the first.
 impl ConsumerConfig {

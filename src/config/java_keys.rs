@@ -8,7 +8,7 @@ use crate::error::Error;
 
 use JavaKey::{Different, Harmless, OfTool, Refused, Renamed, Same};
 
-/// The effect of a key of `KafkaConsumer` on a group without ZooKeeper.
+/// The effect of a key of `KafkaConsumer` on a broker group.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum JavaKey {
     /// Works under the same name.
@@ -199,7 +199,7 @@ pub(super) fn rename(properties: &mut BTreeMap<String, String>) -> Result<Vec<Re
 #[cfg(test)]
 pub(super) fn reference() -> String {
     let mut page = String::from("\n## Keys of KafkaConsumer\n\n");
-    page += "| key | effect in a group without ZooKeeper |\n|---|---|\n";
+    page += "| key | effect in a broker group |\n|---|---|\n";
     let mut unsupported = Vec::new();
     for (key, effect) in KEYS {
         match effect {

@@ -183,7 +183,7 @@ pub(super) fn read<T: Value>(
     }
 }
 
-/// Removes blanks around a value, as Kafka 1.1.1 does. Kafka 0.8.2.2 rejects them in numbers.
+/// Removes whitespace around a value, as Kafka 1.1.1 does. Kafka 0.8.2.2 rejects it in numbers.
 pub(crate) fn trimmed(text: &str) -> &str {
     text.trim_matches(|c: char| c <= ' ')
 }

@@ -73,7 +73,7 @@ pub(super) fn not_empty(key: &str, text: String) -> Result<String, Error> {
     Ok(text)
 }
 
-/// Accepts a [`name`], and without ZooKeeper any text that fits into a request.
+/// Accepts a [`name`], and in a broker group any text that fits into a request.
 pub(super) fn id(key: &str, text: String, has_zookeeper: bool) -> Result<String, Error> {
     if has_zookeeper {
         return name(key, text);
