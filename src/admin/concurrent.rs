@@ -1,6 +1,6 @@
 //! Handles several groups at the same time, so that their round trips overlap.
 //!
-//! A group in ZooKeeper takes about ten requests, and each depends on the last response. At a round trip of 20 ms, 50
+//! A ZooKeeper group takes about ten requests, and each depends on the last response. At a round trip of 20 ms, 50
 //! groups would take 10 seconds in one thread. All threads share one session with ZooKeeper. They also share the
 //! connections to brokers, and the pool opens another one only for a thread that has waited for too long.
 

@@ -1,4 +1,4 @@
-//! Reads the offsets that a group of the brokers has left in ZooKeeper.
+//! Reads the offsets that a broker group has left in ZooKeeper.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -27,11 +27,11 @@ pub struct GroupDescription {
     pub hides_members: bool,
     /// All partitions of the topics with a subscriber, an offset or an owner.
     pub partitions: BTreeMap<TopicPartition, GroupPartition>,
-    /// Why the offsets that Kafka may store for a group in ZooKeeper are missing.
+    /// Why the offsets that Kafka may store for a ZooKeeper group are missing.
     pub kafka_failure: Option<String>,
     /// The topics of the group that an ACL hides, with their logs and their offsets in Kafka.
     ///
-    /// Without ZooKeeper, only running members reveal such a topic.
+    /// In a broker group, only running members reveal such a topic.
     pub denied_topics: BTreeSet<String>,
     /// The topics of the group that do not exist.
     pub(super) missing_topics: BTreeSet<String>,
@@ -53,7 +53,7 @@ pub struct GroupDescription {
 pub struct GroupMember {
     /// The name of its znode, or the id from its coordinator.
     pub id: String,
-    /// A short name: its `consumer.id` or host, or without ZooKeeper its `client.id`.
+    /// A short name: its `consumer.id` or host, or in a broker group its `client.id`.
     pub name: String,
     /// Its host. `None` if its id in ZooKeeper contains none.
     pub host: Option<String>,
@@ -191,7 +191,7 @@ impl GroupDescription {
         names.iter().try_for_each(|it| self.check_stopped(Some(it)))
     }
 
-    /// Fails if the offsets that Kafka may store for a group in ZooKeeper are unknown.
+    /// Fails if the offsets that Kafka may store for a ZooKeeper group are unknown.
     pub(super) fn check_kafka_offsets(&self) -> Result<(), Error> {
         match &self.kafka_failure {
             Some(reason) => Err(Error::Coordinator {

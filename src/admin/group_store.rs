@@ -17,7 +17,7 @@ pub(super) enum GroupStore {
     Brokers {
         /// Whether the brokers were older than Kafka 2.4 when we connected.
         were_too_old: bool,
-        /// The groups in ZooKeeper, once a migration has needed them. Locked while we connect.
+        /// The ZooKeeper groups, once a migration has needed them. Locked while we connect.
         former: Mutex<Option<ZooKeeperGroups>>,
     },
 }
@@ -41,7 +41,7 @@ impl GroupStore {
         }
     }
 
-    /// Rejects a group of the brokers that still has members in ZooKeeper.
+    /// Rejects a broker group that still has members in ZooKeeper.
     ///
     /// These members commit to the coordinator, which reports the group as empty.
     pub(super) fn check_migration(&self, brokers: &Brokers, name: &str) -> Result<(), Error> {
@@ -53,7 +53,7 @@ impl GroupStore {
         groups.members(name)?.check_stopped(None)
     }
 
-    /// Returns the groups in ZooKeeper. All callers share one session, because ZooKeeper limits those of a host.
+    /// Returns the ZooKeeper groups. All callers share one session, because ZooKeeper limits those of a host.
     pub(super) fn zookeeper_groups(
         &self,
         config: &ConsumerConfig,

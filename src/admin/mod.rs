@@ -38,7 +38,7 @@
 // - `group_type`: the protocol of a group
 // - `group_monitor`: status and rates, from a series of descriptions
 // - `reset_planner`, `offset_choice`, `reset_plan`: read the facts for a reset, choose its offsets, and write them
-// - `former_offsets`: the offsets that a group of the brokers has left in ZooKeeper
+// - `former_offsets`: the offsets that a broker group has left in ZooKeeper
 // - `topic_selection`: a topic or some of its partitions
 
 mod broker_groups;

@@ -19,7 +19,7 @@ pub(super) struct OffsetChoice<'a> {
     pub(super) group: &'a GroupDescription,
     /// The offsets at the time of [`ResetTarget::Time`]. Empty for other targets.
     pub(super) at_time: &'a BTreeMap<TopicPartition, i64>,
-    /// The offsets that a group of the brokers copies from ZooKeeper. Empty for other resets.
+    /// The offsets that a broker group copies from ZooKeeper. Empty for other resets.
     pub(super) former: &'a BTreeMap<TopicPartition, i64>,
     /// Whether the offsets in Kafka outlast the deletion of their topic, as znodes do.
     pub(super) brokers_keep_old_offsets: bool,

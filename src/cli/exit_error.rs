@@ -74,7 +74,7 @@ impl ExitError {
     pub(crate) fn stream(error: &StreamError) -> Self {
         use StreamError::{Corrupt, NoOffset, TooLarge};
         Self::Runtime(match error {
-            // The reason can have another cure than a skip, as for a topic that was created again.
+            // A skip is not always the right fix, for example for a topic that was created again.
             Corrupt {
                 topic_partition,
                 offset,
@@ -171,10 +171,10 @@ mod tests {
         let failure = ExitError::stream(&StreamError::Corrupt {
             topic_partition: kafka_zk_consumer::TopicPartition::new("t", 0),
             offset: 5,
-            reason: String::from("a cause with its own cure"),
+            reason: String::from("a cause with its own advice"),
         });
         let (cause, _) = failure.text().split_once("on.bad.message=skip").unwrap();
-        assert!(cause.contains("a cause with its own cure"), "{cause}");
+        assert!(cause.contains("a cause with its own advice"), "{cause}");
     }
 
     #[test]

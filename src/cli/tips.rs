@@ -70,7 +70,7 @@ pub(crate) fn with_tips(mut error: clap::Error, words: &[OsString]) -> clap::Err
 
 /// Returns whether `kzc consume` has refused `--group`, and its `words` have a start time or an offset.
 ///
-/// The error names only the conflicts of one option, so it can have `--partition` instead of the `--offset` beside it.
+/// The error names only the conflicts of one option, so it can name `--partition` and omit `--offset`.
 fn is_start_of_group(error: &clap::Error, words: &[&str]) -> bool {
     let has_group = |side| {
         error

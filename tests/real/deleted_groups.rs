@@ -1,4 +1,4 @@
-//! `kzc groups delete` for a group in ZooKeeper that has its offsets in Kafka.
+//! `kzc groups delete` for a ZooKeeper group that has its offsets in Kafka.
 
 use crate::kit::*;
 use crate::support::*;
@@ -31,7 +31,7 @@ mod on_2_8_2 {
         let migrated = Operator::of_brokers(&cluster.servers());
         migrated.run("consume --topic orders --group g --exit-at-end", "", 0);
         let words = format!("delete g {KAFKA} --execute");
-        kzc.reports(&words, 2, "a group of the brokers");
+        kzc.reports(&words, 2, "a broker group");
         assert_eq!(migrated.offsets("g"), ["2"]);
     }
 }

@@ -36,7 +36,7 @@ pub(super) struct TableHeader<const N: usize> {
 /// The ways in which a cell can name a column, the best one first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum NameMatch {
-    /// `New offset` or `Target`. Beside such a cell, `Offset` is the old offset.
+    /// `New offset` or `Target`. If the header has such a cell, `Offset` is the old offset.
     New,
     Exact,
     /// `Topic name` or `Current offset`.
@@ -65,7 +65,7 @@ impl<const N: usize> TableHeader<N> {
         header.width = cells.len();
         for (position, column) in header.positions.iter_mut().zip(columns) {
             let best = cells.iter().filter_map(|it| name_match(column, it)).min();
-            // If we ignored `New offsets` beside `Offset`, a reset would write the old offsets.
+            // If we ignored `New offsets` in a header that also has `Offset`, a reset would write the old offsets.
             let may_be_old = column == "offset" && best != Some(NameMatch::New);
             let mut found = (0..).zip(cells).filter(|(_, it)| {
                 name_match(column, it) == best || (may_be_old && starts_as_new_offset(it))
@@ -161,7 +161,7 @@ pub(super) fn has_column(column: &str, cells: &[String]) -> bool {
     cells.iter().any(|it| name_match(column, it).is_some())
 }
 
-/// Compares a cell with the name of a column, ignoring case, blanks and punctuation.
+/// Compares a cell with the name of a column, ignoring case, spaces and punctuation.
 fn name_match(column: &str, cell: &str) -> Option<NameMatch> {
     // In ISO 8859-1, the no-break space is an undecodable byte. It must not hide a column such as `New offset`.
     let cell = cell.replace(char::REPLACEMENT_CHARACTER, "");
@@ -201,7 +201,7 @@ fn is_group_offset(cell: &str) -> bool {
     normalized(cell).ends_with("groupoffset")
 }
 
-/// Returns whether the cell is like `New offset`, whatever follows.
+/// Returns whether the cell is like `New offset`, with any text after it.
 fn starts_as_new_offset(cell: &str) -> bool {
     normalized(cell)
         .split_once("offset")

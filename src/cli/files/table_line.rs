@@ -17,7 +17,7 @@ const MAX_CELLS: usize = 16_384;
 pub(super) struct TableLine {
     /// Counts from 1.
     pub(super) number: usize,
-    /// Without the blanks around each cell, and without the empty cells at the end.
+    /// Without the spaces around each cell, and without the empty cells at the end.
     pub(super) cells: Vec<String>,
 }
 
@@ -133,7 +133,7 @@ pub(super) fn is_ignored(line: &str) -> bool {
 
 /// Returns the first cell if it is the result of a failed formula, which would pass for a comment.
 ///
-/// Each language has its own names, so we test the form: `#REF!`, `#NAME?` or `#N/A`, without small letters or blanks.
+/// Each language has its own names, so we test the form: `#REF!`, `#NAME?` or `#N/A`, without small letters or spaces.
 pub(super) fn spreadsheet_error(line: &str) -> Option<&str> {
     let mut cells = line.split(SEPARATORS).map(unquote);
     let cell = cells.find(|it| !it.is_empty())?;
@@ -164,7 +164,7 @@ fn without_comment(line: &str, separator: char) -> &str {
     }
 }
 
-/// Removes blanks, and the quotes that the CSV reader keeps after a blank.
+/// Removes spaces, and the quotes that the CSV reader keeps after a space.
 fn unquote(cell: &str) -> &str {
     let cell = cell.trim();
     cell.strip_circumfix('"', '"').map_or(cell, str::trim)

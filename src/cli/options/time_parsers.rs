@@ -158,7 +158,7 @@ enum Form {
     NamedDay(&'static str),
 }
 
-/// Parses a date with an optional time and zone, which blanks can separate.
+/// Parses a date with an optional time and zone, which spaces can separate.
 fn calendar_time(text: &str) -> Option<CalendarTime> {
     // A `Timestamp` parses only a text with a time of day and a zone.
     let exact = |text: &str| text.parse().ok().map(CalendarTime::Exact);

@@ -1,6 +1,6 @@
 //! Creates the streams for the topics, partitions or ranges that the command line selects.
 //!
-//! A run without a group opens them with the library's `scan`. If it has an end, it reads its good partitions beside
+//! A run without a group opens them with the library's `scan`. If it has an end, it reads its good partitions despite
 //! denied or unreachable ones, and then fails.
 
 use std::time::Duration;

@@ -50,7 +50,7 @@ impl Keyboard {
         let signals = Signals::new(SIGNALS).map_err(failed)?;
         keyboard.disable_echo();
         thread::scope(|scope| {
-            // Dropping the sender ends the thread, also after a panic.
+            // Dropping the sender ends the thread, even after a panic.
             let (_running, finished) = bounded(0);
             thread::Builder::new()
                 .name(String::from("keyboard"))

@@ -1,4 +1,4 @@
-//! Deleting a group in ZooKeeper that has offsets in Kafka.
+//! Deleting a ZooKeeper group that has offsets in Kafka.
 
 use kafka_zk_consumer::embedded::BrokerVersion::{self, V0_8_2, V0_11_0, V1_1, V2_3, V4_4};
 use kafka_zk_consumer::embedded::{EmbeddedCluster, ResponseFault};

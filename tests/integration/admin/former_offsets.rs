@@ -1,4 +1,4 @@
-//! Copying the offsets in ZooKeeper to a group of the brokers.
+//! Copying the offsets in ZooKeeper to a broker group.
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;

@@ -248,7 +248,7 @@ fn an_import_notes_each_group_that_it_creates() {
 }
 
 #[test]
-fn an_import_copies_nothing_beside_the_group_of_the_file() {
+fn an_import_refuses_to_copy_if_it_also_names_the_source() {
     let cluster = cluster_with_orders(1, 10);
     let kzc = Operator::of(&cluster);
     kzc.import("a", "orders,0,7");

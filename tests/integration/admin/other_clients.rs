@@ -7,7 +7,7 @@ use crate::kit::*;
 use crate::support::*;
 
 #[test]
-fn shows_a_jvm_member_and_fails_the_check_beside_pykafka() {
+fn shows_a_jvm_member_and_fails_the_check_with_pykafka() {
     let cluster = cluster_with_orders(3, 9);
     let (kzc, shell) = (Operator::of(&cluster), cluster.shell());
     kzc.import("g", "orders,0,4\norders,1,9");

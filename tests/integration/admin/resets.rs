@@ -1,4 +1,4 @@
-//! What a reset stores in ZooKeeper and in Kafka, also after a failure.
+//! What a reset stores in ZooKeeper and in Kafka, even after a failure.
 
 use kafka_zk_consumer::embedded::{AccessRight, ResponseFault};
 use kafka_zk_consumer::protocol::ErrorCode;
@@ -12,7 +12,7 @@ const REWIND: &str = "reset-offsets g --all-topics --to-earliest --execute";
 fn a_failure_in_kafka_leaves_the_znodes_unchanged() {
     use ErrorCode::{IllegalGeneration, InvalidGroupId, RebalanceInProgress, UnknownMemberId};
     let (cluster, kzc) = in_both_storages();
-    let members = "stop the members without ZooKeeper";
+    let members = "stop the members of the broker group";
     for (api, code, cause) in [
         (Api::OffsetFetch, InvalidGroupId, "InvalidGroupId"),
         (Api::OffsetCommit, InvalidGroupId, "InvalidGroupId"),

@@ -287,7 +287,7 @@ fn unknown_property_suggests_the_nearest_known_one() {
     let (_, _, stderr) = kzc(&CONSUME, &more);
     for warning in [
         "property fetch.mim.bytes is unknown, and ignored; did you mean fetch.min.bytes?",
-        "property session.timeout.ms has no effect on a group in ZooKeeper; \
+        "property session.timeout.ms has no effect on a ZooKeeper group; \
          set zookeeper.session.timeout.ms",
     ] {
         let line = format!("warning: {warning}\n");

@@ -94,7 +94,7 @@ fn a_wrong_advertised_address_is_named_before_the_failure() {
         warning.contains(&broker.to_string()) && warning.contains("advertised.listeners"),
         "{stderr}"
     );
-    // The address has an entry, so the cure is to check it.
+    // The address has an entry, so the advice is to check it.
     assert!(
         warning.contains("its entry in broker.address.map"),
         "{stderr}"

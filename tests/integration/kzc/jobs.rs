@@ -623,7 +623,7 @@ fn run_words(cluster: &EmbeddedCluster, words: &str) -> (i32, String, String) {
     kzc(&Vec::from_iter(words.split(' ')), "")
 }
 
-/// Returns the sorted messages of a successful run, separated by blanks.
+/// Returns the sorted messages of a successful run, separated by spaces.
 #[track_caller]
 fn printed(cluster: &EmbeddedCluster, words: &str) -> String {
     let (status, stdout, stderr) = run_words(cluster, words);

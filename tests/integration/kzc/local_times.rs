@@ -133,7 +133,7 @@ fn a_host_in_an_unknown_zone_needs_a_zone() {
 
 // A container is often in UTC, although its user is further east.
 #[test]
-fn a_local_time_in_the_future_is_refused_with_the_cure() {
+fn a_local_time_in_the_future_is_refused_with_advice() {
     let (cluster, local) = start();
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path().display();

@@ -129,7 +129,7 @@ fn without_file_times_only_a_window_omits_and_warns_once() {
 }
 
 #[test]
-fn an_emptied_partition_beside_an_older_message_only_warns() {
+fn an_emptied_partition_with_an_older_message_only_warns() {
     let cluster = old_cluster(V4_4, &[Shortened, Emptied]);
     let found = read(&cluster, RECENT[2], Some(PRESENT), STRICT);
     assert_eq!(found, (0, "0/4".into(), String::new()));

@@ -220,7 +220,7 @@ fn a_job_without_an_offset_fails_only_at_an_old_transaction() {
 }
 
 #[test]
-fn a_worker_beside_the_owner_fails_only_at_an_old_transaction() {
+fn a_second_worker_fails_only_at_an_old_transaction() {
     for time in [epoch_millis(), LONG_AGO] {
         let cluster = empty_cluster(BrokerVersion::V2_3);
         cluster.produce(TOPIC, 0, ["a"]).unwrap();

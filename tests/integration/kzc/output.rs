@@ -264,7 +264,7 @@ fn a_run_fails_before_it_commits_to_a_deleted_file() {
     }
 }
 
-// A loop keeps its `>>` open, also after a rotation has deleted the file.
+// A loop keeps its `>>` open, even after a rotation has deleted the file.
 #[test]
 fn a_run_that_commits_refuses_an_unreadable_deleted_file() {
     let cluster = cluster_with_orders(1, 3);

@@ -105,7 +105,7 @@ fn a_future_time_is_refused_unless_a_later_run_continues() {
 }
 
 #[test]
-fn a_job_without_commits_fails_beside_a_member() {
+fn a_job_without_commits_fails_if_the_group_has_a_member() {
     let cluster = cluster_with_orders(2, 5);
     let preview = ["--group", "g", "--no-commit", "--exit-at-end"];
     let (status, stdout, _) = run(&cluster, "consume", &preview);
@@ -123,7 +123,7 @@ fn a_job_without_commits_fails_beside_a_member() {
 }
 
 #[test]
-fn a_partition_beside_a_filter_is_a_usage_error() {
+fn a_partition_with_a_filter_is_a_usage_error() {
     let cluster = cluster_with_orders(2, 5);
     let kzc = Operator::of(&cluster);
     let consume = "consume --partition 1 --exit-at-end";

@@ -90,7 +90,7 @@ fn a_timeout_succeeds_if_others_own_all_of_a_filter() {
 }
 
 #[test]
-fn a_timeout_fails_beside_a_dead_leader() {
+fn a_timeout_fails_with_a_dead_leader() {
     let (cluster, kzc) = two_leaders(BrokerVersion::V0_8_2);
     cluster.stop(1).unwrap();
     let (stdout, stderr) = kzc.run(&format!("{DUMP} --topic orders"), "", 1);

@@ -105,7 +105,7 @@ pub(crate) struct ArchiveArguments {
     /// Each line has every field. An unused one is null, or "" if it is for base64, and `tombstone` distinguishes a null
     /// value from an empty one.
     ///
-    /// `value_json` has the bytes of the value unchanged, so the value `null`, and JSON with line breaks or with blanks
+    /// `value_json` has the bytes of the value unchanged, so the value `null`, and JSON with line breaks or with spaces
     /// around it, go to `value_base64`. So does JSON for which DuckDB or pandas would refuse the whole file, such as an
     /// integer above 64 bits. For lines above 16 MiB, raise DuckDB's `maximum_object_size`.
     #[arg(long, value_name = "FORM", value_enum, default_value = "text", help_heading = headings::FILES)]

@@ -5,7 +5,7 @@
 /// Maximum number of nested arrays and objects. A line stays within the 128 of `serde_json` and jq.
 const DEEPEST: u8 = 100;
 
-/// Returns whether `text`, which is UTF-8, is JSON on one line, other than `null` and without blanks around it.
+/// Returns whether `text`, which is UTF-8, is JSON on one line, other than `null` and without whitespace around it.
 pub(super) fn is_embeddable(text: &[u8]) -> bool {
     text != b"null" && after_value(text, DEEPEST).is_some_and(<[u8]>::is_empty)
 }

@@ -14,7 +14,7 @@ use crate::cli::exit_error::ExitError;
 const DELETED: &str = "the output file was deleted, so the run does not commit its new lines; \
                        start kzc again, which prints them again, and restart it after each rotation";
 
-/// The files that must cover the messages of each commit, also after a crash.
+/// The files that must cover the messages of each commit, even after a crash.
 #[derive(Debug)]
 pub(super) struct OutputSync {
     output: Option<OutputFile>,

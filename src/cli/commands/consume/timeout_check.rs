@@ -54,7 +54,7 @@ impl Unread {
                 .iter()
                 .filter_map(HidingTransaction::error),
         );
-        // A hanging transaction names its own cure. Neither a leader nor a longer timeout would end it.
+        // The error for a hanging transaction has its own advice. Neither a leader nor a longer timeout would end it.
         if !self.errors.is_empty() {
             lines.extend(self.errors);
             lines.push(TIMED_OUT.into());

@@ -68,7 +68,7 @@ pub(crate) struct ProduceArguments {
 
     /// Read objects as `kzc consume --json` prints them
     ///
-    /// Copies keys, values, headers and timestamps, also from the files of `kzc archive`. The topic and offset of an
+    /// Copies keys, values, headers and timestamps, even from the files of `kzc archive`. The topic and offset of an
     /// object are ignored, and so is its partition without --keep-partitions. The field `timestamp` is in milliseconds
     /// since 1970; an object without it gets the time of sending.
     #[arg(long, conflicts_with = "key_separator")]

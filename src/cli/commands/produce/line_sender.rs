@@ -80,7 +80,7 @@ impl SendObserver for SendStatus<'_> {
     }
 }
 
-/// Puts the options of `kzc produce` into the cures of the library.
+/// Rewrites the library's advice to name the options of `kzc produce`.
 pub(super) fn with_options(text: &str) -> String {
     text.replace("broker.address.map", "--broker-address-map")
         .replace("smaller with compression", "smaller with --compression")

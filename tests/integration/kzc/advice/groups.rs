@@ -12,7 +12,7 @@ const ROWS: &[Row] = &[
         label: "remove an ignored bootstrap.servers",
         setups: &[Setup::ZooKeeper, Setup::Kafka],
         cause: add_bootstrap_servers,
-        advice: "bootstrap.servers has no effect on a group in ZooKeeper; remove it,",
+        advice: "bootstrap.servers has no effect on a ZooKeeper group; remove it,",
         follow: |scene, _| scene.read("sed -i /^bootstrap.servers/d consumer.properties; job"),
         delivers: 15..40,
     },

@@ -22,7 +22,7 @@ pub(super) enum Setup {
     Kafka,
     /// Kafka 4.4, with a group that the broker coordinates.
     Broker,
-    /// Offsets in ZooKeeper, beside a broker that can coordinate groups.
+    /// Offsets in ZooKeeper, and a broker that can coordinate groups.
     Migrating,
     /// As `ZooKeeper`, with two replicas and unclean elections.
     Replicated,

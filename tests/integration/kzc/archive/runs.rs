@@ -87,7 +87,7 @@ fn many_days_and_streams_need_few_descriptors() {
 #[test]
 fn a_low_limit_of_descriptors_leaves_fewer_waiting_commits() {
     let archive = Archive::new(V4_4, 64, 2);
-    // This suffices for one reader on each core, but not for 32 commits beside them.
+    // This suffices for one reader on each core, but not for 32 commits at the same time.
     let limit = 20 + 3 * thread::available_parallelism().unwrap().get().min(64);
     let script = format!(r#"ulimit -n {limit}; exec "$0" "$@""#);
     let words = archive.words(&[]);
@@ -262,7 +262,7 @@ fn a_run_fails_only_at_an_old_transaction_that_stays_open() {
             .cluster
             .produce_in_transaction(id, TOPIC, 0, messages)
             .unwrap();
-        // The first run advances, as it does beside a busy producer of old times.
+        // The first run advances, as it does with a busy producer of old times.
         assert_eq!(archive.run(&short_wait).0, 0);
         let (status, _, stderr) = archive.run(&short_wait);
         assert_eq!(status, second_status, "{stderr}");

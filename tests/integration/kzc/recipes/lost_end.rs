@@ -28,7 +28,7 @@ fn the_repair_reads_all_that_the_logs_still_have() {
             V2_3,
             "offsets.storage=kafka\ndual.commit.enabled=false",
         ),
-        ("a group without ZooKeeper", V4_4, ""),
+        ("a broker group", V4_4, ""),
     ] {
         let cluster = with_numbers(quick_cluster().version(version).offsets_topic(1, 1), 3, 6);
         let address = match version {

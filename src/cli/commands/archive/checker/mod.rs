@@ -4,13 +4,13 @@
 //! listings that omit new names, missing names that NFS remembers, a user who moves files away, and power loss.
 //! The rules:
 //!
-//! 1. A visible file is complete, and never changes. No message is in two files, also counting the moved ones.
-//! 2. After a run has succeeded, each message up to its goal is in such a file, also after a power loss.
+//! 1. A visible file is complete, and never changes. No message is in two files, including the moved ones.
+//! 2. After a run has succeeded, each message up to its goal is in such a file, even after a power loss.
 //! 3. A run without faults succeeds, and leaves no staged file that could still be committed or deleted.
 //! 4. Each loss in a receipt is reported by a run that reaches its end.
 //! 5. With `_kzc` from an older backup, a run names exactly the newer files, and continues once they are removed.
 //! 6. After its two folders are moved away, a topic starts again, and a worker from before commits nothing.
-//! 7. Without a fault, runs succeed beside each other and beside a file of the user, and report only new losses.
+//! 7. Without a fault, concurrent runs succeed, even if the user adds a file, and report only new losses.
 //!
 //! - `memory`: the file system, and what a power loss leaves of it
 //! - `faulty_disk`: the operations of one worker, with their faults

@@ -1,4 +1,4 @@
-//! Writes and recognises the names of visible files. The owner of the folder can keep others beside them.
+//! Writes and recognises the names of visible files. The owner of the folder can keep other files in it.
 
 use std::ops::Range;
 

@@ -19,7 +19,7 @@ use crate::cli::terminal::warning_kind::{LISTED_MISSING_OUTPUTS, WarningKind, wa
 /// The files of a receipt that are open together. A run limits the total size of the further ones.
 const MERGED_FILES: usize = 32;
 
-/// The memory for lines of the further files, and the cost of a line beside its bytes.
+/// The memory for lines of the further files, and the cost of a line in addition to its bytes.
 const WINDOW_BYTES: usize = 48 << 20;
 const LINE_COST: usize = 80;
 
