@@ -1,4 +1,4 @@
-//! Speed of `kzc archive` beside kcat and zstd, its memory, and the time of a run with nothing to do.
+//! Speed of `kzc archive` compared with kcat and zstd, its memory, and the time of a run with nothing to do.
 //!
 //! The JSON messages have about 300 bytes, a key and a header; the broker is Kafka 4.4.0, and the codec lz4. kcat 1.7.1
 //! writes one file, and syncs it once. Its queue holds the whole topic, because its librdkafka 2.0.2 pauses for up to a

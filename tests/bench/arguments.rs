@@ -8,7 +8,7 @@ use clap::Parser;
 use crate::ours::Mode;
 use crate::side_job::Job;
 
-/// Measures this crate beside Kafka's consumers, librdkafka and kcat
+/// Compares this crate with Kafka's consumers, librdkafka and kcat
 #[derive(Debug, Parser)]
 pub(crate) struct Arguments {
     /// Run only benchmarks whose names contain one of these

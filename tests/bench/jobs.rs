@@ -1,6 +1,6 @@
-//! Time of a job with nothing to do, and speed of a job beside a run without an end.
+//! Time of a job with nothing to do, and speed of a job compared with a run without an end.
 //!
-//! Without ZooKeeper, a job with nothing to do joins its group, and waits for the broker's initial delay.
+//! In a broker group, a job with nothing to do joins its group, and waits for the broker's initial delay.
 
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
@@ -14,7 +14,7 @@ use crate::topic::SMALL;
 pub(crate) fn run(arguments: &Arguments, report: &mut Report) {
     let settings = [
         ("zookeeper.session.timeout.ms", "30000"),
-        // Kafka's default. Only a job without ZooKeeper waits for it.
+        // Kafka's default. Only a job in a broker group waits for it.
         ("group.initial.rebalance.delay.ms", "3000"),
     ];
     let cluster = RealCluster::start_at_full_speed(KafkaVersion::V2_8_2, 1, &settings);

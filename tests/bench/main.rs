@@ -1,4 +1,4 @@
-//! Measures this crate beside other clients. See docs/reference/benchmarks.md.
+//! Compares this crate with other clients. See docs/reference/benchmarks.md.
 //!
 //! The default run:
 //!
@@ -7,12 +7,12 @@
 //! - `quiet`: CPU time of a member with many partitions and few messages, or none
 //! - `small_backlogs`: the number of fetches for many partitions with few messages each
 //! - `start`: CPU time and memory to start with very many partitions
-//! - `produce`: `kzc produce` beside kcat
+//! - `produce`: `kzc produce` compared with kcat
 //! - `produce_json`: the CPU time of `kzc produce --json`
 //!
 //! Only by name:
 //!
-//! - `archive`: `kzc archive` beside kcat and zstd, its memory, and the time of a run with nothing to do
+//! - `archive`: `kzc archive` compared with kcat and zstd, its memory, and the time of a run with nothing to do
 //! - `concurrency`: how busy `process_concurrently` keeps its handlers
 //! - `deploy`: how long partitions are stopped in a rolling deploy with slow handlers
 //! - `jobs`: the time of a job with nothing to do, and the speed of a job

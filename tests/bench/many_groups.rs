@@ -1,6 +1,6 @@
 //! Time of `kzc groups` for many groups at a round trip of 20 ms, and the CPU time of their deletion.
 //!
-//! The servers are embedded. Only the server that has the groups is behind the link: ZooKeeper, or else the broker.
+//! The servers are embedded. The slow link leads only to the server with the groups: ZooKeeper, or else the broker.
 
 use std::fs;
 
@@ -65,7 +65,7 @@ fn on_a_link(version: BrokerVersion, groups: i32) -> [(&'static str, f64); 4] {
     })
 }
 
-/// Returns the CPU seconds to delete groups of the brokers, each of which has its own topic.
+/// Returns the CPU seconds to delete broker groups, each of which has its own topic.
 fn deletion(groups: i32) -> f64 {
     let builder = EmbeddedCluster::builder().version(BrokerVersion::V4_4);
     let builder = (0..groups).fold(builder, |builder, it| {

@@ -1,4 +1,4 @@
-//! Speed of `kzc produce` beside kcat, on loopback and on a link with a round trip of 20 ms.
+//! Speed of `kzc produce` compared with kcat, on loopback and on a link with a round trip of 20 ms.
 //!
 //! Unlike a real link, the relay has no TCP window. `kzc` sends each partition at most 1 MB in a round trip, so a topic
 //! with one partition would be slower there.

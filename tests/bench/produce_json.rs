@@ -1,4 +1,4 @@
-//! CPU time of `kzc produce --json`, beside that of the same messages as lines with keys.
+//! CPU time of `kzc produce --json`, compared with that of the same messages as lines with keys.
 //!
 //! The values are JSON of about 100 bytes, so each line has escapes. The broker is embedded, and its time is not counted.
 

@@ -1,4 +1,4 @@
-//! Other ways to read than the plain loop, each beside its nearest plain one.
+//! Other ways to read than the plain loop, each compared with its nearest plain one.
 //!
 //! Each figure covers a whole process, which reads an embedded broker to the end. Messages have 100 B, in batches of 100.
 

@@ -1,6 +1,6 @@
 //! Jobs of real `kzc consume` processes under random faults.
 //!
-//! A round has its own embedded cluster, with a group in ZooKeeper for an even seed, and on the broker for an odd one.
+//! A round has its own embedded cluster, with a ZooKeeper group for an even seed, and a broker group for an odd one.
 //! It runs a few jobs of one to three workers, and then one without faults.
 //! Outputs block, close and fill up, and workers get signals.
 //! Logs can have a past. Topics grow, lose their first messages, and are deleted and recreated.

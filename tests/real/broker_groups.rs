@@ -1,4 +1,4 @@
-//! Groups that real brokers coordinate, also with Java's `KafkaConsumer`. Scenarios share a broker to save time.
+//! Broker groups on real brokers, some shared with Java's `KafkaConsumer`. Scenarios share a broker to save time.
 
 use std::collections::BTreeSet;
 use std::thread;

@@ -1,4 +1,4 @@
-//! Runs of `kzc` beside a partition whose broker has never run. The brokers omit it from their lists.
+//! Runs of `kzc` on a topic with a partition whose broker has never run. The brokers omit it from their lists.
 
 use serde_json::json;
 

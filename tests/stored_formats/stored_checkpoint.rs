@@ -74,7 +74,7 @@ fn a_stored_last_message_reveals_a_recreated_topic() {
 }
 
 #[test]
-fn stored_cures_and_the_default_keep_their_meaning() {
+fn stored_fixes_and_the_default_keep_their_meaning() {
     let builder = EmbeddedCluster::builder().version(BrokerVersion::V4_4);
     let cluster = builder.topic("orders", 2, 1).start().unwrap();
     cluster.produce("orders", 0, ["a", "b"]).unwrap();

@@ -1,7 +1,7 @@
 //! Searches for a wrong total of a chain of scans, each of which continues the stored checkpoint of an earlier one.
 //!
 //! One thread runs scan after scan, and adds their messages to a result. Runs are killed, swallow errors, or fail to
-//! store. At a refusal, the thread applies the cure that the error names. The other thread changes logs and brokers.
+//! store. At a refusal, the thread applies the fix that the error names. The other thread changes logs and brokers.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -26,7 +26,7 @@ const BROKERS: [i32; 3] = [0, 1, 2];
 /// The time of a power cut, and of each phase after it.
 const PHASE: Duration = Duration::from_millis(4500);
 
-/// The runs after the last step: one for each cure, and one that must succeed.
+/// The runs after the last step: one for each fix, and one that must succeed.
 const LAST_RUNS: usize = 3;
 
 #[test]
@@ -102,12 +102,12 @@ struct ChainReader {
     logs: Arc<Mutex<ChainLogs>>,
     stored_numbers: Vec<i64>,
     stored_checkpoint: String,
-    /// The cures for the next run. They stay until a run has stored its result.
+    /// The fixes for the next run. They stay until a run has stored its result.
     forgets: bool,
     allows_loss: bool,
     /// The end of the last run that could pass deleted messages without an error.
     last_excuse: Option<Instant>,
-    /// Whether a scan has refused a truncated log. Its cure skips messages, so the chain ends there.
+    /// Whether a scan has refused a truncated log. The fix for that skips messages, so the chain ends there.
     has_met_truncation: bool,
 }
 
@@ -119,7 +119,7 @@ struct ChainRun {
     /// The number of messages after which the loop ends with `break`, and still tries to store.
     breaks_after: Option<usize>,
     swallows_errors: bool,
-    /// Whether it has `fail_on_data_loss(false)` without a refusal that has named that cure.
+    /// Whether it has `fail_on_data_loss(false)` without a refusal that has named that option.
     allows_loss: bool,
     /// The process is killed, or its disk fails, before the rename.
     fails_to_store: bool,
@@ -394,7 +394,7 @@ impl ChainReader {
                 return Ok(());
             }
         }
-        Err(String::from("the cures do not end the refusals"))
+        Err(String::from("the fixes do not end the refusals"))
     }
 
     fn run(&mut self, run: ChainRun) -> Result<(), Error> {

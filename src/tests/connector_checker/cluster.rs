@@ -393,7 +393,7 @@ impl Cluster {
         let (layout, servers) = (self.history.layout, Arc::clone(&self.servers));
         servers.cluster.cut_power();
         sleep(layout.time(cut.outage));
-        // Without ZooKeeper, a topic that is missing beside others counts as deleted; see docs/reference/losses.md.
+        // Without ZooKeeper, a missing topic counts as deleted if others exist; see docs/reference/losses.md.
         let would_lose_topic =
             !self.history.has_zookeeper && !servers.has_replica_of_each_topic(cut.first);
         for phase in StartPhase::ALL {

@@ -35,7 +35,7 @@ fn job_reads_the_share_of_a_crashed_member() {
 }
 
 #[test]
-fn a_slow_handler_beside_a_quiet_topic_causes_no_flood() {
+fn a_slow_handler_with_a_quiet_topic_causes_no_flood() {
     // This seed breaks the rule `flood` unless a full queue is also reported to partitions out of turn.
     let seed = 51;
     let history = History::uneven(&mut Random::new(!seed));
@@ -491,7 +491,7 @@ fn topic_that_is_replaced_during_the_start_needs_no_timer() {
 
 #[test]
 fn a_single_worker_fails_once_for_a_gap_that_it_passes() {
-    // Without ZooKeeper, the shorter wait ends before the partition has a position.
+    // In a broker group, the shorter wait ends before the partition has a position.
     for wait in [20, 400] {
         let history = History {
             messages: 5,
@@ -503,7 +503,7 @@ fn a_single_worker_fails_once_for_a_gap_that_it_passes() {
 }
 
 #[test]
-fn no_commit_passes_a_gap_beside_another_worker() {
+fn no_commit_passes_a_gap_with_another_worker() {
     let history = History {
         messages: 5,
         ..History::new(1, &[&TWO_WORKERS[..], &[Trim("t", 0, 4)]].concat())

@@ -320,7 +320,7 @@ impl History {
             buffers: Some(streams),
             is_round_robin: random.is_one_in(4),
             layout: Layout {
-                // Otherwise the fetches beside an unread stream take no time.
+                // Otherwise fetches take no time while a stream is unread.
                 round_trip: 1000,
                 ..Layout::NEAR
             },
@@ -359,7 +359,7 @@ impl History {
         history
     }
 
-    /// Returns a history of one worker with a backlog, beside a fault that lasts.
+    /// Returns a history of one worker with a backlog, during a lasting fault.
     pub(super) fn loaded(random: &mut Random) -> Self {
         use Outage::{Dead, Holding, Stopped, Unreachable};
         let (is_job, broker) = (random.is_one_in(2), pick(random, &[1, 2]));

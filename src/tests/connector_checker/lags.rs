@@ -23,7 +23,7 @@ const PARTITIONS: [i32; 3] = [0, 1, 2];
 /// The documented age of the lag.
 const FRESH: Duration = Duration::from_secs(15);
 
-/// The time in which the member finds new leaders, or ends a rebalance, also beside a hung broker.
+/// The time in which the member finds new leaders, or ends a rebalance, even if a broker hangs.
 const RECOVERY: Duration = Duration::from_secs(20);
 
 #[test]

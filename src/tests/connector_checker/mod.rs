@@ -13,8 +13,8 @@
 //! | retry | the commit of a job's only worker returns no retriable error within `stop.wait.ms` |
 //! | cause | each error has its cause: a shutdown, a deleted topic, lost messages, a denied right, or the end of `stop.wait.ms` |
 //! | shutdown | with automatic commits, a job whose only errors are `ShutDown` has committed all but its messages in flight |
-//! | parts | beside an unreachable leader or a denied topic, a job commits all other partitions, and its errors name that cause |
-//! | timer | within `Layout::recovery` after the last fault, a job ends without `stop.wait.ms`, also after a deletion or beside an ended stream |
+//! | parts | with an unreachable leader or a denied topic, a job commits all other partitions, and its errors name that cause |
+//! | timer | within `Layout::recovery` after the last fault, a job ends without `stop.wait.ms`, even after a deletion or with an ended stream |
 //! | flow | within `Layout::recovery` after the last fault, members read each partition whose leader they can reach |
 //! | share | *while* a fault or a thin link lasts, each partition with a backlog and a healthy leader gets a message within `Load::patience`: three turns of the others |
 //! | flood | a load takes at most three times the requests that its partitions, bytes and time need, and a few more whenever one of several queues fills |
@@ -24,11 +24,11 @@
 //! | foreign | no message of another cluster is delivered |
 //! | expiry | a job that runs every four days keeps its offsets on a broker |
 //! | time | on logs with a past, a job, a scan or a reset by time is exact and warns of nothing, except as the manual's section on times describes |
-//! | epoch | a member with offsets in ZooKeeper reports exactly the unclean elections, and reads each new message once, also after rebalances |
+//! | epoch | a member with offsets in ZooKeeper reports exactly the unclean elections, and reads each new message once, even after rebalances |
 //! | void | soon after a log has lost its end, a topic was replaced, or a seek back with automatic commits, no stored offset passes an unread message |
 //! | start | after a successful commit of the application, each partition of its member has an offset |
 //! | tie | while one of two old brokers misses the controller, a member with ZooKeeper reads each message once, and a job reads all; a scan without ZooKeeper reads all, or fails |
-//! | lag | 15 seconds after a write, a service knows the lag of each partition whose leader responds, also if it hangs or pauses; its shutdown waits for no lookup |
+//! | lag | 15 seconds after a write, a service knows the lag of each partition whose leader responds, even if it hangs or pauses; its shutdown waits for no lookup |
 //! | scan | a `TopicScan` outlasts short outages, delivers its window once and in order, and fails only for expired messages of that window |
 //! | hidden | with no key but `stop.wait.ms`, a run with an end delivers no aborted message, and either all others or an error; only a lasting obstacle or a late partition fails it |
 //! | chain | scans that continue a checkpoint store no message twice, miss only those whose deletion they were allowed to pass, and refuse no log without a cause |
@@ -38,7 +38,7 @@
 //! | kept | no commit passes a message that a `Vec`, a pool or a failed worker has kept, or a value that a panic or a failed job has discarded; a job that succeeds has committed all, and a right program succeeds and commits |
 //! | stop | `stop` returns at once; the streams then return no message and no error, and the group commits exactly the stored messages |
 //! | left | after `stop_before` or `try_give_up`, no message is lost or overtaken in its key, no call fails, and no rebalance or shutdown waits in vain; without a pool or a lost lease, none repeats |
-//! | concurrent | `process_concurrently` keeps the order of each key, also in a second call; no commit passes an unfinished message; no handler starts after a seek or a release, and after a failure exactly those of the earlier messages of its partition; a rebalance waits for a slow handler as long as its group allows, and a handler of a moved partition stops no other |
+//! | concurrent | `process_concurrently` keeps the order of each key, even in a second call; no commit passes an unfinished message; no handler starts after a seek or a release, and after a failure exactly those of the earlier messages of its partition; a rebalance waits for a slow handler as long as its group allows, and a handler of a moved partition stops no other |
 //! | alarm | no worker counts a possible skip, or warns that it has missed a new topic |
 //! | end | every stream and every shutdown ends |
 //!
@@ -56,7 +56,7 @@
 //! The whole `ConsumerConnector` is real, with all its threads, TLS and logins. So is the embedded cluster, which
 //! emulates Kafka 2.3 with ZooKeeper and 4.4 without.
 //! The application, the sockets and the supervisor of a ZooKeeper session are models.
-//! Some groups in ZooKeeper also have the registration of a member that is not patient, which prevents the long wait.
+//! Some ZooKeeper groups also have the registration of a member that is not patient, which prevents the long wait.
 //! Only `old_logs`, `hidden_messages` and `chains` have transactions. `auto.offset.reset` is not set, and usually
 //! `isolation.level` neither.
 //! With ZooKeeper, no topic is replaced faster than `History::replacement_time`, or `limit` and `success` would fail.

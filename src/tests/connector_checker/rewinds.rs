@@ -122,7 +122,7 @@ impl RewindStep {
 
 impl RewindWorld {
     fn start(history: Rewinds) -> Self {
-        // Otherwise the fetches beside an unread stream take no time.
+        // Otherwise fetches take no time while a stream is unread.
         network(|it| it.round_trip = millis(1));
         let cluster = SimulatedCluster::start(modern().version(history.version).topic(TOPIC, 2, 1));
         let mut config = ConsumerConfigBuilder::default()

@@ -60,7 +60,7 @@ pub(super) struct WorkerRecord {
     pub(super) unread_events: Vec<Event>,
     /// The offsets of each `JobOvertaken`.
     pub(super) gaps: Vec<(TopicPartition, Range<i64>)>,
-    /// Whether it is known to have had another member beside it.
+    /// Whether it is known to have shared the group with another member.
     had_peer: bool,
 }
 
@@ -166,7 +166,7 @@ impl Ledger {
             };
             if !is_right {
                 self.fail(format!(
-                    "parts: {partition} has {log:?} beside {bad:?}, with {errors:?}"
+                    "parts: {partition} has {log:?} despite {bad:?}, with {errors:?}"
                 ));
             }
         }

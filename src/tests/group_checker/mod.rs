@@ -8,7 +8,7 @@
 //!    A lost one is reported with that start.
 //! 6. After the end of a lease, a member without a listener continues if its session has kept the owner nodes.
 //!    Every other start is at the stored offset.
-//! 7. A successful commit has stored its offsets, also after one that was stored without a response.
+//! 7. A successful commit has stored its offsets, even after one that was stored without a response.
 //!
 //! ```text
 //!  seed ---> History ---> Group ---> ZooKeeperRebalancer, Member, Delivery, Committer, ZkClient

@@ -1,4 +1,4 @@
-//! Lets whole connectors with slow handlers join and leave a group in ZooKeeper, and searches for a broken rule.
+//! Lets whole connectors with slow handlers join and leave a ZooKeeper group, and searches for a broken rule.
 //!
 //! Most members hand their partitions over one by one. Those with a listener revoke all of them, and the registration of
 //! a member that is not patient comes and goes. Connections to ZooKeeper fail, and brokers refuse commits.
@@ -9,7 +9,7 @@
 //! | release | a partition that leaves has no node soon after its own handlers have finished, or its wait has passed |
 //! | start | a new partition starts soon after its node is free |
 //! | lease | a member stops all its partitions when its lease ends |
-//! | overlap | no handler starts beside a handler of that partition in another stream |
+//! | overlap | no handler starts while another stream runs a handler of that partition |
 //! | repeat | no message of a loop or a batch comes twice |
 //! | ahead | no stored offset passes an unfinished message |
 //! | state | a member that is consuming has no leaving partition |
@@ -23,7 +23,7 @@
 //! - `program`: the application of a member, and the record of all handlers
 //! - `group`: runs the steps
 //! - `rules`: compares each member with the assignment
-//! - `cooperative`: the same search in a broker group, with rules of its own
+//! - `cooperative`: the same search in a broker group, with its own rules
 //! - `recoveries`: a search for short outages during a slow handler
 
 mod cooperative;

@@ -53,7 +53,7 @@ impl Ledger {
         };
         let may_overlap = self.may_overlap_until.is_some_and(|it| now() < it);
         if self.running.iter().any(is_beside) && !may_overlap {
-            self.fail(format!("overlap: {place:?} starts beside another stream"));
+            self.fail(format!("overlap: {place:?} starts during another handler"));
         }
         if self.finished.get(&place) == Some(&false) && !self.may_repeat {
             self.fail(format!("repeat: {place:?} comes again"));

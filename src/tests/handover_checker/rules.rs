@@ -20,7 +20,7 @@ use crate::zk::tests::in_memory::Server;
 /// The time for a few requests, after which a member must have acted.
 const SOON: Duration = millis(600);
 
-/// The default of `rebalance.backoff.ms`, and so the wait beside a member that is not patient.
+/// The default of `rebalance.backoff.ms`, and so the wait if a member is not patient.
 const USUAL_WAIT: Duration = seconds(2);
 
 /// The registered members at one time.

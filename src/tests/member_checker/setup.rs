@@ -16,7 +16,7 @@ pub(super) const UNSET: &str = "unset";
 /// `fetch.message.max.bytes`.
 pub(super) const FETCH_SIZE: usize = 1000;
 
-/// A `queued.max.bytes` with which fetchers unpack ahead, also for two streams.
+/// A `queued.max.bytes` with which fetchers unpack ahead, even for two streams.
 pub(super) const LARGE_QUEUE: u32 = 64 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -777,7 +777,7 @@ impl World {
         if !self.servers().setup.settings.has_origins || round.is_multiple_of(4) {
             simulator::sleep(Duration::from_millis(250));
         }
-        // As the thread `job` does every three seconds, also if no stream waits for the group.
+        // As the thread `job` does every three seconds, even if no stream waits for the group.
         if round % 12 == 11 {
             self.rig
                 .with_watcher(|watcher, stop| watcher.step(true, stop));

@@ -1,4 +1,4 @@
-//! Transactions on the embedded cluster, also during its faults.
+//! Transactions on the embedded cluster, with and without faults.
 
 use std::assert_matches;
 

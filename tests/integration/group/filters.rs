@@ -55,7 +55,7 @@ fn streams_of_a_filter_get_partitions_by_thread_number() {
 }
 
 #[test]
-fn a_filter_that_backtracks_too_often_names_the_cure() {
+fn a_filter_that_backtracks_too_often_names_the_fix() {
     let topic = "a".repeat(40) + "-";
     let selects = |regex| TopicFilter::whitelist(regex).unwrap().selects(&topic, true);
     let error = selects(r"(?=a)(a+)+\1b").unwrap_err().to_string();

@@ -1,4 +1,4 @@
-//! The programs of docs/labs.md, under `kzc drill` and beside `kzc consume`.
+//! The programs of docs/labs.md, under `kzc drill` and in a group with `kzc consume`.
 
 mod classic;
 mod classic_group;

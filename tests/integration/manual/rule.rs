@@ -1,4 +1,4 @@
-//! The wrong loop of the guide and its cure, with the output that it states for each.
+//! The wrong loop of the guide and its corrected form, with the output that it states for each.
 
 use std::error::Error;
 use std::sync::mpsc::channel;

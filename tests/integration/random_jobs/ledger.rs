@@ -7,7 +7,7 @@
 //!   Only a worker that fails may print a recreated topic, and only at its position in the old one.
 //! - No committed offset is ahead of the messages that were written or reported.
 //! - No committed offset falls, unless a worker reports a recreated topic or the group was idle for a week.
-//! - `--ranges-out` lists only printed messages, and all that the worker has committed, also after a kill.
+//! - `--ranges-out` lists only printed messages, and all that the worker has committed, even after a kill.
 //! - A worker that is neither blocked nor stopped ends within its timers.
 //! - A worker without faults repeats nothing, and succeeds unless offsets of its group have expired.
 //!   Its window fails only for a log that begins later, unless that log is empty and its topic has older messages.

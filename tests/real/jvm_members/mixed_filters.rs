@@ -128,7 +128,7 @@ fn share(version: KafkaVersion, strategy: Strategy) {
     let copies = Reader::start(streams.unwrap());
     wait_for_assignment(&shell, strategy, &present, 4);
     wait_for_progress("the mirror", || copies.all_values().len());
-    wait_for_progress("our member beside the mirror", || members[0].lines().len());
+    wait_for_progress("our member with the mirror", || members[0].lines().len());
 
     // Both sides must notice a new topic.
     let (topic, partitions) = TOPICS[2];
@@ -142,7 +142,7 @@ fn share(version: KafkaVersion, strategy: Strategy) {
     members.push(join("c", ["--blacklist", BLACKLIST], "1"));
     wait_for_assignment(&shell, strategy, &present, 5);
     wait_for_progress("our second member", || members[1].lines().len());
-    wait_for_progress("the mirror beside our two members", || {
+    wait_for_progress("the mirror with our two members", || {
         copies.all_values().len()
     });
 

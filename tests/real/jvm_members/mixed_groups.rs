@@ -94,11 +94,11 @@ fn share_a_group(brokers: KafkaVersion, original: KafkaVersion) {
     let mut a = their_member("a");
     settled(&["mixed_a-0", "mixed_b-0"]);
     wait_for_progress("the original", || a.lines().len());
-    wait_for_progress("our member beside the JVM member", || b.lines().len());
+    wait_for_progress("our member with the JVM member", || b.lines().len());
 
     let mut c = our_member("c");
     settled(&["mixed_a-0", "mixed_b-0", "mixed_c-0"]);
-    wait_for_progress("the JVM member beside ours", || a.lines().len());
+    wait_for_progress("the JVM member with ours", || a.lines().len());
     wait_for_progress("our second member", || c.lines().len());
 
     a.stop();

@@ -49,7 +49,7 @@ fn a_jvm_member_gets_the_unfinished_messages_of_a_pool() {
     let held = || stuck.lock().unwrap().as_ref().map_or(0, Vec::len);
     wait_for_progress("the stuck pool", held);
     let original = group.add_jvm_member();
-    wait_for_progress("the pool beside the JVM member", held);
+    wait_for_progress("the pool with the JVM member", held);
     connector.shutdown();
     reader.join().unwrap();
     workers.into_iter().for_each(|it| it.join().unwrap());
@@ -76,7 +76,7 @@ fn concurrent_handlers_share_a_group_without_a_repeat() {
     wait_for_progress("the handlers", handled);
 
     let original = group.add_jvm_member();
-    wait_for_progress("the handlers beside the JVM member", handled);
+    wait_for_progress("the handlers with the JVM member", handled);
     connector.shutdown();
     call.join().unwrap().unwrap();
 
@@ -92,7 +92,7 @@ fn a_jvm_member_ends_the_long_wait_and_gets_its_partition() {
     // Without a timeout, the wait would be longer than all attempts of the JVM member.
     let config = || group.config().consumer_timeout(None);
     let connector = connect(config());
-    // With a hook, a rebalance waits for all partitions, also for the staying one.
+    // With a hook, a rebalance waits for all partitions, including the staying one.
     connector.set_commit_hook(|_| Ok(()));
     let mut stream = only_stream(&connector, TOPIC);
     let (release, released) = unbounded::<()>();

@@ -70,7 +70,7 @@ pub(crate) fn join(config: ConsumerConfigBuilder) -> (ConsumerConnector, Message
     (connector, stream)
 }
 
-/// Names a member. With and without ZooKeeper, the first name in the alphabet gets the first partition.
+/// Names a member. In both kinds of group, the first name in the alphabet gets the first partition.
 pub(crate) fn named(config: ConsumerConfigBuilder, name: &str) -> ConsumerConfigBuilder {
     config.consumer_id(name).client_id(name)
 }

@@ -33,7 +33,7 @@
 //!   process                kzc, and members in other processes
 //!   example                the programs of docs/examples
 //!   owners, watch          owner nodes and stored offsets in ZooKeeper
-//!   broker_group           a group without ZooKeeper, and the clusters for it
+//!   broker_group           a broker group, and the clusters for it
 //!   one_coordinator        an embedded cluster for such a group, and its requests
 //!   two_brokers            one partition whose log is replaced or whose leader is cut off
 //!   kafka_offsets          clusters and members that store offsets in Kafka

@@ -1,4 +1,4 @@
-//! Nodes of a group in ZooKeeper.
+//! Nodes of a ZooKeeper group.
 
 use std::collections::BTreeMap;
 

@@ -40,7 +40,7 @@ impl Watch {
     }
 }
 
-/// Checks that the offsets of a group in ZooKeeper never decrease.
+/// Checks that the offsets of a ZooKeeper group never decrease.
 pub(crate) fn watch_offsets(zookeeper: &str, group: &str, topic: &str, partitions: i32) -> Watch {
     let zookeeper = zookeeper.to_owned();
     let paths: Vec<String> = (0..partitions)

@@ -1,4 +1,4 @@
-//! Sees the requests of the members, and spoils them. Each start of a member has a host of its own.
+//! Sees the requests of the members, and spoils them. Each start of a member has its own host.
 
 use std::any::Any;
 use std::collections::BTreeMap;

@@ -102,7 +102,7 @@ fn a_reset_writes_only_after_it_has_read_the_metadata() {
 }
 
 #[test]
-fn a_reset_writes_its_metadata_only_beside_its_own() {
+fn a_reset_adds_metadata_only_if_the_group_has_ours() {
     // Kafka Streams crashes on our metadata. Partition 2 has no offset.
     let (old, new) = ("kzc1 partitions=2", "kzc1 partitions=3");
     for (label, before, after) in [

@@ -274,7 +274,7 @@ fn a_denied_lookup_starts_no_rebalance() {
         simulate(move || {
             let cluster = replicated(version);
             let (connector, _stream) = paused(config(&cluster));
-            // A member without ZooKeeper checks its topics soon after its join, and would find the denial itself.
+            // A broker group member checks its topics soon after its join, and would find the denial itself.
             sleep(seconds(5));
             write(&cluster, 10);
             assert_no_effect(&connector, || {

@@ -18,7 +18,7 @@ const ROWS: [(GroupCoordination, &[i32], &[i32]); 6] = [
 ];
 
 #[test]
-fn the_total_lag_is_unknown_beside_an_omitted_partition() {
+fn the_total_lag_is_unknown_with_an_omitted_partition() {
     with_each_row(|admin, _| {
         let group = admin.describe(GROUP).unwrap();
         assert_eq!((group.partitions.len(), group.lag()), (3, None));

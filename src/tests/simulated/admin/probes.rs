@@ -1,4 +1,4 @@
-//! The example `probes` under faults, beside the two values of the statistics that make bad probes.
+//! The example `probes` under faults, compared with the two values of the statistics that make bad probes.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ fn both_probes_pass_in_a_backlog_with_slow_batches() {
 }
 
 #[test]
-fn both_probes_pass_beside_an_offline_partition() {
+fn both_probes_pass_despite_an_offline_partition() {
     for version in [BrokerVersion::V0_8_2, BrokerVersion::V4_4] {
         simulate(move || {
             let cluster = start(modern().version(version).brokers(2), 2);

@@ -85,7 +85,7 @@ fn a_spare_follower_takes_over_with_the_present_leader() {
 }
 
 #[test]
-fn a_filter_that_fails_for_a_later_topic_warns_until_its_deletion() {
+fn a_filter_failing_on_a_later_topic_warns_until_its_deletion() {
     simulate(|| {
         let cluster = start(modern(), 1);
         let too_hard = format!("{}-b", "a".repeat(28));

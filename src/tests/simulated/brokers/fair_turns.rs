@@ -1,4 +1,4 @@
-//! A partition or a broker that fails, hangs, is distant or has an uneven load, beside others that need their turns.
+//! A partition or a broker that fails, hangs, is distant or has an uneven load, while others need their turns.
 
 use std::num::NonZeroU32;
 
@@ -31,7 +31,7 @@ fn a_denied_topic_does_not_stall_the_others() {
 }
 
 #[test]
-fn large_messages_get_turns_beside_other_backlogs() {
+fn large_messages_get_turns_despite_other_backlogs() {
     // A broker sends one only as the first of a response, and an old session puts its written partition last each time.
     use BrokerVersion::{V0_10_2, V2_3, V4_4};
     for version in [V0_10_2, V2_3, V4_4] {

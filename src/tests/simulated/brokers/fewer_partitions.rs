@@ -62,7 +62,7 @@ fn a_member_without_topic_ids_forgets_them_too() {
 }
 
 #[test]
-fn an_added_partition_stays_beside_a_lagging_broker() {
+fn an_added_partition_stays_despite_a_lagging_broker() {
     for version in [BrokerVersion::V4_4, BrokerVersion::V2_3] {
         simulate(move || {
             let cluster = start(modern().version(version).brokers(3), 1);

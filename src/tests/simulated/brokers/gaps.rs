@@ -123,7 +123,7 @@ fn busy_partition_does_not_starve_one_in_tiered_storage() {
 }
 
 #[test]
-fn job_passes_a_gap_beside_a_backlog() {
+fn job_passes_a_gap_despite_a_backlog() {
     // No response is empty. Without a proof, the gap would be the first of a full request each time.
     simulate(|| {
         for version in [BrokerVersion::V2_3, BrokerVersion::V4_4] {

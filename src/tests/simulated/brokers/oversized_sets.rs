@@ -49,7 +49,7 @@ fn a_slow_stream_reads_sets_that_exceed_its_queue() {
     }
 }
 
-/// Returns a batch of 100 kB, also with compression. Its two messages have `first_time` and [`START`].
+/// Returns a batch of 100 kB, even with compression. Its two messages have `first_time` and [`START`].
 fn batch(codec: Option<Codec>, first_time: i64) -> MessageSet {
     let set = codec.map_or_else(MessageSetBuilder::new, MessageSetBuilder::compressed);
     let (mut set, mut random) = (set.in_format(MessageFormat::V2), Random::new(1));

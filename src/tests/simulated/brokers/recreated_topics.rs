@@ -35,7 +35,7 @@ fn a_long_fetch_wait_does_not_hide_a_new_topic() {
 }
 
 #[test]
-fn a_resume_beside_a_full_queue_notices_a_new_topic() {
+fn a_resume_with_a_full_queue_notices_a_new_topic() {
     simulate(|| {
         let cluster = start(modern(), 1);
         let (connector, mut stream) = paused_beside_backlog(&cluster);
@@ -55,7 +55,7 @@ fn a_resume_beside_a_full_queue_notices_a_new_topic() {
 }
 
 #[test]
-fn a_resume_beside_a_full_queue_checks_the_ids_only_once() {
+fn a_resume_with_a_full_queue_checks_the_ids_only_once() {
     simulate(|| {
         let cluster = start(modern(), 1);
         let (connector, mut stream) = paused_beside_backlog(&cluster);

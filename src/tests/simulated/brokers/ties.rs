@@ -200,7 +200,7 @@ fn a_job_ends_after_the_new_leader_learns_of_its_election() {
 }
 
 #[test]
-fn jobs_beside_a_silent_follower_need_no_state_node() {
+fn jobs_with_a_silent_follower_need_no_state_node() {
     type Change = fn(&SimulatedCluster);
     let changes: [(&str, Change); 4] = [
         ("readable", |_| ()),

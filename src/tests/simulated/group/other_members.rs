@@ -16,7 +16,7 @@ fn a_join_that_the_coordinator_holds_warns_once() {
 }
 
 #[test]
-fn a_slow_join_at_brokers_names_a_slow_handler() {
+fn a_slow_join_of_a_broker_group_names_a_slow_handler() {
     let log = warnings_of(|| {
         simulate(|| {
             let cluster = start(modern(), 1);

@@ -347,7 +347,7 @@ fn a_refusal_counts_the_expired_offsets_of_all_partitions() {
     });
 }
 
-// The cure for the short log also accepts the other two changes.
+// The fix for the short log also accepts the other two changes.
 #[test]
 fn a_refusal_names_each_kind_of_misfit() {
     for version in [V0_8_2, V4_4] {
@@ -503,7 +503,7 @@ fn a_change_to_bootstrap_servers_is_no_other_cluster() {
 }
 
 #[test]
-fn a_log_that_has_lost_its_end_needs_both_cures() {
+fn a_log_that_has_lost_its_end_needs_both_fixes() {
     for version in [V0_8_2, V4_4] {
         println!("{version}");
         simulate(move || {

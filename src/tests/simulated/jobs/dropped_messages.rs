@@ -185,7 +185,7 @@ fn a_listener_may_drop_its_buffer() {
     }
 }
 
-/// Runs a test with and without ZooKeeper. It gets the owner of partition 0, and that of partition 1 with its stream.
+/// Runs a test in both kinds of group. It gets the owner of partition 0, and that of partition 1 with its stream.
 fn beside_another_worker(test: fn(&ConsumerConnector, &ConsumerConnector, MessageStream)) {
     for version in [BrokerVersion::V0_8_2, BrokerVersion::V4_4] {
         println!("{version:?}");

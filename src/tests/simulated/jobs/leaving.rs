@@ -1,4 +1,4 @@
-//! Workers that end beside others.
+//! Workers that end while others still run.
 
 use crate::tests::kit::job_cluster::*;
 use crate::tests::kit::*;

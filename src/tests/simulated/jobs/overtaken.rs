@@ -187,7 +187,7 @@ fn a_worker_is_not_alone_once_another_one_has_registered() {
 fn a_worker_that_is_still_joining_keeps_the_stop() {
     simulate(|| {
         in_both_modes(1, 30, |cluster| {
-            // Without ZooKeeper, the first worker meets the gap before its next heartbeat.
+            // In a broker group, the first worker meets the gap before its next heartbeat.
             let config = small_queue(cluster).heartbeat_interval(seconds(5));
             let (_first, stream) = worker(config.clone());
             let second = spawn(move || {

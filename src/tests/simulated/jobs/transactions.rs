@@ -137,7 +137,7 @@ fn aborted_messages_are_hidden_by_default() {
 }
 
 #[test]
-fn a_job_beside_a_busy_producer_of_old_times_succeeds() {
+fn a_job_succeeds_despite_a_busy_producer_of_old_times() {
     simulate(|| {
         let cluster = start(modern(), 1);
         assert_eq!(run(job(&cluster)), (2, false));

@@ -128,7 +128,7 @@ fn with_acks_a_copy_of_a_handler_needs_its_ack() {
             |it| Some(it.clone()).inspect(Message::ack),
             END,
         ),
-        ("a failed copy beside acks", acknowledge_all_but_3, 3),
+        ("a failed copy among acks", acknowledge_all_but_3, 3),
     ];
     for (label, handler, committed) in handlers {
         println!("{label}");

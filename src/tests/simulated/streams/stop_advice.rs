@@ -167,7 +167,7 @@ fn a_shutdown_that_repeats_nothing_of_its_caller_is_silent() {
         ("a handler that commits", "drop", |connector, it| {
             it.process_batch(5, |_| -> Outcome { commit_five(connector); connector.shutdown(); Ok(()) }).unwrap();
         }),
-        ("a shutdown beside a handler", "drop", |connector, it| {
+        ("a shutdown during a handler", "drop", |connector, it| {
             let handle = connector.clone();
             it.process_batch(5, |_| -> Outcome { spawn(move || handle.shutdown()); sleep(seconds(1)); Ok(()) }).unwrap();
         }),

@@ -7,7 +7,7 @@ use crate::tests::kit::*;
 
 const TIMEOUT: Duration = seconds(5);
 
-/// The silence outlasts a connection of the fetcher, and without ZooKeeper also the lease.
+/// The silence outlasts a connection of the fetcher, and in a broker group also the lease.
 #[test]
 fn a_silent_broker_causes_timeouts_until_it_heals() {
     for version in [BrokerVersion::V0_8_2, BrokerVersion::V4_4] {

@@ -121,7 +121,7 @@ impl<'a> Ledger<'a> {
         Err(format!("--verify has wrong totals: {report}"))
     }
 
-    /// The lines of a partition are from one log, also if it was truncated or created again.
+    /// The lines of a partition are from one log, even if it was truncated or created again.
     fn check_history(&self, log: &Log) -> Verdict {
         let range = at(log, 0)..at(log, i64::MAX);
         let has_all = |log: &Log| {
