@@ -1,4 +1,4 @@
-//! The whole classic design: a group in ZooKeeper, a leader finder, fetchers, and fenced commits.
+//! The whole classic design: a ZooKeeper group, a leader finder, fetchers, and fenced commits.
 //!
 //! ```text
 //! claim --> find_leaders --> run_fetcher --> queue --> process --> commit --> release

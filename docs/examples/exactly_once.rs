@@ -3,7 +3,7 @@
 //! The group commits as usual, so it can only repeat messages. The column `origin` has a unique hash of the message, its
 //! partition and its offset, so the insert skips repeats.
 //!
-//! For your own table, also with an upsert, change `Order`, `SET_UP` and `insert`.
+//! To use your own table or an upsert, change `Order`, `SET_UP` and `insert`.
 //! A copy needs `cargo add env_logger log postgres serde serde_json signal-hook -F serde/derive`.
 //!
 //! # Messages that the database refuses

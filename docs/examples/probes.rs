@@ -1,7 +1,7 @@
 //! A service with the probes `/ready` and `/live`, at `PROBES_ADDRESS` or on a free port.
 //!
 //! The service is *ready* once its stream exists, and *live* while `process_batch` keeps returning, as it does without
-//! messages too. Both probes pass in an outage of the cluster, which no restart would cure, so add `alerts.yml`.
+//! messages too. Both probes pass in an outage of the cluster, where a restart would not help, so add `alerts.yml`.
 //!
 //! Let `/ready` wait for `has_caught_up` only if you serve the topic's content, as a cache does.
 //!

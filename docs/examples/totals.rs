@@ -3,7 +3,7 @@
 //! The file has the totals and the position of the scan, and one rename replaces both. So a run that fails changes
 //! nothing, and the next run reads its orders again. The program needs no group, and no right to write to the cluster.
 //!
-//! If the position does not fit the log, the error names its cure. Pass that as an option, for one run.
+//! If the position does not fit the log, the error names the fix. Pass that as an option, for one run.
 //!
 //! A copy needs `cargo add env_logger serde_json tempfile serde --features serde/derive`.
 use std::collections::BTreeMap;
