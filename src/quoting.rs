@@ -73,7 +73,7 @@ pub fn counted<N: Display + From<u8> + PartialEq>(count: N, noun: &str) -> Strin
     format!("{count} {noun}{plural}")
 }
 
-/// Returns `value` as one line of JSON. The fields of a struct keep their order, while `json!` sorts them.
+/// Returns `value` as JSON on a single line. The fields of a struct keep their order, while `json!` sorts them.
 pub fn to_json(value: &impl serde::Serialize) -> String {
     let text = serde_json::to_string(value);
     debug_assert!(text.is_ok(), "only a map with compound keys fails");

@@ -41,7 +41,7 @@ impl fmt::Display for TopicId {
     }
 }
 
-/// The data that a commit to Kafka stores beside an offset. Each part is `None` if it is unknown.
+/// The data that a commit to Kafka stores with an offset. Each part is `None` if it is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogOrigin {
     /// The leader epoch of the message before the offset.

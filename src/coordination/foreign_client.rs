@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::coordination::topic_count::check_topic;
 
-/// A client that cannot share a group with this one. Its text names the effect and the cure.
+/// A client that cannot share a group with this one. Its text describes the effect and what to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ForeignClient {
     /// Registers only the name of its topic, and has other owner nodes.

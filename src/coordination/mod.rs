@@ -1,4 +1,4 @@
-//! A consumer group in ZooKeeper: members, owners, offsets, and the rules of assignment.
+//! A ZooKeeper group: members, owners, offsets, and the rules of assignment.
 //!
 //! ```text
 //!  BrokerRegistry  /brokers/ids/<id> -----------> LiveBrokers (BrokerRegistration)

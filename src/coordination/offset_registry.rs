@@ -298,7 +298,7 @@ fn is_changed(stored: &Result<i32, ZkError>) -> bool {
 
 /// Parses an offset. As in Kafka 0.8.2.2, -1 means that no offset is stored.
 ///
-/// Unlike there, other negative numbers are errors, and blanks are ignored because shells write them.
+/// Unlike there, other negative numbers are errors, and whitespace is ignored because shells write it.
 pub(crate) fn parse(node: &[u8]) -> StoredOffset {
     let text = String::from_utf8_lossy(node);
     match text.trim().parse::<i64>() {

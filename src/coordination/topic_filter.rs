@@ -20,7 +20,7 @@ pub(crate) enum WildcardPattern {
 /// The syntax is that of `java.util.regex`, because all members of a group must agree on the result.
 /// The whole name must match.
 ///
-/// As in Kafka, a comma separates alternatives, and surrounding blanks and quotation marks are removed:
+/// As in Kafka, a comma separates alternatives, and surrounding spaces and quotation marks are removed:
 /// `"orders, bills"` becomes `orders|bills`. So `a{1,3}` becomes `a{1|3}`, which is an error.
 ///
 /// ```
@@ -47,7 +47,7 @@ pub(crate) enum WildcardPattern {
 ///
 /// The call that creates the streams also refuses a filter that backtracks more than 100,000 times for a topic. If
 /// such a topic is created later, the member warns, and gets no further topic until it is deleted. It keeps its
-/// partitions, but without ZooKeeper only until the group's next rebalance. If another member has such a filter, its
+/// partitions, but in a broker group only until the group's next rebalance. If another member has such a filter, its
 /// subscription is reported and counts as empty.
 #[derive(Clone, Debug)]
 #[doc(alias("Whitelist", "Blacklist"))]
@@ -123,7 +123,7 @@ pub(super) fn invalid_filter(reason: String) -> Error {
 
 /// Converts a list of topics to a regular expression, as Kafka does.
 ///
-/// Commas separate alternatives, and surrounding blanks and quotation marks are removed.
+/// Commas separate alternatives, and surrounding spaces and quotation marks are removed.
 pub(crate) fn translated(regex: &str) -> String {
     let is_quote = |c| matches!(c, '"' | '\'');
     regex

@@ -196,7 +196,7 @@ impl EmbeddedCluster {
     /// # Errors
     ///
     /// [`Error::Partition`] if the partition is unknown or has no live leader, or if replication times out. From Kafka
-    /// 0.11 on, also if all messages together exceed [`message_max_bytes`](ClusterBuilder::message_max_bytes).
+    /// 0.11 on, even if all messages together exceed [`message_max_bytes`](ClusterBuilder::message_max_bytes).
     pub fn produce<V: AsRef<[u8]>>(
         &self,
         topic: &str,
@@ -320,7 +320,7 @@ impl EmbeddedCluster {
     ///
     /// # Errors
     ///
-    /// As [`produce`](Self::produce). Another call appends the missing markers, also after a truncation.
+    /// As [`produce`](Self::produce). Another call appends the missing markers, even after a truncation.
     pub fn commit_transaction(&self, id: TransactionId) -> Result<(), Error> {
         self.transactions.end(id, TransactionMarker::Commit)
     }
@@ -451,7 +451,7 @@ impl EmbeddedCluster {
     /// Cuts a broker off from its cluster but not from clients, or connects it again.
     ///
     /// The other brokers elect new leaders at once. The isolated broker keeps its old metadata and logs, and still
-    /// acts as leader and coordinator, also for heartbeats. Its high watermarks stop, so commits and requests with
+    /// acts as leader and coordinator, even for heartbeats. Its high watermarks stop, so commits and requests with
     /// `acks=all` time out, and SyncGroup fails.
     /// When the isolation ends, it loses the messages that it has appended during it.
     ///

@@ -15,7 +15,7 @@ const BACKLOG: i32 = 128;
 #[derive(Debug)]
 pub(crate) struct ReservedPort {
     address: SocketAddr,
-    /// `None` in a simulation, and if the system would refuse the listener beside it.
+    /// `None` in a simulation, and if the system would refuse to bind the listener to the same port.
     _bound: Option<Socket>,
 }
 

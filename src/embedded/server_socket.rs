@@ -50,7 +50,7 @@ impl ServerSocket {
         })
     }
 
-    /// Closes the connection, also while other threads use it.
+    /// Closes the connection, even while other threads use it.
     pub(crate) fn close(&self) {
         // Fails if the client has closed the connection.
         let _ = match self {

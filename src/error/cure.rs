@@ -12,10 +12,10 @@ pub(crate) const SAME_STRATEGY: &str =
 /// Follows [`SAME_STRATEGY`]. After ZooKeeper is restored from a backup, a member can hold nodes that it has released.
 pub(crate) const RESTART_OWNER: &str = "if they already agree, restart the owner of the partition";
 
-/// The cure for a topic that an ACL hides.
+/// Advice for a topic that an ACL hides.
 pub(crate) const GRANT_TOPIC: &str = "grant READ on the topic to the user of this client";
 
-/// The cure for a partition that the brokers do not list.
+/// Advice for a partition that the brokers do not list.
 pub(crate) const CURE_OMITTED: &str = "if they were starting, run again; \
      if a partition has never had a leader, start its broker, or exclude the topic";
 
@@ -23,7 +23,7 @@ pub(crate) const CURE_OMITTED: &str = "if they were starting, run again; \
 pub(crate) const MAY_BE_RECREATED: &str = "or the topic was created again, which brokers before Kafka 2.8 do not show; \
      then read it from its oldest message";
 
-/// The effect and the cure of a transaction that seems to hang.
+/// The effect of a transaction that seems to hang, and what to do.
 pub const HIDES_MESSAGES: &str = "hides all later messages; \
      if kafka-transactions.sh find-hanging lists it, abort it with that tool";
 
@@ -31,7 +31,7 @@ pub const HIDES_MESSAGES: &str = "hides all later messages; \
 pub(crate) const AFTER_KRAFT: &str =
     "if the brokers have moved to KRaft, see docs/leaving_zookeeper.md#after-the-move-to-kraft";
 
-/// The cause and the cure if brokers are registered, but none has a usable address.
+/// The cause and what to do if brokers are registered, but none has a usable address.
 pub(crate) const NO_LISTENER: &str =
     "no registered broker has a listener for this client; check security.protocol";
 

@@ -55,10 +55,10 @@ const ACCEPTED: &str = "accepted";
 ///
 /// # If the checkpoint does not fit
 /// [`open`](crate::TopicScan::open) fails before the first message if the log has changed under the checkpoint. Keep
-/// the stored result, because it is still right, and apply the cure for that change, for
+/// the stored result, because it is still right, and apply the fix for that change, for
 /// [one run only](crate::manual::troubleshooting#a-checkpoint-does-not-fit):
 ///
-/// | the error names | cure | effect |
+/// | the error names | fix | effect |
 /// |---|---|---|
 /// | expired offsets | `fail_on_data_loss(false)` on the scan | the expired messages do not count |
 /// | a topic that was created again | [`forget`](Self::forget) | all messages of the new topic count |

@@ -3,7 +3,7 @@
 use crate::cluster::{BrokerAddress, TopicPartition};
 use crate::error::{Error, ErrorCode};
 
-/// The cure for a denied topic. A broker also denies a missing topic that the user may not create.
+/// Advice for a denied topic. A broker also denies a missing topic that the user may not create.
 pub const GRANT_WRITE: &str =
     "grant WRITE on the topic to the user of this client, and create the topic if it is missing";
 
@@ -16,7 +16,7 @@ pub struct SendFailure {
     pub message: Option<u64>,
 }
 
-/// Classifies a failure by what can cure it.
+/// Classifies a failure by what can fix it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureKind {
     /// A retry with new metadata can succeed.

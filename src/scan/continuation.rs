@@ -7,9 +7,9 @@
 //! 1. [`Continuation::new`] compares the identities and the partitions of the topics.
 //! 2. [`Continuation::find_starts`] compares each offset with its log.
 //!
-//! In another log, the total of the chain would be wrong forever. So each doubt is a refusal, which names its cure.
+//! In another log, the total of the chain would be wrong forever. So each doubt is a refusal, which names its fix.
 //! The topics and logs can still change after these steps. The job knows the listed topics, and has
-//! `auto.offset.reset=none`. So it then fails instead of repeating or skipping messages, and the next scan names the cure.
+//! `auto.offset.reset=none`. It then fails instead of repeating or skipping messages, and the next scan names the fix.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -13,7 +13,7 @@
 //! - `opening`: creates the streams
 //! - `start`: moves them to a time, an offset or the last messages
 //! - `continuation`: compares a checkpoint with the logs, and finds the starts of its scan
-//! - `refusal`: the error for a checkpoint that does not fit, with its cures
+//! - `refusal`: the error for a checkpoint that does not fit, with its advice
 //! - `unreachable`: finds the partitions whose start no leader can report
 //! - `recent_end`: waits for the last messages of a window that has just ended
 

@@ -1,6 +1,6 @@
 //! Builds the error for a checkpoint that does not fit its logs.
 //!
-//! A cure such as `fail_on_data_loss(false)` or `accept` applies to many partitions at once. So the error counts all
+//! A fix such as `fail_on_data_loss(false)` or `accept` applies to many partitions at once. So the error counts all
 //! partitions with expired or replaced messages, and names each kind of misfit. Otherwise an operator would accept a
 //! larger loss than the one it names.
 
@@ -130,7 +130,7 @@ pub(super) fn refuse(refusals: &[Refusal]) -> Error {
         });
     }
     for (cure, alike) in by_cure {
-        // A call cures only its own topic, so the next scan names any further topic.
+        // A call fixes only its own topic, so the next scan names any further topic.
         let topic = alike.first().map_or("", |it| it.partition.topic());
         let cure = cure.replace("(..)", &format!("({topic:?})"));
         parts.push(format!("{}; {cure}", Truncated(&alike)));

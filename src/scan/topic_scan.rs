@@ -130,7 +130,7 @@ impl TopicScan {
     ///
     /// [`Error::InvalidArgument`] also if the checkpoint does not fit the logs, as far as the brokers can show that: an
     /// offset has expired or is past the end, a partition is missing, or the topic, the cluster or the last
-    /// messages are other ones. The error names the partition and the cure. An added partition whose log begins after
+    /// messages are other ones. The error names the partition and the fix. An added partition whose log begins after
     /// offset 0 counts as expired.
     ///
     /// [`Error::OpenTransaction`] if a transaction that hides messages before `until` stays open for `stop.wait.ms`.
@@ -264,8 +264,8 @@ impl TopicScan {
     }
 
     fn plan(&self, partitions: Vec<TopicPartition>, since: Option<i64>) -> Plan {
-        // The next scan of a chain reads a partition that this one has missed, from offset 0. That is no cure after a
-        // first scan: the next one would ignore `since` there, and refuse a shortened log.
+        // The next scan of a chain reads a partition that this one has missed, from offset 0. That does not help after
+        // a first scan: the next one would ignore `since` there, and refuse a shortened log.
         let source = if self.is_first() {
             Source::WholeTopics(self.topics.clone(), partitions)
         } else {

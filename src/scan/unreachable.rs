@@ -1,4 +1,4 @@
-//! Lets a job read its good partitions beside those whose start cannot be found.
+//! Lets a job read its good partitions even if the start of others cannot be found.
 //!
 //! Suppose it reads a time window from 3 partitions, and the leader of partition 2 is down. The search for the start
 //! time would fail the whole run before its first message. So `kzc` omits partition 2, prints the messages of 0 and 1,

@@ -471,7 +471,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn utf16_without_a_mark_is_refused_with_the_cure() {
+    fn utf16_without_a_mark_is_refused_with_advice() {
         let file = Vec::from_iter(FILE.encode_utf16().flat_map(u16::to_le_bytes));
         let error = JaasLogin::from_file(&file, "KafkaClient").err().unwrap();
         assert_eq!(error, "line 1 is not UTF-8; save the file as UTF-8");

@@ -13,7 +13,7 @@ use crate::sync;
 const SHORTEST: Duration = Duration::from_secs(1);
 const LONGEST: Duration = Duration::from_mins(1);
 
-/// A failed handshake or login, with its cause and cure.
+/// A failed handshake or login, with its cause and what to do.
 #[derive(Clone)]
 pub(crate) enum Rejection {
     Tls(String),

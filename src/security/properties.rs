@@ -85,7 +85,7 @@ impl Properties {
             .read(Path::new(path), read_bounded)
             .map(Zeroizing::new)
             .map_err(|error| {
-                // The options of a login module follow a blank, and one of them can be a password.
+                // The options of a login module follow a space, and one of them can be a password.
                 let mut later_words = path.split_whitespace().skip(1);
                 if key == keys::JAAS_FILE && later_words.any(|it| it.contains('=')) {
                     let reason = "must be the path of a file, not JAAS text; \
@@ -114,7 +114,7 @@ impl Properties {
 
     /// Fails if a key with this prefix suggests that the user expects one of the `protocols`.
     ///
-    /// Templates list options such as `ssl.protocol` for all protocols. Beside an explicit one they suggest nothing.
+    /// Templates list options such as `ssl.protocol` for all protocols. They imply nothing if the protocol is set.
     pub(super) fn reject_for_protocol(&self, prefix: &str, protocols: &str) -> Result<(), Error> {
         let is_explicit = self.get(PROTOCOL).is_some();
         self.reject_if(&format!("{PROTOCOL} to {protocols}"), |key| {

@@ -28,7 +28,7 @@ const CHALLENGE: &str =
     "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
 
 #[test]
-fn incomplete_settings_are_errors_with_a_cure() {
+fn incomplete_settings_are_errors_with_advice() {
     assert_errors(
         "",
         &[

@@ -1,4 +1,4 @@
-//! The cause and cure of each TLS error.
+//! Explains each TLS error, and what to do about it.
 
 use rustls::{AlertDescription as Alert, CertificateError, Error};
 

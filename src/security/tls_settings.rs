@@ -106,7 +106,7 @@ impl TlsSettings {
         self.with_sni.client_auth_cert_resolver.has_certs()
     }
 
-    /// Returns the cure for a server that has received no client certificate that it trusts.
+    /// Returns advice for a server that has received no client certificate that it trusts.
     pub(crate) fn certificate_cure(&self) -> String {
         match &self.certificate_source {
             Some(key) => format!("check the dates and the issuer of the certificate in {key}"),
@@ -114,7 +114,7 @@ impl TlsSettings {
         }
     }
 
-    /// Returns cause and cure of an error before the first response.
+    /// Returns the cause of an error before the first response, and what to do.
     ///
     /// `is_negotiated` means that the server has selected a cipher suite.
     pub(crate) fn explain(&self, error: &rustls::Error, is_negotiated: bool) -> String {

@@ -1,7 +1,7 @@
 //! Decides whether a stored position fits its log, for checkpoints and for the archives of `kzc`.
 //!
 //! An offset means something only in the log from which it was read. In any other, a reader that continues at 10 skips
-//! ten messages. So a reader stores evidence beside its offset, and [`fit`] compares that with what the cluster shows.
+//! ten messages. So a reader stores evidence with its offset, and [`fit`] compares that with what the cluster shows.
 #![allow(missing_docs, reason = "only `kzc` uses these items")]
 
 use std::ops::Range;

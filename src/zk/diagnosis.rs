@@ -82,7 +82,7 @@ impl ConnectFailures {
         )
     }
 
-    /// Returns the failures with their cure. A failed login contains its own.
+    /// Returns the failures with advice. A failed login has its own advice.
     pub(super) fn with_cure(&self) -> String {
         let is_late = |it: &Diagnosis| matches!(it, Diagnosis::LateLookup);
         if self

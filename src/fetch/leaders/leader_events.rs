@@ -35,7 +35,7 @@ impl LeaderEvents {
         }
     }
 
-    /// Records why `view` has no leader for the partition, also in the partition itself.
+    /// Records why `view` has no leader for the partition, and stores the reason in the partition too.
     pub(super) fn record_no_leader(
         &mut self,
         info: &Arc<PartitionTopicInfo>,

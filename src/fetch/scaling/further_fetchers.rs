@@ -1,6 +1,6 @@
 //! Starts and ends further fetchers, as the rules of their brokers demand.
 //!
-//! A distant broker can get *further* fetchers beside its *first* one, each with its own connection. Its
+//! A distant broker can get *further* fetchers in addition to its *first* one, each with its own connection. Its
 //! [`ScalingRule`] has the phase that we want, which the fetchers change too. This file owns the [`Resources`] that
 //! exist, and the leader finder calls `adjust` repeatedly to make them follow the phase.
 //!

@@ -1,6 +1,6 @@
 //! Passes the responses of a fetcher to the rule of its broker.
 //!
-//! The [`ScalingRule`] decides whether a distant broker gets *further* fetchers beside its first one. For each fetch,
+//! The [`ScalingRule`] decides whether a distant broker gets *further* fetchers after its first one. For each fetch,
 //! a fetcher calls `begin`, then `on_chunk` for each piece that goes into a queue, and then `on_response`.
 //! For example, three chunks of 1 MiB arrive in 300 ms for one waiting stream, and 500 MiB remain in several
 //! partitions. The rule then wants more connections, so the meter wakes the leader finder, which starts the fetchers.

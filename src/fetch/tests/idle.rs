@@ -27,7 +27,7 @@ fn a_round_touches_no_idle_partition() {
 }
 
 #[test]
-fn a_message_costs_the_same_beside_more_partitions() {
+fn a_message_costs_the_same_with_more_partitions() {
     let cost = |count| {
         let mut rounds = Rounds::idle(7, count, ROOM);
         rounds.ends[1] = 2;

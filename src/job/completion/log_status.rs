@@ -3,7 +3,7 @@
 use crate::error::Shortfall;
 use crate::job::ends::log_ends::LogEnds;
 
-/// The state of a log, also if another member owns its partition.
+/// The state of a log, even if another member owns its partition.
 ///
 /// ```text
 ///  Pending ---> Known --> Deleted

@@ -54,7 +54,7 @@ pub(crate) trait JobLogs: Send + Sync {
         OffsetMap::new()
     }
 
-    /// Returns the timestamp of the message at each offset, also in an open transaction. Omits unreadable ones.
+    /// Returns the timestamp of the message at each offset, even in an open transaction. Omits unreadable ones.
     fn timestamps(&self, _at: &OffsetMap, _stop: &StopSignal) -> BTreeMap<TopicPartition, i64> {
         BTreeMap::new()
     }

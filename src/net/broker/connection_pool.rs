@@ -8,7 +8,7 @@
 //! a shutdown, the last commit and LeaveGroup have no time to wait for a new connection, which a broker can refuse
 //! (`connection_creation_rate`). [`CheckoutMode`] decides which channels may take the reserved one.
 //!
-//! Beside an idle leader, the search for its successor takes up to three more connections than a member usually needs.
+//! While a leader is idle, the search for its successor takes up to three more connections than a member usually needs.
 //!
 //! Begin with [`ConnectionPool::call`] and [`PoolUser::acquire`].
 

@@ -49,7 +49,7 @@ impl EndRequests {
 }
 
 fn latest_offsets<'p>(partitions: impl Iterator<Item = &'p TopicPartition>) -> ListOffsetsRequest {
-    // The lag counts up to the high watermark, also if an open transaction hides the last messages.
+    // The lag counts up to the high watermark, even if an open transaction hides the last messages.
     let empty = ListOffsetsRequest {
         isolation: IsolationLevel::ReadUncommitted,
         ..ListOffsetsRequest::default()

@@ -10,7 +10,7 @@
 //! - `coordinator_doubts`: makes both channels search again after a failure in one
 //! - `coordinator_check`: confirms the coordinator with another broker
 //! - `offset_channel`: commits and fetches offsets that Kafka stores
-//! - `group_channel`: joins and leaves a group without ZooKeeper
+//! - `group_channel`: joins and leaves a broker group
 
 mod coordinator_channel;
 mod coordinator_check;

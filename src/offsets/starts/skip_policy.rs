@@ -44,7 +44,7 @@ impl SkipPolicy<'_> {
             let is_old = has_other_offsets || self.history.offsets.has_vanished(topic);
             return SkipReport::AtEnd { as_loss: is_old };
         }
-        // Without ZooKeeper, a group whose offsets have expired looks like a new one.
+        // A broker group whose offsets have expired looks like a new one.
         let is_age_unknown = self.config.group_coordination() == GroupCoordination::Kafka;
         let may_be_old = has_other_offsets || is_age_unknown || self.has_lost_offsets(topic);
         if may_be_old {

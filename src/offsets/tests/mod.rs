@@ -1,7 +1,7 @@
 //! Tests of the starts and the stores.
 //!
 //! - `assignments`: where the partitions of an assignment start, and which skips they report
-//! - `origins`: what the data beside an offset means for its start
+//! - `origins`: what the data stored with an offset means for its start
 //! - `in_kafka`, `in_zookeeper`: a store while its server fails, or its topic changes
 //! - `wrong_storage`: offsets in the store that the member does not use
 //! - `registered_brokers`: what a store learns of the brokers in ZooKeeper

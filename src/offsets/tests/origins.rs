@@ -1,4 +1,4 @@
-//! What the data beside an offset means for its start.
+//! What the data stored with an offset means for its start.
 
 use crate::cluster::{LogOrigin, TopicId};
 use crate::offsets::start_offsets;

@@ -335,7 +335,7 @@ fn usage_and_netscape_type_count_unless_pinned() {
 }
 
 #[test]
-fn zookeeper_ignores_a_common_name_beside_other_addresses() {
+fn zookeeper_ignores_a_common_name_with_other_addresses() {
     let root = Peer::authority("root", None, |_| {});
     let mut store = KeyStore::default();
     store.trusted.clone_from(&root.chain);

@@ -1,4 +1,4 @@
-//! Causes and cures for the errors of the GSSAPI library.
+//! Explains the errors of the GSSAPI library, and what to do about each.
 
 use std::net::IpAddr;
 
@@ -37,7 +37,7 @@ const CACHE_OF_OTHER_PRINCIPAL: u32 = 39_756_032;
 pub(super) const WITHOUT_DNS: &str = "if DNS has another name for the host, set \
     dns_canonicalize_hostname = false and rdns = false in [libdefaults] of krb5.conf";
 
-/// Returns why `login` has no ticket for `host`, and the cure.
+/// Returns why `login` has no ticket for `host`, and what to do.
 pub(super) fn explain(error: &GssError, login: &KerberosLogin, host: &str) -> String {
     let (user, service, cause) = (login.user(), &login.service, cause(error));
     let cure = match (code(error), &login.source) {

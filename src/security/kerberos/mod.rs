@@ -11,7 +11,7 @@
 //! - `ticket_request`: gets a ticket in another thread
 //! - `exchange`: the tokens of RFC 4752
 //! - `ticket_pause`: keeps a refused keytab from locking its account
-//! - `failure`: the cure for each error of the library
+//! - `failure`: advice for each error of the library
 
 mod environment;
 #[cfg(feature = "kerberos")]

@@ -47,7 +47,7 @@ mod with_the_feature {
     }
 
     #[test]
-    fn invalid_options_are_errors_with_a_cure() {
+    fn invalid_options_are_errors_with_advice() {
         for row in [
             "principal=alice; => set useKeyTab=true",
             "useKeyTab=true keyTab='@missing'; => cannot read the keyTab",

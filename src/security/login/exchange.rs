@@ -9,7 +9,7 @@ pub(crate) type SaslToken = Zeroizing<Vec<u8>>;
 pub(crate) trait Exchange {
     /// Returns the token that follows the broker's, or `None` if the login is complete.
     ///
-    /// `received` is empty in the first step. An error names the cause and the cure.
+    /// `received` is empty in the first step. An error names the cause and the fix.
     fn step(&mut self, received: &[u8]) -> Result<Option<SaslToken>, String>;
 
     /// Returns whether the server sends a token after the latest one of the client.

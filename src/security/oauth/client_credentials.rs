@@ -29,7 +29,7 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'_')
     .remove(b'*');
 
-/// The error codes of RFC 6749, each with its cure.
+/// The error codes of RFC 6749, each with its advice.
 const CURES: [(&str, &str); 6] = [
     (
         "invalid_client",

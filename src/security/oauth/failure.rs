@@ -1,6 +1,6 @@
 //! The reasons for which a login has no token.
 
-/// Cause and cure of a missing token. Contains no secret.
+/// Why a token is missing, and what to do. Contains no secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TokenFailure {
     /// The source may work later without a change by the user.

@@ -77,7 +77,7 @@ fn the_oidc_keys_of_librdkafka_work() {
 }
 
 #[test]
-fn invalid_settings_are_errors_with_a_cure() {
+fn invalid_settings_are_errors_with_advice() {
     let url = |url: &str| vec![(TOKEN_URL, url.to_owned())];
     let with = |key, value: &str| [url("http://127.0.0.1/"), vec![(key, value.into())]].concat();
     let options = |text| with(JAAS, &format!("OAuthBearerLoginModule required {text};"));

@@ -20,7 +20,7 @@ const SESSION_ID: Range<usize> = 8..16;
 const IGNORED: &str = "the server accepted the connection but not the Kerberos login; check the section Server of \
                        its JAAS file, its key, and its clock";
 
-/// The cause and cure of a failed login, inside an [`io::Error`].
+/// Why a login failed and what to do, inside an [`io::Error`].
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct FailedLogin(pub(super) String);

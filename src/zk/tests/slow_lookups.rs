@@ -86,7 +86,7 @@ fn a_connection_discards_the_late_lookups_of_other_hosts() {
 }
 
 #[test]
-fn the_error_names_a_late_lookup_and_its_cure() {
+fn the_error_names_a_late_lookup_and_its_fix() {
     let (name, _started) = held_name();
     let text = failure(&name.to_string(), LOOKUP);
     let cure = "check the name servers, or raise zookeeper.connection.timeout.ms";
@@ -95,7 +95,7 @@ fn the_error_names_a_late_lookup_and_its_cure() {
 }
 
 #[test]
-fn a_late_lookup_hides_no_cure_of_another_host() {
+fn a_late_lookup_hides_no_advice_for_another_host() {
     repeat_after_stall(|| {
         let (name, _started) = held_name();
         let text = failure(&format!("{name},127.0.0.1:{}", free_port()), SESSION);

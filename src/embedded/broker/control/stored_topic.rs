@@ -13,7 +13,7 @@ use crate::embedded::broker::log::partition::Partition;
 use crate::embedded::broker::log::partition_store::PartitionStore;
 use crate::error::Error;
 
-/// The file with the id of a topic, beside the folders of its partitions.
+/// The file with the id of a topic, next to the folders of its partitions.
 const ID_FILE: &str = "id";
 
 #[derive(Debug)]

@@ -91,7 +91,7 @@ impl FetchSessions {
     /// Removes unchanged partitions from an incremental response.
     ///
     /// Those with messages are read last in the next request, so that `max_bytes` starves none. An old broker does that
-    /// with all changed ones, also if they got no message (KAFKA-12330).
+    /// with all changed ones, even if they got no message (KAFKA-12330).
     pub(crate) fn end(
         &mut self,
         fetch: &SessionFetch,

@@ -30,7 +30,7 @@ type TopicIds = BTreeMap<String, Result<Option<TopicId>, ErrorCode>>;
 
 /// A blocking connection to the leader of some partitions. This is a [`SimpleConsumer`], except in tests.
 pub(crate) trait LeaderConnection: Send + Sync {
-    /// Requests messages, also for the partitions that `session` keeps. Returns once the response begins.
+    /// Requests messages, including those of the partitions that `session` keeps. Returns once the response begins.
     ///
     /// A failed request is not repeated after a second, because the broker may have restarted and lost the end of its logs.
     fn begin_fetch<'a>(

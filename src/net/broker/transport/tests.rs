@@ -29,7 +29,7 @@ const CORRUPTED_RECORD: &[u8] = b"\x17\x03\x03\x00\x14twenty random bytes.";
 const NO_NAME: (&str, &str) = ("ssl.endpoint.identification.algorithm", "");
 
 #[test]
-fn each_failure_names_its_cause_and_cure() {
+fn each_failure_names_its_cause_and_fix() {
     let certificate = "requires a client certificate that it trusts; set ssl.keystore.location";
     let (requires, probably) = (
         format!("broker {certificate}"),

@@ -51,7 +51,7 @@ impl RestartWatch {
         time: Range<Instant>,
     ) -> bool {
         if full.brokers.is_empty() {
-            // Each broker starts like this, also in a rolling restart. So it is an outage only if no other has more.
+            // Each broker starts like this, even in a rolling restart. So it is an outage only if no other has more.
             if query.confirmation != Confirmation::IfDoubtful || self.brokers.len() == 1 {
                 self.on_outage();
             }
@@ -87,7 +87,7 @@ impl RestartWatch {
             };
             let stamp = TopicStamp::from(full.topic_ids.get(name).copied());
             let is_whole = partitions >= known.partitions || TopicStamp::differ(stamp, known.stamp);
-            // A topic that is missing beside others may really be deleted. A doubt would then stall those others.
+            // If other topics are listed, a missing one may really be deleted. A doubt would then stall the others.
             let may_be_deleted = partitions == 0 && has_topics;
             if is_whole || may_be_deleted {
                 known.doubt_ends = known.doubt_ends.map(|it| it.min(time.end));
