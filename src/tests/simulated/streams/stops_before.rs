@@ -123,6 +123,28 @@ fn a_pool_starts_earlier_waiting_messages_but_no_later_one() {
 }
 
 #[test]
+fn a_handler_from_before_a_recovery_still_holds_the_commit() {
+    simulate(|| {
+        let cluster = start(modern().version(BrokerVersion::V2_3), 1);
+        let (connector, mut stream) = join(config(&cluster));
+        let is_first = Mutex::new(true);
+        let handler = |message: &Message| -> Outcome {
+            if message.offset() == 1 && std::mem::take(&mut *is_first.lock()) {
+                // The member recovers after five seconds, and another handler then finishes the same message.
+                sleep(seconds(1));
+                cluster.sessions.with(|it| it.disconnect(0, 0, 5000));
+                sleep(seconds(7));
+                connector.stop_before(message)?;
+            }
+            Ok(())
+        };
+        stream.process_concurrently(2, handler).unwrap();
+        assert_eq!(connector.stats().sessions_lost, 1);
+        assert_eq!(stored(&cluster, 0), Some(1));
+    });
+}
+
+#[test]
 fn a_manual_commit_must_follow_the_call() {
     type Ending = fn(&ConsumerConnector, &mut MessageStream, &Message);
     #[rustfmt::skip]
