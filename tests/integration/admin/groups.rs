@@ -368,6 +368,8 @@ fn only_a_new_group_needs_its_name_in_a_clear_place() {
         kzc.groups(&format!("reset-offsets {words} --execute"));
         assert_eq!(names.map(|it| kzc.offsets(it)), [[offset]; 2], "{words}");
     }
+    kzc.groups("--reset-offsets flagged --topic orders --to-offset 6 --execute");
+    assert_eq!(kzc.offsets("flagged"), ["6"]);
     // The groups exist, although they have no offset in this topic.
     kzc.import("--group a b", "bills,0,0");
     assert_eq!(kzc.offsets("b"), ["0", "1"]);
