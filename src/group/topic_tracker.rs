@@ -29,10 +29,10 @@ impl TopicTracker {
 
     /// Records sightings, stops the partitions of deleted topics, and notifies the batch `job`.
     ///
-    /// A starting broker omits topics for a moment, so a topic counts as deleted only if it is missing for `patience`.
-    pub(crate) fn apply(&self, sightings: &Sightings, patience: Duration, job: Option<&Job>) {
+    /// A starting broker omits topics for a moment, so a missing topic counts as deleted only after `grace_period`.
+    pub(crate) fn apply(&self, sightings: &Sightings, grace_period: Duration, job: Option<&Job>) {
         let mut history = self.history.lock();
-        history.on_sightings(sightings, patience, sync::now());
+        history.on_sightings(sightings, grace_period, sync::now());
         let owned = self.committer.owned();
         for info in owned.with_released() {
             let partition = info.topic_partition();
@@ -66,9 +66,9 @@ impl TopicTracker {
     }
 
     /// Returns [`apply`](Self::apply) as a callback for the threads of a job, whose layer cannot name this type.
-    pub(crate) fn for_job(self: &Arc<Self>, patience: Duration) -> Arc<ReportTopics> {
+    pub(crate) fn for_job(self: &Arc<Self>, grace_period: Duration) -> Arc<ReportTopics> {
         let tracker = Arc::clone(self);
-        Arc::new(move |found, job| tracker.apply(found, patience, Some(job)))
+        Arc::new(move |found, job| tracker.apply(found, grace_period, Some(job)))
     }
 
     /// Calls the history under its lock.

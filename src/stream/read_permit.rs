@@ -125,18 +125,20 @@ impl ReadPermit {
         parts: &StreamParts,
     ) -> Option<AckCheck> {
         let acks = self.ack_wait.check(&self.queue, ending, parts)?;
-        self.queue.in_flight().set_given_up(acks.gives_up);
+        self.queue
+            .in_flight()
+            .set_seek_timed_out(acks.seek_timed_out);
         Some(acks)
     }
 
-    /// Waits at `ack.max.pending`. Gives up if all these messages are abandoned, and no seek has followed.
+    /// Waits at `ack.max.pending`. Fails if all these messages are abandoned, and no seek has followed.
     fn at_limit(
         &mut self,
         acks: AckCheck,
         ending: &mut EndState,
         parts: &StreamParts,
     ) -> Admission {
-        if acks.gives_up && self.queue.in_flight().is_blocked() {
+        if acks.seek_timed_out && self.queue.in_flight().is_blocked() {
             if let Some(end) = &parts.end {
                 if let Some(errors) = end.end_if_blocked(ending.number) {
                     ending.end_with(errors);

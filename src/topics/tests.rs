@@ -9,7 +9,7 @@ const LENGTH: u32 = 5;
 
 /// The time between two sightings. Three in a row make a missing topic a deleted one.
 const STEP: Duration = Duration::from_secs(1);
-const PATIENCE: Duration = Duration::from_secs(2);
+const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 #[test]
 fn zookeeper_shows_a_recreation_for_good() {
@@ -58,7 +58,7 @@ fn fewer_partitions_reveal_another_topic_without_a_stamp() {
     let shrunk = counts.map(|(step, count)| {
         let (stamp, partitions) = (TopicStamp::Unknown, (0..count).collect());
         let sighting = Sighting::Present { stamp, partitions };
-        history.on_sighting("t", &sighting, PATIENCE, began + step * STEP);
+        history.on_sighting("t", &sighting, GRACE_PERIOD, began + step * STEP);
         history.change_since("t", stamp) == Some(TopicChange::Shrunk(1))
     });
     assert_eq!(shrunk, [false, false, false, false, false, true, true]);
@@ -71,7 +71,7 @@ fn fewer_partitions_do_not_hasten_a_deletion() {
     let present = |partitions| Sighting::Present { stamp, partitions };
     let sightings = [present(vec![0, 1]), present(vec![0]), Sighting::Missing];
     for (step, sighting) in (0..).zip(&sightings) {
-        history.on_sighting("t", sighting, PATIENCE, began + step * PATIENCE);
+        history.on_sighting("t", sighting, GRACE_PERIOD, began + step * GRACE_PERIOD);
     }
     assert_eq!(history.change_since("t", stamp), None);
 }
@@ -107,11 +107,11 @@ fn for_all_sequences(stamps: [TopicStamp; 3], check: impl Fn(&[Sighting], &Topic
     for number in 0..all.len().pow(LENGTH) {
         let (mut history, began) = (TopicHistory::default(), Instant::now());
         let mut seen = vec![all[0].clone()];
-        history.on_sighting("t", &all[0], PATIENCE, began);
+        history.on_sighting("t", &all[0], GRACE_PERIOD, began);
         history.on_join();
         for step in 0..LENGTH {
             let sighting = &all[number / all.len().pow(step) % all.len()];
-            history.on_sighting("t", sighting, PATIENCE, began + step * STEP);
+            history.on_sighting("t", sighting, GRACE_PERIOD, began + step * STEP);
             seen.push(sighting.clone());
             check(&seen, &history);
         }

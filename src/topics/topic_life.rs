@@ -46,8 +46,8 @@ pub(crate) enum TopicChange {
 }
 
 impl TopicLife {
-    /// Records a sighting. A topic counts as deleted once all sightings have lacked it for `patience`.
-    pub(super) fn on_sighting(&mut self, sighting: &Sighting, patience: Duration, now: Instant) {
+    /// Records a sighting. A topic counts as deleted once all sightings have lacked it for the `grace` period.
+    pub(super) fn on_sighting(&mut self, sighting: &Sighting, grace: Duration, now: Instant) {
         let stamp = sighting.stamp();
         let last = sighting.partitions().last();
         let partitions = last.map(|it| it.saturating_add(1));
@@ -55,7 +55,7 @@ impl TopicLife {
             (Sighting::Denied, _) => self.presence = Presence::Denied,
             (Sighting::Missing, _) if self.is_deleted() => {}
             (Sighting::Missing, _) => {
-                if self.has_waited(Presence::Missing, patience, now) {
+                if self.has_waited(Presence::Missing, grace, now) {
                     (self.presence, self.partitions) = (Presence::Deleted, 0);
                 }
             }
@@ -64,7 +64,7 @@ impl TopicLife {
                 if !stamp.is_known() && partitions.is_some_and(|it| it < self.partitions) =>
             {
                 if matches!(self.presence, Presence::Shrunk(_))
-                    || self.has_waited(Presence::Shrinking, patience, now)
+                    || self.has_waited(Presence::Shrinking, grace, now)
                 {
                     self.presence = Presence::Shrunk(partitions.unwrap_or(0));
                 }
@@ -131,7 +131,7 @@ impl TopicLife {
     fn has_waited(
         &mut self,
         state_since: fn(Instant) -> Presence,
-        patience: Duration,
+        grace: Duration,
         now: Instant,
     ) -> bool {
         let since = match self.presence {
@@ -143,7 +143,7 @@ impl TopicLife {
             _ => now,
         };
         self.presence = state_since(since);
-        now >= since + patience
+        now >= since + grace
     }
 }
 

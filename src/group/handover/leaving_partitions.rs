@@ -108,7 +108,7 @@ impl<'a> LeavingPartitions<'a> {
             return;
         }
         for info in overdue.infos() {
-            info.queue().in_flight().set_overdue();
+            info.queue().in_flight().set_late();
         }
         self.delivery
             .message_wait(overdue)

@@ -28,7 +28,7 @@ type Partitions = BTreeMap<TopicPartition, OwnedPartition>;
 /// The topics that a tail does not read at present.
 pub(super) struct TailTopics {
     /// How long a topic must be missing to count as deleted. `None` with ZooKeeper, whose list is always whole.
-    patience: Option<Duration>,
+    grace_period: Option<Duration>,
     last_update: Instant,
     /// The missing and denied topics of the last response.
     absent: Sightings,
@@ -37,9 +37,9 @@ pub(super) struct TailTopics {
 }
 
 impl TailTopics {
-    pub(super) fn new(patience: Option<Duration>) -> Self {
+    pub(super) fn new(grace_period: Option<Duration>) -> Self {
         Self {
-            patience,
+            grace_period,
             last_update: sync::now(),
             absent: Sightings::new(),
             problems: ReportedProblems::default(),
@@ -53,7 +53,7 @@ impl TailTopics {
             |it: &TopicPartition| view.topic(it.topic()).is_some_and(|it| it.error.is_some());
         // A filter without a match has no absent name, and no partition.
         let awaits_topic = !self.absent.is_empty() || owned.partitions.is_empty();
-        self.patience
+        self.grace_period
             .is_some_and(|it| sync::now() >= self.last_update + it)
             && (awaits_topic || owned.partitions.keys().any(has_error))
     }
@@ -72,10 +72,10 @@ impl TailTopics {
         // Only the history, because `report_topics` would stop the partitions of a missing topic for good.
         let mut absent = found.clone();
         absent.retain(|_, it| !it.exists());
-        let patience = self.patience.unwrap_or_default();
+        let grace_period = self.grace_period.unwrap_or_default();
         delivery
             .topics
-            .with(|it| it.on_sightings(&absent, patience, sync::now()));
+            .with(|it| it.on_sightings(&absent, grace_period, sync::now()));
         // The report of a named topic requests all topics, so we do not repeat it for each check.
         if absent != self.absent || followed.regex().is_some() {
             let all = || delivery.session.topics(&delivery.shutdown_begun);

@@ -63,8 +63,8 @@ pub(crate) struct FollowerParts {
 impl TopicFollower {
     pub(super) fn new(parts: FollowerParts, at_start: &Sightings) -> Self {
         let backoff = parts.delivery.context.config.rebalance_backoff();
-        let patience = parts.zk.is_none().then_some(backoff);
-        let tail = parts.outlasts_topics.then(|| TailTopics::new(patience));
+        let grace_period = parts.zk.is_none().then_some(backoff);
+        let tail = parts.outlasts_topics.then(|| TailTopics::new(grace_period));
         let mut denied_since_start = at_start.clone();
         denied_since_start.retain(|_, it| *it == Sighting::Denied);
         Self {

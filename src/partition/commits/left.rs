@@ -2,8 +2,6 @@
 //!
 //! It leaves a message with `stop_before`, with `try_give_up`, or by putting it back. All three apply only once the
 //! delivery has stopped, so the partition never delivers that message again, and only the commits must stop there.
-//!
-//! A message of `try_give_up` is also *given up*: the result of its handler does not count.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +13,7 @@ use std::collections::BTreeSet;
 pub(crate) struct LeftMessages {
     /// No commit passes this offset, so all later messages are left too.
     first: Option<i64>,
-    /// The offsets of the given-up messages.
+    /// The offsets of the messages of `try_give_up`. The results of their handlers do not count.
     given_up: BTreeSet<i64>,
 }
 

@@ -31,7 +31,7 @@ pub(crate) fn begin(state: &mut PartitionState, ranges: OffsetRanges) {
 
 /// Seeks to `offset`, but leaves `first_start` as it is.
 ///
-/// An ordinary seek would count as a start that the application has set, and the member warns if it gives up such a
+/// An ordinary seek would count as a start that the application has set, and the member warns if it releases such a
 /// start without a commit. The start of a range needs no commit, because each assignment finds it again.
 fn seek_without_first_start(state: &mut PartitionState, offset: i64) {
     let first_start = state.first_start.take();

@@ -48,7 +48,7 @@ pub(crate) struct AckCheck {
     /// Whether messages are abandoned, and the time for a seek is not over.
     pub(crate) awaits_seek: bool,
     /// Whether all unacknowledged messages are abandoned, and that time is over.
-    pub(crate) gives_up: bool,
+    pub(crate) seek_timed_out: bool,
 }
 
 impl AckWait {
@@ -127,7 +127,7 @@ impl AckWait {
         Some(AckCheck {
             next: now + interval,
             awaits_seek,
-            gives_up: !awaits_seek && counts.pending == 0,
+            seek_timed_out: !awaits_seek && counts.pending == 0,
         })
     }
 
