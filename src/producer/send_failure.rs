@@ -78,7 +78,7 @@ impl SendFailure {
         partition: &TopicPartition,
         code: ErrorCode,
     ) -> Self {
-        let (kind, cure) = match code {
+        let (kind, advice) = match code {
             ErrorCode::CorruptMessage | ErrorCode::InvalidRecord => (
                 FailureKind::InvalidMessage,
                 Some("a compacted topic needs a key in every message"),
@@ -99,8 +99,8 @@ impl SendFailure {
             _ if code.is_retriable() => (FailureKind::Temporary, None),
             _ => (FailureKind::Permanent, None),
         };
-        let cure = cure.map(|it| format!("; {it}")).unwrap_or_default();
-        let reason = format!("broker {leader} refused messages for {partition}: {code}{cure}");
+        let advice = advice.map(|it| format!("; {it}")).unwrap_or_default();
+        let reason = format!("broker {leader} refused messages for {partition}: {code}{advice}");
         Self::new(kind, reason)
     }
 }

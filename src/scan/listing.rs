@@ -61,7 +61,7 @@ pub fn list(
         left_out.retain(|it| !matches!(it, LeftOut::Missing(it, _) if !read_before.contains(it)));
     }
     let listed = partitions_of(&found);
-    let omitted = core.incomplete_lists.lock().omitted_beside(&listed);
+    let omitted = core.incomplete_lists.lock().omitted_in_topics_of(&listed);
     left_out.extend(omitted.into_iter().map(LeftOut::Omitted));
     let topics = logs.describe(&found, stop)?;
     Ok(Listing { topics, left_out })

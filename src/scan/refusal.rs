@@ -18,7 +18,7 @@ pub(super) struct Refusal {
     partition: TopicPartition,
     cause: String,
     /// The calls that let the next scan continue. The error puts the name of a topic into each `(..)`.
-    cure: String,
+    advice: String,
     /// The number of offsets that have expired unread.
     expired: i64,
 }
@@ -98,11 +98,15 @@ impl Refusal {
         )
     }
 
-    fn new(partition: &TopicPartition, cause: impl Into<String>, cure: impl Into<String>) -> Self {
+    fn new(
+        partition: &TopicPartition,
+        cause: impl Into<String>,
+        advice: impl Into<String>,
+    ) -> Self {
         Self {
             partition: partition.clone(),
             cause: cause.into(),
-            cure: cure.into(),
+            advice: advice.into(),
             expired: 0,
         }
     }
@@ -116,9 +120,9 @@ impl fmt::Display for Refusal {
 
 /// Returns one error for all `refusals`, each of which concerns another partition.
 pub(super) fn refuse(refusals: &[Refusal]) -> Error {
-    let mut by_cure: BTreeMap<&str, Vec<&Refusal>> = BTreeMap::new();
+    let mut by_advice: BTreeMap<&str, Vec<&Refusal>> = BTreeMap::new();
     for refusal in refusals {
-        by_cure.entry(&refusal.cure).or_default().push(refusal);
+        by_advice.entry(&refusal.advice).or_default().push(refusal);
     }
     let mut parts = Vec::new();
     let count = refusals.len();
@@ -129,11 +133,11 @@ pub(super) fn refuse(refusals: &[Refusal]) -> Error {
             expired => format!("{count} partitions, in which {expired} offsets have expired"),
         });
     }
-    for (cure, alike) in by_cure {
+    for (advice, alike) in by_advice {
         // A call fixes only its own topic, so the next scan names any further topic.
         let topic = alike.first().map_or("", |it| it.partition.topic());
-        let cure = cure.replace("(..)", &format!("({topic:?})"));
-        parts.push(format!("{}; {cure}", Truncated(&alike)));
+        let advice = advice.replace("(..)", &format!("({topic:?})"));
+        parts.push(format!("{}; {advice}", Truncated(&alike)));
     }
     Error::invalid_argument(
         "checkpoint",

@@ -109,8 +109,8 @@ fn mechanism(properties: &Properties) -> Result<Mechanism, Error> {
             "" => String::from("is required for a login"),
             _ => format!("{name} is not supported"),
         };
-        let cure = "PLAIN (brokers since 0.10), SCRAM-SHA-256 or SCRAM-SHA-512 (since 0.10.2), \
+        let advice = "PLAIN (brokers since 0.10), SCRAM-SHA-256 or SCRAM-SHA-512 (since 0.10.2), \
                     OAUTHBEARER (since 2.0), or GSSAPI (since 0.9)";
-        invalid(MECHANISM, format!("{cause}; set {MECHANISM} to {cure}"))
+        invalid(MECHANISM, format!("{cause}; set {MECHANISM} to {advice}"))
     })
 }

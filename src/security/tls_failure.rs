@@ -16,8 +16,8 @@ const WEAK_SIGNATURES: [(&[u8], &str); 5] = [
 
 pub(super) fn explain(tls: &TlsSettings, error: &Error, is_negotiated: bool) -> String {
     let peer = peer(tls);
-    let cure = tls.certificate_cure();
-    let requires = format!("requires a client certificate that it trusts; {cure}");
+    let advice = tls.certificate_advice();
+    let requires = format!("requires a client certificate that it trusts; {advice}");
     match error {
         Error::InvalidCertificate(error) => explain_certificate(tls, error),
         Error::AlertReceived(

@@ -107,7 +107,7 @@ impl TlsSettings {
     }
 
     /// Returns advice for a server that has received no client certificate that it trusts.
-    pub(crate) fn certificate_cure(&self) -> String {
+    pub(crate) fn certificate_advice(&self) -> String {
         match &self.certificate_source {
             Some(key) => format!("check the dates and the issuer of the certificate in {key}"),
             None => format!("set {}.keystore.location", self.prefix),
@@ -323,13 +323,13 @@ impl<'a> TlsKeys<'a> {
             Some("" | "none") => Some(false),
             Some(_) => return Err(invalid(&algorithm, "must be `https`, `none` or empty")),
         };
-        let cure = match (by_algorithm, self.properties.flag(&flag)?) {
+        let advice = match (by_algorithm, self.properties.flag(&flag)?) {
             (Some(false), None | Some(false)) => format!("set {algorithm} to https"),
             (None, Some(false)) => format!("set {flag} to true"),
             _ => return Ok(true),
         };
         self.warnings.push(format!(
-            "host names in certificates are not verified; {cure}"
+            "host names in certificates are not verified; {advice}"
         ));
         Ok(false)
     }

@@ -83,7 +83,7 @@ impl ConnectFailures {
     }
 
     /// Returns the failures with advice. A failed login has its own advice.
-    pub(super) fn with_cure(&self) -> String {
+    pub(super) fn with_advice(&self) -> String {
         let is_late = |it: &Diagnosis| matches!(it, Diagnosis::LateLookup);
         if self
             .0

@@ -98,7 +98,7 @@ impl Window {
     ///
     /// The windows of all calls wait in one queue. If the 32 threads of an admin each began with a whole window, the
     /// `sync` would wait for 2,048 requests, and we would drop the connection to a slow but healthy server.
-    pub(super) fn beside(other_calls: usize) -> Self {
+    pub(super) fn shared_with(other_calls: usize) -> Self {
         if other_calls < MAX_WIDE_CALLS {
             return Self::new();
         }

@@ -109,15 +109,15 @@ fn access(
 ) -> Result<Access, OpenError> {
     let is_known = has_certificate || credentials.has_login() || credentials.digest.is_some();
     if !is_known && credentials.has_certificate() {
-        let cure = "set ssl.clientAuth on the server, or zookeeper.set.acl to false";
+        let advice = "set ssl.clientAuth on the server, or zookeeper.set.acl to false";
         match credentials.sets_acl {
             Some(true) => {
                 return Err(OpenError::Rejected(format!(
-                    "cannot protect nodes: the server requests no client certificate; {cure}"
+                    "cannot protect nodes: the server requests no client certificate; {advice}"
                 )));
             }
             None => warn!(
-                "new nodes are not protected: {server} requests no client certificate; {cure}"
+                "new nodes are not protected: {server} requests no client certificate; {advice}"
             ),
             Some(false) => {}
         }

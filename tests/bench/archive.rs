@@ -46,12 +46,12 @@ pub(crate) const KCAT_QUEUE: &str =
 
 pub(crate) fn run(node: &KRaftNode, arguments: &Arguments, report: &mut Report) {
     let broker = &node.address();
-    beside_kcat(broker, arguments, report);
+    compare_with_kcat(broker, arguments, report);
     many_partitions(broker, arguments, report);
     many_receipts(broker, arguments, report);
 }
 
-fn beside_kcat(broker: &str, arguments: &Arguments, report: &mut Report) {
+fn compare_with_kcat(broker: &str, arguments: &Arguments, report: &mut Report) {
     let (name, messages) = (NARROW.label, NARROW.fill(broker, arguments));
     let ours = || archive(&TempDir::new().unwrap(), broker, &NARROW, "", messages).0;
     // The broker compiles its code.

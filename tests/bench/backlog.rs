@@ -78,7 +78,7 @@ pub(crate) fn on_4_4(
 ) {
     // All topics share the readers, so that the JVM stays warm.
     let mut readers = None;
-    let start_readers = || beside_ours([peers::java(), peers::librdkafka(true), peers::franz()]);
+    let start_readers = || with_ours([peers::java(), peers::librdkafka(true), peers::franz()]);
     for topic in &BACKLOGS {
         let messages = LazyCell::new(|| topic.fill(&broker.node.address(), arguments));
         let mut run = |name: &str, settings: &[String]| {
@@ -113,7 +113,7 @@ pub(crate) fn on_0_8(cluster: &RealCluster, arguments: &Arguments, report: &mut 
     let messages = ON_0_8.fill_0_8(cluster, arguments);
     let zookeeper = format!("zookeeper.connect={}", cluster.connect_string());
     let settings = [&zookeeper, "auto.offset.reset=smallest"];
-    let readers = &mut beside_ours([peers::scala()]);
+    let readers = &mut with_ours([peers::scala()]);
     let read = |it: &mut Reader| it.read(&ON_0_8.name(), &settings, messages);
     measure(&name(&ON_0_8), read, readers, arguments, report);
 }
@@ -151,7 +151,7 @@ fn table(columns: &Columns, report: &Report) -> String {
 }
 
 /// The first peer is the JVM.
-fn beside_ours(peers: impl IntoIterator<Item = Reader>) -> Vec<Reader> {
+fn with_ours(peers: impl IntoIterator<Item = Reader>) -> Vec<Reader> {
     let ours = OURS.map(Reader::ours);
     peers.into_iter().chain(ours).collect()
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::source_tree::{files, markdown, root};
 use crate::violations::assert_none;
 
-const CURE: &str = "correct the link, or restore its target; keep each heading that kzc prints";
+const ADVICE: &str = "correct the link, or restore its target; keep each heading that kzc prints";
 
 #[test]
 fn each_link_of_a_page_has_its_target() {
@@ -25,7 +25,7 @@ fn each_link_of_a_page_has_its_target() {
             }
         }
     }
-    assert_none(&violations, CURE);
+    assert_none(&violations, ADVICE);
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn each_page_that_the_code_names_exists() {
             }
         }
     }
-    assert_none(&violations, CURE);
+    assert_none(&violations, ADVICE);
 }
 
 #[test]

@@ -139,12 +139,12 @@ fn assert_rejected(version: KafkaVersion, text: &str) {
     let cluster = version.start(1);
     let config = broker_config(&cluster.servers(), GROUP).build().unwrap();
     let error = kafka_zk_consumer::ConsumerConnector::connect(config).unwrap_err();
-    let cure = "use zookeeper.connect (--zookeeper) instead of bootstrap.servers before Kafka 2.4, \
+    let advice = "use zookeeper.connect (--zookeeper) instead of bootstrap.servers before Kafka 2.4, \
                 with offsets.storage=kafka and dual.commit.enabled=false if the group has its offsets in Kafka, \
                 or start kzc dev-cluster with --kafka-version 4.4";
     assert_eq!(
         error.to_string(),
-        format!("{cure}: broker {} {text}", cluster.address(0))
+        format!("{advice}: broker {} {text}", cluster.address(0))
     );
 }
 

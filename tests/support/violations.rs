@@ -2,10 +2,10 @@
 
 /// Fails with all violations at once, and then with advice on how to fix them.
 #[track_caller]
-pub(crate) fn assert_none(violations: &[String], cure: &str) {
+pub(crate) fn assert_none(violations: &[String], advice: &str) {
     assert!(
         violations.is_empty(),
-        "\n{}\n\n{cure}",
+        "\n{}\n\n{advice}",
         violations.join("\n")
     );
 }

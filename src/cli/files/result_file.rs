@@ -118,7 +118,7 @@ fn find_destination(path: &Path) -> io::Result<Destination> {
         Err(_) => {}
     }
     let path = resolve(path)?;
-    let temporary = temporary_beside(&path);
+    let temporary = temporary_next_to(&path);
     File::create_new(&temporary).map_err(|error| {
         io::Error::new(
             error.kind(),
@@ -149,7 +149,7 @@ fn append(mut file: &File, text: &str) -> io::Result<()> {
 }
 
 fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let temporary = temporary_beside(path);
+    let temporary = temporary_next_to(path);
     let mut file = File::create_new(&temporary)?;
     let mut fill_and_rename = || {
         if let Ok(earlier) = fs::metadata(path) {
@@ -210,7 +210,7 @@ fn is_descriptor(path: &Path) -> bool {
     names.iter().any(|name| path.starts_with(name))
 }
 
-fn temporary_beside(path: &Path) -> PathBuf {
+fn temporary_next_to(path: &Path) -> PathBuf {
     path.with_file_name(format!(".kzc-{}.tmp", Uuid::new_v4().simple()))
 }
 

@@ -98,7 +98,7 @@ fn check_host_is_utc(
     };
     // The shell would split a pasted time at its blank.
     let text = Vec::from_iter(text.split_whitespace()).join("T");
-    let cure = match form {
+    let advice = match form {
         Form::TimeOfDay if host.is_unknown() => format!("write {text}Z {REPLACE_Z}"),
         Form::Date if host.is_unknown() => format!("write {in_utc} {REPLACE_Z}"),
         Form::TimeOfDay => format!(
@@ -114,7 +114,7 @@ fn check_host_is_utc(
             "write \"$(date -d '{name} 00:00' -Iseconds)\" for local time; for UTC, set TZ=UTC"
         ),
     };
-    Err(format!("the time has no zone, and {cause}; {cure}"))
+    Err(format!("the time has no zone, and {cause}; {advice}"))
 }
 
 /// Parses 0 or a number of 13 digits.

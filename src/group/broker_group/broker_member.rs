@@ -4,7 +4,7 @@
 //! group's *leader*; the others are *followers*. Then all send SyncGroup. The leader's request carries the assignment,
 //! and each response has the partitions of one member. Each such round is a *generation*.
 //!
-//! Suppose A owns all 4 partitions of a topic, and B joins. By default, A first gives up all four. As the leader, it
+//! Suppose A owns all 4 partitions of a topic, and B joins. By default, A first releases all four. As the leader, it
 //! then assigns 0 and 1 to itself, and 2 and 3 to B. If B has two streams, it gives one partition to each.
 //!
 //! Under `cooperative-sticky` (KIP-429), A *reads on*, and lists its partitions in JoinGroup. It gets 0 and 1, and B

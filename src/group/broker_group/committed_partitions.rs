@@ -30,7 +30,7 @@ pub(crate) fn committed_after(
         let error = match delivery.committer.peek(&later, stop) {
             Ok(stored) => break stored.offsets,
             Err(error) if error.is_retriable() => error,
-            // The join needs the same rights, and reports such an error with its cure.
+            // The join needs the same rights, and reports such an error with its advice.
             Err(_) => return Ok(Vec::new()),
         };
         attempts = attempts.saturating_add(1);

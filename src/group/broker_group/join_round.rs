@@ -23,7 +23,7 @@ pub(super) struct JoinRound {
     pub(super) has_peers: bool,
     /// The topics of the whole group. Empty unless this member is the leader.
     pub(super) topics: Sightings,
-    /// The assignor that the coordinator has selected among those that all members offer.
+    /// The assignor that the coordinator has selected. All members offer it.
     assignor: Option<Assignor>,
     /// `false` if the coordinator itself assigns the partitions (KIP-848).
     has_leader: bool,

@@ -45,7 +45,7 @@ impl<'a> LeavingPartitions<'a> {
         {}
     }
 
-    /// Commits and releases the leaving partitions that are finished or overdue. Fails at the end of the lease.
+    /// Commits and releases the leaving partitions that are finished or late. Fails at the end of the lease.
     pub(crate) fn release_finished(&mut self) -> Result<(), Error> {
         let (delivery, config) = (self.delivery, &self.delivery.context.config);
         // A shutdown also stops partitions, and releases them itself.
@@ -66,7 +66,7 @@ impl<'a> LeavingPartitions<'a> {
         let due = leaving.filtered(|it| !is_busy(it) || is_late(it));
         let release = self.state.plan_release(&due, config.commit_attempts(), now);
         if release != Release::Later {
-            self.report_overdue(&due.filtered(|it| is_busy(it) && is_late(it)), wait);
+            self.report_late(&due.filtered(|it| is_busy(it) && is_late(it)), wait);
             delivery.check_lease()?;
             self.commit_and_release(&due, release);
         }
@@ -102,16 +102,14 @@ impl<'a> LeavingPartitions<'a> {
     }
 
     /// Reports that the messages of these partitions have outlasted the `wait`.
-    fn report_overdue(&self, overdue: &OwnedPartitions, wait: Duration) {
+    fn report_late(&self, late: &OwnedPartitions, wait: Duration) {
         // A revoked partition was reported before its commit failed. A wait of 0 switches the report off.
-        if overdue.infos().all(|it| it.is_revoked()) || wait.is_zero() {
+        if late.infos().all(|it| it.is_revoked()) || wait.is_zero() {
             return;
         }
-        for info in overdue.infos() {
+        for info in late.infos() {
             info.queue().in_flight().set_late();
         }
-        self.delivery
-            .message_wait(overdue)
-            .report_late_messages(wait);
+        self.delivery.message_wait(late).report_late_messages(wait);
     }
 }

@@ -70,7 +70,7 @@ pub(in crate::group) fn release_between_attempts(member: &mut Member) -> bool {
     member.delivery.owned().partitions.len() < owned_before
 }
 
-/// Commits and releases the leaving partitions that are finished or overdue, and deletes their nodes.
+/// Commits and releases the leaving partitions that are finished or late, and deletes their nodes.
 fn release_finished(member: &mut Member) -> Result<(), Error> {
     LeavingPartitions::of(&member.delivery, &mut member.handover).release_finished()?;
     let mine = member.handover.assignment().to_vec();

@@ -84,7 +84,7 @@ impl IncompleteLists {
     /// Returns the first omitted partition of each topic whose listed partitions are all among the sorted `selected`.
     ///
     /// A program that chooses only some of the listed partitions does not read the whole topic, and misses nothing.
-    pub(crate) fn omitted_beside(&self, selected: &[TopicPartition]) -> Vec<TopicPartition> {
+    pub(crate) fn omitted_in_topics_of(&self, selected: &[TopicPartition]) -> Vec<TopicPartition> {
         let mut omitted = Vec::new();
         for (topic, (list, first)) in &self.0 {
             let is_selected = |number: &i32| {
@@ -216,7 +216,7 @@ mod tests {
         lasting.add(&listed("t", INCOMPLETE), &[partition(1)]);
         for (selected, misses) in [(INCOMPLETE, true), (&[2], false), (WHOLE, false)] {
             let selected = Vec::from_iter(selected.iter().copied().map(partition));
-            let omitted = lasting.omitted_beside(&selected);
+            let omitted = lasting.omitted_in_topics_of(&selected);
             assert_eq!(omitted == [partition(1)], misses, "{selected:?}");
         }
     }

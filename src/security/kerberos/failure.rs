@@ -40,7 +40,7 @@ pub(super) const WITHOUT_DNS: &str = "if DNS has another name for the host, set 
 /// Returns why `login` has no ticket for `host`, and what to do.
 pub(super) fn explain(error: &GssError, login: &KerberosLogin, host: &str) -> String {
     let (user, service, cause) = (login.user(), &login.service, cause(error));
-    let cure = match (code(error), &login.source) {
+    let advice = match (code(error), &login.source) {
         (UNKNOWN_SERVER, _) if cause.contains("krbtgt/") => {
             format!("map {host} to the server's realm in [domain_realm] of krb5.conf; {WITHOUT_DNS}")
         }
@@ -96,7 +96,7 @@ pub(super) fn explain(error: &GssError, login: &KerberosLogin, host: &str) -> St
             )
         ),
     };
-    format!("no Kerberos ticket of {user} for {service}/{host}: {cause}; {cure}")
+    format!("no Kerberos ticket of {user} for {service}/{host}: {cause}; {advice}")
 }
 
 /// Returns whether the error can end when the KDC is back.

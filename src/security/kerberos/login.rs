@@ -168,10 +168,10 @@ fn check_readable(key: &str, keytab: &str) -> Result<(), Error> {
     // A folder can be opened, but not read.
     let read = File::open(keytab).and_then(|mut file| file.read(&mut [0]));
     read.map(drop).map_err(|error| {
-        let cure = "set keyTab in JAAS to a keytab that this user can read";
+        let advice = "set keyTab in JAAS to a keytab that this user can read";
         invalid(
             key,
-            format!("cannot read the keyTab `{keytab}`: {error}; {cure}"),
+            format!("cannot read the keyTab `{keytab}`: {error}; {advice}"),
         )
     })
 }

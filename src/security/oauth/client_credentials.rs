@@ -30,7 +30,7 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'*');
 
 /// The error codes of RFC 6749, each with its advice.
-const CURES: [(&str, &str); 6] = [
+const ADVICE: [(&str, &str); 6] = [
     (
         "invalid_client",
         "check the client id and the client secret",
@@ -122,7 +122,7 @@ pub(super) fn token_of(
     let text = |name| json.get(name)?.as_str().filter(|text| !text.is_empty());
     let status = response.status;
     let responded = format!("{endpoint} responded with HTTP status {status}");
-    let known = CURES.iter().find(|(code, _)| text("error") == Some(code));
+    let known = ADVICE.iter().find(|(code, _)| text("error") == Some(code));
     let reason = match (status, text("access_token").or(text("id_token")), known) {
         (200..300, Some(token), _) => {
             let mut token = OauthToken::new(token);
@@ -135,7 +135,7 @@ pub(super) fn token_of(
             return Ok(token);
         }
         (408 | 429 | 500.., ..) => return Err(TokenFailure::Busy(responded)),
-        (_, _, Some((code, cure))) => format!("{responded} ({code}); {cure}"),
+        (_, _, Some((code, advice))) => format!("{responded} ({code}); {advice}"),
         (200..300, ..) => format!("{responded}, but without an access_token; {CHECK_URL}"),
         (300..400, ..) => format!("{responded}; redirects are not followed, so {CHECK_URL}"),
         (400 | 401 | 403, ..) => format!("{responded}; check the client id, secret and scope"),

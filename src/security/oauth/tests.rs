@@ -402,13 +402,13 @@ fn debug_output_and_refusals_hide_the_token() {
         token.hide_in("claims-hunter2 of header-hunter2.claims-hunter2. with value-hunter2");
     let text = format!("{token:?} {rejection}");
     assert!(
-        !text.contains("hunter2") && token.cure().contains("audience"),
+        !text.contains("hunter2") && token.advice().contains("audience"),
         "{text}"
     );
     assert!(
         token
             .expires_at(SystemTime::UNIX_EPOCH)
-            .cure()
+            .advice()
             .contains("it expired")
     );
 }

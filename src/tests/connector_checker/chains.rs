@@ -374,7 +374,7 @@ impl ChainReader {
             self.logs.lock().is_scanning = false;
             if let Err(error) = result {
                 self.check_failure(run, &error)?;
-                self.apply_cure(&error)?;
+                self.apply_advice(&error)?;
             }
             sleep(random.millis(0, 2500));
         }
@@ -387,7 +387,7 @@ impl ChainReader {
             let Err(error) = self.run(ChainRun::default()) else {
                 return Ok(());
             };
-            if !self.apply_cure(&error)? {
+            if !self.apply_advice(&error)? {
                 return Err(format!("a run without a fault fails: {}", error.chain()));
             }
             if self.has_met_truncation {
@@ -449,7 +449,7 @@ impl ChainReader {
     }
 
     /// Follows the advice of a refusal. Returns whether `error` is one, and fails if it has no cause.
-    fn apply_cure(&mut self, error: &Error) -> Result<bool, String> {
+    fn apply_advice(&mut self, error: &Error) -> Result<bool, String> {
         let (text, logs) = (error.to_string(), self.logs.lock());
         // A starting cluster omits partitions, and the advice is to run again.
         if !text.contains("does not fit") || text.contains("does not list") {

@@ -190,7 +190,7 @@ impl Cluster {
         }
         self.live().for_each(Worker::leave);
         if let Some(fault) = self.history.bad_part {
-            self.run_beside(fault);
+            self.run_during(fault);
         }
         if !self.wait_until(|it| it.state.lock().running == 0) {
             self.ledger
@@ -206,7 +206,7 @@ impl Cluster {
     }
 
     /// Writes to all partitions, and runs one worker while `fault` keeps it from some of them.
-    fn run_beside(&mut self, fault: Step) {
+    fn run_during(&mut self, fault: Step) {
         self.wait_until(|it| it.state.lock().running == 0);
         self.requests.faults.lock().writes = 0;
         self.servers.recover();

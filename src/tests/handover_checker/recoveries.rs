@@ -129,7 +129,7 @@ fn failure(history: &History, seed: u64) -> Option<String> {
 
 fn broken_rule(history: &History) -> Option<String> {
     let cluster = cluster_with_one_key();
-    // Without a round trip, the clock would stand still while a fetcher waits for room in a queue.
+    // Without a round trip, the clock would not move while a fetcher waits for room in a queue.
     network(|it| it.round_trip = millis(2));
     let handlers = Shared::default();
     handlers.lock().slow = Some((history.slow_partition, 0));

@@ -138,7 +138,7 @@ impl WatchedKeys {
         if self.was_requested() {
             return OpenError::Diagnosed(format!(
                 "the server closed the connection: it has no quorum, or requires a certificate that it trusts; {}",
-                tls.certificate_cure()
+                tls.certificate_advice()
             ));
         }
         OpenError::Diagnosed(String::from(if is_negotiated {

@@ -89,8 +89,8 @@ fn a_connection_discards_the_late_lookups_of_other_hosts() {
 fn the_error_names_a_late_lookup_and_its_fix() {
     let (name, _started) = held_name();
     let text = failure(&name.to_string(), LOOKUP);
-    let cure = "check the name servers, or raise zookeeper.connection.timeout.ms";
-    let expected = format!("{name}: host name not resolved in time; {cure}");
+    let advice = "check the name servers, or raise zookeeper.connection.timeout.ms";
+    let expected = format!("{name}: host name not resolved in time; {advice}");
     assert!(text.ends_with(&expected), "{text}");
 }
 
@@ -99,8 +99,8 @@ fn a_late_lookup_hides_no_advice_for_another_host() {
     repeat_after_stall(|| {
         let (name, _started) = held_name();
         let text = failure(&format!("{name},127.0.0.1:{}", free_port()), SESSION);
-        let cure = "; check zookeeper.connect and the name servers";
-        assert!(text.ends_with(cure), "{text}");
+        let advice = "; check zookeeper.connect and the name servers";
+        assert!(text.ends_with(advice), "{text}");
     });
 }
 

@@ -74,7 +74,7 @@ fn a_denied_command_fails_with_its_right() {
         "delete a --topic orders --execute",
         "reset-offsets a --topic orders --to-latest --execute",
     );
-    for (right, name, words, cure) in [
+    for (right, name, words, advice) in [
         (ReadGroup, "a", "delete a --execute", "DELETE on the group"),
         (ReadGroup, "a", delete, "DELETE on the group"),
         (ReadGroup, "a", reset, "READ on the group"),
@@ -90,7 +90,7 @@ fn a_denied_command_fails_with_its_right() {
     ] {
         println!("right {right:?}, name {name:?}, words {words:?}");
         cluster.set_denied(right, name, true);
-        kzc.reports(words, 1, cure);
+        kzc.reports(words, 1, advice);
         cluster.set_denied(right, name, false);
     }
     assert_eq!(kzc.offsets("a"), ["4"]);

@@ -7,7 +7,7 @@ use kafka_zk_consumer::protocol::ErrorCode;
 use crate::kit::*;
 
 const KAFKA: &str = "--property offsets.storage=kafka";
-const CURE: &str = "pass --zookeeper without the property file";
+const ADVICE: &str = "pass --zookeeper without the property file";
 
 #[test]
 fn a_deletion_includes_the_offsets_in_kafka() {
@@ -53,7 +53,11 @@ fn a_migrated_group_keeps_its_offsets() {
     let migrated = Operator::of_brokers(&cluster.servers());
     migrated.run("consume --topic orders --group g --exit-at-end", "", 0);
     for selection in ["", "--topic orders"] {
-        kzc.reports(&format!("delete g {selection} {KAFKA} --execute"), 2, CURE);
+        kzc.reports(
+            &format!("delete g {selection} {KAFKA} --execute"),
+            2,
+            ADVICE,
+        );
     }
     assert_eq!(stored(&cluster, 0), Some(4));
     kzc.reports("delete g --execute", 0, "offsets in Kafka remain");

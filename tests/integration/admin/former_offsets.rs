@@ -46,8 +46,8 @@ fn commands_without_a_broker_name_the_page_on_kraft() {
         options: format!("--zookeeper {}", moved.zookeeper.connect_string()),
     };
     let (_, stderr) = kzc.run(&format!("groups {COPY} --all-topics"), "", 1);
-    let cure = "moved to KRaft, see docs/leaving_zookeeper.md#after-the-move-to-kraft";
-    let lines = stderr.lines().map(|it| it.ends_with(cure));
+    let advice = "moved to KRaft, see docs/leaving_zookeeper.md#after-the-move-to-kraft";
+    let lines = stderr.lines().map(|it| it.ends_with(advice));
     assert_eq!(Vec::from_iter(lines), [true; 2], "{stderr}");
     let page = include_str!("../../../docs/leaving_zookeeper.md");
     assert!(page.contains("\n## After the move to KRaft\n"));

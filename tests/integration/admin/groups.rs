@@ -744,10 +744,11 @@ fn partly_failed_shift_prints_the_remaining_offsets() {
     } else {
         ("b", "a")
     };
-    let cure = format!("{failed}: to finish, reset this group with --from-file and these lines:\n");
+    let advice =
+        format!("{failed}: to finish, reset this group with --from-file and these lines:\n");
     let wrote = format!("{written}: wrote orders/0\n");
     assert!(stderr.contains(&wrote), "{stderr}");
-    let (_, rest) = stderr.split_once(&cure).expect(&stderr);
+    let (_, rest) = stderr.split_once(&advice).expect(&stderr);
     let file = rest.trim_suffix(&wrote);
     assert_eq!([kzc.offsets(failed), kzc.offsets(written)], [["4"], ["6"]]);
     kzc.import(failed, file);

@@ -5,7 +5,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::kit::*;
 use crate::support::*;
 
-const CURE: &str = "and --to-earliest or --to-latest";
+const ADVICE: &str = "and --to-earliest or --to-latest";
 
 #[test]
 fn to_current_fails_for_messages_without_an_offset() {
@@ -16,7 +16,7 @@ fn to_current_fails_for_messages_without_an_offset() {
     cluster.produce(TOPIC, 1, ["a"]).unwrap();
     let reset = "reset-offsets g --to-current --execute";
     let whole_topic = format!("{reset} --topic orders");
-    kzc.reports(&whole_topic, 2, &format!("--topic orders:1 {CURE}"));
+    kzc.reports(&whole_topic, 2, &format!("--topic orders:1 {ADVICE}"));
     kzc.groups(&format!("{reset} --all-topics"));
     assert_eq!([0, 1].map(|it| stored(&cluster, it)), [Some(4), None]);
 
@@ -38,7 +38,7 @@ fn no_reset_renews_an_offset_of_an_earlier_topic() {
     let before = znodes(&cluster.shell(), "/consumers");
     let reset = "reset-offsets g --all-topics --execute";
     for target in ["--shift-by -1", "--to-current", "--from-storage zookeeper"] {
-        kzc.reports(&format!("{reset} {target}"), 2, CURE);
+        kzc.reports(&format!("{reset} {target}"), 2, ADVICE);
     }
     assert_eq!(znodes(&cluster.shell(), "/consumers"), before);
     kzc.groups(&format!("{reset} --to-earliest"));
@@ -95,7 +95,7 @@ fn a_shift_from_after_the_end_must_reach_the_log() {
     kzc.import("g", "orders,0,9");
     cluster.truncate(TOPIC, 0, 5).unwrap();
     let shift = "reset-offsets g --all-topics --execute --shift-by";
-    kzc.reports(&format!("{shift} -1"), 2, CURE);
+    kzc.reports(&format!("{shift} -1"), 2, ADVICE);
     kzc.groups(&format!("{shift} -7"));
     assert_eq!(kzc.offsets("g"), ["2"]);
 }

@@ -14,7 +14,7 @@ const ONLY_KAFKA: &str = "--property offsets.storage=kafka --property dual.commi
 const ZOOKEEPER: &str = "--property offsets.storage=zookeeper";
 const IGNORED_DUAL: &str =
     "--property offsets.storage=zookeeper --property dual.commit.enabled=true";
-const CURE: &str = "set offsets.storage";
+const ADVICE: &str = "set offsets.storage";
 
 #[test]
 fn each_command_uses_the_offset_of_a_member() {
@@ -49,18 +49,18 @@ fn different_offsets_are_unknown_without_the_settings() {
     let kzc = Operator::of(&cluster);
     kzc.import("h", "orders,0,7");
     for other in ["", "--property group.id=h"] {
-        let table = kzc.reports(&format!("describe g {other}"), 0, CURE);
+        let table = kzc.reports(&format!("describe g {other}"), 0, ADVICE);
         assert_eq!(columns(&table, &[3, 5]), ["- -"]);
     }
     assert_eq!(columns(&kzc.groups("list"), &[0, 4]), ["g -", "h 93"]);
-    assert_eq!(kzc.reports("export-offsets g h", 1, CURE), "");
+    assert_eq!(kzc.reports("export-offsets g h", 1, ADVICE), "");
     assert_eq!(
-        kzc.reports("export-offsets --csv", 1, CURE),
+        kzc.reports("export-offsets --csv", 1, ADVICE),
         "h,orders,0,7\n"
     );
     for target in ["--shift-by -5", "--to-current"] {
         let words = format!("reset-offsets g --all-topics {target} --execute");
-        kzc.reports(&words, 2, CURE);
+        kzc.reports(&words, 2, ADVICE);
     }
     assert_eq!(stored(&cluster, 0), Some(20));
     kzc.groups("reset-offsets g --all-topics --to-offset 7 --execute");
@@ -101,7 +101,7 @@ fn without_the_coordinator_only_a_used_znode_counts() {
         let table = kzc.groups(&format!("list g {properties}"));
         assert_eq!(columns(&table, &[4]), [lag], "{properties}");
     }
-    kzc.reports("check g --progress", 3, CURE);
+    kzc.reports("check g --progress", 3, ADVICE);
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn an_unused_offset_does_not_hide_a_hung_member() {
     let _stream = only_stream(&connector, TOPIC);
     let kzc = Operator::of(&cluster);
     kzc.groups("check g --wait 60");
-    kzc.reports("check g --progress", 3, CURE);
+    kzc.reports("check g --progress", 3, ADVICE);
     let often = "--property auto.commit.interval.ms=1";
     let words = format!("check g --progress {ZOOKEEPER} {often}");
     assert!(kzc.reports(&words, 3, "unhealthy").contains("STALL"));
@@ -155,7 +155,7 @@ fn running_groups_with_different_offsets_share_one_wait() {
     }));
     let began = Instant::now();
     let (_, notes) = Operator::of(&cluster).run("groups list", "", 0);
-    assert_eq!(notes.matches(CURE).count(), members.len(), "{notes}");
+    assert_eq!(notes.matches(ADVICE).count(), members.len(), "{notes}");
     assert!(began.elapsed() < Duration::from_secs(12));
 }
 

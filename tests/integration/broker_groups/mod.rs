@@ -53,7 +53,7 @@ fn rejects_brokers_before_2_4() {
         let config = broker_config(&cluster.servers(), GROUP).build().unwrap();
         let error = ConsumerConnector::connect(config).unwrap_err();
         assert_matches!(error, Error::UnsupportedVersion { .. });
-        let cure = "use zookeeper.connect (--zookeeper)";
-        assert!(error.to_string().starts_with(cure), "{error}");
+        let advice = "use zookeeper.connect (--zookeeper)";
+        assert!(error.to_string().starts_with(advice), "{error}");
     }
 }

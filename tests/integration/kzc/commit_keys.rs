@@ -23,8 +23,8 @@ fn a_file_that_stops_the_commits_of_a_group_is_refused() {
             format!("consume --topic orders --exit-at-end --group g --config {path} {more}");
         let (stdout, stderr) = kzc.run(&words, "", 2);
         assert_eq!(stdout, "");
-        for cure in ["--no-commit", "--property auto.commit.enable=true"] {
-            assert!(stderr.contains(cure), "{key}: {stderr}");
+        for advice in ["--no-commit", "--property auto.commit.enable=true"] {
+            assert!(stderr.contains(advice), "{key}: {stderr}");
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::kit::{KZC, Operator, TOPIC, kzc_command, quick_cluster};
 
 const TAIL: &str = "consume --topic orders --timeout-ms 100 --from-time";
 const RESET: &str = "groups reset-offsets g --topic orders --to-datetime";
-const CURE: &str = "for a local time, write its offset";
+const ADVICE: &str = "for a local time, write its offset";
 
 #[test]
 fn each_option_refuses_a_time_without_a_zone_outside_utc() {
@@ -145,7 +145,7 @@ fn a_local_time_in_the_future_is_refused_with_advice() {
         format!("archive {folder} --topic orders --from-time {local}"),
     ] {
         let (_, stderr) = run_in("UTC0", &cluster, &words, 2);
-        assert!(stderr.contains(CURE), "{words}: {stderr}");
+        assert!(stderr.contains(ADVICE), "{words}: {stderr}");
     }
 }
 

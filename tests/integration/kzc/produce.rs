@@ -335,8 +335,8 @@ fn a_refused_message_without_key_is_not_retried() {
         let fault = ResponseFault::Error(code);
         cluster.spoil_response(0, Api::Produce, fault).unwrap();
         let (status, stderr) = produce(["--broker", &broker(&cluster)], "orders", &[], "a\nb\n");
-        let cure = "needs a key in every message: pass --key-separator";
-        assert!(status == 1 && stderr.contains(cure), "{stderr}");
+        let advice = "needs a key in every message: pass --key-separator";
+        assert!(status == 1 && stderr.contains(advice), "{stderr}");
     }
     assert_eq!(log_ends(&cluster, 1), [0]);
 }

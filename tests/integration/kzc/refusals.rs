@@ -22,8 +22,8 @@ fn a_group_that_only_the_file_names_is_refused() {
     ] {
         let (status, stdout, stderr) = with_file("consume --config", &file, more);
         assert_eq!((status, &*stdout), (2, ""), "{more}: {stderr}");
-        for cure in ["--group g ", "--no-group"] {
-            assert!(stderr.contains(cure), "{stderr}");
+        for advice in ["--group g ", "--no-group"] {
+            assert!(stderr.contains(advice), "{stderr}");
         }
         assert_eq!(stored(&cluster, 0), Some(4));
     }

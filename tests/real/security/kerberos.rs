@@ -12,7 +12,7 @@ use crate::support::*;
 use realm::{Realm, address_of, by_name};
 
 const BROKER_ONLY: &str = "zookeeper.sasl.client=false\nzookeeper.set.acl=false\n";
-const KDC_CURE: &str = "check that the KDC runs";
+const KDC_ADVICE: &str = "check that the KDC runs";
 
 mod on_0_9_0_1 {
     use super::*;
@@ -318,7 +318,7 @@ fn check_failures(realm: &mut Realm, addresses: &[&str]) {
         &["the server has the current key of", "map alice@KZC.TEST to"],
     );
     realm.kdc.kill();
-    assert_fails(realm, &alice, "", &["Cannot contact any KDC", KDC_CURE]);
+    assert_fails(realm, &alice, "", &["Cannot contact any KDC", KDC_ADVICE]);
 }
 
 /// The client adopts the time of the KDC unless `kdc_timesync` is off.
@@ -365,7 +365,7 @@ fn a_silent_kdc_or_a_server_without_kerberos_is_reported() {
     let text = text.replace(kdc, &format!("kdc = {}", silent.local_addr().unwrap()));
     realm.kdc.write("krb5.conf", &text);
     let client = client + "zookeeper.connection.timeout.ms=2000\n";
-    realm.assert_fails(&client, &["no Kerberos ticket in time", KDC_CURE]);
+    realm.assert_fails(&client, &["no Kerberos ticket in time", KDC_ADVICE]);
 }
 
 fn assert_acls_of_alice(cluster: &RealCluster) {

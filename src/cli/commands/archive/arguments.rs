@@ -39,7 +39,7 @@ filter, are stored from offset 0.
 
 A missing topic stops the first run, because its name may be misspelt. A tool
 from before Kafka 2.8 that adds partitions, such as CMAK, gives the topic a new
-id, so that it seems created again; docs/archive.md#recovery has the cure.";
+id, so that it seems created again; docs/archive.md#recovery has the advice.";
 
 /// The options that only a run has. `--verify` must not be mistaken for a run with a check.
 const OF_A_RUN: [&str; 14] = [

@@ -27,24 +27,24 @@ fn after_value(text: &[u8], depth: u8) -> Option<&[u8]> {
 
 /// Skips the rest of an array or object, which ends with `END`.
 fn after_items<const END: u8>(text: &[u8], depth: u8) -> Option<&[u8]> {
-    let mut rest = after_blanks(text);
+    let mut rest = after_spaces(text);
     if let Some(rest) = rest.strip_prefix(&[END]) {
         return Some(rest);
     }
     loop {
         if END == b'}' {
             rest = after_string(rest.strip_prefix(b"\"")?)?;
-            rest = after_blanks(after_blanks(rest).strip_prefix(b":")?);
+            rest = after_spaces(after_spaces(rest).strip_prefix(b":")?);
         }
-        match after_blanks(after_value(rest, depth)?).split_first()? {
-            (b',', next) => rest = after_blanks(next),
+        match after_spaces(after_value(rest, depth)?).split_first()? {
+            (b',', next) => rest = after_spaces(next),
             (byte, next) => return (*byte == END).then_some(next),
         }
     }
 }
 
 #[inline(always)]
-fn after_blanks(mut text: &[u8]) -> &[u8] {
+fn after_spaces(mut text: &[u8]) -> &[u8] {
     while let [b' ' | b'\t', rest @ ..] = text {
         text = rest;
     }

@@ -34,17 +34,17 @@ pub(in crate::net) fn start_tls(
     let is_negotiated = socket.session.is_negotiated();
     // A load balancer closes connections too, so the client retries without the pause that follows a rejection.
     if is_closed(&source) {
-        let cure = if is_negotiated {
+        let advice = if is_negotiated {
             // Old brokers reject an expired certificate in this way.
             options.security.reload();
             format!(
                 "if this listener requires a client certificate, {}",
-                tls.certificate_cure()
+                tls.certificate_advice()
             )
         } else {
             "if this listener does not use TLS, set security.protocol to PLAINTEXT or SASL_PLAINTEXT".to_owned()
         };
-        let reason = format!("connection closed during the TLS handshake; {cure}");
+        let reason = format!("connection closed during the TLS handshake; {advice}");
         source = io::Error::new(source.kind(), reason);
     }
     let error = Error::Broker {

@@ -200,8 +200,8 @@ impl<'a> SaslLogin<'a> {
             }
         };
         shared.refused(&token);
-        let (rejection, cure) = (printable(&token.hide_in(&rejection)), token.cure());
-        Err(self.rejected(format!("broker rejected the token: {rejection}; {cure}")))
+        let (rejection, advice) = (printable(&token.hide_in(&rejection)), token.advice());
+        Err(self.rejected(format!("broker rejected the token: {rejection}; {advice}")))
     }
 
     /// Sends a token, and returns the broker's.

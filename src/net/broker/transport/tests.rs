@@ -81,13 +81,13 @@ fn a_rejected_client_certificate_names_its_dates_and_issuer() {
         &["ssl.certificate.location", "ssl.key.location"],
     ] {
         let properties = Vec::from_iter(keys.iter().map(|key| (*key, file.as_str())));
-        let cure = format!(
+        let advice = format!(
             "check the dates and the issuer of the certificate in {}",
             keys[0]
         );
         for step in [MutualTls, RepeatedHello] {
             let error = failure("SSL", &properties, vec![step]);
-            assert!(error.ends_with(&cure), "{error}");
+            assert!(error.ends_with(&advice), "{error}");
         }
     }
 }

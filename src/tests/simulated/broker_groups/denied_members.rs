@@ -24,10 +24,10 @@ fn a_denied_topic_shows_in_the_health_until_it_is_granted() {
             assert_eq!(take(&mut stream, 2), ["0", "1"]);
             assert!(!connector.stats().is_consuming, "{right:?}");
             let texts = Vec::from_iter(events(&connector).iter().map(Event::to_string));
-            let cures = texts
+            let fixes = texts
                 .iter()
                 .filter(|it| it.contains("topic secret") && it.contains("grant READ"));
-            assert!((1..=3).contains(&cures.count()), "{texts:#?}");
+            assert!((1..=3).contains(&fixes.count()), "{texts:#?}");
             cluster.set_denied(right, "secret", false);
             assert_eq!(take(&mut stream, 1), ["s"]);
             sleep(seconds(1));

@@ -168,8 +168,8 @@ fn rejected_join_names_the_key_to_change() {
             let connector = connect(group.config("b").set(key, value));
             let error = connector.create_message_stream(TOPIC).err().unwrap();
             assert!(error.to_string().contains(key), "{error}");
-            let names_cure = error.to_string().contains("add `range`");
-            assert_eq!(names_cure, value == "roundrobin", "{error}");
+            let names_advice = error.to_string().contains("add `range`");
+            assert_eq!(names_advice, value == "roundrobin", "{error}");
         }
         group.finish([member]);
     });

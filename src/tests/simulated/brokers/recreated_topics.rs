@@ -38,7 +38,7 @@ fn a_long_fetch_wait_does_not_hide_a_new_topic() {
 fn a_resume_with_a_full_queue_notices_a_new_topic() {
     simulate(|| {
         let cluster = start(modern(), 1);
-        let (connector, mut stream) = paused_beside_backlog(&cluster);
+        let (connector, mut stream) = paused_with_backlog(&cluster);
         cluster.delete_topic(TOPIC).unwrap();
         cluster.create_topic(TOPIC, 1, 1).unwrap();
         // A batch across the old position would look like damage, which also starts a check of the id.
@@ -58,7 +58,7 @@ fn a_resume_with_a_full_queue_notices_a_new_topic() {
 fn a_resume_with_a_full_queue_checks_the_ids_only_once() {
     simulate(|| {
         let cluster = start(modern(), 1);
-        let (connector, mut stream) = paused_beside_backlog(&cluster);
+        let (connector, mut stream) = paused_with_backlog(&cluster);
         cluster.take_requests();
         assert_eq!(slowly(&mut stream).take(50).count(), 50);
         assert_eq!(requests(&cluster, Api::Metadata), 0, "a steady member");
@@ -367,7 +367,7 @@ fn member(
 }
 
 /// Starts a member that fetches by name. `orders` is paused at its end, and `other` keeps the queue full.
-fn paused_beside_backlog(cluster: &EmbeddedCluster) -> (ConsumerConnector, MessageStream) {
+fn paused_with_backlog(cluster: &EmbeddedCluster) -> (ConsumerConnector, MessageStream) {
     cluster.create_topic("other", 1, 1).unwrap();
     let view = cluster.handler(0).shared;
     view.change(|state| state.topics.get_mut("other").unwrap()[0].topic_id = None);

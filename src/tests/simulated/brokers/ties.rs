@@ -264,14 +264,14 @@ fn a_scan_without_zookeeper_reads_the_rest_and_fails() {
 
 #[test]
 fn a_scan_without_zookeeper_outlasts_a_short_tie() {
-    type Cure = fn(&SimulatedCluster);
-    let cures: [(&str, Cure); 2] = [
+    type Fix = fn(&SimulatedCluster);
+    let fixes: [(&str, Fix); 2] = [
         ("the controller reaches the broker", |it| {
             it.set_misses_controller(0, false)
         }),
         ("the former leader stops", |it| it.stop(0).unwrap()),
     ];
-    for (label, cure) in cures {
+    for (label, advice) in fixes {
         println!("{label}");
         simulate(move || {
             let cluster = healthy(BrokerVersion::V2_3);
@@ -281,7 +281,7 @@ fn a_scan_without_zookeeper_outlasts_a_short_tie() {
                 spawn(move || count(TopicScan::new(TOPIC).open(config).unwrap()))
             });
             sleep(seconds(20));
-            cure(&cluster);
+            advice(&cluster);
             assert_eq!(readers.map(|it| it.join().unwrap()), [5; ROUNDS]);
         });
     }

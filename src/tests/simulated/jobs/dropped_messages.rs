@@ -8,7 +8,7 @@ use crate::{ListenerResult, Message, RebalanceListener};
 
 #[test]
 fn a_leaving_worker_hides_no_dropped_message() {
-    beside_another_worker(|other, connector, mut stream| {
+    with_another_worker(|other, connector, mut stream| {
         drop(next(&mut stream).unwrap());
         leave(other, connector);
         reach_limit(connector);
@@ -29,7 +29,7 @@ fn a_lost_session_hides_no_dropped_message() {
 
 #[test]
 fn an_ordinary_shutdown_keeps_its_reason() {
-    beside_another_worker(|other, connector, mut stream| {
+    with_another_worker(|other, connector, mut stream| {
         drop(next(&mut stream).unwrap());
         leave(other, connector);
         connector.shutdown();
@@ -39,7 +39,7 @@ fn an_ordinary_shutdown_keeps_its_reason() {
 
 #[test]
 fn the_second_delivery_can_succeed_even_after_the_limit() {
-    beside_another_worker(|other, connector, mut stream| {
+    with_another_worker(|other, connector, mut stream| {
         drop(next(&mut stream).unwrap());
         leave(other, connector);
         connector.pause(&[orders(0)]).unwrap();
@@ -53,7 +53,7 @@ fn the_second_delivery_can_succeed_even_after_the_limit() {
 
 #[test]
 fn the_second_delivery_can_succeed_behind_an_unfinished_message() {
-    beside_another_worker(|other, connector, mut stream| {
+    with_another_worker(|other, connector, mut stream| {
         let _unfinished = drop_second_message(other, connector, &mut stream);
         let again = next(&mut stream).unwrap();
         connector.stop_after(millis(1)).unwrap();
@@ -66,7 +66,7 @@ fn the_second_delivery_can_succeed_behind_an_unfinished_message() {
 
 #[test]
 fn an_unfinished_second_delivery_is_no_success() {
-    beside_another_worker(|other, connector, mut stream| {
+    with_another_worker(|other, connector, mut stream| {
         let _unfinished = drop_second_message(other, connector, &mut stream);
         let _again = next(&mut stream).unwrap();
         reach_limit(connector);
@@ -76,7 +76,7 @@ fn an_unfinished_second_delivery_is_no_success() {
 
 #[test]
 fn a_peek_at_the_second_delivery_is_no_success() {
-    beside_another_worker(|other, connector, mut stream| {
+    with_another_worker(|other, connector, mut stream| {
         let _unfinished = drop_second_message(other, connector, &mut stream);
         assert!(stream.peek().unwrap().is_some());
         reach_limit(connector);
@@ -86,7 +86,7 @@ fn a_peek_at_the_second_delivery_is_no_success() {
 
 #[test]
 fn a_seek_after_the_rebalance_clears_the_dropped_message() {
-    beside_another_worker(|other, connector, mut stream| {
+    with_another_worker(|other, connector, mut stream| {
         // Both seeks are the first of their assignments, so they have the same version.
         connector.seek(&orders(1), 0).unwrap();
         drop(next(&mut stream).unwrap());
@@ -99,7 +99,7 @@ fn a_seek_after_the_rebalance_clears_the_dropped_message() {
 
 #[test]
 fn a_seek_during_the_drain_clears_the_dropped_message() {
-    beside_another_worker(|other, connector, mut stream| {
+    with_another_worker(|other, connector, mut stream| {
         drop(next(&mut stream).unwrap());
         let _in_flight = next(&mut stream).unwrap();
         other.shutdown();
@@ -112,7 +112,7 @@ fn a_seek_during_the_drain_clears_the_dropped_message() {
 
 #[test]
 fn a_seek_before_the_drop_clears_nothing() {
-    beside_another_worker(|other, connector, mut stream| {
+    with_another_worker(|other, connector, mut stream| {
         connector.seek(&orders(1), 1).unwrap();
         drop(next(&mut stream).unwrap());
         leave(other, connector);
@@ -123,7 +123,7 @@ fn a_seek_before_the_drop_clears_nothing() {
 
 #[test]
 fn a_message_dropped_during_the_drain_is_no_error() {
-    beside_another_worker(|other, connector, mut stream| {
+    with_another_worker(|other, connector, mut stream| {
         let in_flight = next(&mut stream).unwrap();
         other.shutdown();
         wait_for_drain(connector);
@@ -186,7 +186,7 @@ fn a_listener_may_drop_its_buffer() {
 }
 
 /// Runs a test in both kinds of group. It gets the owner of partition 0, and that of partition 1 with its stream.
-fn beside_another_worker(test: fn(&ConsumerConnector, &ConsumerConnector, MessageStream)) {
+fn with_another_worker(test: fn(&ConsumerConnector, &ConsumerConnector, MessageStream)) {
     for version in [BrokerVersion::V0_8_2, BrokerVersion::V4_4] {
         println!("{version:?}");
         simulate(move || {

@@ -59,9 +59,9 @@ fn a_wrong_password_is_a_final_error() {
 #[test]
 fn a_missing_or_denied_topic_is_a_final_error() {
     simulate(|| {
-        let assert_final = |error: Error, cure: &str| {
+        let assert_final = |error: Error, advice: &str| {
             assert!(
-                !error.is_retriable() && error.chain().contains(cure),
+                !error.is_retriable() && error.chain().contains(advice),
                 "{error}"
             );
         };
@@ -70,8 +70,8 @@ fn a_missing_or_denied_topic_is_a_final_error() {
         cluster.create_topic(TOPIC, 1, 1).unwrap();
         let mut producer = producer(&cluster);
         cluster.set_denied(AccessRight::DescribeTopic, TOPIC, true);
-        for cure in ["grant WRITE", "create the topic"] {
-            assert_final(try_producer(config(&cluster)).unwrap_err(), cure);
+        for advice in ["grant WRITE", "create the topic"] {
+            assert_final(try_producer(config(&cluster)).unwrap_err(), advice);
         }
         assert_final(producer.send(numbered(0..1)).unwrap_err(), "grant WRITE");
     });

@@ -71,8 +71,8 @@ fn a_time_limit_fails_a_job_that_keeps_messages() {
             "{text}"
         );
         assert!(text.contains("has kept these messages until"), "{text}");
-        let cures = ["process_batches", "process_concurrently", "consumed.on=ack"];
-        assert_eq!(cures.map(|it| text.matches(it).count()), [1; 3], "{text}");
+        let fixes = ["process_batches", "process_concurrently", "consumed.on=ack"];
+        assert_eq!(fixes.map(|it| text.matches(it).count()), [1; 3], "{text}");
         assert_eq!(stored(&cluster, 0), Some(0));
     });
 }

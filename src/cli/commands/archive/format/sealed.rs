@@ -40,7 +40,7 @@ pub(crate) fn read_sealed<T: DeserializeOwned>(
     path: &Path,
 ) -> io::Result<Option<T>> {
     let parse = |bytes: Vec<u8>| {
-        let value = unseal(&String::from_utf8_lossy(&bytes), &cure_for(path));
+        let value = unseal(&String::from_utf8_lossy(&bytes), &advice_for(path));
         value.map_err(|reason| io::Error::other(format!("{} {reason}", path.display())))
     };
     disk.read(path)?.map(parse).transpose()
@@ -49,7 +49,7 @@ pub(crate) fn read_sealed<T: DeserializeOwned>(
 /// Returns the advice for a damaged or missing file.
 ///
 /// A run file (`+N.start`) is not in the folders of a topic, so a restart of the topic does not repair it.
-pub(super) fn cure_for(path: &Path) -> String {
+pub(super) fn advice_for(path: &Path) -> String {
     if path.extension().is_some_and(|it| it == "start") {
         format!("restore it from a backup, or use {NEW_FOLDER}")
     } else {
@@ -57,9 +57,9 @@ pub(super) fn cure_for(path: &Path) -> String {
     }
 }
 
-fn unseal<T: DeserializeOwned>(text: &str, cure: &str) -> Result<T, String> {
+fn unseal<T: DeserializeOwned>(text: &str, advice: &str) -> Result<T, String> {
     let text = text.trim_start_matches('\u{feff}').trim();
-    let damaged = |reason: &dyn ToString| format!("is damaged: {}; {cure}", reason.to_string());
+    let damaged = |reason: &dyn ToString| format!("is damaged: {}; {advice}", reason.to_string());
     let Versioned { version, value: () } = serde_json::from_str(text).map_err(|it| damaged(&it))?;
     if version > VERSION {
         return Err(format!(

@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use crate::cli::commands::archive::format::log_fingerprint::LogFingerprint;
 use crate::cli::commands::archive::format::receipt::LineOptions;
-use crate::cli::commands::archive::format::sealed::{cure_for, read_sealed, seal};
+use crate::cli::commands::archive::format::sealed::{advice_for, read_sealed, seal};
 use crate::cli::commands::archive::storage::chain::STATE;
 use crate::cli::commands::archive::storage::disk::Disk;
 use crate::cli::commands::archive::storage::local_disk::LocalDisk;
@@ -149,7 +149,7 @@ impl Starts {
         Err(io::Error::other(format!(
             "{}, with the start of {topic}, is missing; {}",
             path.display(),
-            cure_for(&path)
+            advice_for(&path)
         )))
     }
 

@@ -85,7 +85,7 @@ pub(crate) trait Disk {
 /// Returns a function that adds the action and the path to an error.
 pub(crate) fn failed(action: &str, path: &Path) -> impl Fn(io::Error) -> io::Error {
     move |error| {
-        let cure = match error.kind() {
+        let advice = match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "; free some space",
             ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => {
                 "; check the permissions and the mount of the folder"
@@ -95,7 +95,7 @@ pub(crate) fn failed(action: &str, path: &Path) -> impl Fn(io::Error) -> io::Err
             }
             _ => "",
         };
-        let text = format!("cannot {action} {}: {error}{cure}", path.display());
+        let text = format!("cannot {action} {}: {error}{advice}", path.display());
         io::Error::new(error.kind(), text)
     }
 }

@@ -16,7 +16,7 @@ pub(crate) const RESTART_OWNER: &str = "if they already agree, restart the owner
 pub(crate) const GRANT_TOPIC: &str = "grant READ on the topic to the user of this client";
 
 /// Advice for a partition that the brokers do not list.
-pub(crate) const CURE_OMITTED: &str = "if they were starting, run again; \
+pub(crate) const ADVICE_OMITTED: &str = "if they were starting, run again; \
      if a partition has never had a leader, start its broker, or exclude the topic";
 
 /// Follows the reason of a corrupt message that may be an intact one of a new topic.
@@ -36,7 +36,7 @@ pub(crate) const NO_LISTENER: &str =
     "no registered broker has a listener for this client; check security.protocol";
 
 /// Returns the end of the text for a rejected request. Empty if there is no advice.
-pub(super) fn cure(api: &str, code: ErrorCode) -> String {
+pub(super) fn advice(api: &str, code: ErrorCode) -> String {
     match code {
         ErrorCode::InconsistentGroupProtocol => format!(
             "; {SAME_STRATEGY}; if the running members have `range`, `roundrobin` or `cooperative-sticky`, set that here; \
@@ -53,8 +53,8 @@ pub(super) fn cure(api: &str, code: ErrorCode) -> String {
     }
 }
 
-/// As [`cure`], for one partition of a request.
-pub(super) fn partition_cure(api: &str, code: ErrorCode) -> String {
+/// As [`advice`], for one partition of a request.
+pub(super) fn partition_advice(api: &str, code: ErrorCode) -> String {
     match code {
         ErrorCode::UnknownMemberId => {
             String::from("; only members that this broker coordinates may commit")
@@ -66,8 +66,8 @@ pub(super) fn partition_cure(api: &str, code: ErrorCode) -> String {
     }
 }
 
-/// As [`cure`], for the search for a coordinator by a caller that needs `right` on the group.
-pub(crate) fn coordinator_cure(code: ErrorCode, right: &str) -> String {
+/// As [`advice`], for the search for a coordinator by a caller that needs `right` on the group.
+pub(crate) fn coordinator_advice(code: ErrorCode, right: &str) -> String {
     match code {
         ErrorCode::GroupAuthorizationFailed if right == "DESCRIBE" => {
             missing_right("OffsetFetch", code)
@@ -136,7 +136,7 @@ mod tests {
             ),
             ("Produce", TopicAuthorizationFailed, "WRITE on the topic"),
         ] {
-            for text in [cure(api, code), partition_cure(api, code)] {
+            for text in [advice(api, code), partition_advice(api, code)] {
                 assert!(text.contains(right), "{api}{text}");
             }
         }
