@@ -1,7 +1,7 @@
 //! Sees the requests of the members, and spoils them. Each start of a member has its own host.
 
-use std::any::Any;
-use std::collections::BTreeMap;
+use std::any::{Any, TypeId};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::Instant;
 
@@ -20,6 +20,8 @@ pub(super) const REBALANCE_TIMEOUT: Duration = seconds(20);
 /// The time for which a member is cut off, or its request is held.
 const OUTAGE: Duration = seconds(25);
 
+const RESPONSE_DELAY: Duration = millis(1100);
+
 #[derive(Default)]
 pub(super) struct Coordinator(pub(super) Mutex<Traffic>);
 
@@ -28,6 +30,8 @@ pub(super) struct Traffic {
     /// The fault that each host meets at its next request of a type.
     pub(super) faults: BTreeMap<usize, (Api, Fault)>,
     pub(super) assignment_delay: Duration,
+    /// The running requests whose responses are late, by host and type.
+    delayed: BTreeSet<(usize, TypeId)>,
     /// The faults that have begun since the last check, with their ends.
     pub(super) begun: Vec<(Fault, Instant)>,
     /// The JoinGroup requests since the last check.
@@ -67,10 +71,10 @@ impl RequestTap for Coordinator {
             .map(|it| it.1);
         if let Some(fault) = fault {
             traffic.faults.remove(&host());
-            let time = if fault == Fault::LoseResponse {
-                Duration::ZERO
-            } else {
-                OUTAGE
+            let time = match fault {
+                Fault::LoseResponse => Duration::ZERO,
+                Fault::DelayResponse => RESPONSE_DELAY,
+                Fault::Hold | Fault::CutOff => OUTAGE,
             };
             traffic.begun.push((fault, now() + time));
         }
@@ -78,6 +82,9 @@ impl RequestTap for Coordinator {
         match fault {
             Some(Fault::LoseResponse) => {
                 return ControlFlow::Continue(Some(ResponseFault::NoResponse));
+            }
+            Some(Fault::DelayResponse) => {
+                _ = self.0.lock().delayed.insert((host(), request.type_id()))
             }
             Some(Fault::Hold) => delay = OUTAGE,
             Some(Fault::CutOff) => {
@@ -92,7 +99,11 @@ impl RequestTap for Coordinator {
         ControlFlow::Continue(None)
     }
 
-    fn after(&self, _request: &dyn Any, response: &dyn Any) {
+    fn after(&self, request: &dyn Any, response: &dyn Any) {
+        let is_delayed = self.0.lock().delayed.remove(&(host(), request.type_id()));
+        if is_delayed {
+            sleep(RESPONSE_DELAY);
+        }
         let Some(SyncGroupResponse {
             error: None,
             assignment,

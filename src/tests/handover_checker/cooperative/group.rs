@@ -48,6 +48,16 @@ fn random_lost_responses_keep_the_rules() {
 }
 
 #[test]
+fn random_long_joins_keep_the_rules() {
+    search(5, History::with_long_join, |it| &mut it.steps, failure);
+}
+
+#[test]
+fn random_faults_in_joins_keep_the_rules() {
+    search(16, History::with_fault_in_join, |it| &mut it.steps, failure);
+}
+
+#[test]
 fn random_outages_keep_the_rules() {
     search(20, History::with_outages, |it| &mut it.steps, failure);
 }
@@ -264,7 +274,7 @@ impl<'a> Group<'a> {
             let begun = std::mem::take(&mut self.coordinator.0.lock().begun);
             for (fault, end) in begun {
                 match fault {
-                    Fault::LoseResponse => {
+                    Fault::LoseResponse | Fault::DelayResponse => {
                         self.disturbed_until = self.disturbed_until.max(Some(end + SOON))
                     }
                     Fault::Hold | Fault::CutOff => self.on_outage(end),

@@ -47,6 +47,8 @@ pub(super) enum Step {
 pub(super) enum Fault {
     /// The request has its effect, but the connection closes without a response.
     LoseResponse,
+    /// The response arrives after the member's next heartbeat.
+    DelayResponse,
     /// The request does not arrive within the rebalance timeout, while the member's other connections work.
     Hold,
     /// The member reaches no broker for longer than its session.
@@ -67,8 +69,66 @@ impl History {
     pub(super) fn with_lost_responses(random: &mut Random) -> Self {
         Self::with_faults(random, |random, member| {
             let api = pick(random, &[Api::JoinGroup, Api::JoinGroup, Api::SyncGroup]);
-            Some(Step::Spoil(member, api, Fault::LoseResponse))
+            let fault = pick(random, &[Fault::LoseResponse, Fault::DelayResponse]);
+            Some(Step::Spoil(member, api, fault))
         })
+    }
+
+    /// Returns a history in which a member with a listener delays a join for more than a session.
+    pub(super) fn with_long_join(random: &mut Random) -> Self {
+        let mut history = Self::random(random);
+        history.members[0].program.has_listener = true;
+        history.members[1].program.has_listener = false;
+        // With another call, the slow handlers of a stream could run one after the other, and outlast the wait.
+        history.members[..2]
+            .iter_mut()
+            .for_each(|it| it.program.call = Call::Concurrent);
+        history.members[1].program.streams = 1;
+        history.members[1].assignors = STICKY;
+        let wait = Step::Wait(Duration::from_secs(4));
+        let mut steps = vec![Step::Toggle(0), Step::Toggle(1), wait];
+        // The first member has half of the partitions, and so at least one of these.
+        steps.extend((0..=PARTITIONS / 2).map(|it| Step::WriteSlow(it, Duration::from_secs(12))));
+        steps.extend([
+            Step::Wait(random.millis(100, 500)),
+            Step::Toggle(2),
+            wait,
+            Step::Write,
+        ]);
+        history.steps = steps;
+        history
+    }
+
+    /// Returns a history in which a member that reads on meets a lasting fault in the rebalance of a newcomer.
+    pub(super) fn with_fault_in_join(random: &mut Random) -> Self {
+        let mut history = Self::random(random);
+        history.members[0].program.has_listener = false;
+        history.members[0].assignors = STICKY;
+        let (api, fault) = pick(
+            random,
+            &[
+                (Api::JoinGroup, Fault::Hold),
+                (Api::SyncGroup, Fault::Hold),
+                (Api::JoinGroup, Fault::CutOff),
+                (Api::Metadata, Fault::CutOff),
+            ],
+        );
+        let wait = Step::Wait(random.millis(3000, 5000));
+        // The member that starts first leads the group.
+        let first = random.below(2);
+        history.steps = vec![
+            Step::Toggle(first),
+            Step::Wait(Duration::from_millis(100)),
+            Step::Toggle(1 - first),
+            Step::Write,
+            wait,
+            Step::Spoil(0, api, fault),
+            Step::Toggle(1),
+            Step::Wait(random.millis(0, 2000)),
+            Step::Toggle(2),
+            Step::Wait(Duration::from_secs(25)),
+        ];
+        history
     }
 
     pub(super) fn with_outages(random: &mut Random) -> Self {
