@@ -27,10 +27,11 @@ pub(crate) fn built_in_store(
     let kafka = || KafkaOffsets::new(context, directory.clone(), zk.within_lease());
     match (config.offsets_storage(), config.dual_commit_enabled()) {
         (OffsetsStorage::ZooKeeper, _) => {
-            OtherStorage::Kafka(directory).as_check_of(zookeeper, zk.clone(), context)
+            OtherStorage::Kafka(directory).checking(zookeeper, zk.clone(), context)
         }
-        (OffsetsStorage::Kafka, false) => OtherStorage::ZooKeeper(Some(zk.within_lease()))
-            .as_check_of(kafka(), zk.clone(), context),
+        (OffsetsStorage::Kafka, false) => {
+            OtherStorage::ZooKeeper(Some(zk.within_lease())).checking(kafka(), zk.clone(), context)
+        }
         (OffsetsStorage::Kafka, true) => Arc::new(DualOffsets {
             kafka: kafka(),
             zookeeper,

@@ -44,7 +44,7 @@ pub(crate) enum OtherStorage {
 
 impl OtherStorage {
     /// Returns a store that searches this storage for the offsets that `store` lacks, and reports them.
-    pub(crate) fn as_check_of(
+    pub(crate) fn checking(
         self,
         store: impl OffsetStore + 'static,
         session: Arc<dyn GroupSession>,
