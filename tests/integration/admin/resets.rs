@@ -158,7 +158,7 @@ fn a_failed_search_for_similar_groups_costs_only_its_note() {
     spoil(&cluster, Api::DescribeGroups, ErrorCode::GroupIdNotFound);
     spoil(&cluster, Api::DescribeGroups, ErrorCode::InvalidGroupId);
     let note = import("raeders");
-    assert!(note.contains("creates it; for a group in Zoo"), "{note}");
+    assert!(note.contains("creates it; for a ZooKeeper group"), "{note}");
 }
 
 /// Returns the group `g` at the offsets 4 and 5 of `orders`, and an operator without `offsets.storage`.
