@@ -341,16 +341,20 @@ fn a_shutdown_does_not_wait_for_a_lookup() {
 
 #[test]
 fn a_rebalance_does_not_wait_for_a_lookup() {
-    simulate(|| {
-        let cluster = replicated(BrokerVersion::V0_8_2);
-        let (connector, _stream) = paused(config(&cluster));
-        await_hung_lookup(&cluster);
-        let (_other, took) = timed(|| join(config(&cluster)));
-        assert!(took < millis(500), "{took:?}");
-        sleep(millis(100));
-        assert_eq!(connector.owned_partitions().len(), 1);
-        assert!(!is_looking_up());
-    });
+    // With manual commits, the member stops all its partitions. A handover lets the lookup continue.
+    for hands_over in [true, false] {
+        println!("hands over: {hands_over}");
+        simulate(move || {
+            let cluster = replicated(BrokerVersion::V0_8_2);
+            let (connector, _stream) = paused(config(&cluster).auto_commit_enable(hands_over));
+            await_hung_lookup(&cluster);
+            let (_other, took) = timed(|| join(config(&cluster)));
+            assert!(took < millis(500), "{took:?}");
+            sleep(millis(100));
+            assert_eq!(connector.owned_partitions().len(), 1);
+            assert_eq!(is_looking_up(), hands_over);
+        });
+    }
 }
 
 /// Starts a cluster whose brokers 1 and 2 each lead a partition with two messages. Broker 0 is the coordinator.
