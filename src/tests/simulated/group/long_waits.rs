@@ -123,7 +123,7 @@ fn a_member_that_joins_during_a_recovery_waits_only_once() {
     simulate(|| {
         let cluster = cluster();
         network(|it| it.round_trip = millis(2));
-        let owner = Owner::start(member(&cluster, "b"), Program::Concurrent, WORK);
+        let owner = Owner::start(member(&cluster, "b"), Program::ConcurrentAndIdle, WORK);
         end_first_lease(&cluster);
         sleep(seconds(10));
         // With its old assignment, the owner would continue the partition, and begin the slow message again.
@@ -361,6 +361,8 @@ enum Program {
     Loop,
     Batch,
     Concurrent,
+    /// As `Concurrent`, with a second stream that is in no call. So a recovery waits for the handler.
+    ConcurrentAndIdle,
 }
 
 /// A member whose program needs a long time for each message.
@@ -381,7 +383,9 @@ impl Owner {
     }
 
     fn run(connector: ConsumerConnector, program: Program, work: Duration) -> Self {
-        let mut stream = only_stream(&connector, TOPIC);
+        let count = 1 + usize::from(matches!(program, Program::ConcurrentAndIdle));
+        let mut idle = streams(&connector, TOPIC, count);
+        let mut stream = idle.remove(0);
         // A start is committed in the background.
         sleep(seconds(1));
         let (has_begun, begun) = unbounded();
@@ -400,7 +404,10 @@ impl Owner {
                     .is_some()
                 {}
             }
-            Program::Concurrent => stream.process_concurrently(2, |_| handle()).unwrap(),
+            Program::Concurrent | Program::ConcurrentAndIdle => {
+                stream.process_concurrently(2, |_| handle()).unwrap();
+                drop(idle);
+            }
         });
         receive_within(&begun, LIMIT).unwrap();
         Self { connector, reader }
