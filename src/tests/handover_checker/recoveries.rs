@@ -107,9 +107,10 @@ impl History {
         Self {
             calls,
             is_async: cfg!(feature = "async") && random.is_one_in(3),
-            slow_partition: random.below(4).try_into().unwrap(),
+            // The first and the last partition move most often.
+            slow_partition: pick(random, &[0, 0, 1, 3, 3]),
             early_joiner,
-            has_silent_brokers: random.is_one_in(3),
+            has_silent_brokers: random.is_one_in(2),
             has_hook: random.is_one_in(3),
             steps,
         }
@@ -186,6 +187,8 @@ fn broken_rule(history: &History) -> Option<String> {
             }
         }
     }
+    // The last step takes effect before the slow message can arrive again.
+    sleep(millis(200));
     cluster.heal(0).unwrap();
     // After the slow message, a batch still has its other messages.
     sleep(slow_end - now() + 4 * WORK + seconds(2));

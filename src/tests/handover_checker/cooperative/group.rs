@@ -54,7 +54,7 @@ fn random_long_joins_keep_the_rules() {
 
 #[test]
 fn random_faults_in_joins_keep_the_rules() {
-    search(16, History::with_fault_in_join, |it| &mut it.steps, failure);
+    search(24, History::with_fault_in_join, |it| &mut it.steps, failure);
 }
 
 #[test]

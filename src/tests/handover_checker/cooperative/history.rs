@@ -99,7 +99,7 @@ impl History {
         history
     }
 
-    /// Returns a history in which a member that reads on meets a lasting fault in the rebalance of a newcomer.
+    /// Returns a history in which a member that reads on meets a lasting fault in the rebalance after a departure.
     pub(super) fn with_fault_in_join(random: &mut Random) -> Self {
         let mut history = Self::random(random);
         history.members[0].program.has_listener = false;
@@ -113,19 +113,17 @@ impl History {
                 (Api::Metadata, Fault::CutOff),
             ],
         );
-        let wait = Step::Wait(random.millis(3000, 5000));
         // The member that starts first leads the group.
-        let first = random.below(2);
+        let first = pick(random, &[0, 2]);
         history.steps = vec![
             Step::Toggle(first),
             Step::Wait(Duration::from_millis(100)),
-            Step::Toggle(1 - first),
+            Step::Toggle(2 - first),
+            Step::Toggle(1),
             Step::Write,
-            wait,
+            Step::Wait(random.millis(5000, 7000)),
             Step::Spoil(0, api, fault),
             Step::Toggle(1),
-            Step::Wait(random.millis(0, 2000)),
-            Step::Toggle(2),
             Step::Wait(Duration::from_secs(25)),
         ];
         history
