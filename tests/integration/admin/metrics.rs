@@ -18,13 +18,13 @@ fn rebalances_leave_no_samples_of_lost_partitions() {
         )
     };
     let member = join("a");
-    let settled = |partitions| {
+    let settled = |partitions: usize| {
         wait_for(LIMIT, "a lag of 0 in each partition", || {
             let text = prometheus_text(&[(&[("group", "g\"\n")], &member.connector.stats())]);
-            let lags = text
-                .lines()
-                .filter(|it| it.starts_with("kzc_lag{") && it.ends_with(" 0"));
-            (lags.count() == partitions && value_of(&text, "consuming") == 1.0).then_some(text)
+            // A partition that arrives in a handover can have its lag before its first fetch, which sets the other one.
+            let is_lag = |it: &str| it.starts_with("kzc_lag{") || it.starts_with("kzc_fetch_lag{");
+            let lags = text.lines().filter(|it| is_lag(it) && it.ends_with(" 0"));
+            (lags.count() == 2 * partitions && value_of(&text, "consuming") == 1.0).then_some(text)
         })
     };
     let before = settled(2);
