@@ -13,7 +13,7 @@ fn reads_all_orders() -> Result<(), Box<dyn std::error::Error>> {
         assert!(message?.value().is_some());
     }
 
-    // Collect with a scan. In a group, kept messages would stop the last commit, and fail the job.
+    // To collect messages, use a scan. A group cannot commit messages that are still in a `Vec`.
     let scan = TopicScan::new("orders").open(cluster.consumer_config("test"))?;
     let messages: Vec<Message> = scan.collect::<Result<_, _>>()?;
     assert_eq!(messages[1].value(), Some("second".as_bytes()));
