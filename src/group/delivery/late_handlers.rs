@@ -13,14 +13,24 @@ use crate::queue::PartitionTopicInfo;
 
 /// The lost partitions in which handlers may still run.
 #[derive(Default)]
-pub(in crate::group) struct LateHandlers(Mutex<Vec<Arc<PartitionTopicInfo>>>);
+pub(in crate::group) struct LateHandlers(Mutex<Vec<LostPartition>>);
+
+#[derive(Clone)]
+struct LostPartition {
+    info: Arc<PartitionTopicInfo>,
+    /// The call of `process_concurrently` that has started the handlers.
+    call: u64,
+}
 
 impl LateHandlers {
     /// Adds the partitions of a `lost` assignment, and forgets earlier ones whose handlers have ended.
     pub(super) fn add(&self, lost: &OwnedPartitions) {
         let mut all = self.0.lock().clone();
-        all.retain(|it| it.has_late_handler());
-        all.extend(lost.infos().filter(|it| it.has_late_handler()).cloned());
+        all.extend(lost.infos().map(|info| LostPartition {
+            info: Arc::clone(info),
+            call: info.queue().in_flight().call(),
+        }));
+        all.retain(LostPartition::has_handler);
         *self.0.lock() = all;
     }
 
@@ -29,7 +39,15 @@ impl LateHandlers {
         let all = self.0.lock().clone();
         let mut earlier = all
             .iter()
-            .filter(|it| it.topic_partition() == info.topic_partition());
-        info.has_late_handler() || earlier.any(|it| it.has_late_handler())
+            .filter(|it| it.info.topic_partition() == info.topic_partition());
+        info.has_late_handler() || earlier.any(LostPartition::has_handler)
+    }
+}
+
+impl LostPartition {
+    /// The message of a failed handler is never acknowledged. If the application then calls `process_concurrently`
+    /// again, each release of the partition would otherwise wait for the handlers of all other partitions.
+    fn has_handler(&self) -> bool {
+        self.info.has_late_handler() && self.info.queue().in_flight().call() == self.call
     }
 }
