@@ -1,6 +1,6 @@
 //! Limits on the value of a single key. Each returns the text to use, or an error.
 
-use crate::cluster::BrokerAddress;
+use crate::cluster::{BrokerAddress, refuse_login};
 use crate::config::assignors;
 use crate::config::choices::GroupCoordination;
 use crate::config::connect_string::ConnectString;
@@ -128,14 +128,8 @@ pub(super) fn brokers(key: &str, text: String) -> Result<String, Error> {
     broker_addresses(key, &text).map(|_| text)
 }
 
-/// Refuses the URL of another tool, such as `alice:secret@host:9092`, because errors and log lines quote addresses.
 fn check_no_login(key: &str, text: &str) -> Result<(), Error> {
-    if text.contains(['@', '?']) {
-        let reason = "an address cannot contain `@` or `?`; to log in to brokers, set security.protocol, sasl.mechanism, \
-                      sasl.username and sasl.password; to log in to ZooKeeper, set zookeeper.sasl.jaas.config";
-        return Err(invalid(key, reason));
-    }
-    Ok(())
+    refuse_login(text).map_err(|reason| invalid(key, reason))
 }
 
 /// Parses at least one address. As in Kafka, each may start with its protocol.

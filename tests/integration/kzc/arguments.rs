@@ -312,6 +312,7 @@ fn an_address_option_is_quoted_unless_it_has_a_login() {
         "consume --topic orders --bootstrap-server",
         "produce --topic orders --zookeeper",
         "produce --topic orders --broker",
+        "produce --topic orders --broker 127.0.0.1:1 --broker-address-map",
         "groups list --bootstrap-server",
     ] {
         println!("{command}");

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use clap::builder::{EnumValueParser, NonEmptyStringValueParser, PossibleValue, TypedValueParser};
 use clap::parser::ValueSource;
 use clap::{Arg, Args, ValueEnum};
-use kafka_zk_consumer::configuration::BrokerAddressMap;
 use kafka_zk_consumer::net::Partitioner;
 use kafka_zk_consumer::protocol::Codec;
 
@@ -112,8 +111,9 @@ pub(crate) struct ProduceArguments {
     ///
     /// A list HOST:PORT=HOST:PORT,... of registered addresses, each with the one to connect to, such as the end of a
     /// tunnel.
-    #[arg(long, value_name = "MAP", value_parser = address_map)]
-    pub(crate) broker_address_map: Option<BrokerAddressMap>,
+    // The configuration parses it, because an error of clap would quote a password in it.
+    #[arg(long, value_name = "MAP")]
+    pub(crate) broker_address_map: Option<String>,
 
     /// Java properties file of a consumer or producer
     ///
@@ -243,11 +243,6 @@ impl TypedValueParser for CompressionParser {
     }
 }
 
-fn address_map(text: &str) -> Result<BrokerAddressMap, String> {
-    text.parse()
-        .map_err(|error: kafka_zk_consumer::Error| error.to_string())
-}
-
 fn header(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
@@ -312,10 +307,6 @@ mod tests {
                 "--partition <N>",
             ),
             (&["--broker", "a:1", "--header", "a"], "not NAME=VALUE"),
-            (
-                &["--broker", "a:1", "--broker-address-map", "a:1=b:2,c"],
-                "`c` is not",
-            ),
         ] {
             let error = produce(more).unwrap_err();
             assert!(error.contains(named), "{more:?}: {error}");
