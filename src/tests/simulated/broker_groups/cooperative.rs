@@ -11,7 +11,7 @@ use crate::protocol::group::{JoinGroupRequest, JoinGroupResponse};
 use crate::runtime::JoinHandle;
 use crate::tests::kit::one_coordinator::requests_of;
 use crate::tests::kit::*;
-use crate::tests::simulator::{before_requests, edit_responses, fail_requests};
+use crate::tests::simulator::{before_requests, edit_responses, fail_requests, set_host};
 use crate::{Error, Message, StreamError};
 
 const STRATEGY: &str = "partition.assignment.strategy";
@@ -44,6 +44,37 @@ fn a_slow_handler_stops_only_its_partition_and_delays_no_join() {
         assert_no_warning(&first);
         assert_no_warning(&second);
         first.shutdown();
+    });
+}
+
+#[test]
+fn the_restart_of_a_killed_member_stops_no_other_member() {
+    simulate(|| {
+        let cluster = start(modern(), 4);
+        let (healthy, mut stream) = join(sticky(&cluster));
+        set_host(1);
+        let (killed, _stream) = join(sticky(&cluster));
+        set_host(0);
+        sleep(2 * HEARTBEAT);
+        assert_eq!(healthy.owned_partitions(), [orders(0), orders(1)]);
+        take(&mut stream, 4);
+
+        network(|it| it.disturb(Route::From(1), NetworkFault::Silence, FOREVER));
+        let config = sticky(&cluster);
+        let restart = spawn(move || join(config));
+        // The join waits for the session of the killed member, which expires after 45 s.
+        for second in 0..40 {
+            cluster.produce(TOPIC, second % 2, ["new"]).unwrap();
+            let (values, took) = timed(|| take(&mut stream, 1));
+            assert_eq!(values, ["new"]);
+            assert!(took < seconds(1), "second {second}: {took:?}");
+            sleep(seconds(1) - took);
+        }
+        assert!(!restart.is_finished());
+        let (restarted, _stream) = restart.join().unwrap();
+        assert_eq!(restarted.owned_partitions(), [orders(2), orders(3)]);
+        assert_eq!(healthy.stats().sessions_lost, 0);
+        killed.shutdown();
     });
 }
 
