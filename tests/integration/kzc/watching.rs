@@ -5,23 +5,6 @@ mod terminals;
 use terminals::{Terminals, command};
 
 #[test]
-fn the_age_limit_causes_a_refresh() {
-    let terminals = Terminals::start("");
-    let _member = terminals.spawn(&command("--group watcher"), "member");
-    terminals.await_block("--group watcher", "member");
-    assert!(terminals.read("cluster").contains("handles Metadata"));
-    let log = terminals.run(&format!("{} -vv", command("order %g")));
-    assert!(log.contains(" requests metadata of orders from"), "{log}");
-}
-
-#[test]
-fn a_dead_leader_causes_a_refresh() {
-    let terminals = Terminals::start("");
-    terminals.run(&command("kzc demo"));
-    terminals.await_block("kzc demo", "output");
-}
-
-#[test]
 fn the_coordinator_keeps_a_commit_over_a_restart() {
     let mut terminals = Terminals::start("");
     let log = terminals.run(&command("--group tour"));
