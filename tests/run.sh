@@ -18,8 +18,9 @@ simulated=(checker:: simulated:: damaged_logs::)
 [ "$*" != --all-brokers ] || export KZC_CHECKER_FACTOR=${KZC_CHECKER_FACTOR:-1}
 
 # Optimised, the library's simulations are four times as fast. That repays the longer build only with all seeds.
-simulator=(--lib)
-[ -z "${KZC_CHECKER_FACTOR:-}" ] || simulator+=(--config profile.dev.package.kafka-zk-consumer.opt-level=1)
+# Its other tests use the same build, because a second one would take minutes.
+library=(--lib)
+[ -z "${KZC_CHECKER_FACTOR:-}" ] || library+=(--config profile.dev.package.kafka-zk-consumer.opt-level=1)
 
 main() {
     case "$*" in
@@ -52,13 +53,15 @@ install() {
 }
 
 build() {
-    step cargo test "${features[@]}" --no-run
-    step cargo test "${features[@]}" "${simulator[@]}" --no-run
+    step cargo test "${features[@]}" --bins --test '*' --example service --no-run
+    step cargo build "${features[@]}" --examples
+    step cargo test "${features[@]}" "${library[@]}" --no-run
 }
 
 # Most of these tests wait most of the time, so they get more threads than processors.
 common_tests() {
-    step cargo test "${features[@]}" --lib --bins -- --test-threads=8 "${simulated[@]/#/--skip=}"
+    step cargo test "${features[@]}" "${library[@]}" -- --test-threads=8 "${simulated[@]/#/--skip=}"
+    step cargo test "${features[@]}" --bins -- --test-threads=8 "${simulated[@]/#/--skip=}"
     step cargo test "${features[@]}" --test integration -- --test-threads=8
     step cargo test "${features[@]}" --test stored_formats -- --test-threads=4
     step cargo test "${features[@]}" --example service
@@ -74,7 +77,7 @@ real_tests() {
 simulations() {
     # The further threads of runner.sh would take time from the other tests.
     local -x RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(nproc)}
-    step filtered nice -n 5 cargo test "${features[@]}" "${simulator[@]}" -- "${simulated[@]}"
+    step filtered nice -n 5 cargo test "${features[@]}" "${library[@]}" -- "${simulated[@]}"
     step filtered nice -n 5 cargo test "${features[@]}" --bins -- checker::
 }
 
@@ -83,7 +86,8 @@ simulations() {
 other_versions() {
     KZC_RANDOM_SECONDS=${KZC_RANDOM_SECONDS:-60} \
         step filtered cargo test "${features[@]}" --test integration -- random_group::
-    step filtered cargo test "${features[@]}" --lib --test integration -- --ignored --test-threads=4
+    step filtered cargo test "${features[@]}" "${library[@]}" -- --ignored --test-threads=4
+    step filtered cargo test "${features[@]}" --test integration -- --ignored --test-threads=4
     step cargo build --locked --target "$(uname -m)-unknown-linux-musl"
     installed_brokers --test-threads=2 --ignored
     # These modules have code that replaces a missing feature.
