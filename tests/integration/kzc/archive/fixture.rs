@@ -17,7 +17,8 @@ pub(super) struct Archive {
     pub(super) cluster: EmbeddedCluster,
     pub(super) root: PathBuf,
     version: BrokerVersion,
-    _folder: TempDir,
+    /// Contains `root`.
+    pub(super) folder: TempDir,
 }
 
 impl Archive {
@@ -30,7 +31,7 @@ impl Archive {
             cluster,
             root: folder.path().canonicalize().unwrap().join("the archive"),
             version,
-            _folder: folder,
+            folder,
         }
     }
 

@@ -39,7 +39,7 @@ fn each_operation_of_a_check_or_a_restore_fails_in_turn() {
     for action in [&["--verify"][..], &["--print", "--topic", TOPIC]] {
         let root = archive.root.to_str().unwrap();
         let words = [&["archive", root, "--allow-moved"], action].concat();
-        let start = || SteppedRun::of_words(&words);
+        let start = || SteppedRun::of_words(&archive, &words);
         let output = |run: SteppedRun| {
             let mut run = run.release();
             let lines = Vec::from_iter(run.lines().map(Result::unwrap));

@@ -111,7 +111,7 @@ fn a_file_that_is_moved_away_during_a_check_is_not_unknown() {
     archive.succeed(&[]);
     fs::write(archive.root.join("orders/upload"), "").unwrap();
     let words = ["archive", archive.root.to_str().unwrap(), "--verify"];
-    let mut check = SteppedRun::of_words(&words);
+    let mut check = SteppedRun::of_words(&archive, &words);
     fs::remove_file(check.advance_to("find /upload").path).unwrap();
     check.ends_with(0, "");
 }

@@ -1,12 +1,12 @@
 //! A real `kzc` on the real disk, whose operations the test can watch, delay and fail.
 
+use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
-use std::{env, fs};
 
 use rustix::io::Errno;
 use rustix::process::Signal;
@@ -67,7 +67,7 @@ impl SteppedRun {
     /// Starts a run with one thread, so that all its work waits with an operation.
     pub(super) fn start(archive: &Archive, more: &[&str]) -> Self {
         let words = archive.words(&[more, &["--streams", "1"]].concat());
-        Self::of_words(&Vec::from_iter(words.iter().map(|it| &**it)))
+        Self::of_words(archive, &Vec::from_iter(words.iter().map(|it| &**it)))
     }
 
     /// Starts a run, and returns before the first operation that matches `pattern`.
@@ -78,10 +78,11 @@ impl SteppedRun {
         run
     }
 
-    pub(super) fn of_words(words: &[&str]) -> Self {
+    pub(super) fn of_words(archive: &Archive, words: &[&str]) -> Self {
         let (ours, theirs) = UnixStream::pair().unwrap();
         ours.set_read_timeout(Some(LIMIT)).unwrap();
-        let parent = env::temp_dir().canonicalize().unwrap();
+        // An instrumented build can write its own files elsewhere in the temporary folder.
+        let parent = archive.folder.path().canonicalize().unwrap();
         let folder = format!("KZC_RELAYED_FOLDER={}", parent.display());
         // The loader would split a path with spaces in `LD_PRELOAD`.
         let search = format!("LD_LIBRARY_PATH={}", env!("CARGO_TARGET_TMPDIR"));
