@@ -214,7 +214,8 @@ fn heartbeats_are_frequent_only_while_partitions_may_move() {
                 requests_of(&cluster, "0", &[Api::Heartbeat]).len()
             };
             assert_eq!(heartbeats(seconds(2)) > 1, is_hurried);
-            heartbeats(seconds(10));
+            // The next count must not begin at the very instant of a heartbeat, which it could include or miss.
+            heartbeats(millis(10_050));
             assert_eq!(heartbeats(seconds(30)), 10);
         });
     }
