@@ -24,6 +24,17 @@ fn only_a_seek_or_a_truncation_undoes_a_commit_ahead() {
 }
 
 #[test]
+fn a_batch_from_before_a_seek_does_not_lower_the_last_commit() {
+    let mut state = PartitionState::new(Some(5));
+    let (_, version) = position(&mut state);
+    receive(&mut state, 10);
+    state.set_ownership(Ownership::Revoking);
+    assert!(state.seek(20));
+    state.put_back(7, version);
+    assert_eq!(state.begin_commit(), Some(20));
+}
+
+#[test]
 fn a_deleted_topic_takes_no_offset_of_the_application() {
     let mut state = PartitionState::new(Some(5));
     state.end_topic(TopicChange::Deleted);

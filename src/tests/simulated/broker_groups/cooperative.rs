@@ -284,6 +284,53 @@ fn a_join_follows_the_heartbeats_to_a_new_coordinator() {
 }
 
 #[test]
+fn a_heartbeat_during_a_join_ends_the_reading_only_after_a_removal() {
+    use ErrorCode::{IllegalGeneration, UnknownMemberId};
+    for (code, partitions) in [(IllegalGeneration, 2), (UnknownMemberId, 0)] {
+        println!("{code:?}");
+        simulate(move || {
+            let cluster = start(modern(), 2);
+            let (connector, _stream) = join(sticky(&cluster));
+            let _tap = during_a_join(SLOW, move || code);
+            sleep(3 * HEARTBEAT);
+            assert_eq!(connector.owned_partitions().len(), partitions);
+        });
+    }
+}
+
+#[test]
+fn a_late_response_for_the_old_generation_does_not_end_the_new_one() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let (connector, _stream) = join(sticky(&cluster).client_id("a"));
+        let _tap = during_a_join(HEARTBEAT, || {
+            sleep(seconds(2));
+            ErrorCode::IllegalGeneration
+        });
+        sleep(4 * HEARTBEAT);
+        assert_eq!(requests_of(&cluster, "a", &[Api::SyncGroup]).len(), 2);
+        assert_eq!(connector.stats().sessions_lost, 0);
+    });
+}
+
+#[test]
+fn a_commit_is_repeated_only_for_a_join_of_its_own_member() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let (connector, mut stream) = join(sticky(&cluster).set("offsets.commit.max.retries", "0"));
+        take(&mut stream, 4);
+        let refusal = ResponseFault::Error(ErrorCode::RebalanceInProgress);
+        let end = now() + SLOW;
+        let _tap = before_requests(move |api, _| {
+            (api == Api::OffsetCommit && now() < end).then_some(refusal)
+        });
+        let (result, took) = timed(|| stream.commit());
+        assert!(result.is_err() && took < seconds(1), "{result:?}, {took:?}");
+        connector.shutdown();
+    });
+}
+
+#[test]
 fn a_recreated_topic_is_read_from_its_start() {
     simulate(|| {
         let cluster = start(modern(), 2);
@@ -334,6 +381,28 @@ fn sticky(cluster: &SimulatedCluster) -> ConsumerConfigBuilder {
     config(cluster)
         .set(STRATEGY, "cooperative-sticky")
         .consumer_timeout(None)
+}
+
+/// Announces a rebalance, and lets its JoinGroup `wait`. Each heartbeat within that time gets the code of `refusal`.
+fn during_a_join(
+    wait: Duration,
+    refusal: impl Fn() -> ErrorCode + Send + Sync + 'static,
+) -> impl Sized {
+    let join_ends = Mutex::new(None);
+    before_requests(move |api, _| {
+        let end = *join_ends.lock();
+        let code = match (api, end) {
+            (Api::Heartbeat, None) => Some(ErrorCode::RebalanceInProgress),
+            (Api::Heartbeat, Some(end)) if now() < end => Some(refusal()),
+            (Api::JoinGroup, None) => {
+                *join_ends.lock() = Some(now() + wait);
+                sleep(wait);
+                None
+            }
+            _ => None,
+        };
+        code.map(ResponseFault::Error)
+    })
 }
 
 /// Starts a member that owns all partitions, and has just begun a slow message of partition 3.

@@ -62,6 +62,23 @@ fn listener_beyond_the_rebalance_timeout_ends_in_on_lost() {
 }
 
 #[test]
+fn listener_may_use_nearly_the_whole_rebalance_timeout() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let config = config(&cluster).rebalance_timeout(seconds(60));
+        let (slow, calls, release) = blocking_in("revoke", config.clone());
+        let _stream = only_stream(&slow, TOPIC);
+        let joining = spawn(move || join(config));
+        expect_calls(&calls, &["assign", "revoke"]);
+        // The coordinator's timeout began up to one heartbeat earlier.
+        sleep(seconds(56));
+        drop(release);
+        expect_calls(&calls, &["assign"]);
+        joining.join().unwrap();
+    });
+}
+
+#[test]
 fn join_waits_for_slow_members_until_the_shutdown() {
     simulate(|| {
         let cluster = SimulatedCluster::start(kafka_4());
