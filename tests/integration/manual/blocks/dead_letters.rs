@@ -5,13 +5,26 @@ use kafka_zk_consumer::net::{OutgoingMessage, TopicProducer};
 
 type Outcome = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
-fn reject(dead: &Mutex<TopicProducer>, message: &Message) -> Outcome {
+/// The producer, or its error after an outage. Create it with `Arc::new(Mutex::new(Ok(producer)))`.
+type DeadLetters = Arc<Mutex<Result<TopicProducer, String>>>;
+
+fn reject(dead: &DeadLetters, message: &Message) -> Outcome {
     let letter = OutgoingMessage::new(message.key(), message.value());
-    Ok(dead.lock().unwrap().send([letter])?)
+    let mut dead = dead.lock().unwrap();
+    let producer = dead.as_mut().map_err(|outage| outage.clone())?;
+    let Err(error) = producer.send([letter]) else {
+        return Ok(());
+    };
+    if error.is_retriable() {
+        // Make the handlers that wait for the lock fail at once, or each would time out in turn.
+        *dead = Err(error.chain());
+    }
+    let (offset, partition) = (message.offset(), message.topic_partition());
+    Err(format!("offset {offset} of {partition}: {}", error.chain()).into())
 }
 
 /// `send` blocks, so an async handler runs it in another thread.
-async fn reject_async(dead: &Arc<Mutex<TopicProducer>>, message: &Message) -> Outcome {
+async fn reject_async(dead: &DeadLetters, message: &Message) -> Outcome {
     let (dead, message) = (Arc::clone(dead), message.clone());
     tokio::task::spawn_blocking(move || reject(&dead, &message)).await?
 }
