@@ -137,6 +137,23 @@ fn a_load_adds_only_new_messages_even_if_there_are_none() {
 }
 
 #[test]
+fn a_load_keeps_text_values_binary_keys_and_tombstones() {
+    let Nights { cluster, folder } = Nights::new();
+    let messages = [Some(&b"tea"[..]), Some(b""), None].map(|value| NewMessage {
+        key: Some(b"\xff"),
+        value,
+        ..NewMessage::default()
+    });
+    cluster.produce_messages("orders", 0, messages).unwrap();
+    let page = Nights::PAGE.replace(" --values json", "");
+    archive(&page, &cluster, folder.path(), &[]);
+    let select = "select key_base64, length(value), tombstone from orders order by all";
+    let statements = format!("{}; {select}", Nights::statements());
+    let rows = duckdb(folder.path(), &["shop.duckdb", "-c", &statements]);
+    assert_eq!(rows, "/w==,0,false\n/w==,3,false\n/w==,NULL,true\n");
+}
+
+#[test]
 fn a_load_after_a_killed_load_adds_each_message_once() {
     let nights = Nights::new();
     nights.archive(&[1]);
