@@ -16,7 +16,7 @@ fn reject(dead: &DeadLetters, message: &Message) -> Outcome {
         return Ok(());
     };
     if error.is_retriable() {
-        // Make the handlers that wait for the lock fail at once, or each would time out in turn.
+        // Store the error, so that waiting handlers fail at once instead of timing out one by one.
         *dead = Err(error.chain());
     }
     let (offset, partition) = (message.offset(), message.topic_partition());
