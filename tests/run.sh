@@ -17,10 +17,9 @@ simulated=(checker:: simulated:: damaged_logs::)
 # A release needs all seeds of the random searches.
 [ "$*" != --all-brokers ] || export KZC_CHECKER_FACTOR=${KZC_CHECKER_FACTOR:-1}
 
-# Optimised, the library's simulations are four times as fast. That repays the longer build only with all seeds.
+# Optimised, the library's simulations are four times as fast, which repays the longer build.
 # Its other tests use the same build, because a second one would take minutes.
-library=(--lib)
-[ -z "${KZC_CHECKER_FACTOR:-}" ] || library+=(--config profile.dev.package.kafka-zk-consumer.opt-level=1)
+library=(--lib --config profile.dev.package.kafka-zk-consumer.opt-level=1)
 
 main() {
     case "$*" in

@@ -48,7 +48,7 @@ use crate::support::{from_environment, random_seed, search_depth};
 /// Most rounds that run at the same time. They wait most of the time.
 const LANES: u64 = 12;
 
-/// Lanes of the number of rounds in CI.
+/// Lanes of the number of rounds in a full search.
 const CI_LANES: u64 = 3;
 
 /// The clock of a round, which counts its steps and observations.

@@ -21,7 +21,7 @@ use small_parts::SmallParts;
 /// Number of requests after which a log counts as stalled.
 const MAX_REQUESTS: usize = 500;
 
-/// Number of logs in CI.
+/// Number of logs in a full search.
 const LOGS: u64 = 2_000;
 
 #[test]
