@@ -49,7 +49,7 @@ use crate::support::{from_environment, random_seed, search_depth};
 const LANES: u64 = 12;
 
 /// Lanes of the number of rounds in a full search.
-const CI_LANES: u64 = 3;
+const FULL_LANES: u64 = 3;
 
 /// The clock of a round, which counts its steps and observations.
 type Tick = usize;
@@ -78,7 +78,7 @@ fn play_rounds<T: Debug + Default + Send>(full: u64, is_sound: fn(u64, &Mutex<T>
             }
         }
     };
-    let lanes = rounds.div_ceil(full / CI_LANES).min(LANES);
+    let lanes = rounds.div_ceil(full / FULL_LANES).min(LANES);
     thread::scope(|scope| (0..lanes).for_each(|_| drop(scope.spawn(lane))));
     println!("{:?}", totals.into_inner());
     let failed = failed.into_inner();

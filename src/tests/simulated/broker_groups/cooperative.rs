@@ -284,7 +284,7 @@ fn a_join_follows_the_heartbeats_to_a_new_coordinator() {
 }
 
 #[test]
-fn a_heartbeat_during_a_join_ends_the_reading_only_after_a_removal() {
+fn only_a_removal_ends_the_reading_during_a_join() {
     use ErrorCode::{IllegalGeneration, UnknownMemberId};
     for (code, partitions) in [(IllegalGeneration, 2), (UnknownMemberId, 0)] {
         println!("{code:?}");
@@ -299,7 +299,7 @@ fn a_heartbeat_during_a_join_ends_the_reading_only_after_a_removal() {
 }
 
 #[test]
-fn a_late_response_for_the_old_generation_does_not_end_the_new_one() {
+fn a_late_response_does_not_end_the_next_generation() {
     simulate(|| {
         let cluster = start(modern(), 2);
         let (connector, _stream) = join(sticky(&cluster).client_id("a"));
@@ -314,7 +314,7 @@ fn a_late_response_for_the_old_generation_does_not_end_the_new_one() {
 }
 
 #[test]
-fn a_commit_is_repeated_only_for_a_join_of_its_own_member() {
+fn a_commit_is_repeated_only_during_our_join() {
     simulate(|| {
         let cluster = start(modern(), 2);
         let (connector, mut stream) = join(sticky(&cluster).set("offsets.commit.max.retries", "0"));
