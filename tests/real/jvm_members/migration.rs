@@ -21,6 +21,7 @@ const PACE: Duration = Duration::from_millis(20);
 /// Then restarts the members with `offsets.storage=kafka`, which commits to both, then with
 /// `dual.commit.enabled=false`, and back.
 #[test]
+#[ignore = "for tests/run.sh --all-brokers"]
 fn live_group_migrates_in_both_directions() {
     // A busy machine can stall the broker for longer than its usual session of 2 s. The broker would then be missing
     // for the tools, and would load its offsets again, which the watch would report as their loss.

@@ -36,6 +36,7 @@ fn filters_of_0_8_2_2_and_ours_share_topics_by_range() {
 }
 
 #[test]
+#[ignore = "for tests/run.sh --all-brokers"]
 fn filters_of_0_8_2_2_and_ours_share_topics_by_round_robin() {
     let rule = Strategy::RoundRobin(RoundRobinVersion::V0_8_2);
     share(KafkaVersion::V0_8_2_2, rule);

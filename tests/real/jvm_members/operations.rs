@@ -18,6 +18,7 @@ mod on_0_8_2_2 {
     use super::*;
 
     #[test]
+    #[ignore = "for tests/run.sh --all-brokers"]
     fn agrees_with_kafkas_tools() {
         let it = Comparison::start(KafkaVersion::V0_8_2_2);
         it.running_group();

@@ -12,6 +12,7 @@ use encoding::{Bytes, Holder, UTF8, extension, name, sequence, value};
 type Choices = Vec<(&'static str, Bytes)>;
 
 #[test]
+#[ignore = "for tests/run.sh --all-brokers"]
 fn generated_certificates_get_the_verdict_of_java() {
     let keys = [(); 3].map(|()| KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap());
     let [root_key, middle_key, server_key] = &keys;
