@@ -39,7 +39,7 @@ pub(super) fn search<H: Clone + Display, S: Clone>(
     println!("{count} histories in {:.1?}", began.elapsed());
 }
 
-/// Returns the seeds of a random search that has `count` of them before a release.
+/// Returns the seeds of a random search that has `count` of them at its full depth.
 pub(super) fn seeds(count: u64) -> Seeds {
     let count = search_depth(count);
     let first = from_environment("KZC_CHECKER_SEED").unwrap_or(0);

@@ -1,6 +1,6 @@
 //! The depth of all random searches.
 
-/// Returns the number of seeds or seconds for a search that has `full` of them before a release.
+/// Returns the number of seeds or seconds for a search that has `full` of them at its full depth.
 pub(crate) fn search_depth(full: u64) -> u64 {
     let factor = std::env::var("KZC_CHECKER_FACTOR").unwrap_or_default();
     match factor.parse::<u64>() {
