@@ -9,6 +9,7 @@ mod groups;
 mod leaders;
 mod metrics;
 mod other_clients;
+mod rebalancing_groups;
 mod resets;
 mod skipping_resets;
 mod unused_storage;

@@ -5,6 +5,7 @@
 //! - `groups`: `list`, `describe`, `export-offsets` and `delete`
 //! - `check`, `reset_offsets`, `top`, `topics`: the command of that name
 //! - `changes`: planned and applied changes, and notes
+//! - `rebalance_grace`: the time for which a rebalance excuses missing owners
 //! - `skipped_groups`: the groups that fail while a command continues with the others
 //! - `table`: aligned columns or JSON
 
@@ -13,6 +14,7 @@ pub(crate) mod arguments;
 mod changes;
 mod check;
 mod groups;
+mod rebalance_grace;
 mod reset_offsets;
 mod skipped_groups;
 mod table;
