@@ -44,8 +44,8 @@ pub fn shell_group(name: &str) -> String {
 
 /// Encodes spaces, control characters and `%` as in a URL, so that different names stay different.
 pub fn encode_name(name: &str) -> String {
-    percent_encode(name, |it| {
-        it.is_whitespace() || controls_display(it) || it == '%'
+    percent_encode(name, |character| {
+        character.is_whitespace() || controls_display(character) || character == '%'
     })
 }
 

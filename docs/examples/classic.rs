@@ -47,8 +47,8 @@ fn consume(brokers: Vec<BrokerAddress>, topic: &str, fetch_size: i32, limit: usi
     for broker in metadata.brokers {
         let all = metadata.topics.iter().flat_map(|topic| &topic.partitions);
         let led = all.filter(|it| it.leader == Some(broker.id));
-        let partitions = led.map(|it| Partition {
-            name: TopicPartition::new(topic, it.partition),
+        let partitions = led.map(|metadata| Partition {
+            name: TopicPartition::new(topic, metadata.partition),
             fetch_size,
             fetched: AtomicI64::new(0),
             consumed: AtomicI64::new(0),

@@ -359,8 +359,8 @@ impl Brokers {
         groups: &[&'g str],
         topology: &Topology,
     ) -> BTreeMap<Broker, Vec<&'g str>> {
-        let requests = Vec::from_iter(groups.iter().map(|it| FindCoordinatorRequest {
-            group: (*it).to_owned(),
+        let requests = Vec::from_iter(groups.iter().map(|group| FindCoordinatorRequest {
+            group: (*group).to_owned(),
         }));
         // A broker with an idle connection has responded recently.
         let pool = self.directory.connections();

@@ -20,8 +20,9 @@ impl TopicSelection {
     pub(super) fn contains(selections: &[Self], partition: &TopicPartition) -> bool {
         let mut of_topic = selections.iter().filter(|it| it.topic == partition.topic());
         selections.is_empty()
-            || of_topic.any(|it| {
-                it.partitions.is_empty() || it.partitions.contains(&partition.partition())
+            || of_topic.any(|selection| {
+                selection.partitions.is_empty()
+                    || selection.partitions.contains(&partition.partition())
             })
     }
 }

@@ -558,8 +558,8 @@ impl EmbeddedCluster {
         partition: i32,
         offset: i64,
     ) -> Result<(), Error> {
-        self.change(topic, partition, |it| {
-            it.high_watermark = it.high_watermark.min(offset);
+        self.change(topic, partition, |state| {
+            state.high_watermark = state.high_watermark.min(offset);
         })
     }
 
@@ -630,8 +630,8 @@ impl EmbeddedCluster {
     ) -> Result<(), Error> {
         self.shared
             .read(|state| state.check_version(BrokerVersion::V4_4, "tiered storage"))?;
-        self.change(topic, partition, |it| {
-            (it.local_start, it.remote_read_time) = (offset.min(it.high_watermark), time);
+        self.change(topic, partition, |state| {
+            (state.local_start, state.remote_read_time) = (offset.min(state.high_watermark), time);
         })
     }
 

@@ -41,8 +41,8 @@ impl JobClient {
         let mut found = self.logs.topics(topics, stop)?;
         (self.report_topics)(&found, &self.job);
         self.job.with_lock(|job| {
-            found.retain(|topic, it| {
-                !it.exists() || TopicStamp::differ(it.stamp(), job.stamp(topic))
+            found.retain(|topic, sighting| {
+                !sighting.exists() || TopicStamp::differ(sighting.stamp(), job.stamp(topic))
             })
         });
         Ok(found.into_keys().collect())

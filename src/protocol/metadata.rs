@@ -230,18 +230,20 @@ impl MetadataResponse {
         let name: Arc<str> = entry.topic.as_str().into();
         self.topic_ids
             .extend(entry.id.map(|id| (entry.topic.clone(), id)));
-        let partitions = entry.partitions.into_iter().map(|it| {
-            if let Some(epoch) = it.leader_epoch.filter(|_| has_epochs) {
-                self.leader_epochs
-                    .insert(TopicPartition::new(Arc::clone(&name), it.partition), epoch);
+        let partitions = entry.partitions.into_iter().map(|partition| {
+            if let Some(epoch) = partition.leader_epoch.filter(|_| has_epochs) {
+                self.leader_epochs.insert(
+                    TopicPartition::new(Arc::clone(&name), partition.partition),
+                    epoch,
+                );
             }
             PartitionMetadata {
-                error: it.error,
-                partition: it.partition,
-                leader: it.leader,
-                replicas: it.replicas,
-                isr: it.isr,
-                offline_replicas: it.offline_replicas,
+                error: partition.error,
+                partition: partition.partition,
+                leader: partition.leader,
+                replicas: partition.replicas,
+                isr: partition.isr,
+                offline_replicas: partition.offline_replicas,
             }
         });
         self.topics.push(TopicMetadata {
@@ -254,17 +256,17 @@ impl MetadataResponse {
 
     fn entry(&self, topic: &TopicMetadata) -> TopicEntry {
         let name: Arc<str> = topic.topic.as_str().into();
-        let partitions = topic.partitions.iter().map(|it| PartitionEntry {
-            error: it.error,
-            partition: it.partition,
-            leader: it.leader,
+        let partitions = topic.partitions.iter().map(|partition| PartitionEntry {
+            error: partition.error,
+            partition: partition.partition,
+            leader: partition.leader,
             leader_epoch: self
                 .leader_epochs
-                .get(&TopicPartition::new(Arc::clone(&name), it.partition))
+                .get(&TopicPartition::new(Arc::clone(&name), partition.partition))
                 .copied(),
-            replicas: it.replicas.clone(),
-            isr: it.isr.clone(),
-            offline_replicas: it.offline_replicas.clone(),
+            replicas: partition.replicas.clone(),
+            isr: partition.isr.clone(),
+            offline_replicas: partition.offline_replicas.clone(),
         });
         TopicEntry {
             error: topic.error,

@@ -79,12 +79,12 @@ impl FullCommitRequest {
         let partitions = request
             .partitions
             .into_iter()
-            .map(|it| FullCommitPartition {
-                topic_partition: it.topic_partition,
-                offset: it.offset,
+            .map(|partition| FullCommitPartition {
+                topic_partition: partition.topic_partition,
+                offset: partition.offset,
                 leader_epoch: None,
-                timestamp: it.timestamp,
-                metadata: it.metadata,
+                timestamp: partition.timestamp,
+                metadata: partition.metadata,
             });
         Self {
             group: request.group,

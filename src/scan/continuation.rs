@@ -117,9 +117,9 @@ impl<'a> Continuation<'a> {
             }
         }
         // The last message can need a slow read of an old file, so we fetch it only if other evidence is missing.
-        continued.retain(|it| match histories.get(it) {
+        continued.retain(|partition| match histories.get(partition) {
             Some(History::Diverged(_)) => false,
-            Some(History::Same | History::Harmless) => !self.is_identified(it.topic()),
+            Some(History::Same | History::Harmless) => !self.is_identified(partition.topic()),
             None => true,
         });
         refusals.extend(compare_last_messages(&leaders, &continued, &starts)?);

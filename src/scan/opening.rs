@@ -127,15 +127,20 @@ fn take_missing(
     let found = session.partitions(&topic_names(&*partitions), stop)?;
     core.note_listed(&found);
     let mut missing = Vec::new();
-    partitions.retain(|it| {
-        let (topic, nearest) = (it.topic().to_owned(), None);
+    partitions.retain(|partition| {
+        let (topic, nearest) = (partition.topic().to_owned(), None);
         let (kind, reason) = match found.get(&topic) {
             Some(Sighting::Denied) => (Denied, Error::TopicDenied { topic, nearest }.chain()),
             Some(Sighting::Missing) => (Stalled, Error::UnknownTopic { topic, nearest }.chain()),
-            Some(list) if list.lacks(it.partition()) => (Stalled, format!("{it} does not exist")),
+            Some(list) if list.lacks(partition.partition()) => {
+                (Stalled, format!("{partition} does not exist"))
+            }
             _ => return true,
         };
-        missing.push((it.clone(), omitted_partition(it.clone(), kind, reason)));
+        missing.push((
+            partition.clone(),
+            omitted_partition(partition.clone(), kind, reason),
+        ));
         false
     });
     Ok(missing)

@@ -73,8 +73,8 @@ pub(crate) fn partition_lists(sightings: &Sightings) -> BTreeMap<String, Vec<i32
 
 /// Returns the partitions of all topics, sorted.
 pub(crate) fn partitions_of(sightings: &Sightings) -> Vec<TopicPartition> {
-    let all = sightings.iter().flat_map(|(topic, it)| {
-        let numbers = it.partitions().iter();
+    let all = sightings.iter().flat_map(|(topic, sighting)| {
+        let numbers = sighting.partitions().iter();
         numbers.map(|number| TopicPartition::new(topic.as_str(), *number))
     });
     all.collect()

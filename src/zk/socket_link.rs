@@ -230,12 +230,14 @@ impl SocketLink {
                 let sent = client.set_data(path, data, *version);
                 respond(path, sent, |stat| Ok(ZkResponse::Set(stat?.version)))
             }
-            ZkRequest::Delete { version, .. } => {
-                respond(path, client.delete(path, Some(*version)), |it| match it {
+            ZkRequest::Delete { version, .. } => respond(
+                path,
+                client.delete(path, Some(*version)),
+                |result| match result {
                     Err(Error::NoNode) => Ok(ZkResponse::Deleted(false)),
                     deleted => deleted.map(|()| ZkResponse::Deleted(true)),
-                })
-            }
+                },
+            ),
             ZkRequest::DeleteTogether { before, .. } => self.delete_together(before, path),
         }
     }

@@ -56,7 +56,7 @@ fn check_cell(name: &str) -> Result<(), ExitError> {
     // In many locales a spreadsheet splits at semicolons, so the name `a;=1+1` would yield the cell `=1+1`.
     let parts = name.split(';');
     let mut parts =
-        parts.map(|it| it.trim_start_matches(|it: char| it.is_whitespace() || it == '"'));
+        parts.map(|part| part.trim_start_matches(|it: char| it.is_whitespace() || it == '"'));
     let reason = if parts.any(|it| it.starts_with(['=', '+', '-', '@'])) {
         "a spreadsheet would take it for a formula"
     } else if name.starts_with(['#', '"']) || name.trim() != name || is_znode(name) {

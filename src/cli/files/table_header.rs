@@ -67,8 +67,8 @@ impl<const N: usize> TableHeader<N> {
             let best = cells.iter().filter_map(|it| name_match(column, it)).min();
             // If we ignored `New offsets` in a header that also has `Offset`, a reset would write the old offsets.
             let may_be_old = column == "offset" && best != Some(NameMatch::New);
-            let mut found = (0..).zip(cells).filter(|(_, it)| {
-                name_match(column, it) == best || (may_be_old && starts_as_new_offset(it))
+            let mut found = (0..).zip(cells).filter(|(_, cell)| {
+                name_match(column, cell) == best || (may_be_old && starts_as_new_offset(cell))
             });
             match (found.next(), found.next()) {
                 (Some((_, one)), Some((_, other))) => {

@@ -73,9 +73,9 @@ fn shares_terminal() -> bool {
         .into_iter()
         .flatten();
     // Some shells connect a pipeline with sockets.
-    ends.any(|it| {
+    ends.any(|stat| {
         matches!(
-            FileType::from_raw_mode(it.st_mode),
+            FileType::from_raw_mode(stat.st_mode),
             FileType::Fifo | FileType::Socket
         )
     }) || tcgetpgrp(io::stderr()).is_ok_and(|it| it != getpgrp())

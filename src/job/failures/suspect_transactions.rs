@@ -50,10 +50,10 @@ impl SuspectTransactions {
     /// Removes the hanging transactions of the topics that a stream `reads`, and returns their offsets.
     pub(crate) fn take_hanging(&mut self, reads: impl Fn(&str) -> bool, now: Instant) -> OffsetMap {
         let mut hanging = OffsetMap::new();
-        self.0.retain(|partition, it| {
-            let hangs = reads(partition.topic()) && now >= it.deadline;
+        self.0.retain(|partition, suspect| {
+            let hangs = reads(partition.topic()) && now >= suspect.deadline;
             if hangs {
-                hanging.insert(partition.clone(), it.offset);
+                hanging.insert(partition.clone(), suspect.offset);
             }
             !hangs
         });

@@ -63,8 +63,9 @@ impl<'a> LeaderRequests<'a> {
         results.failed.retain_mut(|(failed, error)| {
             // The client has tried this broker twice, and each further try could take the socket timeout.
             let is_lost = matches!(error, Error::Broker { .. });
-            again.extend(failed.extract_if(.., |it| {
-                can_have_moved(error) && !(is_lost && view.leader(it) == first.leader(it))
+            again.extend(failed.extract_if(.., |partition| {
+                can_have_moved(error)
+                    && !(is_lost && view.leader(partition) == first.leader(partition))
             }));
             !failed.is_empty()
         });

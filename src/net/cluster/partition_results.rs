@@ -55,10 +55,10 @@ impl<T> PartitionResults<T> {
         merge: impl Fn(&mut T, U),
     ) -> Result<(), Error> {
         let mut next = request(&Vec::from_iter(self.found.keys().cloned()))?;
-        self.found.retain(|partition, it| {
+        self.found.retain(|partition, old| {
             next.found
                 .remove(partition)
-                .map(|new| merge(it, new))
+                .map(|new| merge(old, new))
                 .is_some()
         });
         self.failed.extend(next.failed);

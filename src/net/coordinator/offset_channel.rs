@@ -220,18 +220,18 @@ impl OffsetChannel {
         let cluster = self.channel.directory.identity().id();
         let found = response.partitions.into_iter();
         let hides_topics = self.channel.hides_topics.load(Ordering::Relaxed);
-        let found = found.map(|it| {
-            let text = it.metadata.as_deref().unwrap_or_default();
-            let origin = LogOrigin::of_commit(it.leader_epoch, text, cluster.as_deref());
-            let offset = it.offset.map(|offset| (offset, origin));
-            let error = it.error.map(|code| match code {
+        let found = found.map(|entry| {
+            let text = entry.metadata.as_deref().unwrap_or_default();
+            let origin = LogOrigin::of_commit(entry.leader_epoch, text, cluster.as_deref());
+            let offset = entry.offset.map(|offset| (offset, origin));
+            let error = entry.error.map(|code| match code {
                 // These brokers do not check whether the topic exists, while in 0.8.2 the code can mean "no offset".
                 ErrorCode::UnknownTopicOrPartition if hides_topics => {
                     ErrorCode::TopicAuthorizationFailed
                 }
                 code => code,
             });
-            (it.topic_partition, error.map_or(Ok(offset), Err))
+            (entry.topic_partition, error.map_or(Ok(offset), Err))
         });
         Ok(self.results(&address, FullOffsetFetchRequest::API, partitions, found))
     }

@@ -138,9 +138,9 @@ impl<'a> Certificate<'a> {
     ) -> Option<bool> {
         let fields: Vec<AnyRef<'_>> = issuer.public_key.decode_as().ok()?;
         let [key_type, key] = fields.try_into().ok()?;
-        let algorithm = algorithms.iter().find(|it| {
-            *it.signature_alg_id() == *self.algorithm.value()
-                && *it.public_key_alg_id() == *key_type.value()
+        let algorithm = algorithms.iter().find(|algorithm| {
+            *algorithm.signature_alg_id() == *self.algorithm.value()
+                && *algorithm.public_key_alg_id() == *key_type.value()
         })?;
         let key: BitStringRef<'_> = key.decode_as().ok()?;
         let signature: BitStringRef<'_> = self.signature.decode_as().ok()?;

@@ -45,9 +45,9 @@ impl ResolvesClientCert for ClientKeys {
         authorities: &[&[u8]],
         schemes: &[SignatureScheme],
     ) -> Option<Arc<CertifiedKey>> {
-        let best = self.0.iter().min_by_key(|it| {
-            let can_sign = it.0.key.choose_scheme(schemes).is_some();
-            Reverse((can_sign, it.mentions(authorities), it.is_usable()))
+        let best = self.0.iter().min_by_key(|key| {
+            let can_sign = key.0.key.choose_scheme(schemes).is_some();
+            Reverse((can_sign, key.mentions(authorities), key.is_usable()))
         });
         best.map(|it| Arc::clone(&it.0))
     }

@@ -102,11 +102,11 @@ impl<'a> Extensions<'a> {
     /// Returns whether the extension is absent, or has `bit` in its first byte.
     fn permit_bit(&self, id: &[u8], bit: u8) -> bool {
         self.get(id)
-            .is_none_or(|it| match Der(it.value).value(BITS) {
+            .is_none_or(|extension| match Der(extension.value).value(BITS) {
                 Ok(Der(&[unused @ ..8, only])) => only & bit & (0xff << unused) != 0,
                 Ok(Der(&[..8, first, ..])) => first & bit != 0,
                 // As in Java, a value of another type counts as absent unless it is critical.
-                _ => !it.is_critical && !matches!(it.value, [BITS | OCTETS, ..]),
+                _ => !extension.is_critical && !matches!(extension.value, [BITS | OCTETS, ..]),
             })
     }
 

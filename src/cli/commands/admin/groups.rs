@@ -184,20 +184,24 @@ struct PartitionRow<'a> {
 
 fn rows<'a>(group: &'a GroupDescription, with_idle_members: bool) -> Vec<PartitionRow<'a>> {
     let row = |name: Option<&'a TopicPartition>,
-               it: &GroupPartition,
+               partition: &GroupPartition,
                member: Option<&'a GroupMember>| PartitionRow {
         group: &group.name,
         topic: name.map(TopicPartition::topic),
         partition: name.map(TopicPartition::partition),
-        offset: it.offset(),
-        zookeeper_offset: it.zookeeper_offset,
-        kafka_offset: it.kafka_offset,
-        log_start_offset: it.log_start,
-        log_end_offset: it.log_end,
-        lag: it.lag(),
-        owner: it.owner.as_ref().or(member.map(|it| &it.id)).cloned(),
+        offset: partition.offset(),
+        zookeeper_offset: partition.zookeeper_offset,
+        kafka_offset: partition.kafka_offset,
+        log_start_offset: partition.log_start,
+        log_end_offset: partition.log_end,
+        lag: partition.lag(),
+        owner: partition
+            .owner
+            .as_ref()
+            .or(member.map(|it| &it.id))
+            .cloned(),
         host: member.and_then(|it| it.host.as_deref()),
-        last_commit: it.last_commit,
+        last_commit: partition.last_commit,
     };
     let mut rows = Vec::from_iter(
         group
@@ -264,7 +268,7 @@ fn as_offset_checker(groups: &[GroupDescription]) -> Vec<String> {
             // As in Kafka's tool, whose lag is unknown without an offset.
             let lag = it.offset().and(it.lag());
             let [offset, end, lag] = [it.offset(), it.log_end, lag]
-                .map(|it| it.map_or("unknown".into(), |it| it.to_string()));
+                .map(|number| number.map_or("unknown".into(), |it| it.to_string()));
             let number = name.partition().to_string();
             let owner = it.owner.as_deref().unwrap_or("none");
             lines.push(line([

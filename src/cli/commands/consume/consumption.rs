@@ -126,9 +126,9 @@ impl<'a> Consumption<'a> {
     /// Fails if a partition was not read to its end. `unread` are the errors after an early end of the run.
     pub(super) fn check_complete(&self, mut unread: Vec<StreamError>) -> Result<(), ExitError> {
         // The next run continues after these, but cannot find a loss that a commit has passed, or a deleted topic.
-        unread.retain(|it| {
+        unread.retain(|error| {
             matches!(
-                it.incomplete_reason(),
+                error.incomplete_reason(),
                 Some(IncompleteReason::MissingMessages | IncompleteReason::TopicDeleted)
             )
         });

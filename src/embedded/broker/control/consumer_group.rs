@@ -90,11 +90,11 @@ impl ConsumerGroup {
     pub(crate) fn describe(&self) -> Option<DescribedGroup> {
         let leader = &self.members.first()?.request;
         let protocol = self.common_protocol(leader).unwrap_or_default();
-        let members = self.members.iter().map(|it| DescribedMember {
-            member: it.request.member.clone(),
+        let members = self.members.iter().map(|member| DescribedMember {
+            member: member.request.member.clone(),
             instance_id: None,
             // An id consists of the client id and the five parts of a UUID.
-            client_id: it
+            client_id: member
                 .request
                 .member
                 .rsplitn(6, '-')
@@ -102,9 +102,9 @@ impl ConsumerGroup {
                 .unwrap_or_default()
                 .to_owned(),
             host: String::new(),
-            subscription: it.subscription(protocol).unwrap_or_default(),
+            subscription: member.subscription(protocol).unwrap_or_default(),
             assignment: match self.phase {
-                Phase::Stable => it.assignment.clone(),
+                Phase::Stable => member.assignment.clone(),
                 _ => Bytes::new(),
             },
         });
@@ -169,10 +169,10 @@ impl ConsumerGroup {
         }
         let leader = self.members.first().ok_or(ErrorCode::UnknownMemberId)?;
         let protocol = self.common_protocol(&leader.request)?;
-        let members = self.members.iter().map(|it| JoinedMember {
-            member: it.request.member.clone(),
-            instance: it.request.instance.clone(),
-            subscription: it.subscription(protocol).unwrap_or_default(),
+        let members = self.members.iter().map(|member| JoinedMember {
+            member: member.request.member.clone(),
+            instance: member.request.instance.clone(),
+            subscription: member.subscription(protocol).unwrap_or_default(),
         });
         Ok(Some(JoinGroupResponse {
             generation: self.generation,

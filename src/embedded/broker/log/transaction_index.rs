@@ -72,9 +72,9 @@ impl TransactionIndex {
     pub(crate) fn aborted_from(&self, offset: i64) -> Vec<AbortedTransaction> {
         self.ended_from(offset)
             .filter(|it| it.marker == TransactionMarker::Abort)
-            .map(|it| AbortedTransaction {
-                producer_id: it.producer_id,
-                first_offset: it.first_offset,
+            .map(|transaction| AbortedTransaction {
+                producer_id: transaction.producer_id,
+                first_offset: transaction.first_offset,
             })
             .collect()
     }

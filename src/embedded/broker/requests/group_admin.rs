@@ -141,9 +141,9 @@ impl RequestHandler {
             let mut unused = request.partitions.clone();
             unused.retain(|it| rejection(it).is_none());
             self.delete_offsets(&request.group, &unused, context.stop)?;
-            let results = request.partitions.iter().map(|it| CommittedOffset {
-                topic_partition: it.clone(),
-                error: rejection(it),
+            let results = request.partitions.iter().map(|partition| CommittedOffset {
+                topic_partition: partition.clone(),
+                error: rejection(partition),
             });
             Ok(results.collect())
         });

@@ -105,10 +105,10 @@ impl RequestHandler {
             if context.version < 3 {
                 group.leave(&request.member, now)?;
             }
-            let members = request.members.iter().map(|it| LeftMember {
-                member: it.member.clone(),
-                instance: it.instance.clone(),
-                error: group.leave(&it.member, now).err(),
+            let members = request.members.iter().map(|leaving| LeftMember {
+                member: leaving.member.clone(),
+                instance: leaving.instance.clone(),
+                error: group.leave(&leaving.member, now).err(),
             });
             Ok(members.collect())
         });

@@ -123,9 +123,9 @@ impl RequestHandler {
         partitions: &[TopicPartition],
         stop: &StopSignal,
     ) -> Result<(), ErrorCode> {
-        let keys = partitions.iter().map(|it| OffsetKey {
+        let keys = partitions.iter().map(|partition| OffsetKey {
             group: group.to_owned(),
-            topic_partition: it.clone(),
+            topic_partition: partition.clone(),
         });
         self.store(group, keys.map(|key| (key, None)).collect(), stop)
     }

@@ -46,10 +46,10 @@ impl RequestHandler {
             Err(code) => return refused(request, code),
         };
         self.shared.read(|state| {
-            let is_visible = |it: &&str| {
+            let is_visible = |topic: &&str| {
                 state
                     .denied
-                    .check(AccessRight::DescribeTopic, it, false)
+                    .check(AccessRight::DescribeTopic, topic, false)
                     .is_ok()
             };
             let all = state.topics.keys().map(String::as_str);

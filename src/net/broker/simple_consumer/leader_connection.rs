@@ -188,9 +188,9 @@ impl LeaderConnection for SimpleConsumer {
         };
         let versions = FIRST_WITH_TOPIC_IDS..=*MetadataRequest::VERSIONS.end();
         let response = self.call(&request, versions)?;
-        let ids = response.topics.into_iter().map(|it| {
-            let id = response.topic_ids.get(&it.topic).copied();
-            (it.topic, it.error.map_or(Ok(id), Err))
+        let ids = response.topics.into_iter().map(|metadata| {
+            let id = response.topic_ids.get(&metadata.topic).copied();
+            (metadata.topic, metadata.error.map_or(Ok(id), Err))
         });
         Ok(ids.collect())
     }

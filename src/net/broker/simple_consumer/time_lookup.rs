@@ -407,10 +407,12 @@ fn with_decision(
 
 /// Returns the decisions for complete evidence, and warns of early ones.
 fn results(all: Evidence) -> Result<FoundOffsets, Error> {
-    let results = all.into_iter().map(|(partition, it)| match it.decide() {
-        TimeDecision::Found(found) => Ok((partition, found)),
-        _ => Err(no_timestamps(partition.to_string())),
-    });
+    let results = all
+        .into_iter()
+        .map(|(partition, evidence)| match evidence.decide() {
+            TimeDecision::Found(found) => Ok((partition, found)),
+            _ => Err(no_timestamps(partition.to_string())),
+        });
     let found: FoundOffsets = results.collect::<Result<_, _>>()?;
     let early = Vec::from_iter(found.iter().filter(|(_, it)| !it.is_exact).map(|it| it.0));
     if !early.is_empty() {

@@ -37,7 +37,7 @@ pub(crate) fn print(
         let stored = chains(root, topic)?;
         if stored
             .iter()
-            .all(|it| it.numbers().is_ok_and(|it| it.is_empty()))
+            .all(|chain| chain.numbers().is_ok_and(|it| it.is_empty()))
         {
             warning!(
                 WarningKind::Content,
@@ -48,11 +48,11 @@ pub(crate) fn print(
     }
     let for_each = |visit: &mut dyn FnMut(ReceiptReader<'_>) -> io::Result<()>| {
         partitions.iter().try_for_each(|chain| {
-            receipts(chain)?.try_for_each(|it| {
+            receipts(chain)?.try_for_each(|receipt| {
                 visit(ReceiptReader {
                     root,
                     chain,
-                    receipt: it?,
+                    receipt: receipt?,
                     allows_moved,
                 })
             })

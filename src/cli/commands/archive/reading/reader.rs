@@ -96,9 +96,12 @@ pub(crate) fn receipts(
     let mut before = None;
     let all = chain.numbers()?.into_iter().flat_map(move |number| {
         let receipt = chain.receipt(number);
-        let is_detached = receipt.as_ref().is_ok_and(|it| {
-            let expected = before.replace((number.saturating_add(1), (it.end, it.options)));
-            expected.is_some_and(|(next, link)| next == number && link != (it.start, it.options))
+        let is_detached = receipt.as_ref().is_ok_and(|receipt| {
+            let expected =
+                before.replace((number.saturating_add(1), (receipt.end, receipt.options)));
+            expected.is_some_and(|(next, link)| {
+                next == number && link != (receipt.start, receipt.options)
+            })
         });
         let error = is_detached.then(|| {
             let partition = &chain.partition;

@@ -92,7 +92,7 @@ pub(crate) fn restart_advice(root: &Path, topic: &str) -> String {
 
 /// Returns the sorted topics of the archive. Other programs add folders such as `.snapshots/1`.
 pub(crate) fn stored_topics(root: &Path) -> io::Result<Vec<String>> {
-    let has_receipts = |it: &Chain<_>| it.numbers().is_ok_and(|it| !it.is_empty());
+    let has_receipts = |chain: &Chain<_>| chain.numbers().is_ok_and(|it| !it.is_empty());
     let mut topics = folders(&root.join(STATE))?;
     topics.retain(|name| {
         LocalDisk.has(&root.join(STATE).join(name).join(START))
@@ -110,13 +110,13 @@ pub(crate) fn expected_topics(
     exclude_internal: bool,
 ) -> io::Result<Vec<String>> {
     let mut topics = stored_topics(root)?;
-    topics.retain(|it| {
-        let is_legal = it
+    topics.retain(|topic| {
+        let is_legal = topic
             .chars()
             .all(|it| it.is_ascii_alphanumeric() || "._-".contains(it));
         is_legal
-            && filter.selects(it, exclude_internal).unwrap_or(true)
-            && !LocalDisk.has(&deletion_mark(root, it))
+            && filter.selects(topic, exclude_internal).unwrap_or(true)
+            && !LocalDisk.has(&deletion_mark(root, topic))
     });
     Ok(topics)
 }

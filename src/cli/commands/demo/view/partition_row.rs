@@ -55,8 +55,8 @@ impl PartitionRow {
         (self.number, self.leader) = (number, partition.leader);
         self.log_end = partition.high_watermark;
         self.committed = node("offsets").and_then(|it| it.parse().ok());
-        self.owner = node("owners").and_then(|it| {
-            let (member, stream) = it.split_once('_')?.1.rsplit_once('-')?;
+        self.owner = node("owners").and_then(|owner| {
+            let (member, stream) = owner.split_once('_')?.1.rsplit_once('-')?;
             Some((member.to_owned(), stream.parse().ok()?))
         });
         self.stats = self.owner.as_ref().and_then(|(name, _)| stats_of(name));
@@ -76,7 +76,7 @@ impl PartitionRow {
     }
 
     pub(super) fn line(&self, is_shown: bool, width: usize) -> String {
-        let text = |it: Option<i64>| it.map_or(String::from("-"), |it| it.to_string());
+        let text = |offset: Option<i64>| offset.map_or(String::from("-"), |it| it.to_string());
         let owner = self.owner.as_ref();
         let owner = owner.map_or(String::from("none"), |(name, it)| format!("{name}-{it}"));
         let consumed = self.stats.as_ref().and_then(|it| it.consumed);

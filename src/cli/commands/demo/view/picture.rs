@@ -45,8 +45,8 @@ pub(super) fn picture(
 fn title(playground: &Playground) -> String {
     let (number, count) = (playground.shown + 1, playground.members.len());
     let member = playground.member();
-    let member = member.map_or(String::from("no member"), |it| {
-        format!("{} ({number} of {count})", it.name)
+    let member = member.map_or(String::from("no member"), |member| {
+        format!("{} ({number} of {count})", member.name)
     });
     let counts = playground.ledger.counts();
     format!(
