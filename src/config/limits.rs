@@ -114,7 +114,7 @@ pub(super) fn node(key: &str, text: String, has_zookeeper: bool) -> Result<Strin
 }
 
 pub(super) fn servers(key: &str, text: String) -> Result<String, Error> {
-    // A chroot can contain `@`, as in `host:2181/team@prod`. But a slash in a password starts a chroot too, as in
+    // A chroot can contain `@` or `;`, as in `host:2181/team@prod`. But a slash in a password starts a chroot too, as in
     // `alice:12/34@host:2181`. So we check the whole text if it is invalid, or if its chroot has a port or a query.
     match ConnectString::parse(&text) {
         Ok(it) if !it.chroot().contains([':', '?']) => check_no_login(key, &it.hosts()),
