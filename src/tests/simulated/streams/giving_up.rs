@@ -103,6 +103,52 @@ fn any_message_of_a_batch_gives_up_the_earlier_ones_too() {
 }
 
 #[test]
+fn an_explicit_commit_stops_at_the_message() {
+    for commits in [true, false] {
+        println!("automatic commits: {commits}");
+        simulate(move || {
+            let cluster = cluster_with_orders(1, 10);
+            let (connector, stream) = join(config(&cluster).auto_commit_enable(commits));
+            connector.stop_after(seconds(5)).unwrap();
+            let mut results = Vec::new();
+            for message in stream {
+                let message = message.unwrap();
+                let next = message.offset() + 1;
+                if message.offset() == 2 {
+                    retry_in_vain(&[message]).unwrap_err();
+                }
+                results.extend(connector.commit_offsets_for([(orders(0), next)]).unwrap());
+            }
+            assert_eq!(results, [1, 2, 2].map(|it| (orders(0), it)));
+            assert_eq!(stored(&cluster, 0), Some(2));
+        });
+    }
+}
+
+#[test]
+fn only_an_earlier_commit_saves_the_stored_half_of_a_batch() {
+    for (commits_first, expected) in [(true, 5), (false, 0)] {
+        println!("commits first: {commits_first}");
+        simulate(move || {
+            let cluster = cluster_with_orders(1, 10);
+            let (connector, mut stream) = join(config(&cluster));
+            connector.stop_after(seconds(5)).unwrap();
+            let commit_half = || connector.commit_offsets_for([(orders(0), 5)]);
+            let handler = |batch: &[Message]| -> Outcome {
+                if commits_first {
+                    commit_half()?;
+                }
+                retry_in_vain(&batch[5..]).unwrap_err();
+                assert_eq!(commit_half().unwrap(), [(orders(0), expected)]);
+                Ok(())
+            };
+            stream.process_batches(10, handler).unwrap();
+            assert_eq!(stored(&cluster, 0), Some(expected));
+        });
+    }
+}
+
+#[test]
 fn no_later_message_of_its_key_overtakes_it() {
     for &reader in READERS {
         println!("{reader:?}");

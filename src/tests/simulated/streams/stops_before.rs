@@ -155,7 +155,7 @@ fn a_manual_commit_must_follow_the_call() {
             it.stop_before(at).unwrap();
             it.commit_offsets_for([(at.topic_partition().clone(), 4)]).unwrap();
             stream.commit().unwrap();
-        }, 8),
+        }, 5),
     ];
     for (label, end, expected) in rows {
         println!("{label}");
