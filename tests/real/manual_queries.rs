@@ -130,7 +130,8 @@ fn a_load_adds_only_new_messages_even_if_there_are_none() {
     // The load would fail if it read this file again.
     let loaded = fs::read_dir(nights.folder.path().join(FIRST_DAY)).unwrap();
     for file in loaded {
-        fs::write(file.unwrap().path(), "damaged").unwrap();
+        let file = file.unwrap().path();
+        fs::write(&file, vec![b'x'; fs::read(&file).unwrap().len()]).unwrap();
     }
     nights.archive(&[3]);
     assert_eq!(nights.load(), [1, 2, 3]);
