@@ -1,6 +1,7 @@
 //! Groups that a broker coordinates.
 //!
 //! - `cooperative`: members that read on during a join
+//! - `cooperative_listeners`: such members with a listener or manual commits
 //! - `coordinator_faults`: failures of the coordinator and of the network
 //! - `denied_members`: members that lack a right on a topic or on their group
 //! - `first_joins`: how long a first join waits for its coordinator
@@ -13,6 +14,7 @@
 //! - `replaced_coordinators`: coordinators that do not know of their replacement
 
 mod cooperative;
+mod cooperative_listeners;
 mod coordinator_faults;
 mod denied_members;
 mod first_joins;
