@@ -154,7 +154,7 @@ impl<'a> Group<'a> {
         };
         let ledger = Arc::clone(&self.ledger);
         self.threads.push(spawn(move || {
-            program::run(&connector, program, start, &ledger)
+            program::run(&connector, program, start, &ledger, &Arc::new(()))
         }));
     }
 

@@ -24,7 +24,6 @@ pub(super) struct History {
 pub(super) struct Program {
     pub(super) call: Call,
     pub(super) streams: usize,
-    /// With a listener, each rebalance revokes all partitions.
     pub(super) has_listener: bool,
     /// The time of an ordinary handler.
     pub(super) work: Duration,
@@ -35,6 +34,8 @@ pub(super) enum Call {
     Loop,
     /// Waits seconds for a batch that never becomes full.
     Batches,
+    /// The same batches, from a loop that can commit after each.
+    Batch,
     Concurrent,
 }
 

@@ -25,6 +25,8 @@ pub(super) struct Ledger {
     running: Vec<(i32, StreamId)>,
     /// The finished messages, and whether each may come again without a fault.
     pub(super) finished: BTreeMap<Place, bool>,
+    /// The messages whose results would survive a kill. Only a [`Sink`] that buffers needs this.
+    pub(super) stored: BTreeSet<Place>,
     /// The starts of the members whose loops are shutting down. That waits only two seconds for a message.
     pub(super) ending_loops: BTreeSet<usize>,
     /// Until this time, a lost session or a short wait can move a partition away from a running handler.
@@ -37,6 +39,12 @@ pub(super) struct Ledger {
 impl Ledger {
     pub(super) fn fail(&mut self, failure: String) {
         self.failure.get_or_insert(failure);
+    }
+
+    /// Records a fault that can take partitions from a member without a commit, until `end`.
+    pub(super) fn excuse_until(&mut self, end: Instant) {
+        self.may_overlap_until = self.may_overlap_until.max(Some(end));
+        self.may_repeat = true;
     }
 
     /// Whether the member of that `start` has a message of the `partition` in a handler.
@@ -62,14 +70,30 @@ impl Ledger {
         self.slow.remove(&place)
     }
 
-    fn finish(&mut self, place: Place, stream: StreamId, call: Call) {
+    fn finish(&mut self, place: Place, stream: StreamId, may_repeat: bool) {
         let index = self.running.iter().position(|it| *it == (place.0, stream));
         self.running.remove(index.unwrap());
-        // `process_concurrently` repeats what it has finished after a message that could not start.
-        let may_repeat = call == Call::Concurrent || self.ending_loops.contains(&stream.0);
+        let may_repeat = may_repeat || self.ending_loops.contains(&stream.0);
         self.finished.insert(place, may_repeat);
     }
 }
+
+/// Receives the results of the handlers. `()` drops them.
+pub(super) trait Sink: Send + Sync + 'static {
+    fn on_begin(&self, _place: Place) {}
+
+    fn put(&self, _places: &[Place]) {}
+
+    /// Runs after each handler of [`Call::Batch`].
+    fn after_batch(&self, _stream: &mut MessageStream) {}
+
+    /// Whether a rebalance can repeat finished messages, because the program has not committed them.
+    fn may_repeat(&self) -> bool {
+        false
+    }
+}
+
+impl Sink for () {}
 
 /// Joins the group, and handles messages until the shutdown.
 pub(super) fn run(
@@ -77,6 +101,7 @@ pub(super) fn run(
     program: Program,
     start: usize,
     ledger: &Arc<Mutex<Ledger>>,
+    sink: &Arc<impl Sink>,
 ) {
     let streams = loop {
         match connector.create_message_streams([(TOPIC, program.streams)]) {
@@ -86,8 +111,8 @@ pub(super) fn run(
         }
     };
     let readers = Vec::from_iter(streams.enumerate().map(|(number, stream)| {
-        let ledger = Arc::clone(ledger);
-        spawn(move || read(stream, program, (start, number), &ledger).unwrap())
+        let (ledger, sink) = (Arc::clone(ledger), Arc::clone(sink));
+        spawn(move || read(stream, program, (start, number), &ledger, &*sink).unwrap())
     }));
     readers.into_iter().for_each(|it| it.join().unwrap());
 }
@@ -97,27 +122,36 @@ fn read(
     program: Program,
     id: StreamId,
     ledger: &Mutex<Ledger>,
+    sink: &impl Sink,
 ) -> Result<(), StreamError> {
     let handle = |batch: &[Message]| {
         let places = Vec::from_iter(batch.iter().map(|it| (it.partition(), it.offset())));
+        places.iter().for_each(|it| sink.on_begin(*it));
         let slow = places
             .iter()
             .filter_map(|it| ledger.lock().begin(*it, id))
             .max();
         sleep(slow.unwrap_or(program.work));
+        sink.put(&places);
+        // `process_concurrently` repeats what it has finished after a message that could not start.
+        let may_repeat = program.call == Call::Concurrent || sink.may_repeat();
         for place in places {
-            ledger.lock().finish(place, id, program.call);
+            ledger.lock().finish(place, id, may_repeat);
         }
         Ok(())
     };
+    let limits = BatchLimits {
+        wait: seconds(2),
+        ..1000.into()
+    };
     match program.call {
         Call::Loop => stream.try_for_each(|it| handle(&[it?])),
-        Call::Batches => {
-            let limits = BatchLimits {
-                wait: seconds(2),
-                ..1000.into()
-            };
-            stream.process_batches(limits, handle)
+        Call::Batches => stream.process_batches(limits, handle),
+        Call::Batch => {
+            while stream.process_batch(limits, handle)?.is_some() {
+                sink.after_batch(&mut stream);
+            }
+            Ok(())
         }
         Call::Concurrent => stream.process_concurrently(3, |it| handle(std::slice::from_ref(it))),
     }

@@ -271,7 +271,9 @@ fn read(
     };
     match call {
         Call::Loop => stream.try_for_each(|it| handle(&it?)),
-        Call::Batches => stream.process_batches(4, |batch| batch.iter().try_for_each(handle)),
+        Call::Batches | Call::Batch => {
+            stream.process_batches(4, |batch| batch.iter().try_for_each(handle))
+        }
         #[cfg(feature = "async")]
         Call::Concurrent if is_async => {
             let executor = crate::tests::simulator::Executor::default();
