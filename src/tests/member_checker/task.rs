@@ -116,7 +116,7 @@ impl<'a> Task<'a> {
 }
 
 fn commit(stream: &mut PolledStream) {
-    let (write, guard) = stream.begin_commit();
+    let (write, guard) = stream.prepare_commit();
     // The commit fails after a shutdown.
     let _ = write();
     guard.finish();

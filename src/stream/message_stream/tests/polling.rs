@@ -117,7 +117,7 @@ fn the_timeout_runs_from_the_first_poll_without_a_message() {
 fn a_cancelled_batch_is_not_committed_and_keeps_its_wait() {
     after_cancelled_batch(|harness, task| {
         let due = task.stream.due();
-        assert_eq!(task.stream.begin_commit().0().unwrap()[0].1, 0);
+        assert_eq!(task.stream.prepare_commit().0().unwrap()[0].1, 0);
         sleep(Duration::from_millis(600));
         harness.fetch(plain(2..3), 3);
         assert_eq!((task.wakes(), task.batch(full(9))), (1, Poll::Pending));

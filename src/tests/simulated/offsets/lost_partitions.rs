@@ -30,12 +30,12 @@ fn a_commit_that_is_cancelled_in_its_write_hides_no_loss() {
             Ok(())
         });
         let mut stream = crate::stream::PolledStream::new(stream);
-        let (write, guard) = stream.begin_commit();
+        let (write, guard) = stream.prepare_commit();
         let cancelled = crate::tests::simulator::spawn(write);
         sleep(millis(500));
         drop(guard);
         cancelled.join().unwrap().unwrap_err();
-        let (write, _guard) = stream.begin_commit();
+        let (write, _guard) = stream.prepare_commit();
         assert_eq!(lost(write().unwrap_err()), orders(1));
     });
 }
