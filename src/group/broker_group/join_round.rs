@@ -88,13 +88,13 @@ impl JoinRound {
             return Ok(group.state != "Stable" || group.members.iter().any(must_release));
         }
         let group = channel.describe_consumers(group, end)?;
-        let count = |it: &ConsumerAssignment| -> usize {
-            it.topics.iter().map(|it| it.partitions.len()).sum()
+        let count = |assignment: &ConsumerAssignment| -> usize {
+            assignment.topics.iter().map(|it| it.partitions.len()).sum()
         };
         let own = group.members.iter().find(|it| it.member == self.member);
-        Ok(own.is_none_or(|it| {
-            it.member_epoch < group.group_epoch
-                || count(&it.assignment) < count(&it.target_assignment)
+        Ok(own.is_none_or(|member| {
+            member.member_epoch < group.group_epoch
+                || count(&member.assignment) < count(&member.target_assignment)
         }))
     }
 }

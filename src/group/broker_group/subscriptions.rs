@@ -64,9 +64,10 @@ impl Subscriptions {
     ) -> Result<Vec<MemberAssignment>, Error> {
         let members = self.0.iter().map(|it| (it.rank.as_str(), &it.topics));
         let all = assignor.assign(&AssignmentContext::new(partitions.clone(), members))?;
-        let of_member = |it: &MemberSubscription| {
-            let (partitions, _): (Vec<_>, Vec<_>) = all.of_member(&it.rank).into_iter().unzip();
-            it.encode(&partitions)
+        let of_member = |subscription: &MemberSubscription| {
+            let (partitions, _): (Vec<_>, Vec<_>) =
+                all.of_member(&subscription.rank).into_iter().unzip();
+            subscription.encode(&partitions)
         };
         self.0.iter().map(of_member).collect()
     }

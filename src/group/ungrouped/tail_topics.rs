@@ -49,8 +49,10 @@ impl TailTopics {
 
     /// Returns whether a topic may have appeared or vanished. With ZooKeeper, a watch reports that instead.
     pub(super) fn is_check_due(&self, owned: &OwnedPartitions, view: &ClusterView) -> bool {
-        let has_error =
-            |it: &TopicPartition| view.topic(it.topic()).is_some_and(|it| it.error.is_some());
+        let has_error = |partition: &TopicPartition| {
+            view.topic(partition.topic())
+                .is_some_and(|it| it.error.is_some())
+        };
         // A filter without a match has no absent name, and no partition.
         let awaits_topic = !self.absent.is_empty() || owned.partitions.is_empty();
         self.grace_period
