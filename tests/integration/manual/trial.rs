@@ -84,7 +84,10 @@ impl Trial {
     /// Replaces the property file by one that names only the first broker.
     pub(super) fn omit_zookeeper(&self) {
         let broker = &self.cluster.bootstrap()[0];
-        let properties = format!("bootstrap.servers={broker}\ngroup.id={GROUP}\n");
+        self.replace_properties(&format!("bootstrap.servers={broker}\ngroup.id={GROUP}\n"));
+    }
+
+    pub(super) fn replace_properties(&self, properties: &str) {
         fs::write(self.folder.path().join("consumer.properties"), properties).unwrap();
     }
 
