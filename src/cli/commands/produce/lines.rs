@@ -276,7 +276,7 @@ impl LineBuffer {
                 log::warn!("the input has no line feed, so each carriage return ends a message");
             } else {
                 log::warn!(
-                    "line 1 contains carriage returns, and is sent as one message; \
+                    "line 1 contains carriage returns, and is sent as a single message; \
                      to split it, use `tr '\\r' '\\n'`"
                 );
             }

@@ -408,7 +408,7 @@ pub(super) fn no_timestamps(source: String) -> Error {
     Error::InvalidConfig {
         key: String::from("stop.at.time"),
         reason: format!(
-            "{source} cannot find a message by its time, which needs Kafka 0.10.1 and message format 1, also from the producer; \
+            "{source} cannot find a message by its time, which needs Kafka 0.10.1 and message format 1 on both the broker and the producer; \
              read ranges of offsets instead, or for a trial, start `kzc dev-cluster --kafka-version 2.3`"
         ),
     }
