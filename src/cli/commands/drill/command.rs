@@ -91,7 +91,7 @@ fn judge(
             let section = if is_mute {
                 String::from("see docs/drills.md#the-contract")
             } else {
-                format!("see docs/tour.md#{}", script.section)
+                format!("see {}", script.section)
             };
             [vec![title, story], notes, vec![section], errors].concat()
         }

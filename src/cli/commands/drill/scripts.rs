@@ -37,19 +37,31 @@ type DrillSteps = fn(&mut DrillRun<'_>) -> Result<(), DrillEnd>;
 pub(super) struct DrillScript {
     steps: DrillSteps,
     pub(super) rules: &'static [DrillRule],
-    /// The anchor of the section in docs/tour.md that explains a failure.
+    /// The link to the section of the manual that explains a failure.
     pub(super) section: &'static str,
 }
 
 impl DrillScript {
     pub(super) fn of(drill: Drill) -> Self {
         let (steps, rules, section): (DrillSteps, &[DrillRule], _) = match drill {
-            Drill::Read => (read, &[Once, InOrder], "why-two-offsets"),
-            Drill::SlowBroker => (slow_broker, &[], "why-a-thread-for-each-broker"),
-            Drill::Leader => (leader, &[Once], "what-happens-when-a-leader-moves"),
-            Drill::Crash => (crash, &[Resumes], "why-two-offsets"),
-            Drill::Join => (join, &[], "the-range-rule"),
-            Drill::Zombie => (zombie, &[CommitsAdvance], "refinements"),
+            Drill::Read => (read, &[Once, InOrder], "docs/tour.md#why-two-offsets"),
+            Drill::SlowBroker => (
+                slow_broker,
+                &[],
+                "docs/tour.md#why-a-thread-for-each-broker",
+            ),
+            Drill::Leader => (
+                leader,
+                &[Once],
+                "docs/tour.md#what-happens-when-a-leader-moves",
+            ),
+            Drill::Crash => (crash, &[Resumes], "docs/tour.md#why-two-offsets"),
+            Drill::Join => (join, &[], "docs/tour.md#the-range-rule"),
+            Drill::Zombie => (
+                zombie,
+                &[CommitsAdvance],
+                "docs/labs.md#5-fence-the-commits",
+            ),
         };
         Self {
             steps,
@@ -258,21 +270,16 @@ fn kill(run: &mut DrillRun<'_>, copy: usize, words: &'static str) -> Result<(), 
 
 #[cfg(test)]
 mod tests {
-    use clap::ValueEnum;
-
     use super::*;
 
     #[test]
-    fn each_drill_names_a_section_of_the_tour() {
-        let tour = include_str!("../../../../docs/tour.md").to_lowercase();
-        let headings = tour.lines().filter_map(|line| line.strip_prefix("## "));
-        let anchors = Vec::from_iter(headings.map(|it| it.replace('?', "").replace(' ', "-")));
-        for drill in Drill::value_variants() {
-            let section = DrillScript::of(*drill).section;
-            assert!(
-                anchors.iter().any(|it| it == section),
-                "restore the heading {section} in docs/tour.md, because kzc drill prints a link to it"
-            );
-        }
+    fn the_zombie_drill_links_a_section_about_zombies() {
+        // A guard checks that each link has its heading.
+        let section = DrillScript::of(Drill::Zombie).section;
+        assert_eq!(section, "docs/labs.md#5-fence-the-commits");
+        let labs = include_str!("../../../../docs/labs.md");
+        let (_, rest) = labs.split_once("\n## 5. Fence the commits\n").unwrap();
+        let (lab, _) = rest.split_once("\n## ").unwrap();
+        assert!(lab.contains("*zombie*"), "{lab}");
     }
 }
