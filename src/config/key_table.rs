@@ -194,7 +194,8 @@ pub(super) fn row(key: &str, default: &str, words: &str, about: &[&str]) -> Stri
     let default = default.trim_start_matches("default ");
     let paragraph = about.iter().copied().take_while(|line| !line.is_empty());
     let mut effect = String::from_iter(paragraph);
-    if !words.is_empty() {
+    // A key that accepts more than the words of its type lists its values itself.
+    if !words.is_empty() && !effect.contains(" Values: ") {
         let values = words.split(", ").filter_map(|it| it.split(" or ").next());
         effect += &format!(" Values: {}.", Vec::from_iter(values).join(", "));
     }
