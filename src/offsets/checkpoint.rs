@@ -55,8 +55,8 @@ const ACCEPTED: &str = "accepted";
 ///
 /// # If the checkpoint does not fit
 /// [`open`](crate::TopicScan::open) fails before the first message if the log has changed under the checkpoint. Keep
-/// the stored result, because it is still right, and apply the fix for that change, for
-/// [one run only](crate::manual::troubleshooting#a-checkpoint-does-not-fit):
+/// the stored result, because it is still right, and apply the fix for that change. A fix affects all partitions of
+/// the scan or of its topic, so first read the whole error:
 ///
 /// | the error names | fix | effect |
 /// |---|---|---|
@@ -65,6 +65,9 @@ const ACCEPTED: &str = "accepted";
 /// | another cluster | correct the address; for a copy with the same offsets, [`accept`](Self::accept) | the scan continues at those offsets |
 /// | other messages before the offset | `accept`, or `forget` if the topic is new | `accept` skips the messages that replaced lost ones |
 /// | an offset past the end | `forget` if the topic is new; otherwise `accept` and `fail_on_data_loss(false)` | as above |
+///
+/// **Add the call for one run, and then remove it.** If `forget` stays in a crontab, each night counts the whole topic
+/// again, and the other calls hide the next change of the log.
 ///
 /// If an ACL hides a topic from the filter, grant the right. Or call [`forget`](Self::forget), after which the topic
 /// counts from its oldest message if it returns. If the cluster does not list a partition, run again when all brokers
