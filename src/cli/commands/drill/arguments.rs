@@ -17,8 +17,16 @@ The program gets $ZOOKEEPER, $BROKERS, $TOPIC, $GROUP, and the path of a
 property file in $CONSUMER_PROPERTIES. When it has processed a message, it must
 print a line with the value, and flush: buffered output counts as lost in a
 crash. Other output is ignored, only the first value in a line counts, and
-standard input is empty. Signals do not reach into a container, and the drill
-cannot detect that, so run kzc in the same one.
+standard input is empty.
+
+Print the whole value, because its bytes fill the pipe, and so hold a fast
+program in the middle of its work. The call that prints must wait for a full
+pipe, which Node's console.log does not. A thread pool prints out of order, so
+omit the drill `read`. `zombie` passes a program that never commits.
+
+Signals go to the process group of a copy, so do not use timeout or setsid.
+They do not reach into a container, and the drill cannot detect that, so run kzc
+in the same one.
 
 The topic has six partitions on three brokers. The file sets a session of 4 s,
 and a commit every 500 ms. A drill also fails if a copy exits without a signal,
