@@ -1,4 +1,4 @@
-//! The guide's functions for the dead letters of `process_concurrently`.
+//! The functions of `TopicProducer`'s page for the dead letters of `process_concurrently`.
 
 use std::assert_matches;
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! The guide's handler that retries until it can give its batch up.
+//! The handler in the comment of `try_give_up`, which retries until it can give its batch up.
 
 use std::thread;
 
