@@ -65,6 +65,20 @@ fn the_command_line_decides_about_the_commits() {
     }
 }
 
+#[test]
+fn a_file_for_kcat_can_disable_the_offset_store() {
+    // `kzc` commits only what it has printed, so it needs no choice of the user.
+    for more in ["", "--property consumed.on=return"] {
+        let (cluster, kzc) = start();
+        let (_file, path) = file_without_commits("enable.auto.offset.store");
+        let words =
+            format!("consume --topic orders --exit-at-end --group g --config {path} {more}");
+        assert_eq!(kzc.run(&words, "", 0).0.lines().count(), 3, "{words}");
+        let offsets = coordinated_offsets(&cluster.servers(), "g", TOPIC, 1);
+        assert_eq!(offsets, [Some(3)], "{words}");
+    }
+}
+
 fn start() -> (EmbeddedCluster, Operator) {
     let builder = quick_cluster().version(BrokerVersion::V4_4);
     let builder = builder.topic(TOPIC, 1, 1).offsets_topic(1, 1);
