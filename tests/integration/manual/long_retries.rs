@@ -17,15 +17,20 @@ mod block {
 
 #[test]
 fn a_shutdown_ends_the_retries_and_the_next_run_stores_all() {
-    let cluster = quick_cluster().topic(TOPIC, 1, 1).start().unwrap();
-    cluster.produce(TOPIC, 0, ["tea", "rice"]).unwrap();
+    let cluster = quick_cluster().topic(TOPIC, 3, 1).start().unwrap();
+    produce(&cluster, TOPIC, 3, 0, 300);
 
     let (connector, stream) = join(steady_config(&cluster, GROUP));
-    let mut attempts = 0;
+    let (mut rows, mut attempts) = (Vec::new(), 0);
     thread::scope(|scope| {
-        let result = block::start(stream, |_| {
+        // The outage begins after the first batch.
+        let result = block::start(stream, |batch| {
             attempts += 1;
-            if attempts == 2 {
+            if attempts == 1 {
+                rows.extend(batch.iter().map(value));
+                return Ok(());
+            }
+            if attempts == 3 {
                 scope.spawn(|| connector.shutdown());
             }
             Err("the database is down".into())
@@ -33,9 +38,11 @@ fn a_shutdown_ends_the_retries_and_the_next_run_stores_all() {
         result.unwrap();
     });
 
+    produce(&cluster, TOPIC, 3, 300, 310);
+
     // The outage ends after the first attempt of the next run.
     let (_connector, stream) = join(steady_config(&cluster, GROUP).stop_at_end(true));
-    let (mut rows, mut is_down) = (Vec::new(), true);
+    let mut is_down = true;
     let result = block::start(stream, |batch| {
         if std::mem::take(&mut is_down) {
             return Err("the database is down".into());
@@ -44,5 +51,5 @@ fn a_shutdown_ends_the_retries_and_the_next_run_stores_all() {
         Ok(())
     });
     result.unwrap();
-    assert_eq!(rows, ["tea", "rice"]);
+    assert_eq!(numbers(rows), each(3, 0, 310));
 }

@@ -69,6 +69,11 @@ const REST: &str = "0.2 1.2 1.3 1.4 3.2 3.3 4.2 4.3 4.4 6.2 \
     0.2423 0.2500 0.2523 0.2600 1.2423 1.2500 1.2523 1.2600 \
     3.2423 3.2500 3.2523 3.2600 4.2423 4.2500 4.2523 4.2600";
 
+/// Appends the values [`NEW`] to three partitions.
+const ARRIVALS: &str =
+    "for it in 0 2 4; do echo $it.9 | kzc produce $CLUSTER --topic orders --partition $it; done";
+const NEW: &str = "0.9 2.9 4.9";
+
 const ARCHIVED: &str = "kzc archive data/kafka $CLUSTER --topic orders";
 
 /// Runs an export, and a second one that fails just before the first publishes its file.
@@ -255,16 +260,23 @@ fn jobs() -> Vec<Recipe> {
     let cron = Recipe::new(EXPORT_ORDERS, "#!/bin/bash").prints(DAY);
     let cron = cron.after("cat out data/orders-2020-10-25.txt");
     vec![
-        // The second run has nothing left.
+        // The second run has only the new messages, and the third has nothing left.
         Recipe::new(JOBS, "--exit-at-end\n```")
-            .after("cat out; bash recipe")
-            .prints(ALL),
+            .after(&format!("cat out; {ARRIVALS}; bash recipe; bash recipe"))
+            .prints(&format!("{ALL} {NEW}")),
         // The disk is full in the first night, and the third must keep the lines of the second.
         Recipe::new(JOBS, "MAILTO=")
             .before("ln -s /dev/full data/orders.txt; bash recipe && exit 1; rm data/orders.txt")
-            .after("bash recipe; cat out log data/orders.txt")
-            .prints(ALL),
+            .after(&format!(
+                "{ARRIVALS}; bash recipe; cat out log data/orders.txt"
+            ))
+            .prints(&format!("{ALL} {NEW}")),
         day.clone().on(&[V2_3]),
+        // The window of the next day continues in each partition.
+        day.clone()
+            .on(&[V2_3])
+            .after("cat out; TODAY=2020-10-27 bash recipe")
+            .prints(&format!("{DAY} 0.2600 1.2600 3.2600 4.2600")),
         day.on(&[V4_4]).warns("have no timestamps"),
         cron.clone().on(&[V2_3]),
         cron.clone().on(&[V4_4]).warns("have no timestamps"),
@@ -287,7 +299,10 @@ fn jobs() -> Vec<Recipe> {
             .prints(
                 "1 export_failed;_repeat_it_with:_recipe_2020-09-13 data/orders-2020-10-25.txt",
             ),
-        Recipe::new(JOBS, "--ranges-out").prints(&format!("{ALL} {ALL}")),
+        // The ranges exclude the messages that arrive later.
+        Recipe::new(JOBS, "--ranges-out")
+            .after(&format!("cat out; {ARRIVALS}; tail -n 1 recipe | bash"))
+            .prints(&format!("{ALL} {ALL} {ALL}")),
     ]
 }
 
