@@ -24,6 +24,20 @@
 //! - `canceller`, `silence_timer`: end a blocked call, and measure how long a broker has sent nothing
 //!
 //! The pool reserves one connection to the coordinator, because the last commit has no time to wait for a new one.
+//!
+//! A fetcher has a `SimpleConsumer`, but does not call its `fetch`, which returns only a whole response of perhaps many
+//! megabytes. It makes these calls instead, so that a stream can read the first set while the others still arrive:
+//!
+//! - `LeaderConnection::begin_fetch`, in `simple_consumer/leader_connection.rs`, locks the connection, and chooses the
+//!   version of the request.
+//!   - `fetch_once` builds the request, and later decodes the header of the response.
+//!     - `RequestChannel::begin_response` encodes the request, and connects if necessary.
+//!       - `RequestStream::send` writes the request to the socket.
+//!       - `RequestStream::begin_response` blocks until the response begins.
+//! - `OpenFetch::next_partition` reads the number and the error code of a partition.
+//! - `OpenFetch::read_part` reads its message set, a large one in several parts.
+//!   - `FetchDecoder::read_part`, in `protocol/fetch_stream.rs`, gets the socket from `RequestChannel::read`, copies its
+//!     bytes into a buffer, and verifies their checksums.
 
 mod address_attempts;
 pub(crate) mod canceller;
