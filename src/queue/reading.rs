@@ -8,6 +8,8 @@ use crate::queue::partition_topic_info::PartitionTopicInfo;
 
 /// A partition of which a stream has an open chunk, or has returned messages that are not consumed yet.
 ///
+/// With manual commits, it lasts until the stream's next read, because a commit may follow.
+///
 /// The stream's permit covers all its partitions. With this guard, a partition that leaves waits for the permit only if
 /// the application may have a message of that partition. It is created once for each chunk, so a message costs nothing.
 #[derive(Debug)]

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use super::cooperative::{HEARTBEAT, sticky};
 use crate::tests::kit::*;
-use crate::{ListenerResult, RebalanceListener};
+use crate::{BatchLimits, ListenerResult, RebalanceListener};
 
 #[test]
 fn a_listener_gets_parts_only_if_it_is_incremental() {
@@ -60,6 +60,29 @@ fn a_commit_in_a_partial_call_covers_only_that_part() {
         assert_eq!([0, 1].map(|it| next_start(&second, it)), [Some(0), Some(2)]);
         assert_no_warning(&first);
         assert_eq!(first.commit_offsets().unwrap(), [(orders(0), 2)]);
+    });
+}
+
+#[test]
+fn a_release_waits_for_the_commit_after_put_back() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let (first, mut stream) = join(sticky(&cluster).auto_commit_enable(false));
+        let limits = BatchLimits {
+            wait: seconds(2),
+            ..10.into()
+        };
+        let mut rest = stream.next_batch(limits).unwrap().unwrap();
+        assert_eq!(rest.len(), 4);
+        rest.retain(|it| it.offset() == 1);
+        stream.put_back(&rest);
+        let config = sticky(&cluster);
+        let joining = spawn(move || join(config));
+        sleep(2 * HEARTBEAT);
+        assert!(first.core.delivery.owned().has_leaving());
+        assert_eq!(stream.commit().unwrap(), [(orders(0), 1), (orders(1), 1)]);
+        let (_second, mut other) = joining.join().unwrap();
+        assert_eq!(take(&mut other, 1), ["1"]);
     });
 }
 
