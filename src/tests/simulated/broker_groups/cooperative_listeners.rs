@@ -105,13 +105,18 @@ fn a_failed_partial_call_loses_all_partitions() {
 #[test]
 fn only_the_pauses_of_the_application_outlast_on_revoke() {
     simulate(|| {
-        let cluster = start(modern(), 6);
-        let (first, _stream, _) = listen(sticky(&cluster), true, |it| Ok(it.pause(&[orders(1)])?));
-        first.pause(&[orders(0)]).unwrap();
+        let cluster = start(modern(), 8);
+        let (first, _stream, _) = listen(sticky(&cluster), true, |connector| {
+            connector.pause(&[orders(1)])?;
+            // A pool resumes its partitions when its queue has drained, which a listener may be waiting for.
+            connector.resume(&[orders(2)])?;
+            assert_eq!(paused(connector), [true; 8]);
+            Ok(())
+        });
+        first.pause(&[orders(0), orders(2)]).unwrap();
         let _second = join(sticky(&cluster));
-        let owned = first.core.delivery.owned();
-        let paused = Vec::from_iter(owned.infos().map(|it| it.is_paused()));
-        assert_eq!(paused, [true, true, false]);
+        assert_eq!(paused(&first), [true, true, false, false]);
+        assert_no_warning(&first);
     });
 }
 
@@ -148,6 +153,11 @@ fn a_release_without_a_commit_still_lowers_a_void_offset() {
 fn stored_at_start(connector: &ConsumerConnector) -> Option<i64> {
     let owned = connector.core.delivery.owned();
     owned.info(&orders(1))?.with_state(|it| it.commits.stored())
+}
+
+fn paused(connector: &ConsumerConnector) -> Vec<bool> {
+    let owned = connector.core.delivery.owned();
+    owned.infos().map(|it| it.is_paused()).collect()
 }
 
 type Calls = Arc<Mutex<Vec<String>>>;
