@@ -37,6 +37,16 @@ impl JoinRound {
         owned: &[TopicPartition],
         stop: &StopSignal,
     ) -> Result<Self, Error> {
+        Self::join_and_sync(session, topics, owned, stop)
+            .inspect_err(|_| session.membership.on_failed_join())
+    }
+
+    fn join_and_sync(
+        session: &BrokerSession,
+        topics: &[String],
+        owned: &[TopicPartition],
+        stop: &StopSignal,
+    ) -> Result<Self, Error> {
         let joined = session.membership.join(topics, owned, stop)?;
         let assignor = Assignor::named(&joined.protocol);
         // Only the leader receives the list of members. A follower's list is empty, so it assigns nothing.
