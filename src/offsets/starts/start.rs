@@ -10,7 +10,7 @@
 //!
 //! With `largest` and no stored offset, a rebalance must not skip what has arrived since the first start. Suppose a
 //! service in a new group has started at the end, 20, and has consumed up to 23 without a commit. Without a listener,
-//! it keeps its position, 23; with one, it returns to 20 instead of the new end. But if another member gets the
+//! it keeps its position, 23; after `on_revoke`, it returns to 20 instead of the new end. But if another member gets the
 //! partition, the service forgets both offsets, and warns with `StartNotStored`. Until the first commit, each later
 //! owner then starts at the end, even this service.
 

@@ -96,7 +96,7 @@ impl TimeoutCheck {
 
     /// Returns lines for the owned partitions that may have unread messages. Sends no request.
     fn unread_partitions(&self) -> Vec<String> {
-        // A member has no partitions during a rebalance, so the state must be the same before and after the list.
+        // A member can lack partitions during a rebalance, so the state must be the same before and after the list.
         let state = self.connector.state();
         let mut unread = for_kzc::unread_partitions(&self.connector);
         for state in [state, self.connector.state()] {
