@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::tests::handover_checker::cooperative::history::Callback;
+use crate::tests::handover_checker::cooperative::history::{Callback, Commits};
 use crate::tests::handover_checker::cooperative::writer::Writer;
 use crate::tests::kit::*;
 use crate::{Error, ListenerResult, RebalanceListener};
@@ -101,7 +101,7 @@ impl Listener {
         let mut buffer = self.writer.buffer.lock();
         let is_selected = |partition| !settings.is_incremental || leaving.contains(&partition);
         self.writer.store(&mut buffer, is_selected)?;
-        if !settings.commits.is_manual() {
+        if settings.commits != Commits::ManualRarely {
             return Ok(());
         }
         // The limit of this commit must also hold for another thread. But in a shutdown, only the listener may commit.

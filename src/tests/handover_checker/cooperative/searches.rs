@@ -51,5 +51,15 @@ fn random_kills_of_writers_keep_the_rules() {
 
 #[test]
 fn random_faulty_calls_keep_the_rules() {
-    search(60, History::with_faulty_call, |it| &mut it.steps, failure);
+    search(40, History::with_faulty_call, |it| &mut it.steps, failure);
+}
+
+#[test]
+fn random_faulty_releases_keep_the_rules() {
+    search(
+        20,
+        History::with_faulty_release,
+        |it| &mut it.steps,
+        failure,
+    );
 }

@@ -103,6 +103,43 @@ fn a_failed_partial_call_loses_all_partitions() {
 }
 
 #[test]
+fn a_call_that_outlasts_the_lease_loses_all_partitions() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let config = sticky(&cluster).auto_commit_enable(false);
+        let (_first, _stream, calls) = listen(config, true, |_| {
+            sleep(seconds(100));
+            Ok(())
+        });
+        let config = sticky(&cluster);
+        let second = spawn(move || join(config));
+        sleep(2 * HEARTBEAT);
+        // The first member cannot take part in this rebalance, so the coordinator removes it.
+        let _others = [join(sticky(&cluster)), second.join().unwrap()];
+        sleep(seconds(50));
+        assert_eq!(calls.lock()[..3], ["+01", "-1", "!01"]);
+    });
+}
+
+#[test]
+fn a_repeated_commit_of_a_release_repeats_no_call() {
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let (first, mut stream, calls) = listen(sticky(&cluster), true, |_| Ok(()));
+        take(&mut stream, 4);
+        consume(&mut stream);
+        let refusal = refuse_commits();
+        let config = sticky(&cluster);
+        let joining = spawn(move || join(config));
+        wait_until(LIMIT, "a refusal", || first.stats().commit_failures > 0);
+        drop(refusal);
+        let (second, _stream) = joining.join().unwrap();
+        assert_eq!(next_start(&second, 1), Some(2));
+        assert_eq!(calls.lock().join(" "), "+01 -1");
+    });
+}
+
+#[test]
 fn only_the_pauses_of_the_application_outlast_on_revoke() {
     simulate(|| {
         let cluster = start(modern(), 8);
