@@ -126,6 +126,37 @@ fn an_explicit_commit_stops_at_the_message() {
 }
 
 #[test]
+fn an_explicit_commit_stops_there_after_a_whole_rebalance() {
+    for version in [BrokerVersion::V0_8_2, BrokerVersion::V4_4] {
+        for commits in [true, false] {
+            println!("{version}, automatic commits: {commits}");
+            simulate(move || {
+                let cluster = with_numbers(modern().version(version), 2, 0);
+                produce_numbers(&cluster, TOPIC, 1, 0..5);
+                let config = config(&cluster).auto_commit_enable(commits);
+                // With a listener, the partition stops in the rebalance, and then returns to this member.
+                let connector = connect_with_listener(named(config.clone(), "a"));
+                let mut stream = only_stream(&connector, TOPIC);
+                let commit = |next| connector.commit_offsets_for([(orders(0), next)]).unwrap()[0].1;
+                take(&mut stream, 2);
+                assert_eq!(commit(2), 2);
+
+                // One attempt to store the message outlasts the rebalance.
+                let message = next(&mut stream).unwrap();
+                let _other = join(named(config, "b"));
+                sleep(seconds(30));
+                assert!(message.try_give_up());
+                assert_eq!(commit(3), 2);
+
+                drop(message);
+                assert_eq!(take(&mut stream, 1), values(0, 2..3));
+                assert_eq!(commit(3), 3);
+            });
+        }
+    }
+}
+
+#[test]
 fn only_an_earlier_commit_saves_the_stored_half_of_a_batch() {
     for (commits_first, expected) in [(true, 5), (false, 0)] {
         println!("commits first: {commits_first}");
