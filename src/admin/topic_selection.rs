@@ -19,11 +19,9 @@ impl TopicSelection {
     /// Returns whether one of `selections` contains the partition. An empty list contains all.
     pub(super) fn contains(selections: &[Self], partition: &TopicPartition) -> bool {
         let mut of_topic = selections.iter().filter(|it| it.topic == partition.topic());
+        let number = partition.partition();
         selections.is_empty()
-            || of_topic.any(|selection| {
-                selection.partitions.is_empty()
-                    || selection.partitions.contains(&partition.partition())
-            })
+            || of_topic.any(|it| it.partitions.is_empty() || it.partitions.contains(&number))
     }
 }
 

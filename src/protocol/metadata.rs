@@ -232,10 +232,8 @@ impl MetadataResponse {
             .extend(entry.id.map(|id| (entry.topic.clone(), id)));
         let partitions = entry.partitions.into_iter().map(|partition| {
             if let Some(epoch) = partition.leader_epoch.filter(|_| has_epochs) {
-                self.leader_epochs.insert(
-                    TopicPartition::new(Arc::clone(&name), partition.partition),
-                    epoch,
-                );
+                let key = TopicPartition::new(Arc::clone(&name), partition.partition);
+                self.leader_epochs.insert(key, epoch);
             }
             PartitionMetadata {
                 error: partition.error,

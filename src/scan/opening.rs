@@ -137,10 +137,8 @@ fn take_missing(
             }
             _ => return true,
         };
-        missing.push((
-            partition.clone(),
-            omitted_partition(partition.clone(), kind, reason),
-        ));
+        let error = omitted_partition(partition.clone(), kind, reason);
+        missing.push((partition.clone(), error));
         false
     });
     Ok(missing)

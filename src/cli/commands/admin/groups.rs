@@ -195,11 +195,7 @@ fn rows<'a>(group: &'a GroupDescription, with_idle_members: bool) -> Vec<Partiti
         log_start_offset: partition.log_start,
         log_end_offset: partition.log_end,
         lag: partition.lag(),
-        owner: partition
-            .owner
-            .as_ref()
-            .or(member.map(|it| &it.id))
-            .cloned(),
+        owner: (partition.owner.clone()).or_else(|| member.map(|it| it.id.clone())),
         host: member.and_then(|it| it.host.as_deref()),
         last_commit: partition.last_commit,
     };

@@ -97,11 +97,9 @@ pub(crate) fn receipts(
     let all = chain.numbers()?.into_iter().flat_map(move |number| {
         let receipt = chain.receipt(number);
         let is_detached = receipt.as_ref().is_ok_and(|receipt| {
-            let expected =
-                before.replace((number.saturating_add(1), (receipt.end, receipt.options)));
-            expected.is_some_and(|(next, link)| {
-                next == number && link != (receipt.start, receipt.options)
-            })
+            let (start, end, options) = (receipt.start, receipt.end, receipt.options);
+            let expected = before.replace((number.saturating_add(1), (end, options)));
+            expected.is_some_and(|(next, link)| next == number && link != (start, options))
         });
         let error = is_detached.then(|| {
             let partition = &chain.partition;
