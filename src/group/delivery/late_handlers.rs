@@ -24,7 +24,7 @@ struct LostPartition {
 
 impl LateHandlers {
     /// Adds the partitions of a `lost` assignment, and forgets earlier ones whose handlers have ended.
-    pub(super) fn add(&self, lost: &OwnedPartitions) {
+    pub(in crate::group) fn add(&self, lost: &OwnedPartitions) {
         let mut all = self.0.lock().clone();
         all.extend(lost.infos().map(|info| LostPartition {
             info: Arc::clone(info),
