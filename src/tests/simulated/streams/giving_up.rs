@@ -141,14 +141,16 @@ fn an_explicit_commit_stops_there_after_a_whole_rebalance() {
                 take(&mut stream, 2);
                 assert_eq!(commit(2), 2);
 
-                // One attempt to store the message outlasts the rebalance.
-                let message = next(&mut stream).unwrap();
+                // One attempt to store the first message outlasts the rebalance.
+                let batch = stream.next_batch(2).unwrap().unwrap();
+                assert_eq!(batch.len(), 2);
                 let _other = join(named(config, "b"));
                 sleep(seconds(30));
-                assert!(message.try_give_up());
-                assert_eq!(commit(3), 2);
+                for message in batch {
+                    assert!(message.try_give_up());
+                    assert_eq!(commit(message.offset() + 1), 2);
+                }
 
-                drop(message);
                 assert_eq!(take(&mut stream, 1), values(0, 2..3));
                 assert_eq!(commit(3), 3);
             });
