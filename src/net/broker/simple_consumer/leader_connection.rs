@@ -32,7 +32,7 @@ type TopicIds = BTreeMap<String, Result<Option<TopicId>, ErrorCode>>;
 pub(crate) trait LeaderConnection: Send + Sync {
     /// Requests messages, including those of the partitions that `session` keeps. Returns once the response begins.
     ///
-    /// A failed request is not repeated after a second, because the broker may have restarted and lost the end of its logs.
+    /// A failed request is repeated only within a second, because later the broker may have restarted with shorter logs.
     fn begin_fetch<'a>(
         &'a self,
         session: &'a mut FetchSession,
