@@ -182,11 +182,11 @@ numbers! {
     i32 as i32: |it| it, |it| it;
     i64 as i64: |it| it, |it| it;
     bool as i8: i8::from, |it| it != 0;
-    Option<i32> as i32: |it| it.unwrap_or(-1), |it| Some(it).filter(|it| *it >= 0);
-    Option<i64> as i64: |it| it.unwrap_or(-1), |it| Some(it).filter(|it| *it >= 0);
+    Option<i32> as i32: |it| it.unwrap_or(-1), |it| (it >= 0).then_some(it);
+    Option<i64> as i64: |it| it.unwrap_or(-1), |it| (it >= 0).then_some(it);
     Option<ErrorCode> as i16: |it| it.map_or(0, ErrorCode::code), ErrorCode::from_wire;
     // As in Kafka: every value except 1 means read uncommitted.
-    IsolationLevel as i8: |it| i8::from(it == IsolationLevel::ReadCommitted), |it| match it {
+    IsolationLevel as i8: |it| i8::from(it == IsolationLevel::ReadCommitted), |code| match code {
         1 => IsolationLevel::ReadCommitted,
         _ => IsolationLevel::ReadUncommitted,
     };
