@@ -2,6 +2,8 @@
 //!
 //! A logger that uses `println!` panics once its pipe is closed. That panic could unwind from any log line, for example
 //! after a fetcher has given up a partition, and before the leader finder has it. Here it loses only the line.
+//!
+//! The lines of rustls do not pass through here, so the member stalls if the logger panics in one of them.
 
 use std::fmt::Arguments;
 use std::panic::Location;

@@ -231,7 +231,7 @@ fn a_load_adds_a_day_that_appears_after_a_later_one() {
 }
 
 #[test]
-fn deleted_rows_do_not_come_back() {
+fn deleted_rows_are_not_loaded_again() {
     let nights = Nights::new();
     nights.archive(&[1, 2]);
     assert_eq!(nights.load(), [1, 2]);
