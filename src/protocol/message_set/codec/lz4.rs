@@ -7,7 +7,7 @@
 use lz4_flex::block;
 use lz4_flex::block::DecompressError;
 
-use crate::protocol::message_set::codec::output::{CodecError, lengthen};
+use crate::protocol::message_set::codec::output::{CodecError, lengthen, write_at};
 use crate::protocol::message_set::format::MessageFormat;
 
 const MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
@@ -148,8 +148,7 @@ impl Frame {
         if block.len() > limit.saturating_sub(start) {
             return Err(CodecError::OverLimit);
         }
-        out.truncate(start);
-        out.extend_from_slice(block);
+        write_at(out, start, block, limit);
         Ok(block.len())
     }
 

@@ -12,6 +12,20 @@ pub(super) fn lengthen(out: &mut Vec<u8>, more: usize, limit: usize) {
     out.resize(length, 0);
 }
 
+/// Copies `bytes` to position `start` of `out`, which grows as in [`lengthen`]. Returns the position after them.
+///
+/// Old bytes after them stay, so that the next use of the buffer need not zero them.
+pub(super) fn write_at(out: &mut Vec<u8>, start: usize, bytes: &[u8], limit: usize) -> usize {
+    let end = start.saturating_add(bytes.len());
+    if let Some(more @ 1..) = end.checked_sub(out.len()) {
+        lengthen(out, more, limit);
+    }
+    if let Some(target) = out.get_mut(start..end) {
+        target.copy_from_slice(bytes);
+    }
+    end
+}
+
 /// Why a payload cannot be decompressed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum CodecError {

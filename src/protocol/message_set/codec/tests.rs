@@ -44,6 +44,15 @@ fn gzip_ignores_bytes_after_the_last_member() {
 }
 
 #[test]
+fn a_stored_lz4_block_leaves_the_rest_of_the_buffer() {
+    // Otherwise the next compressed block would have to zero up to 64 KiB again.
+    let mut out = vec![7; 100];
+    let size = Codec::Lz4.overwrite(&compressed(Codec::Lz4, CONTENT), 100, &mut out);
+    assert_eq!(size, Ok(CONTENT.len()));
+    assert_eq!(out, [CONTENT, &[7; 92]].concat());
+}
+
+#[test]
 fn snappy_reads_consecutive_xerial_streams() {
     let [all, first, second, empty] =
         [CONTENT, b"one", b", two", b""].map(|it| compressed(Codec::Snappy, it));
