@@ -12,11 +12,17 @@ mod snappy;
 #[cfg(feature = "zstd")]
 mod zstandard;
 
+use std::cell::RefCell;
 use std::fmt;
 
-use crate::protocol::message_set::codec::output::CodecError;
+use crate::protocol::message_set::codec::output::{CodecError, write_at};
 use crate::protocol::message_set::corrupt_message::CorruptReason;
 use crate::protocol::message_set::format::MessageFormat;
+
+thread_local! {
+    /// The content that [`Codec::append`] has decompressed last.
+    static SCRATCH: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+}
 
 /// A compression codec.
 ///
@@ -107,6 +113,24 @@ impl Codec {
                 codec: self,
                 reason,
             },
+        })
+    }
+
+    /// Decompresses a small `payload` to position `start` of `out`. Returns the position after the content.
+    ///
+    /// Returns `None`, and leaves `out` as it was, if the payload is damaged or empty, or would end after `limit`.
+    pub(super) fn append(
+        self,
+        payload: &[u8],
+        limit: usize,
+        out: &mut Vec<u8>,
+        start: usize,
+    ) -> Option<usize> {
+        // The decoders get a buffer of their own, so a damaged payload can neither read nor change the earlier content.
+        SCRATCH.with_borrow_mut(|scratch| {
+            let size = self.overwrite(payload, limit.checked_sub(start)?, scratch);
+            let content = scratch.get(..size.ok()?)?;
+            (!content.is_empty()).then(|| write_at(out, start, content, limit))
         })
     }
 

@@ -34,6 +34,6 @@ pub(super) enum Content {
     V0,
     /// Messages of format 1. They share the timestamp of the wrapper if the broker set it.
     V1 { log_append_time: Option<Timestamp> },
-    /// Records. Boxed, so that other entries stay small.
-    Records(Box<RecordBatch>),
+    /// The records of a batch.
+    Records(RecordBatch),
 }

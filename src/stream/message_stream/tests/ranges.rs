@@ -6,12 +6,18 @@ use crate::partition::jobs;
 #[test]
 fn a_chunk_delivers_its_ranges_and_nothing_between_them() {
     let in_pairs = [0, 2, 4, 6, 8].map(|it| compressed(it..it + 2).as_bytes().to_vec());
+    let neighbours = neighbours::singles(Codec::Lz4, 0..10).concat();
     let compacted = plain([0, 1, 6, 7, 8, 9]);
     for (label, set, delivered) in [
         (
             "each range is one compressed message",
             &in_pairs.concat()[..],
             &[0, 1, 4, 5, 8, 9][..],
+        ),
+        (
+            "all batches share one buffer",
+            &neighbours,
+            &[0, 1, 4, 5, 8, 9],
         ),
         (
             "compaction has emptied a range",
@@ -46,7 +52,7 @@ fn the_next_fetch_begins_at_the_first_unread_range() {
     }
 }
 
-fn three_ranges() -> StreamHarness {
+pub(super) fn three_ranges() -> StreamHarness {
     let (harness, mut ranges) = (StreamHarness::new(0), OffsetRanges::default());
     for range in [0..2, 4..6, 8..10] {
         ranges.add(range);
