@@ -35,7 +35,16 @@ pub(crate) const JSON: Topic = Topic {
     ..SMALL
 };
 
-pub(crate) const BACKLOGS: [Topic; 6] = [
+const SINGLE: Topic = Topic {
+    label: "100 B, one record a batch",
+    partitions: 32,
+    messages: 4_000_000,
+    // Such batches leave slowly, so a large buffer would take long to drain.
+    settings: &["batch.size=0", "linger.ms=0", "buffer.memory=4194304"],
+    ..SMALL
+};
+
+pub(crate) const BACKLOGS: [Topic; 7] = [
     SMALL,
     Topic {
         label: "100 B, 64 partitions",
@@ -49,13 +58,16 @@ pub(crate) const BACKLOGS: [Topic; 6] = [
         settings: &["compression.type=zstd"],
         ..JSON
     },
+    SINGLE,
     Topic {
-        label: "100 B, one record a batch",
-        partitions: 32,
-        messages: 4_000_000,
-        // Such batches leave slowly, so a large buffer would take long to drain.
-        settings: &["batch.size=0", "linger.ms=0", "buffer.memory=4194304"],
-        ..SMALL
+        label: "100 B, one record a batch, lz4",
+        settings: &[
+            "batch.size=0",
+            "linger.ms=0",
+            "buffer.memory=4194304",
+            "compression.type=lz4",
+        ],
+        ..SINGLE
     },
 ];
 
