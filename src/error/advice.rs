@@ -72,7 +72,7 @@ pub(crate) fn coordinator_advice(code: ErrorCode, right: &str) -> String {
         ErrorCode::GroupAuthorizationFailed if right == "DESCRIBE" => {
             missing_right("OffsetFetch", code)
         }
-        ErrorCode::GroupAuthorizationFailed => grant(right, "group"),
+        ErrorCode::GroupAuthorizationFailed => grant(right, "the group"),
         ErrorCode::CoordinatorNotAvailable => String::from(
             "; if the cluster has fewer brokers than offsets.topic.replication.factor (3 by default), \
              lower that key on the brokers; otherwise check the leaders of __consumer_offsets",
@@ -92,17 +92,21 @@ fn missing_right(api: &str, code: ErrorCode) -> String {
         ("Produce", _) => "WRITE",
         // KIP-163
         ("OffsetFetch", "group") => {
-            return grant("DESCRIBE", "group (READ on the group before Kafka 1.0)");
+            return grant("DESCRIBE", "the group (READ on the group before Kafka 1.0)");
+        }
+        // The coordinator refuses the description if any member has a topic that this client may not see.
+        ("ConsumerGroupDescribe", "topic") => {
+            return grant("DESCRIBE", "all topics of the group");
         }
         ("Fetch" | "OffsetCommit" | "OffsetDelete", _)
         | ("JoinGroup" | "SyncGroup" | "Heartbeat" | "LeaveGroup", _) => "READ",
         _ => "DESCRIBE",
     };
-    grant(right, resource)
+    grant(right, &format!("the {resource}"))
 }
 
 fn grant(right: &str, resource: &str) -> String {
-    format!("; grant {right} on the {resource} to the user of this client")
+    format!("; grant {right} on {resource} to the user of this client")
 }
 
 #[cfg(test)]
@@ -133,6 +137,11 @@ mod tests {
                 "ListOffsets",
                 TopicAuthorizationFailed,
                 "DESCRIBE on the topic",
+            ),
+            (
+                "ConsumerGroupDescribe",
+                TopicAuthorizationFailed,
+                "DESCRIBE on all topics of the group",
             ),
             ("Produce", TopicAuthorizationFailed, "WRITE on the topic"),
         ] {
