@@ -25,6 +25,8 @@ pub(crate) struct RunningExample {
 
 impl RunningExample {
     /// Starts the example with further lines of its property file, and with environment variables.
+    ///
+    /// It uses the cluster's ZooKeeper, unless those lines have `bootstrap.servers`.
     pub(crate) fn start(
         name: &str,
         cluster: &EmbeddedCluster,
@@ -50,10 +52,14 @@ impl RunningExample {
         variables: &[(&str, &str)],
     ) -> Self {
         let path = |name| folder.path().join(name);
+        let zookeeper = if keys.contains("bootstrap.servers=") {
+            String::new()
+        } else {
+            format!("zookeeper.connect={}", cluster.connect_string())
+        };
         let properties = format!(
-            "zookeeper.connect={}\nzookeeper.connection.timeout.ms=30000\ngroup.id={name}\n\
-             rebalance.backoff.ms=500\nrebalance.max.retries=100\n{keys}\n",
-            cluster.connect_string()
+            "{zookeeper}\nzookeeper.connection.timeout.ms=30000\ngroup.id={name}\n\
+             rebalance.backoff.ms=500\nrebalance.max.retries=100\n{keys}\n"
         );
         fs::write(path("properties"), properties).unwrap();
         let child = Command::new(example(name))
