@@ -97,6 +97,11 @@ impl Relay {
         *self.state.limit.lock().unwrap() = Some(open);
     }
 
+    /// Counts the connections since the start or the last cut, including closed ones.
+    pub fn accepted(&self) -> usize {
+        self.state.connections.lock().unwrap().len() / 2
+    }
+
     pub fn open(&self) -> usize {
         self.state.open.load(Ordering::SeqCst)
     }

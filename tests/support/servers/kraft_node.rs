@@ -108,6 +108,11 @@ impl KRaftNode {
         Self::launch(temporary_folder(), version, Some(secure), settings, true)
     }
 
+    /// Returns the whole log of the node's process.
+    pub fn log(&self) -> String {
+        self.process.log()
+    }
+
     /// Returns the id of the node's process.
     pub fn process_id(&self) -> u32 {
         self.process.id()
