@@ -18,7 +18,7 @@ use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 use kafka_zk_consumer::protocol::NewMessage;
 
 use crate::arguments::Arguments;
-use crate::replica::{LISTENER, Replica, TOPIC};
+use crate::replica::{INCREMENTAL, LISTENER, Replica, TOPIC};
 use crate::report::Report;
 use crate::support::{Random, wait_until};
 
@@ -38,7 +38,7 @@ const SETTLING: Duration = Duration::from_secs(10);
 /// Shorter pauses do not count for the time that a partition is stopped.
 const NOTICEABLE: Duration = Duration::from_millis(500);
 
-const FORMS: [Form; 11] = [
+const FORMS: [Form; 13] = [
     Form(Group::Handover, Rollout::FixedIds),
     Form(Group::Listener, Rollout::FixedIds),
     Form(Group::Handover, Rollout::OldStopsFirst),
@@ -47,8 +47,10 @@ const FORMS: [Form; 11] = [
     Form(Group::Listener, Rollout::NewStartsFirst),
     Form(Group::FastHandlers, Rollout::OldStopsFirst),
     Form(Group::Cooperative, Rollout::OldStopsFirst),
+    Form(Group::Incremental, Rollout::OldStopsFirst),
     Form(Group::Range, Rollout::OldStopsFirst),
     Form(Group::Cooperative, Rollout::NewStartsFirst),
+    Form(Group::Incremental, Rollout::NewStartsFirst),
     Form(Group::Range, Rollout::NewStartsFirst),
 ];
 
@@ -65,6 +67,8 @@ enum Group {
     FastHandlers,
     /// A broker group with `cooperative-sticky`.
     Cooperative,
+    /// The same with an empty incremental listener.
+    Incremental,
     /// A broker group with the default settings.
     Range,
 }
@@ -131,6 +135,7 @@ impl Form {
             Group::Listener => "ZooKeeper, listener",
             Group::FastHandlers => "ZooKeeper, fast handlers",
             Group::Cooperative => "brokers, cooperative-sticky",
+            Group::Incremental => "brokers, cooperative-sticky, incremental listener",
             Group::Range => "brokers, range",
         };
         let rollout = match self.1 {
@@ -141,17 +146,25 @@ impl Form {
         format!("{group}, {rollout}")
     }
 
-    /// Returns the same deploy with whole rebalances, and the name of the ratio between the two.
+    /// Returns the same deploy in the group to compare with, and the name of the ratio between the two.
     fn baseline(self) -> Option<(&'static str, Self)> {
         match self.0 {
             Group::Handover => Some(("stopped / with a listener", Self(Group::Listener, self.1))),
             Group::Cooperative => Some(("stopped / with range", Self(Group::Range, self.1))),
+            Group::Incremental => Some((
+                "stopped / without a listener",
+                Self(Group::Cooperative, self.1),
+            )),
             Group::Listener | Group::FastHandlers | Group::Range => None,
         }
     }
 
     fn is_broker_group(self) -> bool {
-        matches!(self.0, Group::Cooperative | Group::Range)
+        self.is_cooperative() || self.0 == Group::Range
+    }
+
+    fn is_cooperative(self) -> bool {
+        matches!(self.0, Group::Cooperative | Group::Incremental)
     }
 }
 
@@ -221,7 +234,10 @@ impl Deploy {
         if self.form.0 == Group::Listener {
             arguments.push(LISTENER.into());
         }
-        if self.form.0 == Group::Cooperative {
+        if self.form.0 == Group::Incremental {
+            arguments.extend([LISTENER.into(), INCREMENTAL.into()]);
+        }
+        if self.form.is_cooperative() {
             arguments.push("partition.assignment.strategy=cooperative-sticky".into());
         }
         if self.form.1 == Rollout::FixedIds {

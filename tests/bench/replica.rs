@@ -19,8 +19,11 @@ use crate::support::{POLL, send_signal};
 
 pub(crate) const TOPIC: &str = "orders";
 
-/// The argument that gives a replica an empty listener. Each other one is a property, as `KEY=VALUE`.
+/// The argument that gives a replica an empty listener. An argument of the form `KEY=VALUE` is a property.
 pub(crate) const LISTENER: &str = "listener";
+
+/// The argument that makes that listener incremental.
+pub(crate) const INCREMENTAL: &str = "incremental";
 
 const READY: &str = "ready";
 
@@ -97,9 +100,15 @@ impl Drop for Replica {
     }
 }
 
-struct EmptyListener;
+struct EmptyListener {
+    is_incremental: bool,
+}
 
-impl RebalanceListener for EmptyListener {}
+impl RebalanceListener for EmptyListener {
+    fn is_incremental(&self) -> bool {
+        self.is_incremental
+    }
+}
 
 /// The program of a replica. The value of a message is the time of its handler, in milliseconds.
 pub(crate) fn run(arguments: &[String]) {
@@ -115,7 +124,9 @@ pub(crate) fn run(arguments: &[String]) {
     let connector = ConsumerConnector::connect(config.build().unwrap()).unwrap();
     connector.shutdown_on_signals().unwrap();
     if arguments.iter().any(|it| it == LISTENER) {
-        connector.set_rebalance_listener(EmptyListener).unwrap();
+        let is_incremental = arguments.iter().any(|it| it == INCREMENTAL);
+        let listener = EmptyListener { is_incremental };
+        connector.set_rebalance_listener(listener).unwrap();
     }
     let mut stream = connector.create_message_stream(TOPIC).unwrap();
     println!("{READY}");
