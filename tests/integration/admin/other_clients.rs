@@ -44,7 +44,10 @@ fn a_connect_group_is_listed_but_fails_no_check_of_all() {
     let table = kzc.groups("list");
     assert_eq!(columns(&table, &[0, 6]), ["g classic", "workers connect"]);
     kzc.groups("check");
-    kzc.reports("check workers", 3, "the group reads no partition");
+    // The worker's rebalance has not ended, but it cannot bring a partition.
+    let (_, stderr) = kzc.run("groups check workers", "", 3);
+    assert!(stderr.contains("the group reads no partition"), "{stderr}");
+    assert!(!stderr.contains("waiting up to"), "{stderr}");
 }
 
 #[test]

@@ -42,7 +42,7 @@ pub(super) fn is_unowned(health: &PartitionHealth) -> bool {
 /// Returns whether the group has members, but does not show an owner for each partition.
 fn lacks_owners(group: &GroupDescription) -> bool {
     // A broker hides the subscriptions too, so a group without offsets then shows no partition at all.
-    let shows_none = group.active_partitions().next().is_none();
+    let shows_none = group.group_type.has_offsets() && group.active_partitions().next().is_none();
     let has_unowned = group.active_partitions().any(|(_, it)| it.owner.is_none());
     !group.members.is_empty() && (shows_none || has_unowned)
 }
