@@ -201,7 +201,7 @@ fn a_fetcher_unpacks_neighbours_together_at_any_pace() {
         let (offsets, helped) = super::unpacking::read_with_help(&mut harness, pace);
         assert_eq!(offsets, committed_offsets(COUNT), "pace {pace}");
         assert_eq!(HAND_OVERS.get() - before, helped, "none was in vain");
-        let expected = if pace == 0 { 0..1 } else { 4..12 };
+        let expected = if pace == 0 { 0..1 } else { 8..24 };
         assert!(expected.contains(&helped), "pace {pace}: {helped}");
         assert_eq!(harness.info.consumed(), Some(2 * COUNT), "pace {pace}");
     }
