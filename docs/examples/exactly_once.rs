@@ -36,6 +36,19 @@
 //! ```
 //!
 //! Unlike psql, this verifies the certificate and host name. On Linux, `SSL_CERT_FILE` names a private CA.
+//!
+//! # Tables without the column `origin`
+//!
+//! The program fails on the tables of this crate's version 1.1, before it stores anything. Stop all members, run the
+//! old program with `stop.at.end=true` until it succeeds, and then add the column. A rewind to before this step repeats
+//! rows.
+//!
+//! ```sql
+//! begin;
+//! alter table orders add origin bytea unique;
+//! alter table dead_letters add origin bytea unique;
+//! commit;
+//! ```
 use std::error::Error as _;
 use std::str::FromStr;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
