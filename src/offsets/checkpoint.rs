@@ -35,23 +35,48 @@ const ACCEPTED: &str = "accepted";
 /// Store it together with the result of the scan, in one rename or one transaction. The result then counts each message
 /// once, however often a run fails. The default is before the oldest messages of all topics.
 ///
+/// Each run of this program adds the messages that have arrived since the last successful run:
+///
 /// ```no_run
-/// # use kafka_zk_consumer::{Checkpoint, ConsumerConfig, TopicScan};
-/// # fn run(total: &mut u64, checkpoint: &mut Checkpoint) -> Result<(), Box<dyn std::error::Error>> {
-/// let config = ConsumerConfig::builder().load("consumer.properties")?;
-/// let mut stream = TopicScan::new("orders").after(checkpoint.clone()).open(config)?;
-/// let mut count = 0;
-/// for message in &mut stream {
-///     message?;
-///     count += 1;
+/// use std::io::{ErrorKind, Write};
+/// use std::{error::Error, fs};
+///
+/// use kafka_zk_consumer::{Checkpoint, ConsumerConfig, TopicScan};
+///
+/// #[derive(Default, serde::Deserialize, serde::Serialize)]
+/// struct State {
+///     total: u64,
+///     checkpoint: Checkpoint,
 /// }
-/// *checkpoint = stream.checkpoint()?;
-/// *total += count;
-/// # Ok(())
-/// # }
+///
+/// fn main() -> Result<(), Box<dyn Error>> {
+///     env_logger::init_from_env(env_logger::Env::new().default_filter_or("warn"));
+///     let mut state: State = match fs::read("total.json") {
+///         Err(error) if error.kind() == ErrorKind::NotFound => State::default(),
+///         bytes => serde_json::from_slice(&bytes?)?,
+///     };
+///     let config = ConsumerConfig::builder().load("consumer.properties")?;
+///     let mut stream = TopicScan::new("orders").after(state.checkpoint.clone()).open(config)?;
+///     for message in &mut stream {
+///         message?;
+///         state.total += 1;
+///     }
+///     state.checkpoint = stream.checkpoint()?;
+///
+///     let mut file = tempfile::NamedTempFile::new_in(".")?;
+///     file.write_all(&serde_json::to_vec(&state)?)?;
+///     file.as_file().sync_all()?;
+///     file.persist("total.json")?; // One rename stores the total and the checkpoint.
+///     println!("{}", state.total);
+///     Ok(())
+/// }
 /// ```
 ///
-/// [Batch jobs](crate::manual::jobs#a-total) has a whole program.
+/// Add its dependencies with `cargo add env_logger serde_json tempfile serde --features serde/derive`. Its property
+/// file needs only the address.
+///
+/// A run that fails or is killed before the rename leaves `total.json` unchanged. In a database, store the total and
+/// `checkpoint.to_string()` in one transaction. If runs can overlap, lock the checkpoint's row before you read it.
 ///
 /// # If the checkpoint does not fit
 /// [`open`](crate::TopicScan::open) fails before the first message if the log has changed under the checkpoint. Keep
