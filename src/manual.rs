@@ -53,7 +53,7 @@ page!(tour, "tour.md", "threads.svg", "demo.svg");
 page!(troubleshooting, "troubleshooting.md");
 page!(upgrading, "upgrading.md");
 
-/// Programs to [copy](guide#examples), rules for alerts, and scripts that export a day and move a topic.
+/// Programs to [copy](guide#examples), rules for alerts, and scripts, such as one that moves a topic.
 pub mod examples {
     example!(alerts, ".yml", "yaml");
     example!(batch_job);
@@ -63,6 +63,7 @@ pub mod examples {
     example!(env);
     example!(exactly_once);
     example!(export_orders, ".sh", "sh");
+    example!(lost_log, ".sh", "sh");
     example!(metrics);
     example!(move_topic, ".sh", "sh");
     example!(probes);

@@ -39,6 +39,7 @@ const COMPATIBILITY: &str = "docs/reference/compatibility.md";
 const TOUR: &str = "docs/tour.md";
 const TROUBLESHOOTING: &str = "docs/troubleshooting.md";
 const EXPORT_ORDERS: &str = "docs/examples/export_orders.sh";
+const LOST_LOG: &str = "docs/examples/lost_log.sh";
 
 /// The blocks that cannot run here: the page, a part of the block, and the reason.
 #[rustfmt::skip]
@@ -367,8 +368,8 @@ fn migration() -> Vec<Recipe> {
 
 fn tour() -> Vec<Recipe> {
     vec![
-        // The block starts its own cluster.
-        Recipe::new(TOUR, "--data-dir")
+        // The script starts its own cluster.
+        Recipe::new(LOST_LOG, "#!/bin/bash")
             .on(&[V0_8_2])
             .warns("offset 20 of orders/0 is outside the log")
             .after(
