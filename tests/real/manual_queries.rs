@@ -80,8 +80,8 @@ fn the_second_query_includes_json_with_line_breaks() {
     ];
     cluster.produce("orders", 0, values).unwrap();
     archive(page, &cluster, folder.path(), &[]);
-    let (_, rest) = page.split_once("Log shippers").unwrap();
-    assert_eq!(query(rest, folder.path()), "7.0\n");
+    let select = between(&help(), "\nduckdb -c \"", "\"\n\n");
+    assert_eq!(duckdb(folder.path(), &["-c", &select]), "7.0\n");
 }
 
 #[test]
@@ -97,8 +97,8 @@ fn the_advice_for_binary_keys_keeps_them_apart() {
     });
     cluster.produce_messages("orders", 0, messages).unwrap();
     archive(page, &cluster, folder.path(), &[]);
-    let column = between(page, "`key_base64`: add `", "`");
-    let key = between(page, "to the columns, and select `", "`");
+    let column = between(&help(), "`key_base64`: add `", "`");
+    let key = between(&help(), "to the columns, and select\n`", "`");
     let advised = page
         .replace("{key: 'text',", &format!("{{key: 'text', {column},"))
         .replace("select day, key,", &format!("select day, {key},"));
@@ -405,6 +405,12 @@ fn archive(page: &str, cluster: &EmbeddedCluster, folder: &Path, options: &[&str
     let mut kzc = kzc_command();
     kzc.arg("archive").args(arguments.split(' ')).args(options);
     kzc.current_dir(folder).assert().success();
+}
+
+/// Returns the help of `kzc archive`, which has the rarer queries.
+fn help() -> String {
+    let ended = kzc_command().args(["archive", "--help"]).assert().success();
+    String::from_utf8_lossy(&ended.get_output().stdout).into_owned()
 }
 
 /// Runs the first query of a page, and returns its rows as CSV.

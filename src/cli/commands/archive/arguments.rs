@@ -39,7 +39,22 @@ filter, are stored from offset 0.
 
 A missing topic stops the first run, because its name may be misspelt. A tool
 from before Kafka 2.8 that adds partitions, such as CMAK, gives the topic a new
-id, so that it seems created again; docs/archive.md#recovery has the advice.";
+id, so that it seems created again; docs/archive.md#recovery has the advice.
+
+docs/archive.md#queries shows how DuckDB reads the files. A key that is not
+UTF-8 is in `key_base64`: add `key_base64: 'text'` to the columns, and select
+`coalesce(encode(key), from_base64(key_base64))` instead of `key`.
+This query includes JSON values that have a line break:
+
+duckdb -c \"
+  select sum((coalesce(value_json,
+    try(decode(from_base64(value_base64))::json))->>'amount')::double)
+  from read_json('/data/kafka/orders/**/*.jsonl*',
+    columns = {value_json: 'json', value_base64: 'text'})\"
+
+In pandas, install `zstandard`, and read each file with
+`pd.read_json(file, lines=True, dtype=False)`, or the key \"007\" becomes the
+number 7.";
 
 /// The options that only a run has. `--verify` must not be mistaken for a run with a check.
 const OF_A_RUN: [&str; 14] = [

@@ -43,13 +43,12 @@ const LOST_LOG: &str = "docs/examples/lost_log.sh";
 
 /// The blocks that cannot run here: the page, a part of the block, and the reason.
 #[rustfmt::skip]
-const NOT_RUN: [(&str, &str, &str); 9] = [
+const NOT_RUN: [(&str, &str, &str); 8] = [
     (README, "--example threads", "installs packages; tests/run.sh runs the example"),
     (README, "tests/run.sh", "runs this test"),
     (README, "cargo install", "installs a program, and listens on fixed ports"),
     (GUARANTEES, "reset-offsets", "needs a log that has lost its end; lost_end.rs runs it"),
     (COMPATIBILITY, "apt-get", "installs packages; tests/run.sh --all-brokers builds for that target"),
-    (ARCHIVE, "from_base64", "needs DuckDB; real/manual_queries.rs runs it"),
     (ARCHIVE, "group by all", "needs DuckDB; real/manual_queries.rs runs it"),
     (ARCHIVE, "new_files", "needs DuckDB; real/manual_queries.rs runs it"),
     (ARCHIVE, "value::int", "needs DuckDB; real/manual_queries.rs runs it"),
