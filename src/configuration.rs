@@ -135,6 +135,10 @@
 //! Without a valid token, the time for retries counts from the first failure in a row, and the login's own timeout can
 //! end it earlier. A wrong secret fails at once, and a refused connection after three attempts.
 //!
+//! For a cloud with its own signer, a program can pass signed tokens through
+//! [`oauth_token`](crate::ConsumerConfigBuilder::oauth_token), but `kzc` cannot. We have not tried that callback with
+//! Amazon MSK.
+//!
 //! The response of the endpoint can have 256 KiB and 128 headers. Signed assertions are not supported.
 
 pub use crate::config::{

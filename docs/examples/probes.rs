@@ -3,6 +3,9 @@
 //! The service is *ready* once its stream exists, and *live* while `process_batch` keeps returning, as it does without
 //! messages too. Both probes pass in an outage of the cluster, where a restart would not help, so add `alerts.yml`.
 //!
+//! Unlike `process_batch`, `process_concurrently` returns only when the stream ends or a handler fails. If your service
+//! uses it, watch the metric `oldest_unacknowledged_seconds` instead.
+//!
 //! Let `/ready` wait for `has_caught_up` only if you serve the topic's content, as a cache does.
 //!
 //! A copy needs `cargo add env_logger log parking_lot`.

@@ -31,6 +31,14 @@ pub(crate) enum WildcardPattern {
 /// # Ok::<(), kafka_zk_consumer::Error>(())
 /// ```
 ///
+/// # Next to JVM members
+///
+/// Avoid backslashes. Members of Kafka 1.0.1 and 1.1 double each one, so that `\w` and `\.` match nothing; write
+/// `[A-Za-z0-9_]` and `[.]` instead.
+///
+/// Old members do not count `__transaction_state` and `__share_group_state` as internal topics, so exclude these in the
+/// filter.
+///
 /// # Unsupported syntax
 ///
 /// Look-around, back references and possessive quantifiers work. These parts are refused, because the regex crates

@@ -1,4 +1,4 @@
-//! The plan "Kafka to ZooKeeper" of `leaving_zookeeper.md`, for a topic that was created again.
+//! The advice in the comment of `dual.commit.enabled`, for a topic that was created again.
 
 use kafka_zk_consumer::embedded::{BrokerVersion, EmbeddedCluster};
 

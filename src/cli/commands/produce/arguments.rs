@@ -43,7 +43,11 @@ the number of the first unsent one if input is left. It does not retry then,
 but a silent broker can delay the exit by 35 seconds.
 
 The options of kafka-console-producer work too, such as
---property parse.key=true.
+--property parse.key=true, but those for acknowledgements, buffers and timeouts
+have no effect. With that property and brokers before 0.10, kzc uses the
+partitioner hash-code, while Kafka's tool often chooses another partition. When
+you upgrade the brokers, kzc switches to murmur2, which moves your keys. To
+prevent that, add --partitioner hash-code before the upgrade.
 
 `kzc --help` lists the exit statuses.";
 
