@@ -53,7 +53,7 @@ page!(tour, "tour.md", "threads.svg", "demo.svg");
 page!(troubleshooting, "troubleshooting.md");
 page!(upgrading, "upgrading.md");
 
-/// Programs to [copy](guide#examples), rules for alerts, and scripts, such as one that moves a topic.
+/// Programs to [copy](guide#examples), rules for alerts, and shell scripts.
 pub mod examples {
     example!(alerts, ".yml", "yaml");
     example!(batch_job);
