@@ -36,8 +36,8 @@ pub(crate) enum WildcardPattern {
 /// Avoid backslashes. Members of Kafka 1.0.1 and 1.1 double each one, so that `\w` and `\.` match nothing; write
 /// `[A-Za-z0-9_]` and `[.]` instead.
 ///
-/// Old members do not count `__transaction_state` and `__share_group_state` as internal topics, so exclude these in the
-/// filter.
+/// Here, `exclude.internal.topics` also excludes `__transaction_state` and `__share_group_state`, so exclude these in
+/// the filters of older members.
 ///
 /// # Unsupported syntax
 ///

@@ -7,8 +7,9 @@
 //!                LoginPauses                  +-> ZooKeeperCredentials
 //! ```
 //!
-//! Our own code also adds Java's rules for certificates to those of rustls, and requests OAuth tokens. Outside this
-//! folder, `net::broker::transport` buffers TLS records, and `zk::login` has the tunnel and the login to ZooKeeper.
+//! Libraries provide TLS, ciphers and hashes. Our own, unaudited code reads key stores and JAAS files, adds Java's
+//! rules for certificates to those of rustls, runs the SASL exchanges, and requests OAuth tokens. Outside this folder,
+//! `net::broker::transport` buffers TLS records, and `zk::login` has the tunnel and the login to ZooKeeper.
 //!
 //! - `keys`, `properties`: the names of the keys, and their values
 //! - `handle`, `login_pauses`: the state that all connections of a client share

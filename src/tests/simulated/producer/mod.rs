@@ -6,7 +6,7 @@
 //! - `faulty_brokers`: error codes, and responses that lack a part
 //! - `batch_sender`: the retries and the progress that `kzc produce` relies on
 //! - `timeouts`: outages, quotas and idle connections
-//! - `recipe`: the guide's program for results
+//! - `recipe`: the program in the comment of `TopicProducer`
 //! - `random_faults`: a seeded search for lost or reordered messages
 //! - `harness`: producers, and the logs that they have written
 

@@ -1,4 +1,4 @@
-//! The guide's program for results, while their topic has no leader.
+//! The program in the comment of `TopicProducer`, while the topic of its results has no leader.
 
 use std::assert_matches;
 

@@ -10,8 +10,6 @@
 //! _kzc/+0.start                                               the starts of all topics of a first run, and its filter
 //! ```
 //!
-//! In a folder of version 0.3, start a truncated topic again only after a run has printed the commands for that.
-//!
 //! - `receipt`: the record of one commit
 //! - `log_fingerprint`: recognises the log that a partition continues
 //! - `starts`: where the first run of each topic has started
