@@ -42,7 +42,13 @@ Once the cluster runs, it prints its addresses as two lines for a shell:
 
 The cluster emulates Kafka 0.8.2 by default. For time windows, pass
 --kafka-version 2.3, and for a group with bootstrap.servers, 4.4.
-Only --topic creates topics.";
+Only --topic creates topics.
+
+To try TLS and a login, run the first command in its own terminal:
+  (umask 077; kzc dev-cluster --security SASL_SSL --topic orders:4 \\
+    > client.properties)
+  echo hello | kzc produce --config client.properties --topic orders
+  kzc consume --config client.properties --topic orders --offset -10";
 
 #[derive(Args, Debug)]
 pub(crate) struct DemoArguments {
