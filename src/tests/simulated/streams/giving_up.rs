@@ -159,6 +159,31 @@ fn an_explicit_commit_stops_there_after_a_whole_rebalance() {
 }
 
 #[test]
+fn a_visitor_can_commit_a_message_that_has_come_again() {
+    simulate(|| {
+        let cluster = with_numbers(modern().version(BrokerVersion::V0_8_2), 2, 0);
+        produce_numbers(&cluster, TOPIC, 1, 0..5);
+        let config = config(&cluster).auto_commit_enable(false);
+        let connector = connect_with_listener(named(config.clone(), "a"));
+        let mut stream = only_stream(&connector, TOPIC);
+        let commit = |next| connector.commit_offsets_for([(orders(0), next)]).unwrap()[0].1;
+        take(&mut stream, 2);
+        assert_eq!(commit(2), 2);
+
+        let batch = stream.next_batch(1).unwrap().unwrap();
+        let _other = join(named(config, "b"));
+        sleep(seconds(30));
+        assert!(batch[0].try_give_up());
+        drop(batch);
+
+        let mut results = Vec::new();
+        let visit = |message: &Message| results.push(commit(message.offset() + 1));
+        assert_eq!(stream.visit_batch(3, visit).unwrap(), Some(3));
+        assert_eq!(results, [3, 4, 5]);
+    });
+}
+
+#[test]
 fn only_an_earlier_commit_saves_the_stored_half_of_a_batch() {
     for (commits_first, expected) in [(true, 5), (false, 0)] {
         println!("commits first: {commits_first}");
