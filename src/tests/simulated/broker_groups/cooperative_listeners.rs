@@ -186,6 +186,31 @@ fn a_release_without_a_commit_still_lowers_a_void_offset() {
     }
 }
 
+#[test]
+fn a_void_offset_delays_a_release_even_if_the_hook_fails() {
+    // A failed hook alone causes no retry. But at the stored offset, the next owner could skip a new message.
+    simulate(|| {
+        let cluster = start(modern(), 2);
+        let (first, mut stream) = join(sticky(&cluster).offsets_channel_backoff(HEARTBEAT));
+        take(&mut stream, 4);
+        stream.commit().unwrap();
+        first.set_commit_hook(|_| Err("the disk is full".into()));
+        let refusal = refuse_commits();
+        cluster.truncate(TOPIC, 1, 1).unwrap();
+        cluster.cut_connections(0).unwrap();
+        sleep(seconds(5));
+        assert_eq!(next_start(&first, 1), Some(2));
+
+        let config = sticky(&cluster).auto_commit_enable(false);
+        let joining = spawn(move || join(config));
+        sleep(3 * HEARTBEAT);
+        drop(refusal);
+        let (second, _stream) = joining.join().unwrap();
+        assert_eq!(stored_at_start(&second), Some(1));
+        first.shutdown();
+    });
+}
+
 /// Returns the offset that a member has found for partition 1, before a fetch could show that it is void.
 fn stored_at_start(connector: &ConsumerConnector) -> Option<i64> {
     let owned = connector.core.delivery.owned();
